@@ -80,7 +80,7 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
       position: replica.position,
       canWrite: replica.active && !replica.requests.draining,
       isBehind: lacksSnapshot(replica),
-      base,
+      snapshot: base,
       isUnclean: disk.isUnclean,
       grown,
       free: 3 * (isFull() ? Math.min(room, 300) : room),

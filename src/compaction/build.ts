@@ -30,8 +30,8 @@ export type BuildOptions = FoldOptions & { cut: number }
 /** With policies, `cuts.jsonl` keeps this share of a segment. */
 const OWN_LOG_SHARE = 1 / 32
 
-export const ownLogPolicyOf = (policies: RetentionPolicies, piece: number): RetentionPolicy | null =>
-  hasLimits(policies) ? { ms: 0, bytes: Math.ceil(piece * OWN_LOG_SHARE) } : null
+export const ownLogPolicyOf = (policies: RetentionPolicies, segmentBytes: number): RetentionPolicy | null =>
+  hasLimits(policies) ? { ms: 0, bytes: Math.ceil(segmentBytes * OWN_LOG_SHARE) } : null
 
 /** The logs that a compaction may change: all but those of plug-ins. */
 export const ownLogs = ({ logs, pluginLogs = [] }: Application): string[] => [
@@ -53,7 +53,7 @@ export function build(app: Application, access: FileAccess, options: BuildOption
   if (pending?.cut !== cut || pending.n !== position || pending.after !== (previous?.cut ?? 0))
     throw new Error(`position ${position} is not that of a cut ${cut} after this server's base`)
 
-  const { room, piece, eager } = pending
+  const { room, piece: segmentBytes, eager } = pending
   const holds = app.compactable!.holds(folded.state)
   const limits: RetentionLimits = {
     ...agesAt(level, storage, pending),
@@ -61,14 +61,14 @@ export function build(app: Application, access: FileAccess, options: BuildOption
     policies,
     holds,
     eager,
-    ownLogPolicy: ownLogPolicyOf(policies, piece),
+    ownLogPolicy: ownLogPolicyOf(policies, segmentBytes),
   }
   const erasures = storage.open.filter(({ upTo }) => upTo > 0)
   const filter = new LineFilter(access, { ...limits, level, previous, position, own, erasures, open: storage.open })
   const filtered = [...filter.logs.values()]
   const changeable = filtered.filter(({ log }) => own.includes(log))
-  const plan = planRewrites({ ...limits, room, piece }, changeable)
-  const w: Rewriting = { access, filter, plan, cut, position, piece, hasChanged: false, hasErased: false }
+  const plan = planRewrites({ ...limits, room, piece: segmentBytes }, changeable)
+  const w: Rewriting = { access, filter, plan, cut, position, segmentBytes, hasChanged: false, hasErased: false }
   const files = new Map(filtered.map((file): [string, ArchivedLog] => [file.log, rewriteFile(w, file)]))
 
   const isErased = erasures.length > 0 && !w.hasErased
@@ -88,7 +88,7 @@ export function build(app: Application, access: FileAccess, options: BuildOption
     isErased,
     erasedAt: isErased ? cut : (previous?.erasedAt ?? 0),
     next: plan.isWhole ? (isAging(limits, changed) ? 'aging' : 'settled') : w.hasChanged ? 'more' : 'stuck',
-    slack: slackOf(limits, files, piece),
+    slack: slackOf(limits, files, segmentBytes),
   }
   if (manifest.format > 1) {
     const { shared = [], withheld = [] } = previous ?? {}
@@ -145,13 +145,13 @@ function isAging(limits: RetentionLimits, files: readonly [string, ArchivedLog][
 function slackOf(
   { catalog, policies }: RetentionLimits,
   files: ReadonlyMap<string, ArchivedLog>,
-  piece: number,
+  segmentBytes: number,
 ): number {
   const sizesOf = (log: string): Map<string, number> => {
     const file = files.get(log)
     return bytesByOwner(file === undefined ? [] : [...file.pieces, file.head])
   }
-  let slack = piece
+  let slack = segmentBytes
   const consider = (policy: RetentionPolicy | null | undefined, bytes: number): void => {
     if (isLimit(policy) && policy.bytes > 0)
       slack = Math.min(slack, Math.ceil(Math.max(1.25 * policy.bytes - bytes, TOLERANCE * policy.bytes)))

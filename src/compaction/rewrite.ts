@@ -21,7 +21,7 @@ export type Rewriting = {
   cut: number
   position: number
   /** The size at which a segment ends. */
-  piece: number
+  segmentBytes: number
   /** Results: whether a part has shrunk or was split, and whether an erased line is left. */
   hasChanged: boolean
   hasErased: boolean
@@ -67,7 +67,7 @@ export function rewriteFile(w: Rewriting, file: FilteredLog): ArchivedLog {
  * Groups the parts that are written together. A part that is rewritten takes small ones before it along, so that the
  * segments stay few. Those are at most twice as large, so no line is copied often.
  */
-function runsOf({ plan, piece }: Rewriting, { parts }: FilteredLog): FilteredPart[][] {
+function runsOf({ plan, segmentBytes }: Rewriting, { parts }: FilteredLog): FilteredPart[][] {
   const runs: FilteredPart[][] = []
   const sizeOf = (run: readonly FilteredPart[]): number => run.reduce((sum, one) => sum + keptBytes(one), 0)
   const isWhole = (filtered: FilteredPart): boolean => plan.shares.get(filtered) === keptBytes(filtered)
@@ -77,7 +77,7 @@ function runsOf({ plan, piece }: Rewriting, { parts }: FilteredLog): FilteredPar
       const last = before.at(-1)!
       const [size, cost] = [sizeOf(before), isWhole(last) ? 0 : keptBytes(last)]
       if (!isWhole(last) && (plan.shares.has(last) || last.erased > 0)) break
-      if (size > 2 * sizeOf(run) || size + sizeOf(run) > piece || cost > plan.room) break
+      if (size > 2 * sizeOf(run) || size + sizeOf(run) > segmentBytes || cost > plan.room) break
       plan.room -= cost
       run = [...runs.pop()!, ...run]
     }
@@ -160,7 +160,7 @@ class SegmentWriter {
     const { blob, start, end, n } = line
     if (this.#used + end - start > (this.#chunks.at(-1)?.length ?? 0)) {
       this.#trim()
-      this.#chunks.push(Buffer.allocUnsafe(Math.max(end - start, Math.min(this.#w.piece, CHUNK_BYTES))))
+      this.#chunks.push(Buffer.allocUnsafe(Math.max(end - start, Math.min(this.#w.segmentBytes, CHUNK_BYTES))))
     }
     this.#chunks.at(-1)!.set(blob.subarray(start, end), this.#used)
     this.#used += end - start
@@ -168,7 +168,7 @@ class SegmentWriter {
     this.#part.first ||= n
     this.#part.last = n
     this.#part.bytes += end - start
-    if (this.#part.bytes >= this.#w.piece) this.end()
+    if (this.#part.bytes >= this.#w.segmentBytes) this.end()
   }
 
   end(): void {

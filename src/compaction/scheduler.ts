@@ -45,7 +45,7 @@ export type SchedulerInputs = TimingInputs & {
   canWrite: boolean
   /** Whether it lacks lines that the others no longer give. */
   isBehind: boolean
-  base: LocalSnapshot | null
+  snapshot: LocalSnapshot | null
   /** Whether `private/unclean` exists. */
   isUnclean: boolean
 
@@ -93,8 +93,8 @@ export const mayCompact = ({ cuts, ruledAt, open, policies }: Storage): boolean 
 
 /** @returns null if there is nothing to do now, or if the last task has not ended */
 export function nextTask(s: Scheduler, inputs: SchedulerInputs): CompactionTask | null {
-  const { storage, now, base } = inputs
-  const own = base?.manifest.cut ?? 0
+  const { storage, now, snapshot } = inputs
+  const own = snapshot?.manifest.cut ?? 0
   const text = `${storage.cuts} ${storage.bases.at(-1)?.cut}`
   if (text !== s.seen.text) Object.assign(s, { seen: { text, at: now }, dueAt: null })
   s.startedAt ??= now
@@ -187,7 +187,7 @@ function voteOn(
 
 /** Any server may propose. The lowest rank goes first, and after a compaction that was not agreed, the next one. */
 function proposalOf(s: Scheduler, inputs: SchedulerInputs): Proposal | null {
-  const { storage, now, rank, ranks, live, base, isFull } = inputs
+  const { storage, now, rank, ranks, live, snapshot, isFull } = inputs
   passBarrier(s, inputs)
   const cause = causeOfCompaction(s, inputs)
   if (cause === null || !ranks.includes(rank)) {
@@ -205,14 +205,14 @@ function proposalOf(s: Scheduler, inputs: SchedulerInputs): Proposal | null {
   s.stopwatch.proposed = { cut: storage.cuts + 1, time: inputs.time, at: now }
   return {
     cut: storage.cuts + 1,
-    after: base?.manifest.cut ?? 0,
+    after: snapshot?.manifest.cut ?? 0,
     now: inputs.time,
     ranks: [...ranks],
     known: s.known,
     // The others may have less room than this server.
     room: Math.floor(inputs.free / 3 / 2 ** Math.min(misses, 4)),
     piece: s.paces.piece,
-    eager: isFull || storage.ruledAt > (base?.manifest.position ?? 0) || base?.manifest.next === 'more',
+    eager: isFull || storage.ruledAt > (snapshot?.manifest.position ?? 0) || snapshot?.manifest.next === 'more',
     ...(inputs.level >= LEVELS.safeDeletion && { elapsed }),
   }
 }

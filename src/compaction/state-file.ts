@@ -114,10 +114,10 @@ export function writeStateFile(access: FileAccess, cut: number, r: Ordering): Ch
     windowBytes: window.reduce((sum, { length }) => sum + length, 0),
   }
   const sums = new BlockSums()
-  for (const pieces of [[Buffer.from(`${JSON.stringify(head)}\n`)], window, capture.pieces])
-    for (const piece of pieces) {
-      access.write(stateFileName(cut), piece)
-      sums.update(piece)
+  for (const chunks of [[Buffer.from(`${JSON.stringify(head)}\n`)], window, capture.pieces])
+    for (const chunk of chunks) {
+      access.write(stateFileName(cut), chunk)
+      sums.update(chunk)
     }
   capture.release()
   return sums.encode()

@@ -42,7 +42,7 @@ export type TimingInputs = {
   now: number
   time: number
   storage: Storage
-  base: { manifest: Manifest } | null
+  snapshot: { manifest: Manifest } | null
   /** The bytes that the live files have after the snapshot, without `cuts.jsonl`. */
   grown: number
   free: number
@@ -59,13 +59,13 @@ export function causeOfCompaction(timing: Timing, inputs: TimingInputs): Compact
 }
 
 function causeOf({ paces, seen, known, buildMs, startedAt }: Timing, inputs: TimingInputs): CompactionCause | null {
-  const { storage, now, time, base, grown, isFull } = inputs
+  const { storage, now, time, snapshot, grown, isFull } = inputs
   const since = now - seen.at
   const after = (ms: number, cause: CompactionCause): CompactionCause | null => (since >= ms ? cause : null)
   if (storage.pending !== null)
     return after(Math.max(Math.min(paces.patience * 2 ** storage.misses, paces.calendar), 3 * buildMs), 'urgent')
   if (storage.cuts > 0 && since < paces.pause) return null
-  const { next = 'settled', position = 0, slack = 0 } = base?.manifest ?? {}
+  const { next = 'settled', position = 0, slack = 0 } = snapshot?.manifest ?? {}
   const hasPolicy = hasLimits(storage.policies)
   if (hasPolicy && storage.ruledAt > position) return 'urgent'
   const erasures = storage.open.filter(({ n, upTo }) => upTo > 0 || n <= known)

@@ -156,7 +156,7 @@ export function createRepairSource(context: ServerContext, servers: () => Server
   }
   return {
     bases,
-    cuts: async () => (await bases()).map((base) => base?.cut ?? 0),
+    cuts: async () => (await bases()).map((snapshot) => snapshot?.cut ?? 0),
     get name() {
       return name
     },

@@ -24,12 +24,12 @@ const BACKLOG_BYTES = 2 * PACES.piece
  */
 export function restOfBuild(
   storage: Storage,
-  begun: Pick<SchedulerInputs, 'base' | 'grown'>,
+  begun: Pick<SchedulerInputs, 'snapshot' | 'grown'>,
   grown: number,
   isFull: boolean,
 ): number {
   // What was written without the present policies says nothing about the speed of builds.
-  const isRoutine = hasLimits(storage.policies) && storage.ruledAt < (begun.base?.manifest.position ?? 0)
+  const isRoutine = hasLimits(storage.policies) && storage.ruledAt < (begun.snapshot?.manifest.position ?? 0)
   const hasLagged = isRoutine && begun.grown > BACKLOG_BYTES
   const isLagging = grown - begun.grown > (isRoutine ? begun.grown / 4 : Math.max(BACKLOG_BYTES, begun.grown))
   const isAwaited = storage.open.length > 0 || storage.misses > 0 || storage.pending?.built.length !== 0

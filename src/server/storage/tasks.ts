@@ -77,9 +77,11 @@ async function fetch(
   try {
     const { cluster } = engine.status()
     const [newest] = ((await unlessAborted(source.bases(), signal)) ?? [])
-      .filter((base) => base !== null)
-      .filter((base) => base.cluster === cluster && base.cut > (snapshots.archive.base?.cut ?? 0))
-      .filter((base) => state.storage.bases.every(({ cut, sha256 }) => cut !== base.cut || sha256 === base.sha256))
+      .filter((snapshot) => snapshot !== null)
+      .filter((snapshot) => snapshot.cluster === cluster && snapshot.cut > (snapshots.archive.base?.cut ?? 0))
+      .filter((snapshot) =>
+        state.storage.bases.every(({ cut, sha256 }) => cut !== snapshot.cut || sha256 === snapshot.sha256),
+      )
       .sort((a, b) => b.cut - a.cut)
     if (newest === undefined) return false
     const { cut, position, sha256 } = newest

@@ -59,9 +59,9 @@ export function createTools(host: StorageHost): (request: Request) => Promise<Da
 }
 
 function answerSnapshot(host: StorageHost): SnapshotReply | Refusal {
-  const base = snapshotOf(requireOpen(host).snapshots)
-  if (base === null) return refuse('not_found', 'this server has no base, because no cut has been agreed')
-  return { ...base, cluster: host.engine.status().cluster! }
+  const snapshot = snapshotOf(requireOpen(host).snapshots)
+  if (snapshot === null) return refuse('not_found', 'this server has no base, because no cut has been agreed')
+  return { ...snapshot, cluster: host.engine.status().cluster! }
 }
 
 function createReporter(host: StorageHost): (data: Data) => Promise<StorageReport> {

@@ -24,12 +24,12 @@ export type ErasureTest = (n: number, item: Data | null) => boolean
  * snapshot. Up to its snapshot, a server's files are complete, and no open job expires (K6). So a line that is missing
  * there was erased. After the snapshot, a line may be missing because the disk is full.
  */
-export function judgeLines(state: QueueState, base: OwnSnapshot): () => ErasureTest {
+export function judgeLines(state: QueueState, snapshot: OwnSnapshot): () => ErasureTest {
   const before = hiddenBy(CATALOG, state.storage)
   return () => {
     const after = hiddenBy(CATALOG, state.storage)
     return (n, item) => {
-      if (item === null && n <= base.position && hasErased(state.storage)) return true
+      if (item === null && n <= snapshot.position && hasErased(state.storage)) return true
       return before?.(PUBLICATIONS, n, item ?? {}) === true || after?.(PUBLICATIONS, n, item ?? {}) === true
     }
   }
@@ -54,7 +54,7 @@ export function sweepOf(storage: Storage): { mark: string; erasure: number; upTo
   const closed = open.filter(({ upTo }) => upTo === 0).length
   const cut = Math.max(0, ...storage.receipts.map((receipt) => (receipt.kind === 'user' ? receipt.cut : 0)))
   const ends = open.map(({ upTo }) => upTo || Number.POSITIVE_INFINITY)
-  if (cut > 0) ends.push(storage.bases.find((base) => base.cut >= cut)?.n ?? Number.POSITIVE_INFINITY)
+  if (cut > 0) ends.push(storage.bases.find((snapshot) => snapshot.cut >= cut)?.n ?? Number.POSITIVE_INFINITY)
   return { mark: `${erasure} ${closed}`, erasure, upTo: Math.max(...ends) }
 }
 

@@ -51,8 +51,8 @@ export async function findChangedFiles(
 }
 
 /** A server with a newer snapshot makes up for what is lost: the others fetch that snapshot. */
-const isLostFor = ({ base }: Folder, others: readonly Folder[]): boolean =>
-  !others.some((other) => other.manifest !== null && other.manifest.cut > (base?.cut ?? 0))
+const isLostFor = ({ snapshotId }: Folder, others: readonly Folder[]): boolean =>
+  !others.some((other) => other.manifest !== null && other.manifest.cut > (snapshotId?.cut ?? 0))
 
 async function checkLive(folder: Folder, others: readonly Folder[], lastBytes: number): Promise<ChangedFile[]> {
   const changed: ChangedFile[] = []
@@ -66,9 +66,13 @@ async function checkLive(folder: Folder, others: readonly Folder[], lastBytes: n
   return changed
 }
 
-async function checkManifest({ server, path, base, manifest, archive }: Folder): Promise<ChangedFile[]> {
-  if (base === null || (manifest !== null && sha256Of(await manifestBytes(path, base.cut)) === base.sha256)) return []
-  const name = manifestName(base.cut)
+async function checkManifest({ server, path, snapshotId, manifest, archive }: Folder): Promise<ChangedFile[]> {
+  if (
+    snapshotId === null ||
+    (manifest !== null && sha256Of(await manifestBytes(path, snapshotId.cut)) === snapshotId.sha256)
+  )
+    return []
+  const name = manifestName(snapshotId.cut)
   const file = `${ARCHIVE}/${name}`
   return [{ server, log: '', file, isLost: manifest === null, ...(!archive.has(name) && { isMissing: true }) }]
 }
@@ -99,8 +103,8 @@ async function checkArchive(
 }
 
 function findStrays(folder: Folder): ChangedFile[] {
-  const { server, base, manifest, archive, isStaging } = folder
-  if (base !== null && manifest === null) return []
+  const { server, snapshotId, manifest, archive, isStaging } = folder
+  if (snapshotId !== null && manifest === null) return []
   const named = new Set(archiveNames(folder))
   // Hidden files, such as .DS_Store, are those of the system.
   return [...archive.keys()]

@@ -91,11 +91,11 @@ export class SnapshotStore {
   }
 
   /** The snapshot, whether a purge is due, and how many bytes the live files have after the snapshot. */
-  get schedulerInputs(): { base: LocalSnapshot | null; isUnclean: boolean; grown: number } {
+  get schedulerInputs(): { snapshot: LocalSnapshot | null; isUnclean: boolean; grown: number } {
     const { manifest, base } = this.archive
     const grownIn = (log: string): number => this.#files.file(log).end - archivedOf(manifest, log).head.bytes
     const grown = this.#files.logs.reduce((sum, log) => sum + (log === CUTS_LOG ? 0 : grownIn(log)), 0)
-    return { base: manifest && { manifest, sha256: base!.sha256 }, isUnclean: this.#isUnclean, grown }
+    return { snapshot: manifest && { manifest, sha256: base!.sha256 }, isUnclean: this.#isUnclean, grown }
   }
 
   /** The bytes that are free on the disk now, with the reserve of a disk that counts as full. */

@@ -77,7 +77,7 @@ async function compareArchived(
   const key = [name, ...holders.map(({ server }) => server)].join()
   const reports = identical.get(key) ?? (await compareCopies(copies)).map(mustBeWhole)
   if (!reports.some(differs)) identical.set(key, reports)
-  const cutOf = ({ base }: Folder): number => base?.cut ?? 0
+  const cutOf = ({ snapshotId }: Folder): number => snapshotId?.cut ?? 0
   const lacking = folders.filter((one) => holders.every((holder) => cutOf(one) < cutOf(holder)))
   const behind = lacking.map(({ server }): FileReport => {
     const sha256 = createHash('sha256').digest('hex')

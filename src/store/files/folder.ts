@@ -26,7 +26,7 @@ export type Folder = {
   path: string
   /** The states of the live files at the last checkpoint; none if no checkpoint can be read. */
   stated: Record<string, FileState>
-  base: { cut: number; sha256: string } | null
+  snapshotId: { cut: number; sha256: string } | null
   /** From any server that has a good copy. Null if none has, or if there is no snapshot. */
   manifest: Manifest | null
   /** By the name of the log. */
@@ -56,26 +56,26 @@ export async function readFolders(dataDir: string, servers: readonly string[]): 
   const folders = await Promise.all(servers.map((server) => readFolder(server, join(dataDir, server))))
   for (const folder of folders)
     folder.manifest ??=
-      folders.find((one) => one.manifest && one.base?.sha256 === folder.base?.sha256)?.manifest ?? null
+      folders.find((one) => one.manifest && one.snapshotId?.sha256 === folder.snapshotId?.sha256)?.manifest ?? null
   return folders
 }
 
 async function readFolder(server: string, path: string): Promise<Folder> {
   for (;;) {
-    const { stated, base } = await readSaved(path)
+    const { stated, snapshotId } = await readSaved(path)
     const inner = await readdir(privateFolder(path)).catch((): string[] => [])
     // Between the commit of a switch and its end, the live file that counts is in the staging folder.
-    const staged = base === null ? [] : await logsIn(join(privateFolder(path), `cut-${base.cut}`), '.live')
+    const staged = snapshotId === null ? [] : await logsIn(join(privateFolder(path), `cut-${snapshotId.cut}`), '.live')
     const live = new Map([...(await logsIn(path, '.jsonl')), ...staged])
     const archive = new Map(await filesIn(join(path, ARCHIVE), () => true))
-    const manifest = base === null ? null : await manifestIn(path, base)
+    const manifest = snapshotId === null ? null : await manifestIn(path, snapshotId)
     const isStaging = inner.some((name) => /^cut-\d+$/.test(name))
-    if ((await readSaved(path)).base?.cut === base?.cut)
-      return { server, path, stated, base, manifest, live, archive, isStaging }
+    if ((await readSaved(path)).snapshotId?.cut === snapshotId?.cut)
+      return { server, path, stated, snapshotId, manifest, live, archive, isStaging }
   }
 }
 
-async function readSaved(path: string): Promise<Pick<Folder, 'stated' | 'base'>> {
+async function readSaved(path: string): Promise<Pick<Folder, 'stated' | 'snapshotId'>> {
   for (const name of ['server.json', 'log.json']) {
     const saved = await readFile(join(privateFolder(path), name), 'utf8')
       .then(readChecked)
@@ -83,14 +83,14 @@ async function readSaved(path: string): Promise<Pick<Folder, 'stated' | 'base'>>
     if (isMap(saved) && isMap(saved.files))
       return {
         stated: saved.files as Folder['stated'],
-        base: isMap(saved.base) ? (saved.base as Folder['base']) : null,
+        snapshotId: isMap(saved.base) ? (saved.base as Folder['snapshotId']) : null,
       }
   }
-  return { stated: {}, base: await guessSnapshot(path) }
+  return { stated: {}, snapshotId: await guessSnapshot(path) }
 }
 
 /** For a folder without a checkpoint, such as a copy of the public files alone. */
-async function guessSnapshot(path: string): Promise<Folder['base']> {
+async function guessSnapshot(path: string): Promise<Folder['snapshotId']> {
   const cuts = (await namesIn(join(path, ARCHIVE))).map((name) => Number(/^manifest-(\d+)\.json$/.exec(name)?.[1] ?? 0))
   const cut = Math.max(0, ...cuts)
   return cut === 0 ? null : { cut, sha256: sha256Of(await manifestBytes(path, cut)) }
@@ -99,7 +99,7 @@ async function guessSnapshot(path: string): Promise<Folder['base']> {
 export const manifestBytes = (path: string, cut: number): Promise<Buffer> =>
   readFile(join(path, ARCHIVE, manifestName(cut))).catch(ifMissing(Buffer.alloc(0)))
 
-async function manifestIn(path: string, { cut, sha256 }: NonNullable<Folder['base']>): Promise<Manifest | null> {
+async function manifestIn(path: string, { cut, sha256 }: NonNullable<Folder['snapshotId']>): Promise<Manifest | null> {
   const bytes = await manifestBytes(path, cut)
   try {
     return sha256Of(bytes) === sha256 ? readManifest(bytes) : null
@@ -127,14 +127,14 @@ async function filesIn(
 }
 
 /** The names of the files that a folder's archive must have. */
-export const archiveNames = ({ base, manifest }: Folder): string[] =>
-  base === null ? [] : [manifestName(base.cut), ...(manifest === null ? [] : filesOf(manifest).keys())]
+export const archiveNames = ({ snapshotId, manifest }: Folder): string[] =>
+  snapshotId === null ? [] : [manifestName(snapshotId.cut), ...(manifest === null ? [] : filesOf(manifest).keys())]
 
 /** It changes with every step of a switch, and when a repair replaces a file, but not when lines are appended. */
 export const stampOf = (folders: readonly Folder[]): string =>
   JSON.stringify(
-    folders.map(({ base, archive, live, isStaging }) => [
-      base,
+    folders.map(({ snapshotId, archive, live, isStaging }) => [
+      snapshotId,
       isStaging,
       [...archive.values()],
       [...live.values()].map(({ path, inode }) => [path, inode]),

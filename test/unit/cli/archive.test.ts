@@ -202,8 +202,8 @@ test('a bad result counts only if no server has switched meanwhile', async (t) =
   const [data, history] = [temporaryFolder(t), trimmed()]
   save(history, data)
   const seen: number[] = []
-  const examine = async ([first]: readonly { base: { cut: number } | null }[]): Promise<void> => {
-    if (seen.push(first!.base!.cut) > 1) return
+  const examine = async ([first]: readonly { snapshotId: { cut: number } | null }[]): Promise<void> => {
+    if (seen.push(first!.snapshotId!.cut) > 1) return
     history.cut()
     save(history, data)
   }

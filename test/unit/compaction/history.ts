@@ -73,7 +73,17 @@ export class History {
     const well = { canWrite: true, isBehind: false, isUnclean: false, isFull: false, grown: 0, free: 1 << 30 }
     const base = this.base && { manifest: this.base, sha256: 'same' }
     const { storage, level } = this.state
-    return { ...alone, ...well, base, storage, level, position: this.all.length, now, time: this.time, ...more }
+    return {
+      ...alone,
+      ...well,
+      snapshot: base,
+      storage,
+      level,
+      position: this.all.length,
+      now,
+      time: this.time,
+      ...more,
+    }
   }
 
   /** A cut after a server has measured only so much time, whatever `time` shows. */

@@ -10,7 +10,7 @@ test('a build rests unless the disk is full, somebody waits for it, or builds fa
   storage.policies.default = { ms: 0, bytes: MIB }
   const rests = (position: number, before: number, now: number, isFull = false, more = {}): boolean => {
     const base = { manifest: { position }, sha256: '' } as never
-    return restOfBuild({ ...storage, ...more } as never, { base, grown: before * MIB }, now * MIB, isFull) > 0
+    return restOfBuild({ ...storage, ...more } as never, { snapshot: base, grown: before * MIB }, now * MIB, isFull) > 0
   }
   assert.equal(rests(20, 30, 35), true, 'a usual cut')
   assert.equal(rests(20, 30, 30, true), false, 'a full disk')

@@ -32,7 +32,7 @@ async function hasArrived(dataDir: string, { position, offsets }: End): Promise<
     const [before, offset = 0] = offsets.find(([{ log }]) => log === file.log) ?? []
     const start = file.start + (before?.from === file.from ? offset - before.start : 0)
     try {
-      for await (const lines of linesIn({ ...file, pieces: [], start }, () => {})) {
+      for await (const lines of linesIn({ ...file, segments: [], start }, () => {})) {
         const first = lines.find(({ n }) => n >= position)
         if (first?.n === position) return true
         if (first !== undefined) break

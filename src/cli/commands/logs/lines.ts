@@ -26,16 +26,16 @@ export const maySwitchCause = (error: unknown): boolean =>
  */
 export async function* linesIn(file: LogFile, onBytes: (bytes: number) => void): AsyncGenerator<Line[], number> {
   const { log, path, bytes } = file
-  for (const piece of file.pieces) yield* split(log, piece.paths[0]!, chunksOfSegment(piece), onBytes)
+  for (const segment of file.segments) yield* split(log, segment.paths[0]!, chunksOfSegment(segment), onBytes)
   return bytes - (yield* split(log, path, chunksOfLive(file), onBytes))
 }
 
 /** Removed lines leave gaps in a segment, so only its checksums can show that a line is lost. */
-async function* chunksOfSegment(piece: LogFile['pieces'][number]): AsyncGenerator<Buffer> {
-  const sums = BlockSums.from(piece).snapshot()
-  for (let at = 0; at < piece.bytes; at += CHUNK_BYTES) {
-    const read = await readRight(piece.paths, sums, at, Math.min(at + CHUNK_BYTES, piece.bytes))
-    if (read === null) throw new Damage(`archive/${piece.name} is missing or damaged on every server`)
+async function* chunksOfSegment(segment: LogFile['segments'][number]): AsyncGenerator<Buffer> {
+  const sums = BlockSums.from(segment).snapshot()
+  for (let at = 0; at < segment.bytes; at += CHUNK_BYTES) {
+    const read = await readRight(segment.paths, sums, at, Math.min(at + CHUNK_BYTES, segment.bytes))
+    if (read === null) throw new Damage(`archive/${segment.name} is missing or damaged on every server`)
     yield read.bytes
   }
 }

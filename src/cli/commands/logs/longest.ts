@@ -10,7 +10,7 @@ import { Failure } from '../../failure.ts'
 export type LogFile = {
   log: string
   /** Each with the paths of its copies. */
-  pieces: (Segment & { paths: string[] })[]
+  segments: (Segment & { paths: string[] })[]
   /** The live file has the lines after position `from`, in its bytes from `start` to `bytes`. Later ones are ignored. */
   from: number
   path: string
@@ -32,17 +32,17 @@ export type Longest = {
 export const copiesOf = (folders: readonly Folder[], name: string): string[] =>
   folders.map(({ path }) => join(path, ARCHIVE, name))
 
-export const bytesOf = ({ pieces, start, bytes }: LogFile): number =>
-  pieces.reduce((sum, piece) => sum + piece.bytes, bytes - start)
+export const bytesOf = ({ segments, start, bytes }: LogFile): number =>
+  segments.reduce((sum, segment) => sum + segment.bytes, bytes - start)
 
 /** @throws {Damage} if no server has the manifest of the newest snapshot */
 export async function longestFiles(dataDir: string): Promise<Longest> {
   const folders = await readFolders(dataDir, await serversIn(dataDir))
-  const [newest] = folders.toSorted((a, b) => (b.base?.cut ?? 0) - (a.base?.cut ?? 0))
+  const [newest] = folders.toSorted((a, b) => (b.snapshotId?.cut ?? 0) - (a.snapshotId?.cut ?? 0))
   const manifest = newest?.manifest ?? null
-  if (newest?.base != null && manifest === null) {
+  if (newest?.snapshotId != null && manifest === null) {
     if (stampOf(await readFolders(dataDir, await serversIn(dataDir))) !== stampOf(folders)) return longestFiles(dataDir)
-    throw new Damage(`${join(newest.path, ARCHIVE, manifestName(newest.base.cut))} is missing or damaged`)
+    throw new Damage(`${join(newest.path, ARCHIVE, manifestName(newest.snapshotId.cut))} is missing or damaged`)
   }
   const logs = new Set([...folders.flatMap(({ live }) => [...live.keys()]), ...Object.keys(manifest?.files ?? {})])
   const files = await Promise.all([...logs].sort().map((log) => longestOf(folders, manifest, log)))
@@ -52,7 +52,7 @@ export async function longestFiles(dataDir: string): Promise<Longest> {
 async function longestOf(folders: readonly Folder[], manifest: Manifest | null, log: string): Promise<LogFile> {
   const { pieces: segments, from } = archivedOf(manifest, log)
   const copies = segments.map((segment) => ({ ...segment, paths: copiesOf(folders, segment.name) }))
-  let longest: LogFile = { log, pieces: copies, from, path: '', start: 0, bytes: 0, inode: null }
+  let longest: LogFile = { log, segments: copies, from, path: '', start: 0, bytes: 0, inode: null }
   for (const folder of folders) {
     const found = folder.live.get(log)
     if (found === undefined) continue

@@ -65,8 +65,8 @@ async function mergeAfter(
   take: Take,
 ): Promise<End> {
   const sources = files.map((file): Source => {
-    const pieces = file.pieces.filter(({ last }) => last > after)
-    return { file, groups: linesIn({ ...file, pieces }, onBytes), lines: [], at: 0 }
+    const segments = file.segments.filter(({ last }) => last > after)
+    return { file, groups: linesIn({ ...file, segments }, onBytes), lines: [], at: 0 }
   })
   const offsets: [LogFile, number][] = []
   const refill = async (source: Source): Promise<void> => {
