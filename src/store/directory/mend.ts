@@ -204,6 +204,8 @@ function fileRepair({ directory, logger, changes, onFull }: MendOptions, { log, 
       source,
       onBytes,
       onWrongBytes() {
+        // With only a digest, the file begins again, and what has come so far is worth nothing.
+        if ('sha256' in state) repair.progress = 0
         if (!hasComplained)
           logger.error(
             `the bytes of ${log}.jsonl from ${source.name} do not match the checkpoint; asking another server`,

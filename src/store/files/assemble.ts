@@ -1,7 +1,7 @@
 /**
  * Puts a file together whose checksums are known, from blocks on this disk and from the other servers. Every repair and
- * every fetch does this through `fillChunk`, which writes only blocks that match. So work that is interrupted at any
- * moment loses no right block, and the next attempt goes on from there.
+ * every fetch does this through `fillChunk`, which writes only blocks that match. So work that is interrupted loses
+ * only the blocks of one chunk that it has just fetched, and the next attempt goes on from there.
  */
 import { constants } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'

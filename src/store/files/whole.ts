@@ -6,7 +6,7 @@ import { channelIn, type LogDeclaration } from '../../protocol/logs.ts'
 import type { Query } from '../../protocol/service.ts'
 import type { Index, Range, Readable } from './lines.ts'
 
-/** All lines that a server has of a log, as of one moment. Its offsets mean nothing to another `Whole`. */
+/** All lines that a server has of a log, as of one moment. Its offsets mean nothing to another `WholeLog`. */
 export type WholeLog = Readable & {
   declared: LogDeclaration
   /** What the snapshot says of the log; missing without a snapshot. */

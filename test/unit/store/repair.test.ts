@@ -123,3 +123,17 @@ test('a repair waits while the disk is full', async (t) => {
   await repairFrom(honest)
   assert.equal(seen.full, 1)
 })
+
+test('wrong bytes are no progress, so a server gives up a file that the others have compacted', async () => {
+  const { inside } = damaged(flipped(5), BY_DIGEST)
+  const directory = join(inside, '..')
+  let rounds = 0
+  const give = async (_: string, from: number, to: number) => {
+    if (from === 0) assert.ok(++rounds < 40, 'the repair goes on for ever')
+    return lying(from, to)
+  }
+  const options = { directory, logger, changes: createChanges(logger), onFull() {} }
+  const damages = [{ of: 'file' as const, log: 'logins', state: BY_DIGEST, text: 'logins.jsonl differs' }]
+  const source = { name: 'server-2', give, next() {}, cuts: async () => [3] }
+  assert.equal(await repairDamage(options, damages, undefined, source), false)
+})
