@@ -301,7 +301,9 @@ export class CallTable {
     const late = `no reply to ${envelope.service} in time`
     if (this.#options.isConnected?.() === false)
       return new CallError('timeout', `${late}: there is no connection to a broker`, true)
-    return new CallError('timeout', refusal ? `${late}: ${refusal.description}` : late, true, refusal?.reason)
+    // An attempt after the refusal may have reached a worker.
+    const reason = refusal?.reason === 'no_worker' ? undefined : refusal?.reason
+    return new CallError('timeout', refusal ? `${late}: ${refusal.description}` : late, true, reason)
   }
 
   #isLost({ calls, broker, sentAt, isCut }: Batch, now: number): boolean {

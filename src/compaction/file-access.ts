@@ -55,10 +55,9 @@ export const endOf = (chunk: Buffer, position: number): number =>
 export type Line = Span & { n: number; time: number; log: string; fields: Data }
 
 export function* linesIn(catalog: LogCatalog, file: string, blob: Buffer): Generator<Line> {
-  const { messages, channel, authors } = catalog.of(file)
-  // A message ends in a text or payload that may be long, and is not looked at. This field shows that the rest was
-  // read.
-  const telling = messages && (channel ?? authors[0])
+  const { messages, channel, mentions, authors } = catalog.of(file)
+  // A message ends in a text or payload that may be long, and is not looked at. The last name must precede it.
+  const telling = messages && (channel ?? mentions?.at(-1) ?? authors[0])
   for (let start = 0, end = 0; start < blob.length; start = end) {
     end = blob.indexOf(NEWLINE, start) + 1
     const n = positionAt(blob, start)
