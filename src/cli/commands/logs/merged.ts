@@ -6,7 +6,6 @@
 
 import { RULES_LOG } from '../../../protocol/levels.ts'
 import { PASSWORDS_LOG } from '../../../protocol/names.ts'
-import { CATALOG } from '../../../services/logs.ts'
 import { stampOf } from '../../../store/files/folder.ts'
 import { keepPayloads } from '../../../store/files/item.ts'
 import { damageAt, type Line, linesIn, maySwitchCause, parseEvent } from './lines.ts'
@@ -112,6 +111,7 @@ export async function mergeEvents(
   take: (event: MergedEvent) => Promise<void> | undefined,
 ): Promise<End> {
   const [current, isRemoved] = await throughSwitches(longest, async (one) => [one, await findRemoved(one)] as const)
+  const { CATALOG } = await import('../../../services/logs.ts')
   return mergeLines(current, onBytes, ({ text, log, path, number }) => {
     const event = parseEvent(text)
     if (event === null) throw damageAt(path, number)

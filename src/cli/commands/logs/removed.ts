@@ -15,8 +15,6 @@ import { WINDOW_POSITIONS } from '../../../core/writes/window.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Application } from '../../../protocol/service.ts'
 import { CUTS_LOG, type Erasure, type Subject } from '../../../protocol/storage.ts'
-import { PUBLICATIONS } from '../../../services/publication.ts'
-import { QUEUES_LOG } from '../../../services/queues/logs.ts'
 import { readRight } from '../../../store/files/folder.ts'
 import { linesIn, parseEvent } from './lines.ts'
 import { copiesOf, Damage, type Longest } from './longest.ts'
@@ -28,6 +26,7 @@ export async function findRemoved(longest: Longest): Promise<IsRemoved> {
   const { manifest, files } = longest
   if (manifest === null && !files.some(({ log }) => log === CUTS_LOG)) return () => false
   const app = (await import('../../../services/index.ts')).createApplication()
+  const { catalog } = app
   const erasures = await openErasures(app, longest)
   const floors = new Map(ownLogs(app).map((log) => [log, new Map(archivedOf(manifest, log).floors)]))
   const authors = new Authors(manifest)
@@ -36,18 +35,19 @@ export async function findRemoved(longest: Longest): Promise<IsRemoved> {
     hasQueues: () => true,
     mayHaveWritten: (user, channel, n) => authors.mayHaveWritten(user, channel, n),
     shared: manifest?.shared ?? [],
-    isGone: (channel, n) => n <= (floors.get(PUBLICATIONS)!.get(channel) ?? 0),
+    isGone: (channel, n) => n <= (floors.get(catalog.publications)!.get(channel) ?? 0),
   }
-  const erasing = erasures.length === 0 ? null : new Erasing(app.catalog, erasures, jobs)
-  const spans = new QueueSpans(app.catalog.jobs, manifest?.queues ?? [])
+  const erasing = erasures.length === 0 ? null : new Erasing(catalog, erasures, jobs)
+  const spans = new QueueSpans(catalog.jobs, manifest?.queues ?? [])
   return (log, fields, text) => {
     const own = floors.get(log)
     if (own === undefined) return false
     const { n } = fields
     const blob = Buffer.from(erasing === null ? '' : `${text}\n`)
     const line = { n, log, fields, time: Number(fields.time), blob, start: 0, end: blob.length }
-    if (log === QUEUES_LOG && n > (manifest?.position ?? 0)) spans.note(line)
-    const owner = log === QUEUES_LOG ? spans.channelOf(line) : log === PUBLICATIONS ? String(fields.channel) : ALL
+    if (log === catalog.jobs.log && n > (manifest?.position ?? 0)) spans.note(line)
+    const owner =
+      log === catalog.jobs.log ? spans.channelOf(line) : log === catalog.publications ? String(fields.channel) : ALL
     return erasing?.find(log, line, owner) !== undefined || n <= Math.max(own.get(owner) ?? 0, own.get(ALL) ?? 0)
   }
 }
