@@ -13,7 +13,7 @@ import { Refused } from '../own-request.ts'
 import { catchUp, request, type StorageHost } from './host.ts'
 import type { OpenDirectory } from './open-directory.ts'
 import { checkFields, type ToolCall, wrong } from './requests.ts'
-import { requireOpen, surveyFiles } from './surveys.ts'
+import { requireOpen, type SurveyQuestion, surveyFiles } from './surveys.ts'
 
 /** How far a confirmed time may be from this server's, ms. It is older while the operator thinks. */
 const [MOST_AHEAD_MS, MOST_BEHIND_MS] = [10_000, 600_000]
@@ -60,7 +60,7 @@ export async function answerTime(
 async function preview(host: StorageHost, time: number, signal: AbortSignal): Promise<TimePreview> {
   const opened = requireOpen(host)
   const { storage } = opened.state
-  const question = { rules: storage.policies, dates: confirmed(storage, opened.position(), time) }
+  const question: SurveyQuestion = { policies: storage.policies, dates: confirmed(storage, opened.position(), time) }
   const found = hasLimits(storage.policies) ? await surveyFiles(host, question, signal) : null
   const { lines = 0, bytes = 0 } = found?.goes ?? {}
   const room = { roomBytes: lines === 0 ? 0 : found!.room, freeBytes: await opened.snapshots.free() }
