@@ -10,7 +10,7 @@ import { applyMutant } from './mutants.ts'
 import type { Trial } from './trials.ts'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
-const PARTS = ['src/core', 'src/protocol', 'src/services', 'src/broker', 'src/platform', 'sim']
+const PARTS = ['src/core', 'src/compaction', 'src/protocol', 'src/services', 'src/broker', 'src/platform', 'sim']
 /**
  * Nearly all objects of a simulation live for milliseconds, so a large young generation saves copying them. Most
  * processes end before inlining has repaid its time in the compiler.
