@@ -177,13 +177,13 @@ function asSent(issue: z.core.$ZodIssue, sent: readonly [other: string, own: str
 
 /**
  * The JSON schema of the fields with all their names. Alternative names are marked as deprecated, so that new clients
- * do not use them.
+ * do not use them, and `x-same-as` has the field's own name.
  */
 function describeNames(fields: z.ZodObject, names: readonly [other: string, own: string][]) {
   const { $schema: _, ...json } = z.toJSONSchema(fields, { io: 'input' })
   const more = names.map(([other, own]) => [
     other,
-    { ...Object(json.properties?.[own]), description: `the same as ${own}`, deprecated: true },
+    { ...Object(json.properties?.[own]), description: `the same as ${own}`, deprecated: true, 'x-same-as': own },
   ])
   return { ...json, properties: { ...json.properties, ...Object.fromEntries(more) } }
 }

@@ -43,6 +43,7 @@ export type JsonSchema = {
   required?: string[]
   description?: string
   deprecated?: boolean
+  'x-same-as'?: unknown
 }
 
 /** Describes a field by its JSON schema, which may be a worker's, and malformed. */
@@ -52,7 +53,7 @@ export const fieldOf = (name: string, schema: JsonSchema, required: boolean): Fi
   itemTypes: new Set(variants(schema).flatMap(({ items }) => (items == null ? [] : [...typesOf(items)]))),
   required,
   alias: schema.deprecated === true,
-  ownName: (schema.deprecated === true && /^the same as (\S+)$/.exec(schema.description ?? '')?.[1]) || name,
+  ownName: typeof schema['x-same-as'] === 'string' ? schema['x-same-as'] : name,
   description: typeof schema.description === 'string' ? schema.description : '',
 })
 

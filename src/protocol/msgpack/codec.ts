@@ -6,7 +6,7 @@
 import { Unpackr } from 'msgpackr'
 import { type Layout, REQUESTS } from '../payload/fields.ts'
 import { withoutMeaningless } from './extensions.ts'
-import { isAboutExtension, scan } from './scan.ts'
+import { scan } from './scan.ts'
 import { decodeAround } from './split-payloads.ts'
 import { toPayload } from './to-json.ts'
 import { FIXEXT1 } from './values.ts'
@@ -52,8 +52,7 @@ const readPayload = (bytes: Buffer, start: number, end: number): unknown =>
   bytes[start] === FIXEXT1 && bytes[start + 1] === 0 ? undefined : toPayload(bytes, start, end, true)
 
 function decodeLeniently(bytes: Uint8Array): unknown {
-  const wrong = scan(bytes, true)
-  if (wrong === null || !isAboutExtension(wrong)) return unpack(bytes, wrong)
+  if (scan(bytes, true) === null) return unpack(bytes, null)
   const plain = withoutMeaningless(bytes)
   return unpack(plain, scan(plain, true))
 }

@@ -102,11 +102,7 @@ function nanosecondsOf(bytes: Uint8Array, type: number, end: number): number {
   return type === 0xd7 ? view.getUint32(end - 8) >>> 2 : view.getUint32(end - 12)
 }
 
-const NO_EXTENSIONS = 'extension types other than timestamps are not allowed'
 const BAD_TIMESTAMP = 'a timestamp (extension type -1) must have'
-
-/** Whether `scan` has given this reason for an extension. */
-export const isAboutExtension = (why: string): boolean => why.startsWith(NO_EXTENSIONS) || why.startsWith(BAD_TIMESTAMP)
 
 /** msgpackr's `new Packr()` writes maps with this extension. */
 const RECORD = 0x72
@@ -122,7 +118,7 @@ function aboutExtension(bytes: Uint8Array, at: number): string {
     return `${BAD_TIMESTAMP} the form fixext 4, fixext 8, or ext 8 with 12 bytes, got ${form}`
   }
   const advice = type === RECORD ? '; with msgpackr, set useRecords: false' : ''
-  return `${NO_EXTENSIONS}, got type ${(type << 24) >> 24}${advice}`
+  return `extension types other than timestamps are not allowed, got type ${(type << 24) >> 24}${advice}`
 }
 
 const NOT_TEXT = 'a text is not UTF-8'

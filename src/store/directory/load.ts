@@ -28,7 +28,10 @@ import { loadWindow } from './window.ts'
 const CHUNK_BYTES = 4 << 20
 
 /** Damage, with file and place. It affects the whole directory, the journal, the snapshot, or one live file. */
-export type Damage = { of: 'all' | 'journal' | 'snapshot'; text: string } | ({ of: 'file' } & DamagedFile)
+export type Damage = { of: 'all' | 'journal'; text: string } | DamagedSnapshot | ({ of: 'file' } & DamagedFile)
+
+/** If the manifest is damaged, the state file has not been checked. */
+export type DamagedSnapshot = { of: 'snapshot'; isManifest: boolean; text: string }
 
 /** Gives a live file by its log, or a file of `archive/` by its name. */
 export type LentFiles = (name: string) => Readable | null
@@ -99,7 +102,7 @@ export async function checkDirectory(
     checked.archive = await Archive.open(directory, stated.base)
     checked.stateFile = await readSnapshotState(app, checked.archive)
   } catch (error) {
-    damages.push({ of: 'snapshot', text: await textOfDamage(error, files) })
+    damages.push({ of: 'snapshot', isManifest: checked.archive.base === null, text: await textOfDamage(error, files) })
   }
   return checked
 }

@@ -34,7 +34,7 @@ import { segmentPath } from '../journal/segments.ts'
 import { movablePaths, moveAside } from './aside.ts'
 import type { Changes } from './changes.ts'
 import { SAVED_FILE, writeSaved } from './format.ts'
-import type { Damage, Loaded } from './load.ts'
+import type { Damage, DamagedSnapshot, Loaded } from './load.ts'
 
 const AGAIN_MS = 500
 /** After so many attempts without progress, a server that has the same snapshot would have answered. */
@@ -121,9 +121,9 @@ export async function repairDamage(
   source: RepairSource,
 ): Promise<boolean> {
   const { directory, logger, changes } = options
-  const ofSnapshot = damages.find(({ of }) => of === 'snapshot')
+  const ofSnapshot = damages.find((damage) => damage.of === 'snapshot')
   const repairs = ofSnapshot
-    ? [snapshotRepair(options, snapshot!, ofSnapshot.text)]
+    ? [snapshotRepair(options, snapshot!, ofSnapshot)]
     : damages.filter((damage) => damage.of === 'file').map((file) => fileRepair(options, file))
   for (const { name, text } of repairs) {
     changes.found(name, text)
@@ -160,7 +160,8 @@ export async function resumeRepair(options: MendOptions, damages: readonly Damag
 }
 
 /** Fetches the manifest and the state file, as far as they are damaged. */
-function snapshotRepair({ directory, logger, onFull }: MendOptions, snapshot: SnapshotId, text: string): Repair {
+function snapshotRepair(options: MendOptions, snapshot: SnapshotId, { isManifest, text }: DamagedSnapshot): Repair {
+  const { directory, logger, onFull } = options
   const [manifest, stateFile] = [manifestName(snapshot.cut), stateFileName(snapshot.cut)]
   const mend = async (source: RepairSource): Promise<boolean> => {
     const replace = async (name: string): Promise<void> => {
@@ -181,7 +182,7 @@ function snapshotRepair({ directory, logger, onFull }: MendOptions, snapshot: Sn
     await replace(stateFile)
     return true
   }
-  const name = shownName(text.includes(manifest) ? manifest : stateFile)
+  const name = shownName(isManifest ? manifest : stateFile)
   return { name, text, progress: 0, attempt: (source) => retryWhenFull(() => mend(source), onFull) }
 }
 

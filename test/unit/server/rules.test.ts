@@ -65,7 +65,7 @@ function requests(): unknown {
   const bare = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(bare)
     if (!isMap(value)) return value
-    const { description: _, summary: __, ...rest } = value
+    const { description: _, summary: __, 'x-same-as': ___, ...rest } = value
     return Object.entries(rest).map(([key, inner]) => [key, bare(inner)])
   }
   return bare(writing.map(({ name, parameters }) => ({ name, parameters })))

@@ -18,6 +18,7 @@ import { after, type TestContext, test } from 'node:test'
 import { StartError } from '../../../src/platform/base/start-error.ts'
 import { DamageError } from '../../../src/platform/disk/damage.ts'
 import { DamagedFile } from '../../../src/store/archive/file-access.ts'
+import { createChanges } from '../../../src/store/directory/changes.ts'
 import { type Guard, guardFiles } from '../../../src/store/directory/guard.ts'
 import { MovedError } from '../../../src/store/files/moved.ts'
 import { waitFor } from '../../support/cluster.ts'
@@ -42,6 +43,7 @@ import {
 import {
   keepInMemory,
   logged,
+  logger,
   newDirectory,
   open,
   removeDirectories,
@@ -382,7 +384,9 @@ test('a start fetches a damaged manifest or snapshot, and without other servers 
       (error) => error instanceof StartError && error.message.includes(`archive/${names[0]}`),
     )
     assert.deepEqual(publicFiles(own), damaged)
-    const server = await open(own, { others: othersOf(giver) })
+    const changes = createChanges(logger, 0)
+    const server = await open(own, { others: othersOf(giver), changes })
+    assert.equal(changes.list()[0]?.log, `archive/${names[0]}`)
     assert.deepEqual(publicFiles(own), publicFiles(directory))
     assert.deepEqual(essenceOf(server), essenceOf(giver))
     await server.close()

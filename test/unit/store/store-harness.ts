@@ -111,6 +111,7 @@ export type ServerOptions = {
   cacheAfterBytes?: number
   guard?: (options: MendOptions, files: PublicFiles, archive?: Archive) => Guard
   onFailure?: (error: Error) => void
+  changes?: MendOptions['changes']
 }
 
 let lives = 0
@@ -129,7 +130,7 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
     logger,
     onFailure,
     onFull,
-    changes: createChanges(logger, 0),
+    changes: options.changes ?? createChanges(logger, 0),
     others,
     segmentBytes,
     checkedAtOnce,
