@@ -44,6 +44,8 @@ export const REASONS = [
   'disk_full',
   /** The server would refuse the request, but cannot be certain that its state is recent enough. */
   'uncertain',
+  /** With `full`: the servers hold too many jobs. Without a reason, `full` means that a queue is at its `limit`. */
+  'no_memory',
   'unknown_queue',
   /** The channel has no queue, and the queue with its name reads another channel. */
   'other_channel',

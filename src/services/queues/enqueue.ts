@@ -56,7 +56,7 @@ export const enqueue = orderedService({
     if (limited && channel.queues.some(isAtLimit)) return refused('full')
     const isDelayed = fields.due !== undefined && fields.due > now
     const lack = lackOfRoom(state, channel.queues, isDelayed, keyOf(key))
-    if (lack !== null) return { refusal: refuse('full', noRoomFor(lack, isDelayed)) }
+    if (lack !== null) return { refusal: refuse('full', noRoomFor(lack, isDelayed), 'no_memory') }
     return {
       body: {
         user: user ?? undefined,

@@ -47,7 +47,8 @@ test('a cluster with more jobs from an earlier level works on, and its limit fol
   const { bench, add, take } = setUp(1_500_000, LEVELS.safeDeletion)
   for (let i = 0; i < 1500; i++) assert.equal(add({ delay_ms: 1000 }).status, 'OK')
   bench.call('(rules)', { level: LEVELS.fairAttempts })
-  assert.equal(add({ delay_ms: 1000 }).code, 'full')
+  const { code, reason } = add({ delay_ms: 1000 })
+  assert.deepEqual([code, reason], ['full', 'no_memory'])
   assert.equal(add().n, take().jobs[0].n)
   assert.equal(bench.state.queues.sizes.entries, 1_521_500)
   bench.state.queues.entries -= 1_500_000
