@@ -22,7 +22,7 @@ import { runStorm, type Storm } from './storm.ts'
 import { isClean, judge, type Verdict } from './verdict.ts'
 
 export type ChaosOptions = {
-  /** Whether there are rules and erasures. Without them, no position may be missing. */
+  /** Whether there are retention policies and erasures. Without them, no position may be missing. */
   forgets: boolean
   minutes: number
   /** If set, the run ends when so many jobs have passed the pipeline. It has two brokers, and kills them too. */
@@ -122,7 +122,7 @@ async function settle(
   return { failures, directories }
 }
 
-/** The position of the last cut, by the first server's `cuts.jsonl`. */
+/** The position of the last compaction, by the first server's `cuts.jsonl`. */
 const lastCutIn = (files: PublicFiles): number =>
   (linesOf(files, Object.keys(files)[0]!, 'cuts.jsonl').findLast(({ op }) => op === 'cut')?.n as number) ?? 0
 

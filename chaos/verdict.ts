@@ -14,7 +14,7 @@ export type Verdict = Findings & {
  * @param operations the requests of all clients
  * @param files the public files, once the cluster is whole and idle
  * @param isByClock false if a log has decided the order
- * @param base the position of the last cut. It excuses gaps between positions, but no missing operation.
+ * @param base the position of the last compaction. It excuses gaps between positions, but no missing operation.
  */
 export function judge(operations: readonly Operation[], files: PublicFiles, isByClock = true, base = 0): Verdict {
   const verdict: Verdict = { lost: [], doubled: [], phantom: [], misplaced: [], disorder: [], equal: areEqual(files) }

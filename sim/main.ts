@@ -1,7 +1,7 @@
 /**
  * `npm run sim -- --seeds 1000` runs seeds on all cores. `--from S` begins at seed S, `--hours H` stops after that time,
- * `--profile P` sets the weather, `--queues` gives every seed queues, `--cuts` gives it rules and erasures, `--mixed`
- * an upgrade, and `--first` stops at the first failure. `--rage MS` says how long the faults last.
+ * `--profile P` sets the weather, `--queues` gives every seed queues, `--cuts` gives it retention policies and
+ * erasures, `--mixed` an upgrade, and `--first` stops at the first failure. `--rage MS` says how long the faults last.
  *
  * `--seed S` replays one seed and prints what led to its failure, if it fails. `--trace FILE` writes all of its events: for
  * the console's Lab if the name ends in `.json`, otherwise for ShiViz.

@@ -24,7 +24,7 @@ function readDirectories(dataDir: string): PublicFiles {
   return directories
 }
 
-/** Each public file with its pieces in front of it. */
+/** Each public file with its segments in front of it. */
 export function wholeFilesOf(directories: PublicFiles): PublicFiles {
   const joined = (files: Record<string, Buffer>): Record<string, Buffer> => {
     const parts = new Map<string, Buffer[]>()

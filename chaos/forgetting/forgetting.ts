@@ -1,4 +1,7 @@
-/** Changes a rule and makes erasures during the faults, with writers and subscribers of the channels concerned. */
+/**
+ * Changes a retention policy and makes erasures during the faults, with writers and subscribers of the channels
+ * concerned.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError, connect, type Data } from '../../src/client/client.ts'
 import type { StorageReport } from '../../src/protocol/storage-tools.ts'
@@ -13,7 +16,7 @@ import { type Call, SUBJECTS } from './subjects.ts'
 export type Forgetting = {
   ledger: Ledger
   failures: readonly string[]
-  /** Begins no more writes, rules or erasures. */
+  /** Begins no more writes, policies or erasures. */
   calm(): void
   /** Waits until all erasures are complete and the subscribers have heard the last messages. */
   finish(): Promise<void>

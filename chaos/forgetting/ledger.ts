@@ -1,12 +1,12 @@
 /**
- * What was written for rules and erasures to remove or to spare, and the verdict on it. The verdict takes nothing from
- * manifests or floors: it knows only what the clients were told, and the lines in the files.
+ * What was written for retention policies and erasures to remove or to spare, and the verdict on it. The verdict takes
+ * nothing from manifests or low-water marks: it knows only what the clients were told, and the lines in the files.
  */
 import type { Data } from '../../src/client/client.ts'
 
 /** Has a limit by size. */
 export const BRIEF = 'brief'
-/** Has no rule, and a queue without workers. Messages that are erased alternate with others that must stay. */
+/** Has no policy, and a queue without workers. Messages that are erased alternate with others that must stay. */
 export const MIXED = 'mixed'
 /** Whatever is erased has this in its name or text, and nothing else has. */
 export const MARKER = 'forget-me-'
@@ -29,7 +29,7 @@ export const isMarked = (text: string): boolean => text.includes(MARKER)
 export const isOfForgetting = ({ queue, channel }: Data): boolean =>
   [BRIEF, MIXED].some((name) => name === (queue ?? channel))
 
-/** @param publications all lines of a server's publications, pieces included  @returns a line for each finding */
+/** @param publications all lines of a server's publications, segments included  @returns a line for each finding */
 export function judgeKept({ written }: Ledger, publications: readonly Data[]): string[] {
   return ([BRIEF, MIXED] as const).flatMap((channel) => {
     const lines = publications.filter((line) => line.channel === channel && !isMarked(textOf(line)))

@@ -28,7 +28,7 @@ export function overgrown(r: Replica): string | null {
   return overgrownRaws(r)
 }
 
-/** A raw batch is kept only until it is answered and ordered, and `rawSeqs` has exactly the keys of those batches. */
+/** A fast-path batch is kept only until it is answered and ordered; `rawSeqs` has exactly the keys of those batches. */
 function overgrownRaws({ requests: { raws, rawSeqs, undurable }, own }: Replica): string | null {
   const old = raws.filter((waiter) => own === null || (waiter.seq <= own.ordered && !undurable.includes(waiter)))
   if (old.length > 0) return `${old.length} raw batches that are answered and ordered`

@@ -1,4 +1,4 @@
-/** Checks two rules for raw batches directly. If one were broken, a promise would break only with much more bad luck. */
+/** Checks two rules of the fast path directly. A broken one would break a promise only with much more bad luck. */
 import { idAt, type RawBatch } from '../../src/core/raw/batch.ts'
 import { idOf } from '../../src/core/records/event.ts'
 import type { Replica } from '../../src/core/replica.ts'

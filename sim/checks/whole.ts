@@ -43,8 +43,8 @@ export function checkWhole(cluster: Cluster): void {
 }
 
 /**
- * A state of the services as text: equal states give equal text. What a server still knows of an erasure that a cut has
- * taken up depends on its own base, and is left out.
+ * A state of the services as text: equal states give equal text. What a server still knows of an erasure that a
+ * compaction has taken up depends on its own snapshot, and is left out.
  */
 export const showState = (state: unknown): string =>
   JSON.stringify(state, function (this: { upTo?: number }, key, value) {

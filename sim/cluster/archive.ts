@@ -17,7 +17,7 @@ import { contents, fileOf, type SimFile, sync, truncate } from './file.ts'
 
 export const sha256Of = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex')
 
-/** The base that server.json names; null if there is none, or if its manifest is damaged. */
+/** The compacted snapshot that server.json names; null if there is none, or if its manifest is damaged. */
 export function readBase({ saved, archive }: Disk): LocalSnapshot | null {
   const file = saved?.base && archive.get(manifestName(saved.base.cut))
   if (!file || sha256Of(contents(file)) !== saved.base!.sha256) return null
@@ -68,8 +68,8 @@ export function moveIntoArchive({ archive, staging }: Disk): void {
 }
 
 /**
- * The first step after the commit. A staging folder that is not the base's is only deleted.
- * @returns whether it was the base's
+ * The first step after the commit. A staging folder that is not the snapshot's is only deleted.
+ * @returns whether it was the snapshot's
  */
 export function renameLiveFiles(disk: Disk): boolean {
   const isCommitted = disk.staging !== null && disk.staging.cut === disk.saved?.base?.cut

@@ -66,7 +66,7 @@ export type RunOptions = {
   profile?: string | undefined
   /** Gives the seed queues, whatever its profile. */
   queues?: boolean | undefined
-  /** Gives the seed rules and erasures, whatever its profile. */
+  /** Gives the seed retention policies and erasures, whatever its profile. */
   cuts?: boolean | undefined
   /** Gives the seed an upgrade, whatever its profile. */
   mixed?: boolean | undefined

@@ -8,7 +8,7 @@ import { append, checksum, cloneFile, contents, createFile, damage, losePower, t
 /** `under` is what a recycled file held before. Only a search of all bytes finds it. */
 export type Segment = SimFile & { commits: number; under: Buffer }
 
-/** The folder in which a base is built or fetched. `files` are for the archive, and `live` replace public files. */
+/** The folder in which a snapshot is built or fetched. `files` are for the archive, and `live` replace public files. */
 export type Staging = { cut: number; files: Map<string, SimFile>; live: Map<string, SimFile> }
 
 const FREE_FILES = 2
@@ -38,7 +38,7 @@ export type Disk = {
   isUnclean: boolean
   /** The level of rules in the marker. */
   pledged: number
-  /** For the checks: the cut with which its server has last reported this disk as clean. */
+  /** For the checks: the compaction with which its server has last reported this disk as clean. */
   cleanAt: number
 }
 

@@ -1,6 +1,7 @@
 /**
  * Repairs a damaged public file, or one of the archive: the server asks the others for the file's first bytes until one
- * sends bytes that match. If that server has a newer base, nobody may have them any more, and everything is set aside.
+ * sends bytes that match. If that server has a newer compacted snapshot, nobody may have them any more, and everything
+ * is set aside.
  */
 import { crc32 } from 'node:zlib'
 import { ARCHIVE, filesOf, manifestName } from '../../src/compaction/manifest.ts'

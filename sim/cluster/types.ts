@@ -39,7 +39,7 @@ export type SimServer = {
   readRaw: ((body: Buffer) => RawBatch | null) | null
   /** Null unless the weather has queues. */
   replies: QueueReplies | null
-  /** Null unless the weather has cuts. */
+  /** Null unless the weather has compactions. */
   scheduler: SimScheduler | null
   /** The clients' messages that this process has taken and not answered. */
   unanswered: number
@@ -65,18 +65,18 @@ export type QueueReplies = {
   stepDone(effects: readonly Effect[]): void
 }
 
-/** What a server does for cuts beside its core. */
+/** What a server does for compactions beside its core. */
 export type SimScheduler = {
-  /** The base that its readers see. */
+  /** The compacted snapshot that its readers see. */
   readonly base: LocalSnapshot | null
-  /** Whether it has neither a task nor a cut to propose. */
+  /** Whether it has neither a task nor a compaction to propose. */
   readonly isIdle: boolean
   /** A `rebase`, or a checkpoint that switches or purges. */
   carryOut(effect: Extract<Effect, { type: 'checkpoint' | 'rebase' }>): void
   stepDone(): void
 }
 
-/** The cuts of a run. */
+/** The compactions of a run. */
 export type CutRun = {
   /** A server has started. */
   attach(server: SimServer): SimScheduler

@@ -1,9 +1,9 @@
-/** K11: after the faults, and when all jobs are done, the files must shrink to what the rules keep. */
+/** K11: after the faults, and when all jobs are done, the files must shrink to what the retention policies keep. */
 import { type RetentionPolicy, STORAGE_LIMITS } from '../../src/protocol/storage.ts'
 import { type History, ruleOfChannel } from './history.ts'
 import { ownerOf, type Removals } from './removals.ts'
 
-/** A cut is due when a limit by size is exceeded by a quarter. */
+/** A compaction is due when a limit by size is exceeded by a quarter. */
 const SLACK = 1.25
 
 /** Whether a line gets so old in a run. The ages that programs can ask for are too long. */

@@ -1,6 +1,6 @@
 /**
- * The cuts of one run. After the faults, every erasure must be completed, the files must shrink to what the rules keep
- * (K11), and all servers must reach the same base.
+ * The compactions of one run. After the faults, every erasure must be completed, the files must shrink to what the
+ * policies keep (K11), and all servers must reach the same snapshot.
  */
 import { checkOperations } from '../checks/operations.ts'
 import { EPOCH_MS } from '../cluster/machine.ts'
@@ -35,7 +35,7 @@ export function startCuts(cluster: Cluster): CutRun {
   const operator = startOperator(cluster, judge, guests)
   const wanted = (): SimServer[] => servers.filter((server) => server.wanted)
 
-  // K10: the keepers' times do not come from the timekeepers, which would correct a liar.
+  // K10: the compaction schedulers' times do not come from the timekeepers, which would correct a liar.
   const errors = servers.map(() => random.between(-SKEW_MS, SKEW_MS))
   const firstLiar = random.between(0, weather.servers - 1)
   const lies = new Map<number, number>()
@@ -83,7 +83,7 @@ export function startCuts(cluster: Cluster): CutRun {
     },
     isOver() {
       const isOpen = whyOpen() !== null
-      // Ages alone cause cuts for as long as any expired line is left, and the cluster would never rest.
+      // Ages alone cause compactions for as long as any expired line is left, and the cluster would never rest.
       paces.calendar = isOpen ? calendar : Number.POSITIVE_INFINITY
       if (isOpen) quiet = null
       else if (quiet?.position !== history.entries.length)

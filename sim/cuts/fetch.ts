@@ -1,4 +1,7 @@
-/** Fetches another server's base into the staging folder, in two requests: for its manifest, and for what is missing here. */
+/**
+ * Fetches another server's snapshot into the staging folder, in two requests: for its manifest, and for what is missing
+ * here.
+ */
 
 import { ARCHIVE, filesOf, manifestName } from '../../src/compaction/manifest.ts'
 import type { LocalSnapshot } from '../../src/compaction/scheduler.ts'
@@ -10,7 +13,9 @@ import { carry } from '../weather/network.ts'
 
 const LIMIT_MS = 300
 
-/** @param then takes the base, or false if the other server has no later one, has switched meanwhile, or is silent */
+/**
+ * @param then takes the snapshot, or false if the other server has no later one, has switched meanwhile, or is silent
+ */
 export function fetchBase(cluster: Cluster, server: SimServer, then: (result: LocalSnapshot | false) => void): void {
   const { world } = cluster
   const { life, disk } = server

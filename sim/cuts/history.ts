@@ -1,6 +1,7 @@
 /**
- * The full history, which forgets nothing. It follows the ordered lines, and notes the rules, the erasures and the votes
- * without the code of services/storage. Only whether a cut counts is taken from the fold, and is then checked.
+ * The full history, which forgets nothing. It follows the ordered lines, and notes the policies, the erasures and the
+ * votes without the code of services/storage. Only whether a compaction counts is taken from the fold, and is then
+ * checked.
  */
 import { type ParsedLine, SKIPPED } from '../../src/core/records/lines.ts'
 import type { Ordering } from '../../src/core/writes/ordering.ts'
@@ -17,19 +18,24 @@ import { createFold, foldLine, type Summary, summarise } from './fold.ts'
 /** `channel` is also that of a queue's line. `at` is the true time at which the line was first in a file. */
 export type Entry = { line: ParsedLine; file: string; channel: string | null; bytes: Buffer; at: number }
 
-/** `upTo` is the position of the cut that took it up. The cut `removedBy` has removed its last line, and its `texts`. */
+/**
+ * `upTo` is the position of the compaction that took it up. The compaction `removedBy` has removed its last line, and
+ * its `texts`.
+ */
 export type Erased = { n: number; subject: Subject; upTo: number; removedBy: number; texts: string[] }
 
 /** By `channel NAME`, `file NAME` or `default`. */
 export type RuleBook = ReadonlyMap<string, RetentionPolicy>
 
-/** A cut, with all that held at its position. */
+/** A compaction, with all that held at its position. */
 export type Proposed = Proposal & {
   n: number
   rules: RuleBook
   /** Whether K13 to K15 hold, which the first level of rules does not promise. */
   isSafe: boolean
-  /** Lines up to this position have only their own time. The first rule was set at a time that was `aheadMs` wrong. */
+  /**
+   * Lines up to this position have only their own time. The first policy was set at a time that was `aheadMs` wrong.
+   */
   dated: number
   aheadMs: number
   erasures: Erased[]
@@ -67,7 +73,7 @@ export class History {
   #aheadMs = 0
   /** For each user, the position of the last hash that has given the name a password; 0 at the first level. */
   readonly #claimedAt = new Map<unknown, number>()
-  /** The last erasure that a cut has taken up. */
+  /** The last erasure that a compaction has taken up. */
   #takenUp = 0
 
   constructor(cluster: Cluster, app: Application, onAgreed: (cut: Proposed) => void) {

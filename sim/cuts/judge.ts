@@ -24,10 +24,10 @@ export class Judge {
   readonly removals: Removals
   readonly #cluster: Cluster
   readonly #app: Application
-  /** The first build of each cut, and the bytes of every file that an archive may have. */
+  /** The first build of each compaction, and the bytes of every file that an archive may have. */
   readonly #builds = new Map<number, LocalSnapshot>()
   readonly #files = new Map<string, Buffer>()
-  /** The cut of the last receipt that is complete. */
+  /** The compaction of the last receipt that is complete. */
   #completeAt = 0
 
   constructor(cluster: Cluster) {
@@ -37,7 +37,7 @@ export class Judge {
     this.history = new History(cluster, this.#app, (cut) => this.#agreed(cut))
   }
 
-  /** K1, K5: a server has built a base in its staging folder. */
+  /** K1, K5: a server has built a snapshot in its staging folder. */
   built({ name, disk }: SimServer, local: LocalSnapshot): void {
     const { check, world } = this.#cluster
     const { manifest, sha256 } = local
@@ -69,7 +69,7 @@ export class Judge {
     this.removals.check(cut, this.history.entries.slice(0, cut.n), manifest, this.#files)
   }
 
-  /** K3: a server is about to change to a base. */
+  /** K3: a server is about to change to a snapshot. */
   switching({ name, disk }: SimServer, { manifest, sha256 }: LocalSnapshot): void {
     const { check } = this.#cluster
     this.history.catchUp()
@@ -101,7 +101,7 @@ export class Judge {
     }
   }
 
-  /** K5: a server has loaded its state from a base, or is at the end of the run. */
+  /** K5: a server has loaded its state from a snapshot, or is at the end of the run. */
   checkState({ name, replica }: SimServer): void {
     const { check, world } = this.#cluster
     const { position } = replica!

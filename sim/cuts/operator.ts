@@ -1,4 +1,7 @@
-/** The operator sets rules and erases while the faults last. Like the tools, it asks one server after the other. */
+/**
+ * The operator sets retention policies and erases while the faults last. Like the tools, it asks one server after the
+ * other.
+ */
 
 import type { Data } from '../../src/protocol/envelope.ts'
 import { isRetriable } from '../../src/protocol/errors.ts'

@@ -1,4 +1,4 @@
-/** What a run with cuts needs of its servers, and what must happen in it. */
+/** What a run with compactions needs of its servers, and what must happen in it. */
 import { z } from 'zod'
 import type { Application } from '../../src/protocol/service.ts'
 import { type State, withInternal } from '../../src/services/index.ts'
@@ -16,7 +16,7 @@ export function withOperator(app: Application<State>, { cuts }: Weather): Applic
   return { ...app, services }
 }
 
-/** What must happen in a thousand seeds with cuts. */
+/** What must happen in a thousand seeds with compactions. */
 export const CUT_CASES: readonly string[] = [
   ...['cut agreed', 'cut replaced', 'cut given up', 'cut without room', 'cut on a full disk', 'cut by a wrong clock'],
   ...['build failed', 'part split', 'live file linked', 'switch', 'switch to a fetched base', 'fetch failed'],

@@ -1,7 +1,7 @@
 /**
- * Compares each agreed base with the full history. A line may be missing, or below a floor, only if a rule or an erasure
- * allows it (K2), by true times (K10, K14) and sizes; never if a queue needs it (K6), and never without a reader being
- * told (K7).
+ * Compares each agreed snapshot with the full history. A line may be missing, or below a low-water mark, only if a
+ * policy or an erasure allows it (K2), by true times (K10, K14) and sizes; never if a queue needs it (K6), and never
+ * without a reader being told (K7).
  */
 import { archivedOf, type Manifest } from '../../src/compaction/manifest.ts'
 import { SKIPPED, spans } from '../../src/core/records/lines.ts'
@@ -21,13 +21,13 @@ const WITH_CHANNELS: readonly string[] = ['publications', 'queues', SKIPPED]
 export const ownerOf = ({ file, channel }: Entry): string | null => (WITH_CHANNELS.includes(file) ? channel : null)
 
 export class Removals {
-  /** The lines that are below a floor, each with the position of its cut. */
+  /** The lines that are below a low-water mark, each with the position of its compaction. */
   readonly expired = new Map<number, number>()
   /** The lines that are in no file. */
   readonly missing = new Set<number>()
   /** For each channel, its newest message that has expired. */
   readonly #floors = new Map<string, number>()
-  /** The lines of the erasures that earlier cuts have completed. */
+  /** The lines of the erasures that earlier compactions have completed. */
   readonly #erased = new Set<Entry>()
   readonly #cluster: Cluster
   #previous: Manifest | null = null
@@ -37,7 +37,7 @@ export class Removals {
   }
 
   /**
-   * @param entries the history up to the cut
+   * @param entries the history up to the compaction
    * @param pieces the bytes of the archive's files, by name
    */
   check(cut: Proposed, entries: readonly Entry[], manifest: Manifest, pieces: ReadonlyMap<string, Buffer>): void {
@@ -143,7 +143,7 @@ export class Removals {
     if (manifest.isErased) for (const entry of erased) this.#erased.add(entry)
   }
 
-  /** K1: the positions of the lines in a file's pieces, which must be those of the history, in their order. */
+  /** K1: the positions of the lines in a file's segments, which must be those of the history, in their order. */
   #archived(file: string, entries: readonly Entry[], manifest: Manifest, pieces: ReadonlyMap<string, Buffer>) {
     const { check } = this.#cluster
     const { from, pieces: named } = archivedOf(manifest, file)
@@ -170,7 +170,7 @@ export class Removals {
     const { file, line, at } = entry
     const { weather } = this.#cluster.world
     const owner = ownerOf(entry)
-    // The time of an honest server dates the cut, and another one has seen the time from which the age counts.
+    // The time of an honest server dates the compaction, and another one has seen the time from which the age counts.
     const now = cut.agreed!.at + 2 * SKEW_MS
     const byAge = (rule: RetentionPolicy | undefined): string | null => {
       if (!rule?.ms) return null

@@ -1,4 +1,6 @@
-/** Carries out the tasks of the real keeper on a simulated server, as server/storage does on a real one. */
+/**
+ * Carries out the tasks of the real compaction scheduler on a simulated server, as server/storage does on a real one.
+ */
 import { build, ownLogs } from '../../src/compaction/build.ts'
 import { archivedOf, manifestName } from '../../src/compaction/manifest.ts'
 import {
@@ -37,7 +39,7 @@ const [SLOW, SLOW_MS] = [0.1, 1500]
 const LOST_WHEN_CLEAN = 0.2
 const AMPLE = 1 << 20
 
-/** @param timeOf the time of a server, as its keeper sees it */
+/** @param timeOf the time of a server, as its compaction scheduler sees it */
 export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge, timeOf: () => number): SimScheduler {
   const { world, check, times } = cluster
   const { schedule, random, weather } = world

@@ -1,6 +1,7 @@
 /**
- * The stranger has no key, and tries what K13 forbids. It claims the names of guests and erases them, asks for rules,
- * and makes queues in the middle of a channel. The simulator has no accounts, so it makes a claim's events itself.
+ * The stranger has no key, and tries what K13 forbids. It claims the names of guests and erases them, asks for
+ * policies, and makes queues in the middle of a channel. The simulator has no accounts, so it makes a claim's events
+ * itself.
  */
 import type { Data } from '../../src/protocol/envelope.ts'
 import { STORE_HASH } from '../../src/protocol/names.ts'

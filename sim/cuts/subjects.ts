@@ -23,7 +23,7 @@ export function jobsIn({ line: { log, body } }: Entry): number[] {
 
 /**
  * The lines of an erasure: those that name its subject, and its own; and those that repeat such a line, or tell of its job.
- * @param entries the history up to a cut
+ * @param entries the history up to a compaction
  */
 export function linesOf({ n, subject, upTo }: Erased, entries: readonly Entry[]): { named: Entry[]; related: Entry[] } {
   const named = entries.filter((entry) => entry.line.n <= upTo && (entry.line.n === n || names(subject, entry)))

@@ -1,4 +1,7 @@
-/** The steps of a switch, a rebase and a purge on a simulated disk. The process may die between any two of them. */
+/**
+ * The steps of a switch, a snapshot installation and a purge on a simulated disk. The process may die between any two
+ * of them.
+ */
 
 import { archivedOf } from '../../src/compaction/manifest.ts'
 import type { LocalSnapshot } from '../../src/compaction/scheduler.ts'
@@ -15,7 +18,7 @@ import { countFault, note } from '../world.ts'
 
 type Step = () => void
 
-/** A rebase is rare, so its steps are struck more often. */
+/** A snapshot installation is rare, so its steps are struck more often. */
 const STRIKES = { switch: 1, purge: 2, rebase: 4 }
 const PAUSED_MS = 7
 
@@ -46,7 +49,7 @@ function tidy({ disk }: SimServer, { manifest }: LocalSnapshot): void {
 
 export type Change = { from: LocalSnapshot | null; to: LocalSnapshot; done(): void }
 
-/** The server's readers must see the new base already. */
+/** The server's readers must see the new snapshot already. */
 export function switchBase(cluster: Cluster, server: SimServer, effect: CheckpointEffect, change: Change): void {
   const { from, to, done } = change
   const { disk } = server
@@ -94,7 +97,7 @@ export function rebase(cluster: Cluster, server: SimServer, { from, to, done }: 
   }
   /** K9: neither the replica nor its next start may lack an event that the server has acknowledged. */
   const load = (): void => {
-    // The checks must see the very step that takes the base.
+    // The checks must see the very step that takes the snapshot.
     if (server.pausedUntil > world.schedule.now || server.inbox.length > 0)
       return world.schedule.after(PAUSED_MS, () => server.life === life && load())
     const replica = server.replica!

@@ -19,7 +19,7 @@ function nameOf({ subject }: Erased): string | null {
 
 export type Past = { entries: readonly Entry[]; erasures: readonly Erased[] }
 
-/** @returns a description of a trace of the erasures that cuts up to this one have removed, or null */
+/** @returns a description of a trace of the erasures that compactions up to this one have removed, or null */
 export function findTrace(world: World, { entries, erasures }: Past, disk: Disk, cut: number): string | null {
   const removed = erasures.filter(({ removedBy }) => removedBy > 0 && removedBy <= cut)
   if (removed.length === 0) return null
@@ -30,7 +30,8 @@ export function findTrace(world: World, { entries, erasures }: Past, disk: Disk,
     for (const text of textsIn(bytes))
       if (texts.has(text)) return `${path} has the text ${text} of erasure ${texts.get(text)!.n}`
 
-  // A name is free after its cut, so it is no trace if it was used again. A journal may have a use that was never ordered.
+  // A name is free after its compaction, so it is no trace if it was used again. A journal may have a use that was
+  // never ordered.
   for (const erasure of removed) {
     const { n, subject, upTo } = erasure
     const name = nameOf(erasure)

@@ -1,4 +1,4 @@
-/** Mutants of queues, chains and workers by name. */
+/** Mutants of queues, chains and RPC workers. */
 import type { Mutant } from './mutant.ts'
 
 const CALM = { profile: 'calm, queues', seeds: 30 }

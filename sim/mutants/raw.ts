@@ -1,4 +1,4 @@
-/** Mutants of the way on which a batch stays bytes (core/raw). */
+/** Mutants of the fast path, on which a batch stays bytes (core/raw). */
 import type { Mutant } from './mutant.ts'
 
 const COPIES = { profile: 'late copies, batches', seeds: 20 }

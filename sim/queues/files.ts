@@ -23,7 +23,7 @@ export function floorOf({ scheduler }: SimServer, { channel }: Queue): number {
   return floors.find(([name]) => name === channel.name)?.[1] ?? 0
 }
 
-/** The live file, after those pieces that have positions above `after`. */
+/** The live file, after those segments that have positions above `after`. */
 function bytesOf({ disk, scheduler }: SimServer, log: string, after: number): Buffer {
   const live = contents(publicFile(disk, log))
   const pieces = archivedOf(scheduler?.base?.manifest ?? null, log).pieces.filter(({ last }) => last > after)

@@ -25,7 +25,7 @@ export class Oracle {
   readonly #lines: ReadonlyMap<number, ParsedLine>
   readonly #calls: ReadonlyMap<string, Call>
   readonly #fromStart = new WeakSet<Ledger>()
-  /** Whether a cut before a position has let a message expire, as far as that is agreed. */
+  /** Whether a compaction before a position has let a message expire, as far as that is agreed. */
   readonly hasExpired: (n: number, position: number) => boolean
   readonly hasLostStory: (job: number, how: 'erased' | 'expired') => boolean
 
@@ -158,7 +158,7 @@ export class Oracle {
     for (const entry of ledger.open.values()) {
       const job = jobs.get(entry.n)
       if (entry.n > loaded) counted += entry.n > since ? 1 : 0
-      // A queue from 0 that is made during a cut begins above the floor, which is known only later.
+      // A queue from 0 that is made during a compaction begins above the low-water mark, which is known only later.
       else if (job === undefined && this.#fromStart.has(ledger) && this.hasExpired(entry.n, since))
         ledger.open.delete(entry.n)
       else if (job === undefined) fail(`Q1: queue ${name} has lost job ${entry.n}`)

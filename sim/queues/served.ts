@@ -1,5 +1,5 @@
 /**
- * Workers by name, and their caller. Some workers are slower than the caller's retries, and some crash.
+ * RPC workers, and their caller. Some workers are slower than the caller's retries, and some crash.
  * Q12: a broker gives a call to a second worker only after the connection of the first has closed.
  */
 import { REMEMBER_MS } from '../../src/broker/served/memory.ts'

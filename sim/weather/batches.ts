@@ -1,6 +1,6 @@
 /**
  * Clients that publish in batches. A server keeps a batch as bytes if it can (core/raw), and takes its requests one by
- * one if not. Further copies come in every form, so that raw and ordinary copies of an id meet.
+ * one if not. Further copies come in every form, so that fast-path and ordinary copies of an id meet.
  */
 import type { Operation } from '../checks/operation.ts'
 import type { Random } from '../random.ts'
@@ -18,7 +18,7 @@ export const TEXTS = ['olá', 'disse "não"', 'uma linha\ne outra\\', '\u0001\u2
 
 /**
  * The requests that travel together.
- * @param mayBeRaw if false, the envelopes have their keys in another order, which no raw batch has
+ * @param mayBeRaw if false, the envelopes have their keys in another order, which rules out the fast path
  */
 export type Message = { operations: readonly Operation[]; mayBeRaw: boolean }
 

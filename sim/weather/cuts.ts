@@ -1,17 +1,17 @@
-/** How the weather differs when it has cuts. */
+/** How the weather differs when it has compactions. */
 import type { Paces } from '../../src/compaction/timing.ts'
 import type { Options } from '../../src/core/state.ts'
 import type { Random } from '../random.ts'
 
 export type CutWeather = {
   paces: Paces
-  /** The bytes that a cut may write while the faults last. */
+  /** The bytes that a compaction may write while the faults last. */
   room: number
-  /** The share of the operator's orders that are erasures. The others are rules. */
+  /** The share of the operator's orders that are erasures. The others are retention policies. */
   erasing: number
   /** How many servers have a wrong time while the faults last. The first level of rules bears only a minority. */
   liars: number
-  /** The probability that a process dies before a step of a switch, a rebase or a purge. */
+  /** The probability that a process dies before a step of a switch, a snapshot installation or a purge. */
   strikes: number
 }
 
@@ -28,7 +28,7 @@ const SHORTEST_RAGE_MS = 10_000
 const LEAST_THINK_MS = 30
 const KILLING = ['power cut', 'crash point', 'several down', 'lost disk', 'full disk']
 
-/** Pieces have a few lines, and there are about two cuts a second. */
+/** Segments have a few lines, and there are about two compactions a second. */
 export function withCuts<Weather extends Changed>(weather: Weather, random: Random): Weather {
   const { rage, servers, clients, publishers, think, queues, options, every } = weather
   const piece = random.pick([500, 1500, 6000])

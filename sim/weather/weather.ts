@@ -335,7 +335,10 @@ const BATCH_SEEDS = 3
 /** Appended after that: a shorter time of the same weather, with queues and their workers. */
 const QUEUES = ', queues'
 const QUEUE_SEEDS = 5
-/** Appended after that: a shorter time of the same weather, with rules and erasures. No seed has this by itself. */
+/**
+ * Appended after that: a shorter time of the same weather, with retention policies and erasures. No seed has this by
+ * itself.
+ */
 const CUTS = ', cuts'
 /** Appended last: the same weather, with servers of two versions. No seed has this by itself. */
 const MIXED = ', mixed'

@@ -352,7 +352,7 @@ test('down and up again keep all data and the key', async () => {
 })
 
 // Servers replace their files at different moments, so no test after this one may compare them as prefixes.
-test('a rule by size and an erasure remove their lines from all servers, while bots chat', async (t) => {
+test('a size limit and an erasure remove their lines from all servers, while bots chat', async (t) => {
   // On a busy machine, a server may refuse a command for the moment.
   const unlessRefused = (error: Error & { code?: number }): null => {
     if (error.code !== 3 || !error.message.includes('nothing was changed')) throw error

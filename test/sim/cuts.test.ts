@@ -23,7 +23,7 @@ const CASES = [
   ...['message erased', 'key erased', 'channel erased', 'user erased', 'erasure in several cuts'],
 ]
 
-test('cuts keep their promises under faults, and their usual cases happen', () => {
+test('compactions keep their promises under faults, and their usual cases happen', () => {
   const missing = new Set(CASES)
   for (let seed = 1; seed <= 2 || (seed <= 10 && missing.size > 0); seed++)
     for (const profile of PROFILES) {
@@ -34,7 +34,7 @@ test('cuts keep their promises under faults, and their usual cases happen', () =
   assert.deepEqual([...missing], [])
 })
 
-test('the same seed gives the same run with cuts', () => {
+test('the same seed gives the same run with compactions', () => {
   const options = { profile: 'crashes, cuts', rage: 4000, trace: true }
   assert.deepEqual(runSeed(2, options), runSeed(2, options))
 })

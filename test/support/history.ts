@@ -108,7 +108,7 @@ export function assertHistory(operations: readonly Operation[], senders: Senders
  * - each id takes effect at most once (docs/replication.md, R10): an event is a duplicate exactly if an event with its id
  *   came before, a refusal exactly if an event or a refusal did. In a log, the first line of an id decides (L3), so every
  *   later one is a duplicate.
- * @param base the position of a cut. Lines up to it may be missing.
+ * @param base the position of a compaction. Lines up to it may be missing.
  */
 export function assertOrder(files: PublicFiles, server: string, isByClock = true, base = 0): void {
   const newest = new Map<string, Line>()

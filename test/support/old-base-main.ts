@@ -1,7 +1,8 @@
 /**
- * Like old-data-main.ts, for directories with a base: `node scripts/run.mjs test/support/old-base-main.js base-2`.
- * A rule has removed messages, and a user was erased. The rule is gone again, so a later build makes no further cut.
- * All processes of `<name>-killed` were killed while a client wrote. In `<name>-etcd`, the servers followed a log.
+ * Like old-data-main.ts, for directories with a snapshot: `node scripts/run.mjs test/support/old-base-main.js base-2`.
+ * A retention policy has removed messages, and a user was erased. The policy is gone again, so a later build makes no
+ * further compaction. All processes of `<name>-killed` were killed while a client wrote. In `<name>-etcd`, the servers
+ * followed a log.
  */
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

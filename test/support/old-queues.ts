@@ -1,4 +1,4 @@
-/** The part of a fixture that uses queues, payloads and a worker by name: every kind of event in `queues.jsonl`. */
+/** The part of a fixture that uses queues, payloads and an RPC worker: every kind of event in `queues.jsonl`. */
 import type { Client, Data } from '../../src/client/client.ts'
 import { type Answered, answer, type Known } from './old-data.ts'
 import { waitFor } from './wait.ts'

@@ -1,4 +1,7 @@
-/** What an operator does to a running cluster, for tests of rules and erasures. Clients may go on writing meanwhile. */
+/**
+ * What an operator does to a running cluster, for tests of retention policies and erasures. Clients may go on writing
+ * meanwhile.
+ */
 import { randomUUID } from 'node:crypto'
 import type { Finding } from '../../src/cli/commands/doctor/finding.ts'
 import { askStorage } from '../../src/platform/net/ask-storage.ts'
@@ -42,7 +45,10 @@ export function useTool<Name extends keyof StorageTools>(
 export const reportOf = (cluster: Cluster, server?: string): Promise<StorageReport> =>
   useTool(cluster, 'storage', { brief: true }, server)
 
-/** Sets a rule, and waits until all servers have switched to a later cut. Setting a rule again causes a cut too. */
+/**
+ * Sets a policy, and waits until all servers have switched to a later compaction. Setting a policy again causes a
+ * compaction too.
+ */
 export async function keepAndCut(cluster: Cluster, rule: KeepRequest): Promise<void> {
   const { position } = await reportOf(cluster)
   await useTool(cluster, 'keep', rule)

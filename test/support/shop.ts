@@ -18,7 +18,7 @@ const PADDING = '.'.repeat(1000)
 
 const numbersBelow = (length: number): number[] => Array.from({ length }, (_, number) => number)
 
-/** The channels `sensors` and `orders` may get rules. Closing the client ends the program. */
+/** The channels `sensors` and `orders` may get retention policies. Closing the client ends the program. */
 export async function startShop(cluster: Cluster, client: PatientClient): Promise<Shop> {
   const { call } = client
   await call('login', { user })

@@ -77,7 +77,8 @@ export const storedLines = (cluster: Cluster, server: string, log: string): Data
     .map((line) => JSON.parse(line))
 
 /**
- * Waits until all servers are ready, have the same base and the same bytes, no cut is under way, and `isDone` holds.
+ * Waits until all servers are ready, have the same snapshot and the same bytes, no compaction is under way, and
+ * `isDone` holds.
  * @param diverging the only server that may have logged DIVERGED
  * @returns the report of the first server
  */
@@ -97,7 +98,7 @@ export async function untilSame(
     seen = reports.map(({ position, base, cut, erasures }) => ({ position, base, cut, erasures }))
     if (!reports.every((report) => report.base?.cut === report.agreed && report.cut === null && isDone(report)))
       return null
-    // A report shows the new base before the files have their new names.
+    // A report shows the new snapshot before the files have their new names.
     const isSwitching = (server: string, index: number): boolean =>
       existsSync(stagingFolder(join(cluster.dataDir, server), reports[index]!.base!.cut))
     if (servers.some(isSwitching)) return null

@@ -137,7 +137,7 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
     assert.match(await ask('compasso.rpc', rpc('channel', ['fado'], 1)), /already_exists/)
   })
 
-  test('calls and lists a worker by name, and refuses to be one', async (t) => {
+  test('calls and lists an RPC worker, and refuses to be one', async (t) => {
     const { ask } = await openSender(t, rabbit.url)
     const worker = connect({ broker: cluster.config.brokerUrls })
     t.after(() => worker.close(0))

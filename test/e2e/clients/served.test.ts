@@ -1,4 +1,4 @@
-/** Workers by name on a real cluster with two brokers: in Python, with the library, and as a command. */
+/** RPC workers on a real cluster with two brokers: in Python, with the library, and as a command. */
 import assert from 'node:assert/strict'
 import { execFile, execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'

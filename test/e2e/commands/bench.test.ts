@@ -39,7 +39,7 @@ test('--json has a row for each workload, with every round', async () => {
   }
 })
 
-test('the works with queues run without a failure, and have what they are compared with', {
+test('the workloads with queues run without a failure, and have what they are compared with', {
   skip: leftToSoak,
 }, async () => {
   const args = [program, '--json', '--quick', '--seconds', '1', '--servers', '1', '--work', 'jobs-1,pipeline']

@@ -26,7 +26,7 @@ async function textsOf({ config }: Cluster, channel: string): Promise<unknown[]>
   return items.map(({ message }) => message)
 }
 
-test('rules and erasures from the command line', async (t) => {
+test('retention policies and erasures from the command line', async (t) => {
   const [dataDir, backup] = [temporaryFolder(t), temporaryFolder(t)]
   const cluster = await startCluster({ servers: 2, dataDir })
   t.after(() => cluster.stop({ keepData: true }))
@@ -56,7 +56,7 @@ test('rules and erasures from the command line', async (t) => {
     assert.ok(!readdirSync(join(dataDir, 'server-1')).includes('cuts.jsonl'))
   })
 
-  await t.test('at a terminal, only a yes sets the rule', { skip: hasNoTmux() }, async (t) => {
+  await t.test('at a terminal, only a yes sets the retention policy', { skip: hasNoTmux() }, async (t) => {
     const terminal = openTerminal(t, env)
     for (const [line, answer, result] of [
       ['keep chat --size 1B', '', 'nothing was changed'],
@@ -67,14 +67,14 @@ test('rules and erasures from the command line', async (t) => {
       await terminal.shows(result!)
     }
     assert.deepEqual((await json('keep')).rules, [{ channel: 'chat', ms: 0, bytes: 0 }])
-    // The rule of a file is listed before the file has a line.
+    // The retention policy of a file is listed before the file has a line.
     await out('keep --file plays 90d --yes')
     assert.match(await out('keep'), /^file plays +/m)
     await out('keep --file plays --unset --yes')
   })
 
   let kept: unknown[] = []
-  await t.test('a rule removes as many lines as it has announced', async () => {
+  await t.test('a retention policy removes as many lines as it has announced', async () => {
     const { preview } = await json('keep sensors --size 2kB --yes')
     // The servers switch one after the other, so a second read might reach one that still has the lines.
     kept = await waitFor(async () => {

@@ -132,7 +132,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     await shows(page, '.queue-list th', 'q209 paused')
   })
 
-  test('Now, Messages and History show the events of queues and of workers by name', async (t) => {
+  test('Now, Messages and History show the events of queues and of RPC workers', async (t) => {
     const page = await openConsole(t, browser, cluster, `messages/channel/${encodeURIComponent(QUEUE)}`)
     await shows(page, '.conversation code', PAYLOAD)
     await client.call('serve', { name: 'resize', wait_ms: 0 })

@@ -44,7 +44,7 @@ onEachEngine({ prepare }, (engine) => {
     }
   })
 
-  test('a worker by name is recorded and called, and stays listed when it has gone', async () => {
+  test('an RPC worker is recorded and called, and stays listed when it has gone', async () => {
     const serving = clients[0]!.serve('echo', { summary: 'Echoes.' }, ({ text }) => text)
     await serving.ready
     assert.equal((await clients[1]!.call('echo', { text: 'olá' }, PATIENCE)).result, 'olá')

@@ -1,4 +1,4 @@
-/** Rules and erasures with LOG_URL. The tests of a log share one cluster, and build on each other. */
+/** Retention policies and erasures with LOG_URL. The tests of a log share one cluster, and build on each other. */
 import assert from 'node:assert/strict'
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -63,7 +63,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'built-in'))
     after(() => rmSync(backup, { recursive: true }))
     after(() => cluster?.stop().finally(() => log?.stop()))
 
-    test('a rule removes the same lines on every server, and only then does log.json change its format', async () => {
+    test('a policy removes the same lines on every server, and only then does log.json change its format', async () => {
       const formatOf = (): number =>
         JSON.parse(readFileSync(join(cluster.dataDir, 'server-1', 'private', 'log.json'), 'utf8')).format
       for (const channel of ['chat', 'sensors']) await call(cluster, 'channel', { channel }, channel)
@@ -109,7 +109,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'built-in'))
       await assertWhole(['hello', 'after the rule'], 'after the erasure')
     })
 
-    test('a new server takes the base, and so does one from before the erasure', async () => {
+    test('a new server takes the compacted snapshot, and so does one from before the erasure', async () => {
       await cluster.stop({ keepData: true })
       for (const server of ['server-2', 'server-3']) rmSync(join(cluster.dataDir, server), { recursive: true })
       cpSync(backup, join(cluster.dataDir, 'server-3'), { recursive: true })
@@ -137,7 +137,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'built-in'))
       })
   })
 
-test('a rule alone brings back a server whose disk is full', {
+test('a retention policy alone brings back a server whose disk is full', {
   skip: isMissing('etcd') || isMissing('disks'),
 }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'compasso-full-'))

@@ -70,7 +70,7 @@ async function replace(names: readonly string[], version: string[]): Promise<voi
   }
 }
 
-/** Makes a cut that every server has built itself. One that had built other bytes would log DIVERGED. */
+/** Makes a compaction that every server has built itself. One that had built other bytes would log DIVERGED. */
 async function cutTogether(): Promise<void> {
   const isBuiltByAll = async (): Promise<boolean> => {
     await keepAndCut(cluster, { channel: 'sensors', bytes: RULE_BYTES })
@@ -161,7 +161,7 @@ for (const engine of ENGINES) {
       }
     })
 
-    test('with HOLD_RULES=1, each process is replaced, and mixed versions cut and erase alike', async () => {
+    test('with HOLD_RULES=1, each process is replaced, and mixed versions compact and erase alike', async () => {
       await replace(['server-1'], HOLDING)
       await untilAllSay(`${WAITS}servers 2, 3 have an older version; server 1 has HOLD_RULES=1`)
       await cutTogether()
@@ -187,7 +187,7 @@ for (const engine of ENGINES) {
       await replace(OTHERS, NEW)
     })
 
-    test('a cut and an erasure work at the new level', async () => {
+    test('a compaction and an erasure work at the new level', async () => {
       const floor = async (): Promise<number> =>
         (await reportOf(cluster)).channels.find(({ channel }) => channel === 'sensors')!.floor
       const { position } = await reportOf(cluster)

@@ -80,7 +80,7 @@ async function continueWith(
   await writer.stop()
   if (archived === null) await assertSettled(cluster, writer.operations, ['new'])
   else {
-    // The positions before a base have gaps.
+    // The positions before a compacted snapshot have gaps.
     await untilSame(cluster, Object.keys(before))
     assertHistory(writer.operations, new Set(['new']), cluster.publicFiles())
     assert.deepEqual(contentsIn(archive), archived)

@@ -47,7 +47,7 @@ async function fill(t: TestContext, fieldsOf: (i: number) => object, prepare?: (
   assertPeak(`after ${sent} jobs`)
   assert.match(String(refusal?.message), /^full: the servers have no memory/)
 
-  // The second cut begins with the snapshot of the first.
+  // The second compaction begins with the snapshot of the first.
   for (const cut of ['a cut', 'another cut']) {
     const { position } = await reportOf(cluster)
     await useTool(cluster, 'keep', { default: true, bytes: 1_000_000 })

@@ -96,7 +96,7 @@ test('a mistake is explained', async () => {
   }
 })
 
-test('--keep gives a rule to a new channel, and is refused for one that has none', async () => {
+test('--keep gives a retention policy to a new channel, and is refused for one that has none', async () => {
   await done('channel lasting')
   const refused = await compasso(['queue', 'set', 'lasting', '--keep', '7d'], env)
   assert.deepEqual([refused.code, /only an operator.*compasso keep/.test(refused.errors)], [1, true], refused.errors)

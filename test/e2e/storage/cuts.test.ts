@@ -1,4 +1,7 @@
-/** Rules and erasures with real processes. The tests share one cluster, and each goes on from the one before. */
+/**
+ * Retention policies and erasures with real processes. The tests share one cluster, and each goes on from the one
+ * before.
+ */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -57,7 +60,7 @@ async function keep(request: KeepRequest): Promise<number> {
   return position
 }
 
-/** Sets the size of `sensors`, and waits for a cut after that. */
+/** Sets the size of `sensors`, and waits for a compaction after that. */
 async function shrink(bytes: number, servers = SERVERS): Promise<StorageReport> {
   const position = await keep({ channel: 'sensors', bytes })
   return untilSame(cluster, servers, (report) => report.base!.position > position && sizeOf(report) < bytes + 5000)
@@ -142,7 +145,7 @@ test('previews and wrong requests change nothing', async () => {
   for (const server of SERVERS) assert.ok(!existsSync(join(cluster.dataDir, server, 'archive')))
 })
 
-test('a rule by size leaves the newest lines, and the same bytes on all servers', async () => {
+test('a retention policy by size leaves the newest lines, and the same bytes on all servers', async () => {
   const all = textsOf('sensors')
   const report = await shrink(100_000)
   const left = textsOf('sensors')
@@ -156,7 +159,7 @@ test('a rule by size leaves the newest lines, and the same bytes on all servers'
   )
 })
 
-test('a server that was down, and one with an empty disk, go on from the base of the others', async () => {
+test('a server that was down, and one with an empty disk, go on from the snapshot of the others', async () => {
   for (const losesDisk of [false, true]) {
     const [starts, rebases] = [cluster.starts('server-3'), told('server-3', 'rebased on a cut')]
     await breakServers('kill', [3])
@@ -172,7 +175,7 @@ test('a server that was down, and one with an empty disk, go on from the base of
   assert.deepEqual(textsOf(CAFE), diary)
 })
 
-test('servers that are killed around a cut lose nothing else', async () => {
+test('servers that are killed around a compaction lose nothing else', async () => {
   await write()
   const killedAt: Record<string, string> = { 'server-2': 'built a cut', 'server-3': 'switched to a cut' }
   cluster.onRecord(({ process, msg }) => {
@@ -190,7 +193,7 @@ test('servers that are killed around a cut lose nothing else', async () => {
   assert.deepEqual(textsOf(CAFE), diary)
 })
 
-test('a rule shrinks the files while all disks count as full', async () => {
+test('a retention policy shrinks the files while all disks count as full', async () => {
   await breakServers('disk', [1, 2, 3])
   await waitFor(
     () => SERVERS.every((one) => told(one, 'the disk is full: writes are refused until there is room')),

@@ -1,4 +1,4 @@
-/** K3 with real processes: one server has a defect in the code that builds a cut. */
+/** K3 with real processes: one server has a defect in the code that builds a compaction. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
@@ -38,7 +38,8 @@ test('a server that builds other files than the majority logs DIVERGED, and take
   assert.deepEqual(texts(), ['before', 'after'])
   assert.deepEqual(tracesIn(cluster.dataDir, [SECRET]), [])
 
-  // The defect does not touch a cut without an erasure, so the server builds that one from the files that it fetched.
+  // The defect does not touch a compaction without an erasure, so the server builds that one from the files that it
+  // fetched.
   await publish('ana', 'later')
   await patiently(() => askStorage(to, 'keep', { channel: 'samba', bytes: 100_000 }, { id: 'keep' }))
   await untilSame(cluster, servers, ({ agreed }) => agreed > base!.cut, 'server-3')

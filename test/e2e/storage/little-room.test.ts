@@ -1,4 +1,4 @@
-/** One server has a real disk with too little room for the files of a cut, while the others have plenty. */
+/** One server has a real disk with too little room for the files of a compaction, while the others have plenty. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,14 +13,14 @@ import { waitFor } from '../../support/wait.ts'
 
 const OTHERS = ['server-1', 'server-2']
 const SECRET = 'said-by-maria'
-/** Each character takes six bytes in a file, so 54 of these messages fit into the rule. */
+/** Each character takes six bytes in a file, so 54 of these messages fit into the policy's size. */
 const LARGE = Array.from({ length: 66 }, (_, index) => String(index).padEnd(64_000, '\u0001'))
 const RULE = { channel: 'large', bytes: 21e6 }
 const KEPT = LARGE.slice(-54)
-/** Less than the rule keeps, but more than the 15 MB below which this disk counts as full. */
+/** Less than the policy keeps, but more than the 15 MB below which this disk counts as full. */
 const FREE_BYTES = 17e6
 
-test('a server without room for a cut keeps its files and says why, and is clean only after it has room', {
+test('a server without room for a compaction keeps its files and says why, and is clean only after it has room', {
   skip: leftToSoak || isMissing('disks'),
 }, async (t) => {
   const hostile = await startHostile({ disks: true, env: { LOG_TEXTS: '0' } })

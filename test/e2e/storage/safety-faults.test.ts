@@ -1,4 +1,6 @@
-/** Faults and busy clients neither remove lines, nor bring erased ones back, nor keep a cut or a server waiting. */
+/**
+ * Faults and busy clients neither remove lines, nor bring erased ones back, nor keep a compaction or a server waiting.
+ */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
@@ -114,7 +116,7 @@ test('a client that keeps making queues from an old position does not delay an e
     const { agreed } = await reportOf(cluster)
     const { erasure } = await atFullSpeed(useTool(cluster, 'erase', { kind: 'user', user: 'maria' }))
     const { cut } = await atFullSpeed(untilErased(cluster, erasure))
-    // Each cancelled cut would use up a number. One cut may have been under way before the erasure.
+    // Each cancelled compaction would use up a number. One compaction may have been under way before the erasure.
     assert.ok(cut! <= agreed + 2, `the erasure came after cut ${agreed}, and took until cut ${cut}`)
   } finally {
     await loops.stop()
@@ -143,7 +145,7 @@ test('on etcd, a server that was paused brings no erased text back', { skip: ski
   }
 })
 
-test('a server that comes back while cuts are frequent joins, although the writes go on', { skip }, async (t) => {
+test('a server that comes back amid frequent compactions joins, although the writes go on', { skip }, async (t) => {
   const { hostile, cluster, client } = await start(t)
   const message = '.'.repeat(50_000)
   const tell = (text: string) => client.call('message', { src: 'rui', dst: 'rita', message: text })
@@ -165,7 +167,7 @@ test('a server that comes back while cuts are frequent joins, although the write
     hostile.bringUp('server-3')
     await hostile.whole(240_000)
     const rebases = recordsOf(cluster, /^rebased on a cut$/).length
-    // The pauses between cuts double while a server joins, so only a few fit into that limit.
+    // The pauses between compactions double while a server joins, so only a few fit into that limit.
     assert.ok(rebases >= 1 && rebases <= 5, `the server has fetched ${rebases} bases`)
     await untilCuts(1)
   } finally {

@@ -65,7 +65,7 @@ test('a user who has written nothing erases no results of others', async () => {
   const queue = 'payments'
   await client.call('queue.set', { queue, lease_ms: 600_000 })
   await times(20, () => client.call('enqueue', { channel: queue, payload: '.'.repeat(1000) }))
-  // One line has the results of all jobs, and the rule then removes some of those jobs.
+  // One line has the results of all jobs, and the policy then removes some of those jobs.
   const { lease, jobs } = await client.call('queue.take', { queue, max: 20 })
   assert.equal(jobs.length, 20)
   await client.call('queue.finish', { queue, lease: lease!, done: jobs.map(({ n }) => ({ n, result: 'paid' })) })
@@ -145,7 +145,7 @@ test('clocks a month ahead remove nothing until an operator confirms them', { sk
     assert.match(next, /keep --confirm-time/)
   })
 
-  await t.test('the command refuses to set a rule at the same time', async () => {
+  await t.test('the command refuses to set a retention policy at the same time', async () => {
     for (const words of ['orders', '--size 1MB', '--default', '--file messages', '--unset']) {
       const { code, errors } = await run(`keep --confirm-time --yes ${words}`)
       assert.equal(code, 2, words)

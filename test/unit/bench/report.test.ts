@@ -51,7 +51,7 @@ test('--history takes fractions of a million, and --work backlog stands for its 
   assert.throws(() => readOptions(['--rounds', '1.5']), /--rounds takes whole numbers/)
 })
 
-test('a work with queues is shown as a multiple of its base, but memory as a difference', () => {
+test('a workload with queues is shown as a multiple of its baseline, but memory as a difference', () => {
   const lastLine = (key: string, own: number[], name: string, base: number[]): string => {
     const [row] = rowsOf(key, WORKS[key]!, SETTING, ['this'], [samples(...own)])
     return describe([withBase(row!, name, samples(...base))])

@@ -21,7 +21,7 @@ test('each multiple has the figure at its end, and its peak', () => {
   ])
 })
 
-test('time in which a cut begins or ends counts for neither rate', () => {
+test('time in which a compaction begins or ends counts for neither rate', () => {
   const seen = looks(
     [0, 0, false, 0],
     [100, 0, false, 0],

@@ -1,4 +1,4 @@
-/** Q12 and the other promises of workers by name, with workers that are slow, close and come back. */
+/** Q12 and the other promises of RPC workers, with workers that are slow, close and come back. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'

@@ -1,4 +1,4 @@
-/** Workers by name in the broker: the forms of their messages, their limits, and who may serve. */
+/** RPC workers in the broker: the forms of their messages, their limits, and who may serve. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { whyNotServe } from '../../../src/broker/served/access.ts'

@@ -1,4 +1,7 @@
-/** The verdict on rules and erasures detects each kind of wrong file or wrong subscription that these tests construct. */
+/**
+ * The verdict on retention policies and erasures detects each kind of wrong file or wrong subscription that these tests
+ * construct.
+ */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -29,7 +32,7 @@ test('a limit excuses only the absence of messages that do not fit into it', () 
   assert.equal(kept([]).length > 0, true)
 })
 
-test('a channel without a rule must have each message once and in order', () => {
+test('a channel without a retention policy must have each message once and in order', () => {
   assert.deepEqual(kept(brief, ['b', 'c']), ['mixed: "a" is lost'])
   assert.deepEqual(kept(brief, ['a', 'b', 'b', 'c']), ['mixed: "b" is doubled or out of order'])
   assert.deepEqual(kept(brief, ['b', 'a', 'c']), ['mixed: "a" is doubled or out of order'])
@@ -47,7 +50,7 @@ test('a subscriber may have a gap only where it was told', () => {
   assert.deepEqual(heard('mixed', [], mixed), ['a subscriber of mixed was told `expired`, but there is no rule'])
 })
 
-test('pieces are read before the live file and compared, and the search covers private files', (t) => {
+test('segments are read before the live file and compared, and the search covers private files', (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'compasso-ledger-'))
   t.after(() => rmSync(dataDir, { recursive: true }))
   const put = (path: string, text: string): void => {

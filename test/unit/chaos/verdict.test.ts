@@ -74,7 +74,7 @@ for (const [what, files, findings] of WRONG)
     assert.equal(isClean(verdict), false)
   })
 
-test('a cut excuses gaps up to its position, but no later gap and no missing operation', () => {
+test('a compaction excuses gaps up to its position, but no later gap and no missing operation', () => {
   const at = (...positions: number[]): PublicFiles =>
     filesOf(positions.map((n, index) => ({ message: OPERATIONS[index]!.text, n, seq: n })))
   assert.deepEqual(counts(judge(OPERATIONS, at(2, 6, 7), true, 5)), NONE)

@@ -1,4 +1,4 @@
-/** The tools that read data folders, on folders that real builds have cut. */
+/** The tools that read data folders, on folders that real builds have compacted. */
 import assert from 'node:assert/strict'
 import { appendFileSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -58,7 +58,7 @@ const published = (events: readonly MergedEvent[]): number[] =>
 
 const pieceOf = ({ base }: History, index: number): string => `archive/${base!.files.publications!.pieces[index]!.name}`
 
-test('a server at an older base is behind, and the export takes only the newer lines from it', async (t) => {
+test('a server at an older snapshot is behind, and the export takes only the newer lines from it', async (t) => {
   const data = temporaryFolder(t)
   const history = started()
   history.event('keep', { channel: 'sensors', bytes: 3000 })
@@ -77,7 +77,7 @@ test('a server at an older base is behind, and the export takes only the newer l
   assert.deepEqual(published(await exported(data)), history.stored('publications'))
 })
 
-test('verify names a changed, a missing and a stray piece, and the export takes the good copies', async (t) => {
+test('verify names a changed, a missing and a stray segment, and the export takes the good copies', async (t) => {
   const [data, history] = [temporaryFolder(t), trimmed()]
   save(history, data)
   assert.match(
@@ -136,7 +136,7 @@ test('the folder of a server that died in the middle of a switch is whole', asyn
   assert.deepEqual(published(await exported(data)), history.stored('publications'))
 })
 
-test('a position that is missing after the base is still a gap', async (t) => {
+test('a position that is missing after the snapshot is still a gap', async (t) => {
   const [data, history] = [temporaryFolder(t), trimmed()]
   const [lost] = history.publish('chat', 2)
   history.files.set('publications.jsonl', Buffer.from(history.all.at(-1)!.text))
@@ -149,7 +149,7 @@ test('a position that is missing after the base is still a gap', async (t) => {
   assert.deepEqual([end.position, end.linesBeyond], [lost, 1])
 })
 
-test('the export leaves out lines at or below a floor that are still in a piece', async (t) => {
+test('the export leaves out lines at or below a low-water mark that are still in a segment', async (t) => {
   const [data, history] = [temporaryFolder(t), started()]
   history.event('keep', { channel: 'sensors', bytes: 5000 })
   const [[, floor] = ['', 0]] = history.cut({ eager: false, piece: 1 << 20 }).files.publications!.floors
@@ -181,7 +181,7 @@ test('the export leaves out what is erased at every stage, but not a new user of
   }
 })
 
-test('the export goes on after a switch has deleted the pieces that it was about to read', async (t) => {
+test('the export goes on after a switch has deleted the segments that it was about to read', async (t) => {
   const [data, history] = [temporaryFolder(t), trimmed()]
   save(history, data)
   const events = await exported(data, ({ n }) => {

@@ -91,7 +91,7 @@ test('a command line that is incomplete, or says two things, is refused', async 
   }
 })
 
-test('Tab offers the files that can have a rule, and no channel where an age belongs', async () => {
+test('Tab offers the files that can have a policy, and no channel where an age belongs', async () => {
   const program = await createProgram('keep')
   assert.deepEqual(await complete(program, ['keep', '--file', '']), ['messages', 'plays', 'skipped'])
   for (const before of [['sensors'], ['--default'], ['--file', 'plays']])
@@ -128,7 +128,7 @@ test('a receipt says where each server stands', () => {
   )
 })
 
-test('doctor names a full disk, a queue that holds back, an open erasure, and a cut that is old', () => {
+test('doctor names a full disk, a queue that holds back, an open erasure, and an old compaction', () => {
   const quiet = {
     rank: 1,
     position: 5,

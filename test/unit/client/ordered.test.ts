@@ -251,7 +251,7 @@ test('an abort at any time ends the subscription quietly and leaves no listener 
   assert.equal(getEventListeners(mine.signal, 'abort').length, 0)
 })
 
-test('a reader of all channels is told once of each floor above its position', () => {
+test('a reader of all channels is told once of each low-water mark above its position', () => {
   const told: number[][] = []
   const check = watchFloor((after, floor) => told.push([after, floor]))
   for (const [after, floor] of [[1], [2, 2], [3, 9], [5, 9], [7, 12], [20, 15]] as [number, number?][])

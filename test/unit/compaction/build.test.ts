@@ -1,4 +1,4 @@
-/** What a cut keeps and removes. The simulator checks the same in a cluster with faults. */
+/** What a compaction keeps and removes. The simulator checks the same in a cluster with faults. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
@@ -37,7 +37,7 @@ function surveyOf(history: History, policies: RetentionPolicies) {
 
 const sorted = (...lists: number[][]): number[] => lists.flat().sort((a, b) => a - b)
 
-test('a cut moves no file from which nothing is removed', () => {
+test('a compaction moves no file from which nothing is removed', () => {
   const history = begin('chat', 'sensors')
   history.publish('chat', 5)
   history.event('keep', { channel: 'sensors', ms: HOUR })
@@ -47,7 +47,7 @@ test('a cut moves no file from which nothing is removed', () => {
   assert.equal(next, 'settled')
 })
 
-test('a limit by size keeps exactly the newest lines that fit, and few pieces, whatever the room', () => {
+test('a limit by size keeps exactly the newest lines that fit, and few segments, whatever the room', () => {
   for (let seed = 1; seed <= 9; seed++) {
     const random = createRandom(seed)
     const history = begin('chat', 'sensors')
@@ -75,7 +75,7 @@ test('a limit by size keeps exactly the newest lines that fit, and few pieces, w
   }
 })
 
-test('a line is as old as the first cut after it, and only before the first cut as its own time says', () => {
+test('a line is as old as the next compaction, and its own time counts only before the first compaction', () => {
   const history = begin('news')
   history.publish('news', 3)
   history.time += 2 * HOUR
@@ -94,7 +94,7 @@ test('a line is as old as the first cut after it, and only before the first cut 
   assert.deepEqual(history.stored('publications'), [])
 })
 
-test('a channel that keeps for ever is spared by the default, and a file has its own rule', () => {
+test('a channel that keeps for ever is spared by the default, and a file has its own policy', () => {
   const history = begin('kept', 'other')
   const kept = history.publish('kept', 3)
   history.publish('other', 3)
@@ -109,7 +109,7 @@ test('a channel that keeps for ever is spared by the default, and a file has its
   assert.deepEqual(history.stored('messages'), direct.slice(-1))
 })
 
-test('an open job stays below the floor, and goes once it is closed', () => {
+test('an open job stays below the low-water mark, and goes once it is closed', () => {
   const history = begin('emails')
   const queue = (op: string, fields = {}) =>
     history.add('queues', { op, queue: 'emails', now: history.time, ...fields })
@@ -171,7 +171,7 @@ for (const room of [1 << 20, 300])
     )
   })
 
-test('the repeats and results of an erased message go, although it expires before a cut takes up its erasure', () => {
+test('repeats and results of an erased message go, even if it expires before a compaction takes up its erasure', () => {
   const history = begin('chat')
   const queue = (op: string, fields = {}) => history.add('queues', { op, queue: 'q', now: history.time, ...fields })
   queue('set', { channel: 'chat', from: 'last' })
@@ -196,7 +196,7 @@ test('the files of plug-ins are never changed', () => {
   assert.deepEqual(history.stored('votes'), votes)
 })
 
-test('a survey says what a rule would remove', () => {
+test('a survey says what a policy would remove', () => {
   const history = begin('chat')
   const lines = history.publish('chat', 20)
   const { storage } = history.state
@@ -206,7 +206,7 @@ test('a survey says what a rule would remove', () => {
   assert.deepEqual([stays[0]![2], stays[0]![3], goes[0]![2]], [kept.length, kept[0], 20 - kept.length])
 })
 
-test('a cut is agreed only by a majority with the same hash, and is given up if a rule changes', () => {
+test('a compaction is agreed only by a majority with the same hash, and is given up if a policy changes', () => {
   const history = begin('chat')
   const { storage } = history.state
   const apply = history.app.folds.get('cuts')!.apply!
@@ -233,7 +233,7 @@ test('a cut is agreed only by a majority with the same hash, and is given up if 
   assert.deepEqual(storage.bases, [{ cut: 2, after: 0, n, sha256: 'a', time: 9 }])
 })
 
-test('a clock that was ahead at one cut delays ageing only until the next', () => {
+test('a clock that was ahead at one compaction delays ageing only until the next', () => {
   const history = begin('sensors')
   history.event('keep', { channel: 'sensors', ms: HOUR })
   history.cut()
@@ -276,7 +276,7 @@ test('erasing a user also removes results whose messages have expired', () => {
   assert.deepEqual(history.traces('maria'), [])
 })
 
-test('a cut that a wrong clock has dated in the future makes no further cut due at once', () => {
+test('a compaction that a wrong clock has dated in the future makes no further compaction due at once', () => {
   const history = begin('news')
   history.publish('news', 1)
   history.event('keep', { default: true, ms: HOUR })

@@ -9,7 +9,7 @@ import { History, HOUR } from './history.ts'
 
 const DAY = 24 * HOUR
 
-/** A rule of seven days, with messages from before and after it. */
+/** A retention policy of seven days, with messages from before and after it. */
 function begin(level?: number) {
   const history = new History(level)
   history.add('channels', { channel: 'orders' })
@@ -39,7 +39,7 @@ test('a jump ahead removes nothing, and is reported until an operator confirms t
   assert.deepEqual([pass(0), jump()], [later, null])
 })
 
-test('a jump before the first cut removes nothing', () => {
+test('a jump before the first compaction removes nothing', () => {
   const { orders, pass } = begin()
   assert.deepEqual([pass(30 * DAY), pass(0)], [orders, orders])
 })
@@ -50,7 +50,7 @@ test('many small jumps remove nothing, and neither does a monotonic clock that r
   assert.deepEqual(pass(HOUR, 30 * DAY), orders)
 })
 
-test('without consent, lines go when the servers have run for as long as the rule says', () => {
+test('without consent, lines go when the servers have run for as long as the policy says', () => {
   const { orders, pass, jump } = begin()
   pass(0)
   pass(30 * DAY)
@@ -58,7 +58,7 @@ test('without consent, lines go when the servers have run for as long as the rul
   assert.deepEqual([pass(1, 1), jump()], [[], null])
 })
 
-test('a cut by a clock that is behind leaves nothing to remove or to confirm', () => {
+test('a compaction by a clock that is behind leaves nothing to remove or to confirm', () => {
   const { history, orders, pass, jump } = begin()
   pass(0)
   pass(-30 * DAY)
@@ -89,7 +89,7 @@ test('lines keep the age that they had when the level rose, also if the clocks j
   assert.deepEqual([pass(DAY - 1, DAY - 1), pass(1, 1)], [orders, []])
 })
 
-test('a stopwatch counts from its own proposal, and otherwise from when it sees the cut', () => {
+test('a stopwatch counts from its own proposal, and otherwise from when it sees the compaction', () => {
   const { history } = begin()
   const watches = [history.time, history.time - 1].map((time) => ({
     ...createStopwatch(),
@@ -106,7 +106,7 @@ test('a stopwatch counts from its own proposal, and otherwise from when it sees 
   )
 })
 
-test('a jump removes nothing if the level has risen between the first rule and the first cut', () => {
+test('a jump removes nothing if the level has risen between the first policy and the first compaction', () => {
   const { history, orders, pass } = begin(LEVELS.first)
   history.add(RULES_LOG, { level: LEVELS.safeDeletion })
   assert.deepEqual([pass(30 * DAY), pass(0)], [orders, orders])

@@ -23,7 +23,7 @@ export class History {
   readonly all: { n: number; log: string; text: string; body: Data }[] = []
   base: Manifest | null = null
   time = 1_800_000_000_000
-  /** The bytes of pieces that the last cut has written. */
+  /** The bytes of segments that the last compaction has written. */
   written = 0
   readonly cluster: string
 
@@ -67,7 +67,7 @@ export class History {
     }
   }
 
-  /** What the keeper of a lone server sees. */
+  /** What the compaction scheduler of a lone server sees. */
   schedulerInputs(now: number, more: Partial<SchedulerInputs> = {}): SchedulerInputs {
     const alone = { rank: 1, ranks: [1], live: [1], instances: [], isJoining: false, track: () => () => true }
     const well = { canWrite: true, isBehind: false, isUnclean: false, isFull: false, grown: 0, free: 1 << 30 }
@@ -86,14 +86,17 @@ export class History {
     }
   }
 
-  /** A cut after a server has measured only so much time, whatever `time` shows. */
+  /** A compaction after a server has measured only so much time, whatever `time` shows. */
   cutAfter(ms: number): Manifest {
     return this.cut({ elapsed: this.#elapsed(ms) })
   }
 
   #elapsed = (ms: number) => ({ since: this.state.storage.calendar.at(-1)?.[0] ?? 0, seen: ms, ran: ms })
 
-  /** Proposes a cut, builds it, agrees on it and switches to it. All the time that `time` shows has really passed. */
+  /**
+   * Proposes a compaction, builds it, agrees on it and switches to it. All the time that `time` shows has really
+   * passed.
+   */
   cut(terms: Data = {}): Manifest {
     const cut = this.state.storage.cuts + 1
     const usual = { ranks: [1], known: this.all.length, room: 1 << 30, piece: 2000, eager: true }
@@ -147,7 +150,7 @@ export class History {
     this.base = manifest
   }
 
-  /** The positions in the pieces and the live file of a log. Each line must be as it was written. */
+  /** The positions in the segments and the live file of a log. Each line must be as it was written. */
   stored(log: string): number[] {
     const paths = [...archivedOf(this.base, log).pieces.map(({ name }) => `archive/${name}`), `${log}.jsonl`]
     return paths.flatMap((path) =>

@@ -1,10 +1,10 @@
-/** Cuts wait for a server that joins. */
+/** Compactions wait for a server that joins. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createScheduler, endTask, nextTask, type SchedulerInputs } from '../../../src/compaction/scheduler.ts'
 import { History } from './history.ts'
 
-/** The seconds between cuts while a channel with a limit by size is always too large. */
+/** The seconds between compactions while a channel with a limit by size is always too large. */
 function pauses(count: number, inputs: Partial<SchedulerInputs>, beforeEach = (_: History) => {}): number[] {
   const history = new History()
   history.event('keep', { default: true, bytes: 1000 })
@@ -21,7 +21,7 @@ function pauses(count: number, inputs: Partial<SchedulerInputs>, beforeEach = (_
   })
 }
 
-test('while a server joins, each pause between cuts is twice as long, up to an hour', () => {
+test('while a server joins, each pause between compactions is twice as long, up to an hour', () => {
   assert.deepEqual(pauses(2, {}), [1, 1])
   assert.deepEqual(pauses(9, { isJoining: true }), [30, 60, 120, 240, 480, 960, 1920, 3600, 3600])
 })

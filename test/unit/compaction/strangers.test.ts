@@ -109,7 +109,7 @@ test('the results of expired messages go only if an operator erases a user who h
   )
 })
 
-test("a program's rule keeps no less than the default, whichever is set first", () => {
+test("a program's retention policy keeps no less than the default, whichever is set first", () => {
   const { call } = createBench()
   const keeps = () => call('queue.set', { queue: 'ledger', keep_ms: 2 * HOUR }).keeps
   assert.deepEqual(keeps(), { ms: 2 * HOUR, bytes: 0, by: 'request' })
@@ -127,7 +127,7 @@ test("a program's rule keeps no less than the default, whichever is set first", 
   assert.deepEqual(keeps(), { ms: HOUR, bytes: 0, by: 'operator' })
 })
 
-test('a cut follows the default in a channel that a stranger has made with a shorter age', () => {
+test('a compaction follows the default in a channel that a stranger has made with a shorter age', () => {
   const { history, add } = begin()
   history.event('keep', { default: true, ms: 10 * HOUR })
   add('queues', { op: 'set', queue: 'x', channel: 'ledger', keep_ms: HOUR, now: history.time })
@@ -159,7 +159,7 @@ test("users can neither use up the operator's erasures nor push out their receip
   assert.equal(state.storage.receipts.length, STORAGE_LIMITS.receipts + 2)
 })
 
-test("a user's erasure does not join an operator's that needs several cuts", () => {
+test("a user's erasure does not join an operator's that needs several compactions", () => {
   const { history, add, eraseOwn } = begin()
   history.publish('jobs', 1, 'maria')
   history.publish('jobs', 20)

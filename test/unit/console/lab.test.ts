@@ -39,7 +39,7 @@ test('lost, doubled and reordered lines are found', async (t) => {
   assert.deepEqual(await diskFiles(folder).differences([1, 2]), ['server-2/publications.jsonl:1'])
 })
 
-test('lines are neither lost nor doubled when a cut replaces the file', async (t) => {
+test('lines are neither lost nor doubled when a compaction replaces the file', async (t) => {
   const { folder, append, copies } = await twoServers(t)
   const at = (n: number, user: string): string => line(user).replace('"n":1', `"n":${n}`)
   append(1, at(1, 'ana') + at(2, 'bento') + at(3, 'clara'))

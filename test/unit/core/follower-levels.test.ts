@@ -121,7 +121,7 @@ test('L11: the events of a server that was paused during an erasure reach no fil
   assertUpgraded(world)
 })
 
-test('K13: a queue that comes during a cut does not cancel it, and its retry succeeds afterwards', () => {
+test('K13: a queue that comes during a compaction does not cancel it, and its retry succeeds afterwards', () => {
   const { world, first, third, send, propose, agree } = begin()
   world.run(6000)
   send(first, 'queue.set', { queue: 'own', keep_ms: 3_600_000 })

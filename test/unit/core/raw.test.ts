@@ -1,4 +1,4 @@
-/** Nobody can see whether a batch stayed bytes: twin clusters get the same messages, and only one keeps them raw. */
+/** Nobody can see whether a batch took the fast path: twin clusters get the same messages, and only one uses it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'

@@ -30,7 +30,10 @@ export function unpack(name: string): { dataDir: string; known: Known; path(file
   return { dataDir, known, path: (file) => join(dataDir, file) }
 }
 
-/** A cluster with a base. Its third server has none, and only a publication at this position, which the others lack. */
+/**
+ * A cluster with a compacted snapshot. Its third server has none, and only a publication at this position, which the
+ * others lack.
+ */
 export function unpackWithoutBase(n = 2): ReturnType<typeof unpack> {
   const data = unpack('base-1-etcd')
   const path = (file: string): string => data.path(`server-3/${file}`)

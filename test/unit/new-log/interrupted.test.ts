@@ -51,7 +51,7 @@ for (const [name, isLost, left] of [
     assert.ok(step > 20)
   })
 
-test('M7: a directory with an older base gets the newest, also after a kill or a power cut', async () => {
+test('M7: a directory with an older snapshot gets the newest, also after a kill or a power cut', async () => {
   const { dataDir: planned, path } = unpackWithoutBase()
   rmSync(path('server-2'), { recursive: true })
   await savePlan(planned, await decide(planned, true))
@@ -76,7 +76,7 @@ test('M7: a directory with an older base gets the newest, also after a kill or a
   }
 })
 
-test('M7: a directory with an older base and later lines than all others is refused', async () => {
+test('M7: a directory with an older snapshot and later lines than all others is refused', async () => {
   await assert.rejects(decide(unpackWithoutBase(1e6).dataDir, true), /server-3 has later lines .* has not applied cut/)
 })
 

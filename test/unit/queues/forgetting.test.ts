@@ -1,4 +1,4 @@
-/** Queues beside rules and erasures, in the state. */
+/** Queues beside retention policies and erasures, in the state. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { mayCompact } from '../../../src/compaction/scheduler.ts'
@@ -93,7 +93,7 @@ test('a load that was made before an erasure does not make a queue forget the re
   assert.equal(queue.unloaded, 0)
 })
 
-test('a new queue waits for a cut that may remove its jobs, and is not loaded from files that are behind a cut', () => {
+test('a new queue waits for a compaction that may remove its jobs, and is not loaded from files behind one', () => {
   const { call, apply, now, state, cut, propose, queue } = setUp()
   call('(keep)', { channel: 'q', ms: HOUR })
   propose()
@@ -103,7 +103,7 @@ test('a new queue waits for a cut that may remove its jobs, and is not loaded fr
   const exact = { queue: 'exact', channel: 'q', from: 1 }
   assert.equal(call('queue.set', exact).code, 'unavailable')
   assert.notEqual(state.storage.pending, null)
-  // Its server did not know of the cut yet.
+  // Its server did not know of the compaction yet.
   assert.equal(apply('queues', { op: 'set', now, ...exact }), 'unavailable')
   assert.notEqual(state.storage.pending, null)
   state.level = LEVELS.first
@@ -125,7 +125,7 @@ test('a new queue cannot begin at a position that has expired, but an existing o
   assert.deepEqual([codeOf('new', 49), codeOf('new', 50), codeOf('q', 49)], ['expired', undefined, undefined])
 })
 
-test('keep_ms gives a rule only to the channel that it creates, and can be repeated after an operator has changed it', () => {
+test('keep_ms sets a policy only on a channel that it creates, and can be repeated after an operator changes it', () => {
   const { call, apply, state, now } = setUp()
   const rules = state.storage.policies.channels
   const request = { queue: 'a', channel: 'sensors', keep_ms: 2 * HOUR }

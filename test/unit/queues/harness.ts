@@ -51,7 +51,7 @@ export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
     return reply
   }
 
-  /** Proposes a cut that takes up all erasures. */
+  /** Proposes a compaction that takes up all erasures. */
   function propose() {
     const { cuts, bases } = state.storage
     const terms = { ranks: [1], known: r.position, room: 1, piece: 1, eager: true }

@@ -77,7 +77,7 @@ test('a take leaves out erased jobs, and has no lease if none is left', async ()
   assert.deepEqual([lease, jobs, erased], [null, [], [first, third]])
 })
 
-test('a missing line counts as erased only before the own base of a cluster that has erased', async () => {
+test("a missing line counts as erased only before the server's snapshot, in a cluster that has erased", async () => {
   const { call, add, disk, cut, completion, state, lines, until, errors, open } = setUp()
   const [gone, kept] = [add('eva'), add('ana')]
   disk.has.delete(gone)

@@ -14,7 +14,10 @@ const line = (n: number, text = 'same'): string =>
   `{"n":${n},"clock":${n},"origin":"server-1@1","seq":${n},"id":"a","time":1,"message":"${text}"}\n`
 const GONE = { code: 'not_found' }
 
-/** The other server's base is cut 1 at position 10, its live file begins after that, and its checkpoint is at 20. */
+/**
+ * The other server's snapshot is from compaction 1 at position 10. Its live file begins after that, and its checkpoint
+ * is at 20.
+ */
 function compare(t: TestContext, last: number, answer: Data | null, cutNow = 1): Promise<boolean> {
   const archive = new Archive(temporaryFolder(t))
   writeFileSync(publicPath(archive.directory, 'plays'), line(1) + line(last))
@@ -26,7 +29,7 @@ function compare(t: TestContext, last: number, answer: Data | null, cutNow = 1):
   return continues(own as Directory, donor as Donor)
 }
 
-test('the last line must be the same on the other server, unless its cut may have removed it', async (t) => {
+test('the last line must be the same on the other server, unless its compaction may have removed it', async (t) => {
   for (const n of [10, 11]) {
     assert.equal(await compare(t, n, { line: line(n) }), true)
     await assert.rejects(compare(t, n, { line: line(n, 'other') }), /has forgotten events.*plays.jsonl/)

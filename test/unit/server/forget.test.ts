@@ -82,7 +82,7 @@ test('a skeleton stays as long as another name needs it', () => {
   assert.equal(bench.state.skeletons.size, 0)
 })
 
-test('an erased channel loses its queues, its rule and its dedupes, and its name is free after the cut', () => {
+test('an erased channel loses its queues, policy and dedupes, and its name is free after the compaction', () => {
   const { call, state, cut } = createBench()
   for (const queue of ['quokka', 'other']) call('queue.set', { queue, keep_ms: 3_600_000 })
   call('queue.set', { queue: 'second', channel: 'quokka' })
@@ -97,7 +97,7 @@ test('an erased channel loses its queues, its rule and its dedupes, and its name
   assert.deepEqual([add('quokka'), add('quokka'), add('other')], [undefined, 'already_exists', 'already_exists'])
 })
 
-test('writes that name a closed subject are unavailable until a cut has taken it up, and no others', () => {
+test('writes that name a closed subject are unavailable until a compaction has taken it up, and no others', () => {
   const { call, state, cut, lines } = createBench()
   for (const user of ['ana', 'eva']) call('login', { user })
   for (const queue of ['jobs', 'gone']) call('queue.set', { queue })
@@ -136,7 +136,7 @@ test('writes that name a closed subject are unavailable until a cut has taken it
   for (const [service, data] of closed) assert.equal(call(service, data).code, undefined, service)
 })
 
-test('the cut removes a user again whom a server that was behind has brought back', () => {
+test('the compaction removes a user again whom a server that was behind has brought back', () => {
   const { call, apply, state, cut } = createBench()
   call('(erase)', { kind: 'user', user: 'quokka' })
   apply('logins', { user: 'quokka' })

@@ -79,7 +79,7 @@ function rawBatch(name: string, count: number): RawRequest {
   return { raw, replyTo, stamp: 0, open: assert.fail }
 }
 
-test('a raw batch counts as its requests in a step, and is taken or handed back whole', async () => {
+test('a batch on the fast path counts as its requests in a step, and is taken or handed back whole', async () => {
   given = []
   const counts: number[][] = []
   const steps = createSteps<never, never, RawRequest>(

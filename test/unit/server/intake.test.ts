@@ -114,7 +114,7 @@ test('a quick request that needs no replica is answered on arrival, and still ad
   assert.equal(intake.unanswered, 0)
 })
 
-test('reading stops at 2 MiB of raw batches, and goes on when one is answered or opened', async (t) => {
+test('reading stops at 2 MiB of batches on the fast path, and goes on when one is answered or opened', async (t) => {
   const { ask, intake, raws, replies } = await setUp(t)
   const data = { user: 'ana', channel: 'samba', message: 'x'.repeat(60_000) }
   for (let batch = 0; batch < 6; batch++)

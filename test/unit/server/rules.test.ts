@@ -162,7 +162,7 @@ function jobsInMemory(level: number): unknown {
   })
 }
 
-/** The state after rules, erasures and a cut. All servers must make the same snapshot of it. */
+/** The state after policies, erasures and a compaction. All servers must make the same snapshot of it. */
 function erasures(level: number): unknown {
   const { call, cut, state } = createBench({ ready: 4, tail: 3 }, level)
   for (const user of ['ana', 'Zoé']) call('login', { user })

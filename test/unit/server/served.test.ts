@@ -1,4 +1,4 @@
-/** Workers by name in the servers: what is recorded and listed, and which `serve` gets that far. */
+/** RPC workers in the servers: what is recorded and listed, and which `serve` gets that far. */
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

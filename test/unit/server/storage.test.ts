@@ -99,7 +99,7 @@ test('the summary of many channels has the largest and the named ones, and count
   assert.deepEqual(files.get('publications'), { lines: 10_000, oldest: { n: 7, time: 1000 } })
 })
 
-test('a queue holds back its channel if the rule would remove a message that it has not loaded', () => {
+test('a queue holds back its channel if the policy would remove a message that it has not loaded', () => {
   const readers = [
     { name: 'near', loaded: 49 },
     { name: 'level', loaded: 50 },
@@ -123,7 +123,7 @@ test("those who watch the servers' messages do not learn what is erased", () => 
   assert.equal(isPublic(eventsOf('cuts') as unknown as ReplicaMessage), false)
 })
 
-test('the common log tells of a cut once, and of each server that has rebased or is clean', () => {
+test('the common log tells of a compaction once, and of each server that has installed a snapshot or is clean', () => {
   const story = new Story()
   const cut = { cut: 7, position: 90_415, bytes: 61_300_000, ms: 20 }
   const records = [

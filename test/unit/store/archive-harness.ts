@@ -1,4 +1,4 @@
-/** Cuts on the servers of store-harness.ts: the keeper's tasks, carried out by hand. */
+/** Compactions on the servers of store-harness.ts: the compaction scheduler's tasks, carried out by hand. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
@@ -39,7 +39,7 @@ export async function begin(server: Server): Promise<void> {
 
 export type Built = SnapshotId & { manifest: Manifest }
 
-/** Builds the cut after the server's base, which may be agreed already. */
+/** Builds the compaction after the server's snapshot, which may be agreed already. */
 export async function buildCut(server: Server, cut: number, position: number): Promise<Built> {
   const { app } = server.replica
   const plan = await server.store.snapshots.planBuild(cut)
@@ -55,7 +55,7 @@ export async function buildCut(server: Server, cut: number, position: number): P
   return { cut, sha256: sha256Of(showManifest(manifest)), manifest }
 }
 
-/** Proposes a cut, builds it, and agrees on it. */
+/** Proposes a compaction, builds it, and agrees on it. */
 export async function agree(server: Server, terms: Data = {}): Promise<Built> {
   const { cuts, bases } = storageOf(server)
   const [cut, now] = [cuts + 1, 1_700_000_000_000]
@@ -67,7 +67,7 @@ export async function agree(server: Server, terms: Data = {}): Promise<Built> {
   return built
 }
 
-/** A switch, or a rebase if the server is behind. */
+/** A switch, or a snapshot installation if the server is behind. */
 export async function switchTo(server: Server, built: Built): Promise<void> {
   await server.store.snapshots.prepare(built)
   await server.feed({ type: 'switch', position: built.manifest.position })

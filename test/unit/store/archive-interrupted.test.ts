@@ -1,4 +1,7 @@
-/** K9: a switch or a rebase that is interrupted at any step leaves the old base or the new one, with all its lines. */
+/**
+ * K9: a switch or a snapshot installation that is interrupted at any step leaves the old snapshot or the new one, with
+ * all its lines.
+ */
 import assert from 'node:assert/strict'
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -96,7 +99,10 @@ async function interrupt(
   return { before, done }
 }
 
-/** Its last cut rewrites a piece, makes another of the live file, and is agreed. The server has not switched yet. */
+/**
+ * Its last compaction rewrites a segment, makes another of the live file, and is agreed. The server has not switched
+ * yet.
+ */
 async function history(directory: string, midway?: (server: Server) => Promise<void>): Promise<[Server, Built]> {
   const server = await start(directory, QUIET)
   await begin(server)
@@ -112,7 +118,7 @@ async function history(directory: string, midway?: (server: Server) => Promise<v
   return [server, built]
 }
 
-test('an interrupted switch leaves the old base or the new one', async () => {
+test('an interrupted switch leaves the old snapshot or the new one', async () => {
   const template = newDirectory()
   const [server, built] = await history(template)
   const staged = join(template, 'private', `cut-${built.cut}`)
@@ -128,7 +134,7 @@ test('an interrupted switch leaves the old base or the new one', async () => {
   assert.deepEqual([before.isUnclean, done.isUnclean], [false, true])
 })
 
-test('an interrupted rebase leaves the old files or the new base, and the journal', async () => {
+test('an interrupted snapshot installation leaves the old files or the new snapshot, and the journal', async () => {
   const [template, own] = [newDirectory(), newDirectory()]
   const [giver, built] = await history(own, async (server) => {
     const behind = await open(template, QUIET)

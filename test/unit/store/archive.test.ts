@@ -1,4 +1,4 @@
-/** The archive on a real disk: switches, rebases, purges, and reads and repairs meanwhile. */
+/** The archive on a real disk: switches, snapshot installations, purges, and reads and repairs meanwhile. */
 import assert from 'node:assert/strict'
 import fs, {
   appendFileSync,
@@ -100,7 +100,7 @@ function replace<Name extends 'linkSync' | 'writeSync'>(t: TestContext, name: Na
   }
 }
 
-test('a directory gets format 5 and an archive only with a base, and a start goes on from its snapshot', async () => {
+test('a directory gets format 5 and an archive only with a snapshot, and a start loads its state file', async () => {
   const [directory, server] = await filled()
   const built = await agree(server)
   assert.equal(formatOf(directory), 4)
@@ -138,7 +138,7 @@ test('lines that are written while a switch is prepared are in the new live file
   await (await open(directory, { checkedAtOnce: 1 << 30 })).close()
 })
 
-test('a live file without lines to remove becomes a piece by a link, or by a copy where there are no links', async (t) => {
+test('a live file without lines to remove becomes a segment by a link, or by a copy if there are no links', async (t) => {
   for (const hasLinks of [true, false]) {
     const directory = newDirectory()
     const server = await start(directory)
@@ -197,7 +197,7 @@ test('a build leaves nothing on a full disk, and refuses damaged lines', async (
   await server.close()
 })
 
-test('a new server fetches a base, also in several attempts, and copies on from there', async () => {
+test('a new server fetches a snapshot, also in several attempts, and copies on from there', async () => {
   const [directory, giver] = await filled()
   const first = await cut(giver)
   const own = newDirectory()
@@ -346,7 +346,7 @@ test('damaged files of the archive are refused to readers, and repaired while th
   await Promise.all([server.close(), giver.close()])
 })
 
-test('a running server whose damaged bytes nobody has any more takes the next base', async () => {
+test('a running server whose damaged bytes nobody has any more takes the next compacted snapshot', async () => {
   const [directory, giver] = await filled()
   await cut(giver)
   await publish(giver, 'short', 100)

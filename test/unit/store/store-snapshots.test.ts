@@ -126,7 +126,7 @@ test('each format has a fixture, which this build reads and writes alike', async
   await readFixture(SNAPSHOT_FORMAT, '-storage', [])
 })
 
-test('the fixture of a cluster without rules and erasures is read and written alike', async () => {
+test('the fixture of a cluster without retention policies and erasures is read and written alike', async () => {
   assert.equal((await readFixture(1, '', ['storage', ...AFTER_FORMAT_1])).users.find('josé'), 'jose\u0301')
 })
 

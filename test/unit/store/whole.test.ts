@@ -1,4 +1,4 @@
-/** Queries of a log that lies in pieces and a live file: src/store/files/whole.ts. */
+/** Queries of a log that lies in segments and a live file: src/store/files/whole.ts. */
 
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
@@ -61,7 +61,7 @@ function randomLog(random: Random): { groups: Line[][]; live: Line[]; last: numb
   return { groups, live: some(0), last }
 }
 
-test('a query over pieces has the items of a plain filter, with and without the index', async () => {
+test('a query over segments has the items of a plain filter, with and without the index', async () => {
   let found = 0
   for (let seed = 1; seed <= Number(process.env.SEEDS ?? 30); seed++) {
     const random = createRandom(seed)
@@ -112,7 +112,7 @@ test('a query over pieces has the items of a plain filter, with and without the 
   assert.ok(found > 1000, `${found} items`)
 })
 
-test('pieces without the channel are not read', async () => {
+test('segments without the channel are not read', async () => {
   const groups = ['busy', 'rare', 'busy'].map((channel, group) =>
     Array.from({ length: 100 }, (_, i) => ({ n: 100 * group + i + 1, channel, user: 'ana', message: 'oi' })),
   )
@@ -129,7 +129,7 @@ test('pieces without the channel are not read', async () => {
   assert.deepEqual([pieces[0]!.reads, pieces[2]!.reads], [0, 0])
 })
 
-test('only a position between 0 and the floor has expired, and never for a reader of all channels', () => {
+test('only a position between 0 and the low-water mark has expired, and never for a reader of all channels', () => {
   const isRefused = (query: Partial<Query>, floor?: number): boolean => {
     try {
       checkFloor({ log: LOG, anyOf: [{ channel: 'a' }], limit: 1, before: null, after: null, ...query }, floor)
