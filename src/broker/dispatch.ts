@@ -17,6 +17,7 @@
  * request waits. Workers may receive a request more than once; our servers recognize it by its id.
  */
 import { Pace } from '../protocol/pace.ts'
+import { bytesIn } from './frames.ts'
 
 export type Request = {
   /** 1, 2, 3 … */
@@ -256,8 +257,4 @@ function count(heard: Heard, what: 'answered' | 'returned'): void {
   heard.returned /= 2
 }
 
-function sizeOf(request: Request): number {
-  let size = request.body.length
-  for (const frame of request.route) size += frame.length
-  return size
-}
+const sizeOf = ({ route, body }: Request): number => bytesIn(route) + body.length

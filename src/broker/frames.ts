@@ -8,6 +8,8 @@ const MAX_ROUTE_BYTES = 16 * 1024
 export type ClientMessage = { route: Buffer[]; body: Buffer }
 export type WorkerMessage = { stamp: Buffer; body: Buffer }
 
+export const bytesIn = (frames: readonly Buffer[]): number => frames.reduce((sum, frame) => sum + frame.length, 0)
+
 /**
  * Reads a client's message, whose first frame is the client's identity.
  * @returns null if the message does not have this form
@@ -17,7 +19,7 @@ export function readClient(frames: Buffer[]): ClientMessage | null {
   if (delimiter === -1 || delimiter > MAX_ROUTE) return null
   const route = frames.slice(0, delimiter)
   // The route travels to a worker and back together with the body, which may itself have the maximum size.
-  if (route.reduce((sum, frame) => sum + frame.length, 0) > MAX_ROUTE_BYTES) return null
+  if (bytesIn(route) > MAX_ROUTE_BYTES) return null
   return { route, body: frames[delimiter + 1]! }
 }
 

@@ -13,6 +13,7 @@
  */
 import { type Park, readWakes } from '../protocol/park.ts'
 import { NO_WORKER, type Request } from './dispatch.ts'
+import { bytesIn } from './frames.ts'
 import { RecentWakes } from './recent-wakes.ts'
 
 export const MAX_PARKED = 10_000
@@ -79,7 +80,7 @@ export class Parking {
     if (!request.mayPark || this.#isClosed || now >= until) return this.#host.answer(request, reply, now)
     const waker = this.#recent.use(key, request.wakesSeen)
     if (waker !== null) return this.#host.send({ ...request, prefers: waker, looksAt: null }, now)
-    const bytes = request.route.reduce((sum, frame) => sum + frame.length, request.body.length + reply.length)
+    const bytes = bytesIn(request.route) + request.body.length + reply.length
     if (this.size >= MAX_PARKED || this.#bytes + bytes > MAX_PARKED_BYTES) return this.#host.answer(request, reply, now)
 
     const line = this.#lines.get(key) ?? { key, parked: [], againAt: Number.POSITIVE_INFINITY, worker: 0 }
@@ -216,7 +217,7 @@ function placeOf({ parked }: Line, number: number): number {
 
 /** Copies frames into memory of their own. A received frame keeps alive all that was read together with it. */
 function copies(frames: readonly Buffer[]): Buffer[] {
-  const memory = Buffer.allocUnsafeSlow(frames.reduce((sum, frame) => sum + frame.length, 0))
+  const memory = Buffer.allocUnsafeSlow(bytesIn(frames))
   let at = 0
   return frames.map((frame) => {
     at += frame.copy(memory, at)

@@ -29,7 +29,7 @@ import {
 } from '../protocol/stamp.ts'
 import { refusalReply, requestsIn, serviceOf } from './bodies.ts'
 import { Dispatch, type DispatchLimits, NO_WORKER, type Request } from './dispatch.ts'
-import { isFromLibrary, readClient, readWorker, whyNotClient } from './frames.ts'
+import { bytesIn, isFromLibrary, readClient, readWorker, whyNotClient } from './frames.ts'
 import { isSameRoute, Parking } from './parking.ts'
 import { type Connection, Served, type ServedOptions } from './served/served.ts'
 import { bodyWithWeakTokens } from './served/weak-tokens.ts'
@@ -63,7 +63,7 @@ export type TrafficOptions = {
 
 /** The maximum number of requests queued for one back end. */
 export const MAX_WAITING = 1000
-const MAIN = 0
+export const MAIN = 0
 const EMPTY = Buffer.alloc(0)
 const UNREADABLE = refuse('internal', "the worker's reply is not MessagePack, so it cannot be sent as JSON")
 const NOTHING = {
@@ -179,11 +179,7 @@ export class Traffic {
   /** Handles a message from a client. @param connection without it, the message goes to a back end in any case */
   request(frames: Buffer[], now: number, connection?: Connection): void {
     const message = readClient(frames)
-    if (message === null) {
-      this.counts.malformed++
-      this.#complain(`dropped a message from a client: ${whyNotClient(frames)}`, this.#about(frames))
-      return
-    }
+    if (message === null) return this.#drop(frames, 'client', whyNotClient(frames))
     if (isWithdrawal(message.body)) return this.#withdraw(message.route, now)
     this.counts.requests++
     const { route } = message
@@ -227,18 +223,11 @@ export class Traffic {
   reply(frames: Buffer[], now: number, backEnd = MAIN, worker = NO_WORKER): void {
     if (backEnd === MAIN && isWake(frames)) return this.parking.wake(frames[1]!, worker, now)
     const message = readWorker(frames)
-    if (message === null) {
-      this.counts.malformed++
-      this.#complain('dropped a message from a worker: it must hand back the frames it got', this.#about(frames))
-      return
-    }
+    if (message === null) return this.#drop(frames, 'worker', 'it must hand back the frames it got')
     const { stamp, body } = message
     // The workers of one service are not a part of the cluster. They must not answer for others, or set the clock.
-    if (backEnd !== MAIN && (this.#dispatch.backEndOf(stampNumber(stamp)) ?? backEnd) !== backEnd) {
-      this.counts.malformed++
-      this.#complain('dropped a message from a worker: the stamp was not made for it', this.#about(frames))
-      return
-    }
+    if (backEnd !== MAIN && (this.#dispatch.backEndOf(stampNumber(stamp)) ?? backEnd) !== backEnd)
+      return this.#drop(frames, 'worker', 'the stamp was not made for it')
     this.#clock = (backEnd === MAIN ? mergeTrusted : mergeClient)(this.#clock, stampClock(stamp))
     if (body.length === 0 && mayHandBack(stamp)) return this.#handedBack(stamp, now)
     const parked = backEnd === MAIN && mayPark(stamp) && isPark(body) ? readPark(body) : null
@@ -368,7 +357,8 @@ export class Traffic {
     this.#answer(request, refusalReply(request.body, refusal, this.#timestamp(now), this.#clock), now)
   }
 
-  #about(frames: Buffer[]): Record<string, unknown> {
-    return { frames: frames.length, bytes: frames.reduce((sum, frame) => sum + frame.length, 0) }
+  #drop(frames: Buffer[], sender: 'client' | 'worker', why: string): void {
+    this.counts.malformed++
+    this.#complain(`dropped a message from a ${sender}: ${why}`, { frames: frames.length, bytes: bytesIn(frames) })
   }
 }
