@@ -41,7 +41,7 @@ export function refusalReply(body: Buffer, refusal: Refusal, now: number, clock:
   return encode(batch ? replies : replies[0])
 }
 
-function tryDecode(body: Buffer): unknown {
+export function tryDecode(body: Buffer): unknown {
   try {
     return decodeRequest(body)
   } catch {

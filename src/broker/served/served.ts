@@ -11,7 +11,7 @@ import { isMap, type Request, readBody } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { fromExactJson, toExactJson, toJson } from '../../protocol/json.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { decode, decodeRequest, encode } from '../../protocol/msgpack/codec.ts'
+import { decode, encode } from '../../protocol/msgpack/codec.ts'
 import {
   arrayOf,
   fieldOf,
@@ -34,6 +34,7 @@ import {
   type Serve,
   writePermit,
 } from '../../protocol/served.ts'
+import { tryDecode } from '../bodies.ts'
 import { Memory } from './memory.ts'
 import { type Handed, Pool, type Shared } from './pool.ts'
 import { Answers, mayRunAgain, NO_DATA, pollData, refusalData, replyData, workerErrorData } from './replies.ts'
@@ -123,13 +124,7 @@ export class Served {
 
   /** Handles a message. @returns false if it is left to the servers, which also say what is wrong with a body */
   take(from: Sender, sent: Buffer, now: number): boolean {
-    let read: ReturnType<typeof readBody>
-    try {
-      read = readBody(decodeRequest(sent))
-    } catch {
-      return false
-    }
-    const { requests, batch } = read
+    const { requests, batch } = readBody(tryDecode(sent))
     if (!batch && requests[0]!.wrong !== null) return false
     this.#timestamp = this.#host.timestamp(now)
     const plain = scan(sent) === null ? sent : withoutMeaningless(sent)
