@@ -6,9 +6,9 @@ import { LIMITS } from '../protocol/limits.ts'
 import { checkId } from '../protocol/names.ts'
 import { type BeginWait, refusal } from '../rpc/calls.ts'
 import { answer, type Invoke, type RpcError, readMessage } from '../rpc/json-rpc.ts'
-import { type Budget, createBudget } from './budget.ts'
 import { HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import { noAmounts, Ticket } from './ticket.ts'
 import type { Waits } from './waits.ts'
 
 export type RpcRouteOptions = {
@@ -23,56 +23,33 @@ export type RpcRouteOptions = {
   onCalls(count: number): void
 }
 
-/** The resources that all requests share. */
-type Shares = { requests: Budget; calls: Budget; bodies: Budget; values: Budget; replies: Budget }
-/** The resources that one request has taken. They are returned when its response has been sent and all its calls have ended. */
-type Ticket = {
-  bodyBytes: number
-  values: number
-  calls: number
-  replies: number
-  /** Set when there was no room for one of its results. */
-  noRoom: CallError | null
-  holders: number
-}
-
 export function addRpcRoute(app: FastifyInstance, { invokeFor, waits, onCalls }: RpcRouteOptions): void {
-  const shares: Shares = {
-    requests: createBudget(HTTP_LIMITS.requests),
-    calls: createBudget(HTTP_LIMITS.calls),
-    bodies: createBudget(HTTP_LIMITS.bodyBytes),
-    values: createBudget(HTTP_LIMITS.values),
-    replies: createBudget(HTTP_LIMITS.replies),
-  }
+  const used = noAmounts()
   const tickets = new WeakMap<FastifyRequest, Ticket>()
 
   const admit = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
     checkBodyHeaders(request)
-    if (!shares.requests.take(1)) throw busy('requests')
-    const ticket: Ticket = { bodyBytes: 0, values: 0, calls: 0, replies: 0, noRoom: null, holders: 1 }
+    const ticket = new Ticket(used)
+    if (!ticket.take('requests', 1)) throw busy('requests')
     tickets.set(request, ticket)
-    reply.raw.once('close', () => release(shares, ticket))
+    reply.raw.once('close', () => ticket.release())
   }
   const read = (request: FastifyRequest, payload: AsyncIterable<Buffer>): Promise<Buffer> =>
-    readBody(payload, shares.bodies, tickets.get(request)!)
+    readBody(payload, tickets.get(request)!)
 
   const handle = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
     const ticket = tickets.get(request)!
     const key = readKey(request.headers['idempotency-key'])
-    const message = readMessage((request.body as Buffer | undefined) ?? Buffer.alloc(0), (values) => {
-      if (!shares.values.take(values)) return false
-      ticket.values = values
-      return true
-    })
+    const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
+    const message = readMessage(body, (values) => ticket.take('values', values))
     if (message === null) throw busy('values')
     const count = message.entries.length
-    if (!shares.calls.take(count)) throw busy('calls')
-    ticket.calls = count
+    if (!ticket.take('calls', count)) throw busy('calls')
     ticket.holders++
     onCalls(count)
     const invoke = invokeFor(key, () => ticket.noRoom, request, waits.of(reply.raw))
-    const { response, done } = answer(message, invoke, (bytes) => admitResult(shares.replies, ticket, bytes))
-    void done.then(() => release(shares, ticket))
+    const { response, done } = answer(message, invoke, (bytes) => admitResult(ticket, bytes))
+    void done.then(() => ticket.release())
     const text = await response
     if (text === null) return reply.code(204).send()
     return reply.type('application/json; charset=utf-8').send(`${text}\n`)
@@ -98,12 +75,11 @@ function checkBodyHeaders({ headers }: FastifyRequest): void {
 }
 
 /** Reads a body. Its bytes count from their arrival, so that a request cannot reserve memory by announcing a large body. */
-async function readBody(payload: AsyncIterable<Buffer>, bodies: Budget, ticket: Ticket): Promise<Buffer> {
+async function readBody(payload: AsyncIterable<Buffer>, ticket: Ticket): Promise<Buffer> {
   const chunks: Buffer[] = []
   for await (const chunk of payload) {
-    if (ticket.bodyBytes + chunk.length > LIMITS.frameBytes) throw tooLarge()
-    if (!bodies.take(chunk.length)) throw busy('bodies')
-    ticket.bodyBytes += chunk.length
+    if (ticket.taken.bodyBytes + chunk.length > LIMITS.frameBytes) throw tooLarge()
+    if (!ticket.take('bodyBytes', chunk.length)) throw busy('bodies')
     chunks.push(chunk)
   }
   return Buffer.concat(chunks)
@@ -122,28 +98,17 @@ function readKey(header: string | string[] | undefined): string | null {
  * Decides whether there is room for a result. Small results are always sent, so that clients learn the outcome of their writes.
  * The limit on calls also limits the memory for them.
  */
-function admitResult(replies: Budget, ticket: Ticket, bytes: number): RpcError | null {
+function admitResult(ticket: Ticket, bytes: number): RpcError | null {
   const isSmall = bytes <= HTTP_LIMITS.smallReply
-  if (!isSmall && ticket.replies + bytes > HTTP_LIMITS.batchReplies)
+  if (!isSmall && ticket.taken.replies + bytes > HTTP_LIMITS.batchReplies)
     return refuseResult(ticket, 'too_large', 'the results of this batch are too large together; send smaller batches')
-  if (replies.take(bytes)) ticket.replies += bytes
-  else if (!isSmall)
-    return refuseResult(ticket, 'unavailable', 'too many results are waiting to be sent; try again', 'overloaded')
-  return null
+  if (ticket.take('replies', bytes) || isSmall) return null
+  return refuseResult(ticket, 'unavailable', 'too many results are waiting to be sent; try again', 'overloaded')
 }
 
 function refuseResult(ticket: Ticket, code: ErrorCode, why: string, reason?: Reason): RpcError {
   ticket.noRoom = new CallError(code, why, isRetriable(code), reason)
   return refusal(code, `the call was carried out, but ${why}`, reason)
-}
-
-function release(shares: Shares, ticket: Ticket): void {
-  if (--ticket.holders > 0) return
-  shares.requests.give(1)
-  shares.calls.give(ticket.calls)
-  shares.bodies.give(ticket.bodyBytes)
-  shares.values.give(ticket.values)
-  shares.replies.give(ticket.replies)
 }
 
 const tooLarge = (): HttpError => new HttpError(413, `the body must have at most ${LIMITS.frameBytes} bytes`)
