@@ -1,5 +1,6 @@
 /** The page `GET /`, which describes the gateway for people with curl. Browsers get the console instead. */
 import type { FastifyInstance } from 'fastify'
+import { packageFile } from '../platform/base/installation.ts'
 import { HttpError } from './http-error.ts'
 
 export type PageFiles = {
@@ -22,8 +23,6 @@ export function addFrontPage(app: FastifyInstance, page: (() => PageFiles) | und
     return reply.type(file.type).send(file.bytes)
   })
 }
-
-import { packageFile } from '../platform/base/installation.ts'
 
 /** @param base the address of the gateway as the client knows it, `http://host:port` */
 function frontPage(base: string): string {
