@@ -1,5 +1,6 @@
 /** The methods of RPC workers. They come and go while a gateway runs, so it asks the cluster for them. */
 import type { Client } from '../client/client.ts'
+import { shared } from '../platform/base/shared.ts'
 import { LIST_SERVED, type ServedEntry } from '../protocol/served.ts'
 import { type Method, type Methods, parametersIn } from './methods.ts'
 
@@ -11,9 +12,8 @@ const PAUSE_MS = 1000
 /** @returns a function that gives `methods` with those of the workers. It never fails. */
 export function followServed(client: Pick<Client, 'call'>, methods: Methods): () => Promise<Methods> {
   let known = methods
-  let asking: Promise<Methods> | null = null
   let failedAt = Number.NEGATIVE_INFINITY
-  const ask = async (): Promise<Methods> => {
+  const ask = shared(async (): Promise<Methods> => {
     try {
       const served = (await listAll(client)).filter(({ name }) => !methods.has(name))
       const all = [...methods.values(), ...served].sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -21,14 +21,12 @@ export function followServed(client: Pick<Client, 'call'>, methods: Methods): ()
     } catch {
       failedAt = performance.now()
     }
-    asking = null
     return known
-  }
+  })
   const isOn = methods.get(LIST_SERVED)?.isOfPlugin === false
   return async () => {
     if (!isOn || performance.now() - failedAt < PAUSE_MS) return known
-    asking ??= ask()
-    return asking
+    return ask()
   }
 }
 

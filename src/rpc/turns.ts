@@ -42,10 +42,8 @@ export function createTurns(most: number): Turns {
         return await work()
       } finally {
         taken--
-        for (const start of waiting) {
-          start()
-          break
-        }
+        const [startNext] = waiting
+        startNext?.()
       }
     },
   }
