@@ -34,7 +34,6 @@ export function remoteFiles({ roster, logs }: Pick<Watched, 'roster' | 'logs'>, 
       if (breaker.faults().some((fault) => fault.server === server && ['pause', 'kill'].includes(fault.kind)))
         return null
       const found = await patiently(() => openRemoteFile(peerOf(server), file.replace(/\.jsonl$/, '')))
-      if (found === null) return { length: 0, read: async () => Buffer.alloc(0) }
       return { length: found.length, read: (start, end) => patiently(() => found.read(start, end)) }
     },
     async differences(servers) {

@@ -19,15 +19,14 @@ export const at = (url: string, limitMs = LIMIT_MS): AskTarget => ({ url, port: 
 
 const PIECE = z.object({ length: z.number(), bytes: z.instanceof(Uint8Array) })
 
-/** A server's public file at its present length; null if it has no such file. @throws {AskError} */
-export async function openRemoteFile(peer: string, log: string): Promise<Readable | null> {
+/** A server's public file at its present length; empty if it has no such file. @throws {AskError} */
+export async function openRemoteFile(peer: string, log: string): Promise<Readable> {
   const piece = async (from: number, to: number) => PIECE.parse(await ask(at(peer), 'file', { log, from, to }))
-  let length: number
+  let length = 0
   try {
     length = (await piece(0, 0)).length
   } catch (error) {
-    if (error instanceof AskError && error.code === 'not_found') return null
-    throw error
+    if (!(error instanceof AskError && error.code === 'not_found')) throw error
   }
   const read = async (start: number, end: number): Promise<Buffer> => {
     const pieces: Uint8Array[] = []
