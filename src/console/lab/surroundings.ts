@@ -2,11 +2,8 @@
 import type { FastifyRequest } from 'fastify'
 import type { Client } from '../../client/client.ts'
 import { isFromThisMachine, isProxied } from '../../gateway/access/caller.ts'
-import type { Config } from '../../platform/config/config.ts'
 import { openOrders } from '../../platform/lab/orders.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
-import type { Processes } from '../watch/processes.ts'
-import type { KeptRoster } from '../watch/roster.ts'
 import type { Watched } from '../watch/watcher.ts'
 import { type Breaker, connectLauncher, orderFaults } from './breaker.ts'
 import { diskFiles, type Files } from './files.ts'
@@ -14,11 +11,8 @@ import { remoteFiles } from './remote-files.ts'
 
 export type LabContext = Pick<RoleContext, 'config' | 'logger' | 'clusterKey'> & { client: Client; watched: Watched }
 
-export type Surroundings = {
-  config: Config
+export type Surroundings = Watched & {
   client: Client
-  processes: Processes
-  roster: KeptRoster
   breaker: Breaker
   files: Files
   /** The numbers of all servers, from 1. */
@@ -35,8 +29,8 @@ const upTo = (count: number): number[] => Array.from({ length: count }, (_, inde
 /** Null if there is no Lab. Its faults and lessons need the built-in engine. */
 export function findSurroundings({ config, logger, clusterKey, client, watched }: LabContext): Surroundings | null {
   if (config.logAddress !== null) return null
-  const { processes, roster } = watched
-  const shared = { config, client, processes, roster }
+  const { roster } = watched
+  const shared = { ...watched, client }
   if (process.connected && config.lab)
     return {
       ...shared,
