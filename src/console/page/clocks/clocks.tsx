@@ -106,7 +106,7 @@ function TwoWays() {
         {t('Draw by the machines’ own clocks', 'Desenhar pelos relógios das máquinas')}
       </label>
       {shown !== null && (
-        <Story {...shown} byClocks={byClocks} explain={(notes) => <Explanation notes={notes} byClocks={byClocks} />}>
+        <Story {...shown} byClocks={byClocks} explain={(notes) => explanationOf(notes, byClocks)}>
           <button type="button" onClick={() => setShown(newestFinished() ?? shown)}>
             {t('Show the newest', 'Mostrar a mais nova')}
           </button>
@@ -119,34 +119,26 @@ function TwoWays() {
   )
 }
 
-function Explanation({ notes, byClocks }: { notes: readonly Note[]; byClocks: boolean }) {
+function explanationOf(notes: readonly Note[], byClocks: boolean) {
   if (!byClocks)
-    return (
-      <p class="lead">
-        {t(
-          'This is the true order: every message arrives after it was sent.',
-          'Esta é a ordem verdadeira: toda mensagem chega depois de sair.',
-        )}
-      </p>
+    return t(
+      'This is the true order: every message arrives after it was sent.',
+      'Esta é a ordem verdadeira: toda mensagem chega depois de sair.',
     )
   const apart = Math.max(...arrowsOf(notes).map(({ from, to }) => ownTime(from) - ownTime(to)))
   if (apart > 0)
-    return (
-      <p class="lead">
-        {t(
-          `The machines’ clocks were at least ${duration(apart)} apart, so the dashed arrows run backwards: they arrive before they were sent. The numbers are Lamport times. They never fall along an arrow, and that is why they order the events.`,
-          `Os relógios das máquinas diferiam em pelo menos ${duration(apart)}, por isso as setas tracejadas andam para trás: chegam antes de sair. Os números são tempos de Lamport. Nunca diminuem ao longo de uma seta, e por isso são eles que ordenam os eventos.`,
-        )}
-      </p>
+    return t(
+      `The machines’ clocks were at least ${duration(apart)} apart, so the dashed arrows run backwards: they arrive before they were sent. The numbers are Lamport times. They never fall along an arrow, and that is why they order the events.`,
+      `Os relógios das máquinas diferiam em pelo menos ${duration(apart)}, por isso as setas tracejadas andam para trás: chegam antes de sair. Os números são tempos de Lamport. Nunca diminuem ao longo de uma seta, e por isso são eles que ordenam os eventos.`,
     )
   return (
-    <p class="lead">
+    <>
       {t(
         'These machines’ clocks agree, so no arrow runs backwards. ',
         'Os relógios destas máquinas concordam, então nenhuma seta anda para trás. ',
       )}
       <a href={linkTo('lab')}>{t('Set one clock wrong in the Lab', 'Desacerte um relógio no Lab')}</a>
       {t(', and look again.', ' e olhe de novo.')}
-    </p>
+    </>
   )
 }

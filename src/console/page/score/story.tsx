@@ -166,7 +166,7 @@ function Traced({
           />
         </div>
       </div>
-      {props.explain?.(drawn)}
+      {props.explain && <p class="lead">{props.explain(drawn)}</p>}
       <Score
         notes={drawn}
         focus={journey.focus}
