@@ -7,24 +7,17 @@ import { type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
 import { replicaTopic } from '../../protocol/topics.ts'
 import type { Store } from '../../store/directory/store.ts'
 import { isPublic } from '../accounts/privacy.ts'
-import type { Intake } from '../clients/intake.ts'
-import type { Publisher } from '../clients/publisher.ts'
 import type { ServerContext } from '../context.ts'
+import type { ServerParts } from '../engine.ts'
 import type { EngineOutcomes } from '../outcomes.ts'
-import type { Peers } from '../peers/peers.ts'
 import type { Effects } from '../steps.ts'
 import { createCopySender } from './copies.ts'
 
 export type EffectsOptions = {
   replica: Replica
   store: Store
-  peers: Peers
-  publisher: Publisher
-  intake: Intake
   outcomes: EngineOutcomes
   post(input: Input): void
-  /** Ends this server's process. */
-  stop(why: string): void
   /** Sends a heartbeat to ref soon. */
   report(): void
   /** Called when a switch, a snapshot installation or a purge is durable. */
@@ -33,11 +26,16 @@ export type EffectsOptions = {
   stepDone(): void
 }
 
-export function createEffects(context: ServerContext, options: EffectsOptions): Effects<Input, Effect> {
+export function createEffects(
+  context: ServerContext,
+  parts: ServerParts,
+  options: EffectsOptions,
+): Effects<Input, Effect> {
   const { time, logger, complain } = context
-  const { replica, store, peers, publisher, intake, outcomes, post } = options
+  const { peers, publisher, intake, fatal } = parts
+  const { replica, store, outcomes, post } = options
   const topic = replicaTopic(replica.rank)
-  const give = createCopySender(context, options)
+  const give = createCopySender(context, { replica, store, peers })
   const carryOut = (effect: Effect): Input | null => {
     switch (effect.type) {
       case 'broadcast': {
@@ -96,7 +94,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
         options.report()
         return null
       case 'stop':
-        options.stop(effect.why)
+        fatal(effect.why)
         return null
       case 'complain':
         complain(effect.text, effect.fields)

@@ -23,8 +23,7 @@ import {
 } from '../../protocol/replica.ts'
 import type { ListedServer, RefStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
-import type { Peers } from '../peers/peers.ts'
-import type { PeerLink } from '../ref/asking.ts'
+import type { ServerParts } from '../engine.ts'
 import { otherCluster } from '../ref/rank.ts'
 
 /**
@@ -33,18 +32,6 @@ import { otherCluster } from '../ref/rank.ts'
  */
 const RIVAL_MS = 5000
 const NONCE_LENGTH = 12
-
-export type MembershipOptions = {
-  replica: Replica
-  directory: string
-  refUrl: string
-  endpoint: Endpoint
-  ref: PeerLink
-  peers: Peers
-  post(input: Input): void
-  /** Ends this server's process. */
-  stop(why: string): void
-}
 
 export type Membership = {
   /** Sends a heartbeat, at most one per turn of the event loop. */
@@ -62,8 +49,12 @@ export type Membership = {
   stop(): void
 }
 
-export function createMembership({ name, logger, messages }: ServerContext, options: MembershipOptions): Membership {
-  const { replica, directory, refUrl, endpoint, ref, peers, post } = options
+export function createMembership(
+  { name, logger, messages }: ServerContext,
+  { config, disk, endpoint, ref, peers, fatal }: ServerParts,
+  replica: Replica,
+  post: (input: Input) => void,
+): Membership {
   let scheduled = false
   let stopped = false
   let servers: Data[] = []
@@ -108,12 +99,12 @@ export function createMembership({ name, logger, messages }: ServerContext, opti
     update(view.members)
   }
   const checkPlace = ({ cluster, holder }: Data): void => {
-    const wrong = otherCluster(directory, replica.cluster, refUrl, cluster)
-    if (wrong !== null) options.stop(wrong)
+    const wrong = otherCluster(disk.directory, replica.cluster, config.refUrl, cluster)
+    if (wrong !== null) fatal(wrong)
     rivalSince = holder === undefined ? null : (rivalSince ?? performance.now())
     if (rivalSince !== null && performance.now() - rivalSince > RIVAL_MS)
-      options.stop(
-        `${directory}: rank ${replica.rank} belongs to ${quote(holder)}, which is alive, so this server must start again with another rank`,
+      fatal(
+        `${disk.directory}: rank ${replica.rank} belongs to ${quote(holder)}, which is alive, so this server must start again with another rank`,
       )
   }
   const update = (members: readonly { instance: Instance; endpoint: Endpoint }[]): void => {

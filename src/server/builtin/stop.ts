@@ -7,11 +7,10 @@ import type { Replica } from '../../core/replica.ts'
 import type { Input } from '../../core/types.ts'
 import { isQuiet } from '../../core/views/report.ts'
 import { lastCheckpoint } from '../../core/writes/checkpoint.ts'
-import type { Logger } from '../../platform/logger/logger.ts'
 import { QUIET_LIMIT_MS } from '../../platform/process/stop-limits.ts'
 import type { Store } from '../../store/directory/store.ts'
-import type { Intake } from '../clients/intake.ts'
-import type { PeerLink } from '../ref/asking.ts'
+import type { ServerContext } from '../context.ts'
+import type { ServerParts } from '../engine.ts'
 import type { Steps } from '../steps.ts'
 import type { Membership } from './membership.ts'
 
@@ -20,19 +19,13 @@ const LOOK_MS = 20
 const LAST_ROUND_MS = 120
 const LEAVE_LIMIT_MS = 500
 
-export type Stopping = {
-  replica: Replica
-  steps: Steps<Input>
-  intake: Intake
-  membership: Membership
-  ref: PeerLink
-  store: Store
-  name: string
-  logger: Logger
-}
+export type Stopping = { replica: Replica; steps: Steps<Input>; membership: Membership; store: Store }
 
-export async function stopServer(stopping: Stopping): Promise<void> {
-  const { replica, steps, intake, membership, ref, store, name, logger } = stopping
+export async function stopServer(
+  { name, logger }: ServerContext,
+  { intake, ref }: ServerParts,
+  { replica, steps, membership, store }: Stopping,
+): Promise<void> {
   intake.drain()
   steps.post({ type: 'drain' })
   const from = performance.now()

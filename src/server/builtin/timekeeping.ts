@@ -14,16 +14,9 @@ import type { ClockStatus } from '../../protocol/clock-status.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
 import { type TimekeepingEnvelope, timekeepingEnvelope } from '../../protocol/timekeeping.ts'
 import { SERVERS_TOPIC } from '../../protocol/topics.ts'
-import type { Publisher } from '../clients/publisher.ts'
 import type { ServerContext } from '../context.ts'
+import type { ServerParts } from '../engine.ts'
 import { wallClock } from '../faults.ts'
-import type { Peers } from '../peers/peers.ts'
-
-export type TimekeepingOptions = {
-  replica: Replica
-  peers: Peers
-  publisher: Publisher
-}
 
 export type Timekeeping = {
   /** Call this about every 50 ms while `isAsking`, and a few times a second otherwise. */
@@ -37,24 +30,40 @@ export type Timekeeping = {
   status(): ClockStatus
 }
 
-export function createTimekeeping(context: ServerContext, options: TimekeepingOptions): Timekeeping {
-  const { time, messages } = context
-  const { replica } = options
+export function createTimekeeping(context: ServerContext, parts: ServerParts, replica: Replica): Timekeeping {
+  const { name, instance, time, clock, logger, messages } = context
+  const { peers, publisher } = parts
   const keeper = createTimekeeper(replica.rank, time.clock)
   /**
    * The term in which this server is the coordinator but has not announced it yet. The first view may be there before
    * there are subscribers.
    */
   let unsaid: number | null = null
-  const run = (input: TimekeepingInput): void => {
-    for (const effect of stepTime(keeper, performance.now(), input)) {
-      if (effect.type === 'announce') unsaid = effect.term
-      else carryOut(context, options, effect)
+  const carryOut = (effect: TimekeepingEffect): void => {
+    switch (effect.type) {
+      case 'announce':
+        unsaid = effect.term
+        return
+      case 'send': {
+        const sent = clock.tick()
+        messages?.sent(`server>server ${effect.message.type}`, instance, sent)
+        const from = senderOf(replica)
+        return peers.sendBody(effect.to, encode(timekeepingEnvelope({ from, message: effect.message }, time.now())))
+      }
+      case 'log':
+        return logger[effect.level](effect.fields, effect.text)
     }
   }
+  const run = (input: TimekeepingInput): void => {
+    for (const effect of stepTime(keeper, performance.now(), input)) carryOut(effect)
+  }
+  const tellCoordinator = (term: number): void => {
+    const data = { coordinator: name, rank: replica.rank, term, timestamp: time.now(), clock: clock.tick() }
+    publisher.publish(SERVERS_TOPIC, encode({ service: 'election', data }))
+  }
   const announce = (): void => {
-    if (unsaid === null || !options.publisher.wanted(SERVERS_TOPIC)) return
-    if (keeper.rounds !== null && keeper.term === unsaid) tellCoordinator(context, options, unsaid)
+    if (unsaid === null || !publisher.wanted(SERVERS_TOPIC)) return
+    if (keeper.rounds !== null && keeper.term === unsaid) tellCoordinator(unsaid)
     unsaid = null
   }
   return {
@@ -77,31 +86,5 @@ export function createTimekeeping(context: ServerContext, options: TimekeepingOp
     },
     exchanged: (messages) => countExchanged(keeper, messages),
     status: () => clockStatus(keeper, performance.now()),
-  }
-}
-
-function tellCoordinator(
-  { name, time, clock }: ServerContext,
-  { replica, publisher }: TimekeepingOptions,
-  term: number,
-): void {
-  const data = { coordinator: name, rank: replica.rank, term, timestamp: time.now(), clock: clock.tick() }
-  publisher.publish(SERVERS_TOPIC, encode({ service: 'election', data }))
-}
-
-function carryOut(
-  { instance, time, clock, logger, messages }: ServerContext,
-  { replica, peers }: TimekeepingOptions,
-  effect: Exclude<TimekeepingEffect, { type: 'announce' }>,
-): void {
-  switch (effect.type) {
-    case 'send': {
-      const sent = clock.tick()
-      messages?.sent(`server>server ${effect.message.type}`, instance, sent)
-      const from = senderOf(replica)
-      return peers.sendBody(effect.to, encode(timekeepingEnvelope({ from, message: effect.message }, time.now())))
-    }
-    case 'log':
-      return logger[effect.level](effect.fields, effect.text)
   }
 }
