@@ -14,8 +14,8 @@ type Requests<Request> = { type: 'requests'; requests: Request[]; time: number; 
 export type Effects<Input, Effect> = {
   /** Called with all effects of a step before the first is carried out; null if not needed. */
   readonly announce: ((effects: readonly Effect[]) => void) | null
-  /** Carries out an effect. @returns an input that follows from it at once, or null */
-  carryOut(effect: Effect): Input | null
+  /** Carries out an effect. @param follow takes an input that follows from it at once */
+  carryOut(effect: Effect, follow: (input: Input) => void): void
   /** Called when all effects of a step are carried out. */
   stepDone(): void
 }
@@ -57,6 +57,7 @@ export function createSteps<Input, Effect, Request extends ClientRequest | RawRe
   let scheduled = false
   let stopped = false
 
+  const follow = (input: Input): void => void inputs.push(input)
   const runOnce = (): void => {
     const taken = inputs
     let taking = 0
@@ -70,10 +71,7 @@ export function createSteps<Input, Effect, Request extends ClientRequest | RawRe
     const from = performance.now()
     const todo = step(from, taken)
     effects.announce?.(todo)
-    for (const effect of todo) {
-      const follows = effects.carryOut(effect)
-      if (follows !== null) inputs.push(follows)
-    }
+    for (const effect of todo) effects.carryOut(effect, follow)
     effects.stepDone()
     if (taking > 0) share = nextShare(share, taking, performance.now() - from)
   }

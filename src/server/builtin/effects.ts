@@ -36,21 +36,19 @@ export function createEffects(
   const { replica, store, outcomes, post } = options
   const topic = replicaTopic(replica.rank)
   const give = createCopySender(context, { replica, store, peers })
-  const carryOut = (effect: Effect): Input | null => {
+  const carryOut = (effect: Effect, follow: (input: Input) => void): void => {
     switch (effect.type) {
       case 'broadcast': {
         const body = encode(replicaEnvelope(effect.message, time.now()))
         peers.sendAll(body, { soon: effect.soon ?? null, isAck: effect.message.type === 'ack' })
         // Anybody may subscribe to the servers' messages.
         if (publisher.wanted(topic) && isPublic(effect.message)) publisher.publish(topic, body)
-        return null
+        return
       }
       case 'send':
-        peers.send(effect.to, effect.message)
-        return null
+        return peers.send(effect.to, effect.message)
       case 'copy':
-        void give(effect)
-        return null
+        return void give(effect)
       case 'commit': {
         // Send all messages first, so that nobody waits for this server's disk.
         peers.flush()
@@ -60,48 +58,41 @@ export function createEffects(
           if (trace.isRead) traceStored(replica)
           return { type: 'committed', commitId: effect.commitId }
         }
-        return store.commit(effect.records, () => post(committed())) ? committed() : null
+        if (store.commit(effect.records, () => post(committed()))) follow(committed())
+        return
       }
       case 'write':
         store.write(effect.log, effect.lines)
         trace.ordered(replica.clock, effect)
-        return null
+        return
       case 'checkpoint':
-        store.checkpoint(effect, replica.position, () => {
+        return store.checkpoint(effect, replica.position, () => {
           post({ type: 'checkpointed', commitId: effect.commitId })
           if (effect.switches || effect.purges) options.onSwitched()
         })
-        return null
       case 'rebase':
-        store.rebase(replica.cluster, (base) => {
+        return store.rebase(replica.cluster, (base) => {
           post({ type: 'rebased', base })
           options.onSwitched()
         })
-        return null
       case 'pledge':
-        store.pledge(effect.level)
-        return null
+        return store.pledge(effect.level)
       case 'reply':
-        outcomes.reply(effect, replica.position)
-        return null
+        return outcomes.reply(effect, replica.position)
       case 'notify':
-        outcomes.notify(effect)
-        return null
+        return outcomes.notify(effect)
       case 'notifyRaw':
-        outcomes.notifyRaw(effect.notice)
-        return null
+        return outcomes.notifyRaw(effect.notice)
       case 'report':
-        options.report()
-        return null
+        return options.report()
       case 'stop':
-        fatal(effect.why)
-        return null
+        return fatal(effect.why)
       case 'complain':
-        complain(effect.text, effect.fields)
-        return null
+        return complain(effect.text, effect.fields)
       case 'log':
-        logger[effect.level](effect.fields, effect.text)
-        return null
+        return logger[effect.level](effect.fields, effect.text)
+      default:
+        effect satisfies never
     }
   }
   return {

@@ -110,10 +110,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     time,
     {
       announce: (effects) => announce(context, follower, effects),
-      carryOut(effect) {
-        carryOut(effect)
-        return null
-      },
+      carryOut,
       stepDone() {
         outcomes.stepDone()
         readIfRoom()
