@@ -14,12 +14,13 @@ import type { State } from '../services/index.ts'
 import { asReadBy, withoutPrivateText } from './accounts/privacy.ts'
 import { createReaderCheck } from './accounts/reader.ts'
 import { createChat } from './clients/chat-log.ts'
-import { checkFloor, Expired } from './clients/expired.ts'
+import { checkFloor } from './clients/expired.ts'
 import { createLookups, type Lookups } from './clients/lookups.ts'
 import type { Publisher } from './clients/publisher.ts'
 import { answer, answerFound, hasRoom, type ReplyTo } from './clients/replies.ts'
 import type { ServerContext } from './context.ts'
 import type { ServerParts } from './engine.ts'
+import { Refused } from './own-request.ts'
 import { complainOfDamage } from './peers/file-service.ts'
 import { createQueueReplies, type QueueReplies, type QueueRepliesOptions } from './queues/replies.ts'
 import { createVisibleFiles, type VisibleFiles } from './visible-files.ts'
@@ -125,7 +126,7 @@ function reply(
     (found) =>
       found === null ? answer(replyTo, { refusal: BUSY }) : answerFound(replyTo, found, stale || found.stale),
     (error: Error) => {
-      if (error instanceof Expired) return answer(replyTo, { refusal: error.refusal })
+      if (error instanceof Refused) return answer(replyTo, { refusal: error.refusal })
       complainOfDamage(complain, error)
       answer(replyTo, { refusal: refuse('unavailable', 'this server cannot read the history; try again') })
     },

@@ -5,7 +5,8 @@ import { after, test } from 'node:test'
 import { createRandom, type Random } from '../../../sim/random.ts'
 import { type ArchivedLog, emptyArchived, emptyPart, type Segment } from '../../../src/compaction/manifest.ts'
 import type { Query } from '../../../src/protocol/service.ts'
-import { checkFloor, Expired } from '../../../src/server/clients/expired.ts'
+import { checkFloor } from '../../../src/server/clients/expired.ts'
+import { Refused } from '../../../src/server/own-request.ts'
 import { createLineReader } from '../../../src/server/queues/lines.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
 import { keptLines } from '../../../src/store/files/kept-lines.ts'
@@ -135,7 +136,7 @@ test('only a position between 0 and the low-water mark has expired, and never fo
       checkFloor({ log: LOG, anyOf: [{ channel: 'a' }], limit: 1, before: null, after: null, ...query }, floor)
       return false
     } catch (error) {
-      assert.ok(error instanceof Expired)
+      assert.ok(error instanceof Refused)
       assert.match(error.refusal.description, /up to position 7 have expired; continue after 7, or after 0/)
       return true
     }
