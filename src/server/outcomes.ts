@@ -2,7 +2,7 @@
 import { byTopic, noticeAt } from '../core/raw/publications.ts'
 import type { Effect, Notice, Outcome, RawNotice } from '../core/types.ts'
 import { createTokens } from '../platform/keys/tokens.ts'
-import { type Data, extend } from '../protocol/envelope.ts'
+import { extend } from '../protocol/envelope.ts'
 import { refuse } from '../protocol/errors.ts'
 import { MESSAGES_LOG } from '../protocol/names.ts'
 import type { Origin } from '../protocol/replica.ts'
@@ -15,7 +15,7 @@ import { asReadBy, withoutPrivateText } from './accounts/privacy.ts'
 import { createReaderCheck } from './accounts/reader.ts'
 import { createChat } from './clients/chat-log.ts'
 import { checkFloor } from './clients/expired.ts'
-import { createLookups, type Lookups } from './clients/lookups.ts'
+import { createLookups } from './clients/lookups.ts'
 import type { Publisher } from './clients/publisher.ts'
 import { answer, answerFound, hasRoom, type ReplyTo } from './clients/replies.ts'
 import type { ServerContext } from './context.ts'
@@ -24,6 +24,8 @@ import { Refused } from './own-request.ts'
 import { complainOfDamage } from './peers/file-service.ts'
 import { createQueueReplies, type QueueReplies, type QueueRepliesOptions } from './queues/replies.ts'
 import { createVisibleFiles, type VisibleFiles } from './visible-files.ts'
+
+const BUSY = refuse('unavailable', 'too many history queries are waiting; try again', 'overloaded')
 
 export type Outcomes = {
   /** @param position the last position that the answer to a query may contain */
@@ -74,79 +76,64 @@ export function createOutcomes(
   kept: Pick<VisibleFiles, 'query' | 'isWithheld'>,
   queueReplies: QueueReplies | null = null,
 ): Outcomes {
-  const look: Parameters<typeof createLookups<Query>>[0] = kept.query
   const chat = createChat(context.logger)
   const proven = new WeakMap<Query, string>()
   const checkReader = createReaderCheck(createTokens(context.clusterKey), state, proven)
   const lookups = createLookups<Query>(async (query, upTo) => {
-    if (isOnlineQuery(query)) return findOnline((page) => look(page, upTo), context.time.now())
+    if (isOnlineQuery(query)) return findOnline((page) => kept.query(page, upTo), context.time.now())
     const page = await lookPrivately(query, upTo)
-    checkFloor(query, page.floor as number | undefined)
+    checkFloor(query, page.floor)
     return isCourseQuery(query) ? asMessages(page) : page
   })
-  const lookPrivately: typeof look = async (query, upTo) => {
-    const page = await look(query, upTo)
+  const lookPrivately: VisibleFiles['query'] = async (query, upTo) => {
+    const page = await kept.query(query, upTo)
     if (query.log !== MESSAGES_LOG) return page
-    return { ...page, items: (page.items as Data[]).map((item) => asReadBy(proven.get(query), item, state, kept)) }
+    return { ...page, items: page.items.map((item) => asReadBy(proven.get(query), item, state, kept)) }
   }
+
+  /** Answers a request. A query is looked up in the public files first. */
+  const reply = (replyTo: ReplyTo, outcome: Outcome, position: number): void => {
+    if (!('query' in outcome)) return answer(replyTo, outcome)
+    const { query, stale } = outcome
+    if (!hasRoom(replyTo)) return answerFound(replyTo, null, stale)
+    lookups.ask(query, position).then(
+      (found) =>
+        found === null ? answer(replyTo, { refusal: BUSY }) : answerFound(replyTo, found, stale || found.stale),
+      (error: Error) => {
+        if (error instanceof Refused) return answer(replyTo, { refusal: error.refusal })
+        complainOfDamage(context.complain, error)
+        answer(replyTo, { refusal: refuse('unavailable', 'this server cannot read the history; try again') })
+      },
+    )
+  }
+
+  /** Publishes an event to its subscribers. If there are none, the publication is not made. */
+  const notify = (event: Notice, origin: Origin, batch: object | undefined): void => {
+    const { service, body, time, clock, seq, id } = event
+    const { publication } = service
+    if (publication === undefined) return
+    const topic = publication.topic(body)
+    if (!publisher.wanted(topic)) return
+    const map = extend(publication.map(body), { timestamp: time, clock, origin, seq, id })
+    const shown = service.log === MESSAGES_LOG ? withoutPrivateText(map, state) : map
+    publisher.gather(topic, service.name, shown, batch)
+  }
+
   return {
     reply({ replyTo, outcome }, position) {
       if (queueReplies?.reply(replyTo as ReplyTo, outcome)) return
-      reply(context, position, lookups, replyTo as ReplyTo, checkReader(replyTo as ReplyTo, outcome))
+      reply(replyTo as ReplyTo, checkReader(replyTo as ReplyTo, outcome), position)
     },
-    notify(effect) {
-      chat.tell(effect.event)
-      const { event, origin, replyTo } = effect
-      notify(publisher, state, event, origin, (replyTo as ReplyTo | undefined)?.batch)
+    notify({ event, origin, replyTo }) {
+      chat.tell(event)
+      notify(event, origin, (replyTo as ReplyTo | undefined)?.batch)
     },
     notifyRaw(notice) {
       chat.tellRaw(notice)
       for (const [topic, indexes] of byTopic(notice, publisher.wanted)) {
         if (publisher.publishRaw(topic, notice, indexes)) continue
-        for (const index of indexes) notify(publisher, state, noticeAt(notice, index), notice.origin, notice)
+        for (const index of indexes) notify(noticeAt(notice, index), notice.origin, notice)
       }
     },
   }
-}
-
-const BUSY = refuse('unavailable', 'too many history queries are waiting; try again', 'overloaded')
-
-/** Answers a request. A query is looked up in the public files first. */
-function reply(
-  { complain }: ServerContext,
-  position: number,
-  lookups: Lookups,
-  replyTo: ReplyTo,
-  outcome: Outcome,
-): void {
-  if (!('query' in outcome)) return answer(replyTo, outcome)
-  const { query, stale } = outcome
-  if (!hasRoom(replyTo)) return answerFound(replyTo, null, stale)
-  lookups.ask(query, position).then(
-    (found) =>
-      found === null ? answer(replyTo, { refusal: BUSY }) : answerFound(replyTo, found, stale || found.stale),
-    (error: Error) => {
-      if (error instanceof Refused) return answer(replyTo, { refusal: error.refusal })
-      complainOfDamage(complain, error)
-      answer(replyTo, { refusal: refuse('unavailable', 'this server cannot read the history; try again') })
-    },
-  )
-}
-
-/** Publishes an event to its subscribers. If there are none, the publication is not made. */
-function notify(
-  publisher: Publisher,
-  state: ChatState,
-  event: Notice,
-  origin: Origin,
-  batch: object | undefined,
-): void {
-  const { service, body, time, clock, seq, id } = event
-  const { publication } = service
-  if (publication === undefined) return
-  const topic = publication.topic(body)
-  if (!publisher.wanted(topic)) return
-  const map = extend(publication.map(body), { timestamp: time, clock, origin, seq, id })
-  const shown = service.log === MESSAGES_LOG ? withoutPrivateText(map, state) : map
-  publisher.gather(topic, service.name, shown, batch)
 }
