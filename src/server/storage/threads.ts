@@ -22,7 +22,7 @@ export type SurveyTask = Planned & {
   named: Set<string>
 }
 export type ThreadTask = BuildTask | SurveyTask
-type Rest = () => number
+type Results = { build: LocalSnapshot; survey: SurveySummary }
 
 export type ThreadResult = { result: LocalSnapshot | SurveySummary } | { error: string; damaged: string | null }
 
@@ -46,24 +46,12 @@ const sizeOf = ({ live, previous }: FileAccessPlan): number =>
  * @param rest how long the thread rests for each ms of work while CPU time is short; it is asked again and again
  * @throws if the job fails, or the signal is aborted
  */
-export async function runInThread(
+export async function runInThread<Task extends ThreadTask>(
   snapshots: SnapshotStore,
-  job: BuildTask,
-  rest: Rest,
+  job: Task,
+  rest: () => number,
   signal: AbortSignal,
-): Promise<LocalSnapshot>
-export async function runInThread(
-  snapshots: SnapshotStore,
-  job: SurveyTask,
-  rest: Rest,
-  signal: AbortSignal,
-): Promise<SurveySummary>
-export async function runInThread(
-  snapshots: SnapshotStore,
-  job: ThreadTask,
-  rest: Rest,
-  signal: AbortSignal,
-): Promise<LocalSnapshot | SurveySummary> {
+): Promise<Results[Task['type']]> {
   signal.throwIfAborted()
   const worker = takeWorker()
   const pace = createPace()
@@ -88,7 +76,7 @@ export async function runInThread(
   signal.removeEventListener('abort', end)
   if (!hasEnded) keepWorker(worker)
   signal.throwIfAborted()
-  if ('result' in ended) return ended.result
+  if ('result' in ended) return ended.result as Results[Task['type']]
   if (ended.damaged !== null && snapshots.archive.manifest === job.plan.previous) snapshots.suspect(ended.damaged)
   throw new Error(ended.error)
 }
