@@ -8,7 +8,7 @@
 
 import { isMap } from './envelope.ts'
 import { LIMITS } from './limits.ts'
-import { decode, encode } from './msgpack/codec.ts'
+import { encode, tryDecode } from './msgpack/codec.ts'
 
 export type Park = {
   /** What the request waits for. Wakes name it. */
@@ -86,10 +86,6 @@ export const isWithdrawal = (body: Buffer): boolean => body.length === WITHDRAW.
 const isNumber = (value: unknown): value is number => Number.isFinite(value)
 
 function mapIn(bytes: Uint8Array): Record<string, unknown> {
-  try {
-    const value = decode(bytes)
-    return isMap(value) ? value : {}
-  } catch {
-    return {}
-  }
+  const value = tryDecode(bytes)
+  return isMap(value) ? value : {}
 }

@@ -26,6 +26,15 @@ export class MalformedError extends Error {}
  */
 export const decode = (bytes: Uint8Array): unknown => unpack(bytes, scan(bytes))
 
+/** Like `decode`, but returns undefined if the document is malformed. */
+export function tryDecode(bytes: Uint8Array): unknown {
+  try {
+    return decode(bytes)
+  } catch {
+    return undefined
+  }
+}
+
 /** @param wrong what `scan` has said about the bytes */
 function unpack(bytes: Uint8Array, wrong: string | null): unknown {
   if (wrong !== null) throw new MalformedError(wrong)

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { dial, type Frames } from '../../platform/net/zmtp/zmtp.ts'
 import { type Data, isMap, readClock } from '../../protocol/envelope.ts'
-import { decode, encode } from '../../protocol/msgpack/codec.ts'
+import { encode, tryDecode } from '../../protocol/msgpack/codec.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
 import { overNetwork } from '../faults.ts'
 import { createContact } from './contact.ts'
@@ -54,8 +54,8 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
   let lastId = 0
   const contact = peer === 'ref' ? createContact(logger, url) : null
   const receive = overNetwork((body) => {
-    const envelope = readEnvelope(body)
-    if (envelope === null) return complain(`discarded an invalid message from ${peer}`)
+    const envelope = tryDecode(body)
+    if (!isMap(envelope) || !isMap(envelope.data)) return complain(`discarded an invalid message from ${peer}`)
     const { service, id, data } = envelope
     clock.merge(data.clock)
     messages?.received(peer === 'ref' ? 'ref>server' : 'server>tool', body, readClock(data.clock) ?? 0, clock.now)
@@ -140,13 +140,4 @@ async function repeat(
     remindAt = performance.now() + REMIND_MS
   }
   return null
-}
-
-function readEnvelope(body: Buffer): { service: unknown; id: unknown; data: Data } | null {
-  try {
-    const value = decode(body)
-    return isMap(value) && isMap(value.data) ? { service: value.service, id: value.id, data: value.data } : null
-  } catch {
-    return null
-  }
 }

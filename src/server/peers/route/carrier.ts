@@ -3,9 +3,9 @@ import type { Subscriber } from 'zeromq'
 import type { Credentials } from '../../../platform/keys/pair.ts'
 import { retryWhenRefused } from '../../../platform/net/libzmq/retry.ts'
 import { connectSocket, connectTo, createSocket, readLoop } from '../../../platform/net/libzmq/sockets.ts'
-import { decode, encode } from '../../../protocol/msgpack/codec.ts'
+import { encode, tryDecode } from '../../../protocol/msgpack/codec.ts'
 import { type Instance, isRank, type Rank } from '../../../protocol/replica.ts'
-import { callTopic, inboxOf, readSealed, readSignal, type Sealed } from '../../../protocol/route.ts'
+import { callTopic, inboxOf, readSealed, readSignal } from '../../../protocol/route.ts'
 import type { Publisher } from '../../clients/publisher.ts'
 import type { ServerContext } from '../../context.ts'
 import { MESSAGE_BYTES } from '../receive.ts'
@@ -50,7 +50,7 @@ export function openCarrier(context: ServerContext, access: ProxyAccess, events:
   const { socket, close } = subscribe(inboxOf(instance), access, events.onProxies)
 
   void readLoop(socket, ([, body]) => {
-    const sealed = readPublication(body)
+    const sealed = body === undefined ? null : readSealed(tryDecode(body))
     const piece = sealed === null ? 'forged' : messages.open(sealed)
     if (piece === 'old') return
     if (piece === 'forged')
@@ -121,13 +121,5 @@ function subscribe(
       stopFollowing()
       socket.close()
     },
-  }
-}
-
-function readPublication(body: Buffer | undefined): Sealed | null {
-  try {
-    return body === undefined ? null : readSealed(decode(body))
-  } catch {
-    return null
   }
 }
