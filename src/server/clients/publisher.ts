@@ -7,8 +7,8 @@ import { idAt } from '../../core/raw/batch.ts'
 import { encodeRawPublications } from '../../core/raw/publications.ts'
 import type { RawNotice } from '../../core/types.ts'
 import { trace } from '../../platform/logger/trace.ts'
-import { retryWhenRefused } from '../../platform/net/libzmq/retry.ts'
-import { connectSocket, connectTo, createSocket, readLoop, SocketWriter } from '../../platform/net/libzmq/sockets.ts'
+import { keepConnected } from '../../platform/net/libzmq/retry.ts'
+import { createSocket, readLoop, SocketWriter } from '../../platform/net/libzmq/sockets.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
 import { lastClock, setLastClock, WIDE } from '../../protocol/msgpack/carried.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
@@ -72,13 +72,8 @@ export function createPublisher(
   const gathered = new Map<string, Run[]>()
   // The pauses between attempts do not grow, so a proxy that starts has its servers before it confirms subscriptions.
   socket.reconnectMaxInterval = 0
-  let connected = proxyUrls
-  retryWhenRefused(
-    socket,
-    () => connected,
-    (url) => complain(REFUSED, { url }),
-  )
-  connectSocket(socket, proxyUrls, clusterKey.credentials)
+  const use = keepConnected(socket, clusterKey.credentials, (url) => complain(REFUSED, { url }))
+  use(proxyUrls)
   const publish = (topic: string, body: Uint8Array): void => {
     if (!writer.send([topic, body])) complain('dropped a publication: the queue is full')
   }
@@ -127,12 +122,7 @@ export function createPublisher(
     onSignal(listener) {
       onSignal = listener
     },
-    use(urls) {
-      if (socket.closed) return
-      for (const url of connected) if (!urls.includes(url)) socket.disconnect(url)
-      for (const url of urls) if (!connected.includes(url)) connectTo(socket, url)
-      connected = urls
-    },
+    use,
     close() {
       writer.close()
       socket.close()

@@ -1,7 +1,8 @@
 import { lookup } from 'node:dns/promises'
 import type { Socket } from 'zeromq'
+import type { Credentials } from '../../keys/pair.ts'
 import { watchPeers } from './peers.ts'
-import { connectTo } from './sockets.ts'
+import { connectSocket, connectTo } from './sockets.ts'
 
 const PAUSE_MS = 1000
 
@@ -29,6 +30,27 @@ export function retryWhenRefused(
     onRefused(address)
     setTimeout(connectAgain, PAUSE_MS, address).unref()
   })
+}
+
+/**
+ * Prepares a new socket for addresses that change, with `retryWhenRefused`.
+ * @returns a function that sets the addresses. Connections to those that stay are not disturbed.
+ */
+export function keepConnected(
+  socket: Socket,
+  credentials: Credentials | undefined,
+  onRefused: (address: string) => void,
+  onPeers?: (count: number) => void,
+): (urls: readonly string[]) => void {
+  let connected: readonly string[] = []
+  retryWhenRefused(socket, () => connected, onRefused, onPeers)
+  connectSocket(socket, [], credentials)
+  return (urls) => {
+    if (socket.closed) return
+    for (const url of connected) if (!urls.includes(url)) socket.disconnect(url)
+    for (const url of urls) if (!connected.includes(url)) connectTo(socket, url)
+    connected = urls
+  }
 }
 
 /** The library reports an address as it was given, or with the name resolved. */

@@ -1,8 +1,8 @@
 /** Carries sealed messages and calls to other servers through the proxies (protocol/route.ts). */
 import type { Subscriber } from 'zeromq'
 import type { Credentials } from '../../../platform/keys/pair.ts'
-import { retryWhenRefused } from '../../../platform/net/libzmq/retry.ts'
-import { connectSocket, connectTo, createSocket, readLoop } from '../../../platform/net/libzmq/sockets.ts'
+import { keepConnected } from '../../../platform/net/libzmq/retry.ts'
+import { createSocket, readLoop } from '../../../platform/net/libzmq/sockets.ts'
 import { encode, tryDecode } from '../../../protocol/msgpack/codec.ts'
 import { type Instance, isRank, type Rank } from '../../../protocol/replica.ts'
 import { callTopic, inboxOf, readSealed, readSignal } from '../../../protocol/route.ts'
@@ -47,7 +47,9 @@ export function openCarrier(context: ServerContext, access: ProxyAccess, events:
   const messages = createSealer(clusterKey, instance, 'message')
   const calls = createSealer(clusterKey, instance, 'call')
   const joiner = createJoiner()
-  const { socket, close } = subscribe(inboxOf(instance), access, events.onProxies)
+  const socket = subscribe(inboxOf(instance))
+  // The publisher reports a proxy that refuses the key.
+  const stopFollowing = access.follow(keepConnected(socket, access.credentials, () => {}, events.onProxies))
 
   void readLoop(socket, ([, body]) => {
     const sealed = body === undefined ? null : readSealed(tryDecode(body))
@@ -86,40 +88,19 @@ export function openCarrier(context: ServerContext, access: ProxyAccess, events:
       socket.unsubscribe(topic)
     },
     keepOnly: joiner.keepOnly,
-    close,
+    close() {
+      stopFollowing()
+      socket.close()
+    },
   }
 }
 
-function subscribe(
-  inbox: string,
-  { credentials, follow }: ProxyAccess,
-  onProxies: (count: number) => void,
-): { socket: Subscriber; close(): void } {
+function subscribe(inbox: string): Subscriber {
   // The limit is that of the proxy, because ZeroMQ would not connect again after a larger frame.
   const socket = createSocket('sub', { maxMessageSize: MESSAGE_BYTES })
   // Otherwise calls would pile up for a proxy that is down.
   socket.immediate = true
   socket.reconnectMaxInterval = 0
   socket.subscribe(inbox)
-  let connected: readonly string[] = []
-  // The publisher reports a proxy that refuses the key.
-  retryWhenRefused(
-    socket,
-    () => connected,
-    () => {},
-    onProxies,
-  )
-  connectSocket(socket, [], credentials)
-  const stopFollowing = follow((urls) => {
-    for (const url of connected) if (!urls.includes(url)) socket.disconnect(url)
-    for (const url of urls) if (!connected.includes(url)) connectTo(socket, url)
-    connected = urls
-  })
-  return {
-    socket,
-    close() {
-      stopFollowing()
-      socket.close()
-    },
-  }
+  return socket
 }
