@@ -6,7 +6,6 @@
  */
 import { open, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { everySecond } from '../platform/base/every-second.ts'
 import { syncPath } from '../platform/disk/atomic.ts'
 import { privateFolder } from '../platform/disk/private-folder.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
@@ -21,12 +20,6 @@ const NAMES_IN_PIECE = 2000
 const NAMES_PER_SECOND = 100_000
 
 export type Registered = { users: Names; channels: Names }
-export type Registry = {
-  /** Resolves when no file of the registry has a name that is erased by now. @throws if a file cannot be removed */
-  purge(): Promise<void>
-  /** Writes the file if it is out of date, and stops. */
-  close(): Promise<void>
-}
 
 export type RegistryOptions = {
   directory: string
@@ -35,18 +28,6 @@ export type RegistryOptions = {
   /** Nothing is written while the disk is full. */
   isFull?(): boolean
   complain: Complain
-}
-
-export function keepRegistry(options: RegistryOptions): Registry {
-  const file = new RegistryFile(options)
-  const stop = everySecond(() => void file.tick())
-  return {
-    purge: () => file.purge(),
-    close() {
-      stop()
-      return file.finish()
-    },
-  }
 }
 
 export class RegistryFile {
@@ -73,10 +54,12 @@ export class RegistryFile {
     await this.finish()
   }
 
+  /** Writes the file if it is out of date. */
   finish(): Promise<void> {
     return this.#inTurn(() => this.#update())
   }
 
+  /** Resolves when no file of the registry has a name that is erased by now. @throws if a file cannot be removed */
   purge(): Promise<void> {
     return this.#inTurn(async () => {
       const before = this.#shown

@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { rawAt } from '../core/time/physical.ts'
+import { everySecond } from '../platform/base/every-second.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { readCompose } from '../platform/config/compose.ts'
 import type { Config } from '../platform/config/config.ts'
@@ -47,7 +48,7 @@ import { checkBeginning } from './queues/beginning.ts'
 import { connectLink } from './ref/asking.ts'
 import { createMending, createRepairSource, readServers, type Server } from './ref/mending.ts'
 import { findRankedDirectory } from './ref/rank.ts'
-import { keepRegistry } from './registry.ts'
+import { RegistryFile } from './registry.ts'
 import { type ServerStorage, startStorage } from './storage/storage.ts'
 import { createTime } from './time.ts'
 
@@ -228,12 +229,14 @@ export async function startServer({
     checkBeginning(running),
   ])
   tools = running
-  const registry = keepRegistry({ directory, state: () => running.state(), isFull: () => space.isFull, complain })
+  const registry = new RegistryFile({ directory, state: () => running.state(), isFull: () => space.isFull, complain })
+  const stopTicking = everySecond(() => void registry.tick())
   storage = startStorage({ context, config, app, rank, space, engine: running, registry, others: otherServers })
   onStop(async () => {
     await storage?.stop()
     await running.stop()
-    await registry.close()
+    stopTicking()
+    await registry.finish()
     space.stop()
     ref.close()
     publisher.close()

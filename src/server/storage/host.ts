@@ -6,13 +6,13 @@ import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
 import { ask, Refused, UNCERTAIN } from '../own-request.ts'
 import type { Server } from '../ref/mending.ts'
-import type { Registry } from '../registry.ts'
+import type { RegistryFile } from '../registry.ts'
 import type { Turns } from './turns.ts'
 
 export type StorageHost = Pick<ServerParts, 'config' | 'app' | 'rank' | 'space'> & {
   context: ServerContext
   engine: Engine
-  registry: Pick<Registry, 'purge'>
+  registry: Pick<RegistryFile, 'purge'>
   others(): Server[]
   turns: Turns
 }
