@@ -59,18 +59,8 @@ const LEFT_BEHIND = 'if the cluster has moved to a log without this server, move
 const engineAdvice = ({ logAddress }: Config): string =>
   logAddress === null ? `set LOG_URL as for the other servers; ${LEFT_BEHIND}` : `${TO_LOG}; ${LEFT_BEHIND}`
 
-export async function startServer({
-  config,
-  logger,
-  messages,
-  clusterKey,
-  audit,
-  onStop,
-  setHealth,
-  setWhereabouts,
-  setClock,
-  fatal,
-}: RoleContext): Promise<void> {
+export async function startServer(role: RoleContext): Promise<void> {
+  const { config, logger, clusterKey, onStop, setHealth, fatal } = role
   keepHeapSmall()
   const { name } = config
   const host = describeHost(name)
@@ -80,25 +70,14 @@ export async function startServer({
   const instance = `${name}-${randomBytes(8).toString('hex')}` as Instance
   let lamport = { clock: 0 }
   const clock = createClock(() => lamport)
-  setClock(() => clock.now)
+  role.setClock(() => clock.now)
   const time = createTime()
   const complain = createComplaints(logger)
   const keepClockIn = (holder: { clock: number }): void => {
     holder.clock = merge(holder.clock, clock.now)
     lamport = holder
   }
-  const context: ServerContext = {
-    name,
-    instance,
-    logger,
-    messages,
-    complain,
-    audit,
-    clusterKey,
-    clock,
-    time,
-    jobsInMemory: config.jobsInMemory,
-  }
+  const context: ServerContext = { ...role, name, instance, complain, clock, time, jobsInMemory: config.jobsInMemory }
 
   // Messages may arrive before the engine runs. Until then, they are ignored.
   let engine: Engine | null = null
@@ -119,7 +98,7 @@ export async function startServer({
   const mending = createMending(context, ref)
   const { rank, directory, lock } = await findRankedDirectory(config, ref, logger)
   onStop(() => lock.release())
-  const orders = followOrders({ config, clusterKey, logger }, rank)
+  const orders = followOrders(role, rank)
   await orders?.waitWhileDead()
   applyDataMode(directory, config, logger)
   setHealth(false, { rank, state: 'loading' })
@@ -175,7 +154,7 @@ export async function startServer({
   })
   const endpoint: Endpoint = { peer: advertised(peers.endpoint) }
   const keys = isLoopback(config.bindHost) ? config.keysDir : null
-  setWhereabouts({ name, rank, instance, endpoint, ref: config.refUrl, keys })
+  role.setWhereabouts({ name, rank, instance, endpoint, ref: config.refUrl, keys })
 
   const intake = createIntake(context, {
     urls: isComposed ? [] : config.brokerBackUrls,
@@ -203,9 +182,7 @@ export async function startServer({
   }
 
   const parts = {
-    config,
-    setHealth,
-    fatal,
+    ...role,
     app,
     rank,
     disk,
