@@ -22,10 +22,16 @@ export const UNCERTAIN = refuse(
   'uncertain',
 )
 
+type Asked = Pick<Engine, 'onRequests'>
+type Cause = Pick<ClientRequest, 'clock' | 'stamp'>
+
+/** For a request that no client has caused. */
+export const NO_CAUSE: Cause = { clock: 0, stamp: 0 }
+
 /** @throws {Refused} if the request is refused, or answered from an old state */
 export async function ask(
-  engine: Pick<Engine, 'onRequests'>,
-  cause: Pick<ClientRequest, 'clock' | 'stamp'>,
+  engine: Asked,
+  cause: Cause,
   service: string,
   data: Data,
   id: string = randomUUID(),
@@ -50,7 +56,4 @@ export async function ask(
 }
 
 /** Waits until the state has everything that came before a request. Any read does that. @throws {Refused} */
-export const catchUp = (
-  engine: Pick<Engine, 'onRequests'>,
-  cause: Pick<ClientRequest, 'clock' | 'stamp'>,
-): Promise<unknown> => ask(engine, cause, 'users', { limit: 1 })
+export const catchUp = (engine: Asked, cause: Cause): Promise<unknown> => ask(engine, cause, 'users', { limit: 1 })

@@ -9,16 +9,17 @@ import { type Files, MissingLines, snapshotOf } from './completion.ts'
 const AGAIN_MS = 500
 const AT_ONCE = 4
 
-export type LoaderOptions = {
+/** What the loader and the sweeper need of their server. */
+export type QueueHost = {
   state: QueueState
-  rank: number
-  files: Files
   position(): number
   canWrite(): boolean
   /** Makes a request to this server's engine. @throws {Refused} */
   ask(service: string, data: Record<string, unknown>): Promise<unknown>
   onError(error: Error): void
 }
+
+export type LoaderOptions = QueueHost & { rank: number; files: Files }
 
 export type Loader = {
   /** Begins the loads that are wanted. */

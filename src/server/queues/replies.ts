@@ -27,10 +27,10 @@ import type { Intake } from '../clients/intake.ts'
 import { createLookups } from '../clients/lookups.ts'
 import { answer, answerFound, fits, type ReplyTo } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
-import { ask, Refused } from '../own-request.ts'
+import { ask, NO_CAUSE, Refused } from '../own-request.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import { createCompletion, type Files, floorOf, type KnownJob, MissingLines } from './completion.ts'
-import { createLoader } from './loader.ts'
+import { createLoader, type QueueHost } from './loader.ts'
 import { measureQueues } from './metrics.ts'
 import { probe } from './probe.ts'
 import { createSweeper } from './sweeper.ts'
@@ -73,7 +73,7 @@ export function createQueueReplies(
   options: QueueRepliesOptions,
 ): QueueReplies | null {
   if (options.app.watch === undefined) return null
-  const { state, rank, files, intake, position, canWrite } = options
+  const { state, rank, files, intake, position } = options
   measureQueues(state, () => time.agreed())
   const waking = createWaking(rank)
   const completion = createCompletion(files, state)
@@ -85,15 +85,9 @@ export function createQueueReplies(
   const onError = (error: Error): void => {
     if (!(error instanceof MissingLines)) complainOfDamage(complain, error)
   }
-  const shared = {
-    state,
-    position,
-    canWrite,
-    ask: (service: string, data: Data) => ask(options, { clock: 0, stamp: 0 }, service, data),
-    onError,
-  }
-  const loader = createLoader({ ...shared, rank, files })
-  const sweeper = createSweeper({ ...shared, erasedAmong: (jobs) => completion.erasedAmong(jobs, position()) })
+  const host: QueueHost = { ...options, ask: (service, data) => ask(options, NO_CAUSE, service, data), onError }
+  const loader = createLoader({ ...host, rank, files })
+  const sweeper = createSweeper({ ...host, erasedAmong: (jobs) => completion.erasedAmong(jobs, position()) })
   const hasWaited = new WeakSet<ReplyTo>()
   const lookForOutage = watchForOutages({
     queues: () => state.queues,

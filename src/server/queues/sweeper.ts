@@ -3,8 +3,9 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { LIMITS } from '../../protocol/limits.ts'
 import { hasErased, sweepOf } from '../../services/queues/erased.ts'
 import { drop } from '../../services/queues/manage.ts'
-import type { Job, Queue, QueueState, Queues } from '../../services/queues/types.ts'
+import type { Job, Queue, Queues } from '../../services/queues/types.ts'
 import { Refused } from '../own-request.ts'
+import type { QueueHost } from './loader.ts'
 
 /** The pause after a failure, ms. */
 const AGAIN_MS = 500
@@ -12,15 +13,9 @@ const AGAIN_MS = 500
 const PART_BYTES = 1 << 20
 const PART_LOOKS = 20_000
 
-export type SweeperOptions = {
-  state: QueueState
-  position(): number
-  canWrite(): boolean
+export type SweeperOptions = QueueHost & {
   /** Those of the jobs whose lines are erased. @throws if a line is missing for another reason */
   erasedAmong(jobs: readonly number[]): Promise<number[]>
-  /** Makes a request to this server's engine. @throws {Refused} */
-  ask(service: string, data: Record<string, unknown>): Promise<unknown>
-  onError(error: Error): void
 }
 
 export type Sweeper = {

@@ -4,7 +4,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
-import { ask, Refused, UNCERTAIN } from '../own-request.ts'
+import { ask, NO_CAUSE, Refused, UNCERTAIN } from '../own-request.ts'
 import type { Server } from '../ref/mending.ts'
 import type { RegistryFile } from '../registry.ts'
 import type { Turns } from './turns.ts'
@@ -29,7 +29,7 @@ export async function request(
   data: Data,
   id?: string,
 ): Promise<Data> {
-  const answer = ask(engine, { clock: 0, stamp: 0 }, service, data, id)
+  const answer = ask(engine, NO_CAUSE, service, data, id)
   if (await isDoneWithin(answer, config.requestTimeoutMs + MARGIN_MS)) return answer
   throw new Refused(refuse('timeout', 'the request was not ordered in time; try again'))
 }
