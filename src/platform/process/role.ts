@@ -106,10 +106,7 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
       setClock(read) {
         readClock = read
       },
-      fatal: (message) => {
-        logger.fatal({ startError: true }, message)
-        process.exit(1)
-      },
+      fatal: (message) => fail(new StartError(message)),
     })
   }
   run().catch(fail)

@@ -311,7 +311,7 @@ function toRequests(batch: Batch, stamp: Buffer | null, answerEarly: EarlyAnswer
     if (answered !== null) answer(replyTo, answered)
     else {
       const { service, data, clock } = request
-      requests.push({ replyTo, service, id: request.id ?? idOf(request, stamp, index), data, clock, stamp: broker })
+      requests.push({ replyTo, service, id: request.id ?? idOf(stamp, index), data, clock, stamp: broker })
     }
   }
   return requests
@@ -321,5 +321,5 @@ function toRequests(batch: Batch, stamp: Buffer | null, answerEarly: EarlyAnswer
  * The id for a request that has none: the broker's number for it, which is the same if the broker sends it again.
  * Without a broker, a request is never repeated, so the id is random.
  */
-const idOf = (request: Request, stamp: Buffer | null, index: number): string =>
-  request.id ?? (stamp === null ? `~${randomBytes(12).toString('hex')}` : stampId(stamp, index))
+const idOf = (stamp: Buffer | null, index: number): string =>
+  stamp === null ? `~${randomBytes(12).toString('hex')}` : stampId(stamp, index)

@@ -133,7 +133,6 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
     if (isDirect()) put(channels.get(to)?.connection ?? callers.get(to), [body])
     route.send(to, body)
   })
-  const sendBody = (to: Instance, body: Uint8Array): void => sendTo(body, to)
   const late = createLate<Peer, Uint8Array>(
     (peer, body) => put(peer, [body]),
     () => setTimeout(late.release, LATE_MS).unref(),
@@ -148,8 +147,8 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
 
   return {
     endpoint: listener.endpoint,
-    send: (to, message) => sendBody(to, encode(replicaEnvelope(message, time.now()))),
-    sendBody,
+    send: (to, message) => sendTo(encode(replicaEnvelope(message, time.now())), to),
+    sendBody: (to, body) => sendTo(body, to),
     sendAll: (body, urgency = { soon: null, isAck: false }) => sendToAll(body, urgency),
     flush() {
       for (const peer of listeners) peer.flush()

@@ -101,12 +101,11 @@ async function answer(
     if (roster === undefined) return LOADING
     return service === 'list' ? { list: roster.servers } : roster
   }
-  if (service === 'file' || service === 'line' || service === 'lines' || service === 'checksums')
-    return batch ? refuse('bad_request', `${service} must not be in a batch`) : files[service](data)
-  if (ABOUT_STORAGE.includes(service))
-    return batch
-      ? refuse('bad_request', `${service} must not be in a batch`)
-      : (files.storage()?.answer(request) ?? LOADING)
+  const isAboutFiles = service === 'file' || service === 'line' || service === 'lines' || service === 'checksums'
+  const isAboutStorage = ABOUT_STORAGE.includes(service)
+  if (batch && (isAboutFiles || isAboutStorage)) return refuse('bad_request', `${service} must not be in a batch`)
+  if (isAboutFiles) return files[service](data)
+  if (isAboutStorage) return files.storage()?.answer(request) ?? LOADING
   // The services `clock` and `election` of the course's protocol, for servers in other languages.
   if (service === 'clock') return { time: time.now() }
   if (service === 'election') return { election: 'OK' }

@@ -18,6 +18,7 @@ const ANSWER_MS = 900
 
 /** The server whose directory is being repaired. `onBeat` receives its state once a second. */
 type DamagedServer = { rank: Rank; name: string; endpoint: Endpoint; onBeat(detail: Data): void }
+type Repair = { damaged: DamagedServer; startup: StartupState }
 
 export type Mending = {
   /** Answers tools and other servers while there is no replica. */
@@ -31,7 +32,7 @@ export type Mending = {
 
 export function createMending(context: ServerContext, ref: PeerLink): Mending {
   const { instance } = context
-  let repair: { damaged: DamagedServer; startup: StartupState } | null = null
+  let repair: Repair | null = null
   let servers: Server[] = []
   const source = createRepairSource(context, () => servers)
   const beat = (damaged: DamagedServer, startup: StartupState): void => {
@@ -88,10 +89,7 @@ export function createMending(context: ServerContext, ref: PeerLink): Mending {
   }
 }
 
-function statusOfDamaged(
-  instance: Instance,
-  repair: { damaged: DamagedServer; startup: StartupState } | null,
-): ServerStatus {
+function statusOfDamaged(instance: Instance, repair: Repair | null): ServerStatus {
   const { rank = null, name = null } = repair?.damaged ?? {}
   const { position = 0, digest = null } = repair?.startup ?? {}
   return {
