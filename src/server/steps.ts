@@ -12,8 +12,8 @@ import type { ClusterTime } from './time.ts'
 type Requests<Request> = { type: 'requests'; requests: Request[]; time: number; agreed: number }
 
 export type Effects<Input, Effect> = {
-  /** Called with all effects of a step before the first is carried out; null if not needed. */
-  readonly announce: ((effects: readonly Effect[]) => void) | null
+  /** Called with all effects of a step before the first is carried out. */
+  announce(effects: readonly Effect[]): void
   /** Carries out an effect. @param follow takes an input that follows from it at once */
   carryOut(effect: Effect, follow: (input: Input) => void): void
   /** Called when all effects of a step are carried out. */
@@ -70,7 +70,7 @@ export function createSteps<Input, Effect, Request extends ClientRequest | RawRe
     }
     const from = performance.now()
     const todo = step(from, taken)
-    effects.announce?.(todo)
+    effects.announce(todo)
     for (const effect of todo) effects.carryOut(effect, follow)
     effects.stepDone()
     if (taking > 0) share = nextShare(share, taking, performance.now() - from)

@@ -96,7 +96,7 @@ export function createEffects(
     }
   }
   return {
-    announce: createAnnouncer(context),
+    announce: (effects) => announce(context, effects),
     carryOut,
     stepDone() {
       outcomes.stepDone()
@@ -118,18 +118,15 @@ function traceStored({ clock, journal }: Replica): void {
  * Logs the messages of a step before any of its effects is carried out. Their clocks were set in the step, and
  * answering requests raises the clock further.
  */
-function createAnnouncer({ messages }: ServerContext): Effects<Input, Effect>['announce'] {
-  if (messages === null) return null
-  return (effects) => {
-    if (!messages.isOn) return
-    // The same message may be sent to several servers.
-    const announced = new Set<ReplicaMessage>()
-    for (const effect of effects) {
-      if (effect.type !== 'send' && effect.type !== 'broadcast') continue
-      const { message } = effect
-      if (announced.has(message)) continue
-      announced.add(message)
-      messages.sent(`server>server ${message.type}`, message.instance, message.clock)
-    }
+function announce({ messages }: ServerContext, effects: readonly Effect[]): void {
+  if (!messages?.isOn) return
+  // The same message may be sent to several servers.
+  const announced = new Set<ReplicaMessage>()
+  for (const effect of effects) {
+    if (effect.type !== 'send' && effect.type !== 'broadcast') continue
+    const { message } = effect
+    if (announced.has(message)) continue
+    announced.add(message)
+    messages.sent(`server>server ${message.type}`, message.instance, message.clock)
   }
 }

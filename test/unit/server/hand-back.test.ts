@@ -89,7 +89,7 @@ test('a batch on the fast path counts as its requests in a step, and is taken or
     },
     createApplication() as Application,
     createTime(),
-    { announce: null, carryOut: () => null, stepDone() {} },
+    { announce: () => {}, carryOut: () => null, stepDone() {} },
   )
   steps.request([900, 901, 902, 903, 904].map((count) => rawBatch(`of ${count}`, count)))
   await waitFor(() => counts.flat().length + given.length === 5, 'all batches')
