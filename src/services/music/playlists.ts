@@ -5,10 +5,11 @@
  */
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import type { AppliedEvent, Prepared } from '../../protocol/service.ts'
+import type { AppliedEvent, OutputOf, Refused } from '../../protocol/service.ts'
 import { noteChange } from '../claims.ts'
+import { type RequestSchema, writeService } from '../define.ts'
 import { findAmong, hasTwinAmong, markOf, orTwin } from '../look-alikes.ts'
-import { noted } from './fields.ts'
+import { inPlaylist, note, noted, ofPlaylist } from './fields.ts'
 import { type MusicState, noteWriter, type Playlist } from './state.ts'
 import { EXTERNAL } from './tracks.ts'
 
@@ -19,13 +20,64 @@ export type PlaylistBody =
   | ({ operation: 'add'; track: string } & Named)
   | ({ operation: 'remove'; track: string } & Named)
 
+const playlistService = <const Name extends string, S extends RequestSchema>({
+  bodyOf,
+  ...service
+}: {
+  name: Name
+  summary: string
+  schema: S
+  bodyOf(request: OutputOf<S>): PlaylistBody
+}) =>
+  writeService({
+    ...service,
+    actor: ['user'],
+    ack: 'ordered',
+    log: 'playlists',
+    prepare: (request, state: MusicState) => preparePlaylist(bodyOf(request), state),
+    apply: applyPlaylist,
+    describe: (code, request) => describePlaylist(code, bodyOf(request)),
+    success: { status: 'sucesso' },
+  })
+
+/** Creates a playlist. */
+export const createPlaylist = playlistService({
+  name: 'playlist.create',
+  summary: 'Creates an empty playlist for a user.',
+  schema: ofPlaylist.extend({ note }),
+  bodyOf: ({ user, name, note }) => ({ operation: 'create', user, name, ...noted(note) }),
+})
+
+/** Deletes a playlist. */
+export const deletePlaylist = playlistService({
+  name: 'playlist.delete',
+  summary: 'Deletes a playlist and its content.',
+  schema: ofPlaylist,
+  bodyOf: ({ user, name }) => ({ operation: 'delete', user, name }),
+})
+
+/** Adds a track to the end of a playlist. */
+export const addToPlaylist = playlistService({
+  name: 'playlist.add',
+  summary: 'Adds a track to the end of a playlist that does not contain it yet.',
+  schema: inPlaylist.extend({ note }),
+  bodyOf: ({ user, name, track, note }) => ({ operation: 'add', user, name, track, ...noted(note) }),
+})
+
+/** Removes a track from a playlist. */
+export const removeFromPlaylist = playlistService({
+  name: 'playlist.remove',
+  summary: 'Removes a track from a playlist.',
+  schema: inPlaylist,
+  bodyOf: ({ user, name, track }) => ({ operation: 'remove', user, name, track }),
+})
+
 /** Makes the event's body, or refuses the request because of the current state. */
-export function preparePlaylist<Body extends PlaylistBody>(asked: Body, state: MusicState): { body: Body } | Refused {
+function preparePlaylist(asked: PlaylistBody, state: MusicState): { body: PlaylistBody } | Refused {
   const body = asked.operation === 'create' ? { ...asked, ...markOf(asked.name) } : asStored(asked, state)
   const code = refusalOf(body, state, true)
   return code === null ? { body } : { refusal: refuse(code, describePlaylist(code, asked)) }
 }
-type Refused = Exclude<Prepared, { body: unknown }>
 
 /** The name of a user's playlist, which may have another spelling. */
 export function findPlaylist({ playlists }: MusicState, user: string, name: string): string {
@@ -33,7 +85,7 @@ export function findPlaylist({ playlists }: MusicState, user: string, name: stri
 }
 
 /** Spells the names of a playlist and of its track as the state does. */
-function asStored<Body extends PlaylistBody>(body: Body, state: MusicState): Body {
+function asStored(body: PlaylistBody, state: MusicState): PlaylistBody {
   const name = findPlaylist(state, body.user, body.name)
   const tracks = state.playlists.get(body.user)?.get(name)?.tracks
   if (!('track' in body) || !body.track.startsWith(EXTERNAL)) return { ...body, name }
@@ -60,7 +112,7 @@ function refusalOf(body: PlaylistBody, { playlists }: MusicState, checksTwins: b
   }
 }
 
-export function applyPlaylist({ body, time }: AppliedEvent<PlaylistBody>, state: MusicState): ErrorCode | null {
+function applyPlaylist({ body, time }: AppliedEvent<PlaylistBody>, state: MusicState): ErrorCode | null {
   const { operation, user, name } = body
   const texts = operation === 'create' || operation === 'delete' ? [user, name] : [user, name, body.track]
   if (!texts.every((text) => typeof text === 'string')) return 'bad_request'
