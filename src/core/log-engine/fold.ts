@@ -6,7 +6,7 @@ import { describeUnknownLevel, FIRST_OFFER, levelOf } from '../../protocol/level
 import { makeOrigin } from '../../protocol/replica.ts'
 import { areEqual, describeWrites } from '../../protocol/writes.ts'
 import { createEventReader, type HeldEvent, idOf } from '../records/event.ts'
-import { addLine, createLineWriter, DUPLICATE, SKIPPED } from '../records/lines.ts'
+import { addToFile, DUPLICATE, SKIPPED } from '../records/lines.ts'
 import { foldEvent } from '../writes/applying.ts'
 import { advance, findId, NO_OUTCOME, outcomeOfFirst } from '../writes/window.ts'
 import { requireNothingHeld, writeLines } from './held.ts'
@@ -134,7 +134,7 @@ function readEvents({ logs, lines }: Batch, member: Member): Event[] | null {
 }
 
 /** Gives an event the next position. @returns whether it has an effect */
-function placeEvent(f: Follower, { rank, lines }: Batch, { held: event, seq }: Event): boolean {
+function placeEvent(f: Follower, { rank }: Batch, { held: event, seq }: Event): boolean {
   const { log } = event
   const id = idOf(event)
   const known = findId(f.window, id)
@@ -144,16 +144,7 @@ function placeEvent(f: Follower, { rank, lines }: Batch, { held: event, seq }: E
   const reason = isFirst ? code : DUPLICATE
   advance(f.window, ++f.position, isFirst ? outcome : NO_OUTCOME)
   mixDigest(f.digest, f.window.scratch, event.clock, rank, seq, reason !== null)
-  const file = reason === null ? log : SKIPPED
-  if (!f.writers.has(file)) f.writers.set(file, createLineWriter())
-  addLine(
-    f.writers.get(file)!,
-    f.position,
-    lines,
-    event.start,
-    event.end,
-    reason === null ? undefined : { log, reason },
-  )
+  addToFile(f.writers, f.position, event, reason)
   settle(f, id, outcome)
   return reason === null
 }

@@ -138,6 +138,18 @@ export function addLine(
   writer.last = n
 }
 
+/** Adds an event's public line to the writer of its file. @param reason why the event has no effect, or null */
+export function addToFile(
+  writers: Map<string, LineWriter>,
+  n: number,
+  { log, blob, start, end }: Span & { log: string },
+  reason: string | null,
+): void {
+  const file = reason === null ? log : SKIPPED
+  const writer = writers.get(file) ?? writers.set(file, createLineWriter()).get(file)!
+  addLine(writer, n, blob, start, end, reason === null ? undefined : { log, reason })
+}
+
 /** Returns a copy of the collected lines, and empties the writer. */
 export const takeLines = (writer: LineWriter): Uint8Array => Buffer.from(lendLines(writer))
 

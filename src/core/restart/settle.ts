@@ -7,7 +7,7 @@
 import { readDigest, showDigest } from '../../protocol/hash.ts'
 import type { FlushMessage, Origin, Seqs, View } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
-import { addLine, createLineWriter, type LineWriter, REFUSALS, SKIPPED, takeLines } from '../records/lines.ts'
+import { addToFile, type LineWriter, REFUSALS, takeLines } from '../records/lines.ts'
 import type { Restored } from '../state.ts'
 import { decide } from '../views/decision.ts'
 import { foldEvent } from '../writes/applying.ts'
@@ -34,13 +34,11 @@ export function settleOrder(app: Application, furthest: Restored, disks: readonl
   const writers = new Map<string, LineWriter>()
   for (let events = nextOrigin(r); events !== null; events = nextOrigin(r)) {
     const event = eventAt(events, ++events.ordered)
-    const { log, blob, start, end } = event
+    const { log } = event
     if (log !== REFUSALS && !app.logs.includes(log))
       throw new Unsettled(`a journal has an event for ${log}.jsonl, which no service writes; check SERVICES_DIR`)
     const { reason } = takePlace(r, event, events.rank, events.ordered, foldEvent)
-    const file = reason === null ? log : SKIPPED
-    if (!writers.has(file)) writers.set(file, createLineWriter())
-    addLine(writers.get(file)!, r.position, blob, start, end, reason === null ? undefined : { log, reason })
+    addToFile(writers, r.position, event, reason)
   }
   const lines = new Map([...writers].map(([file, writer]) => [file, takeLines(writer)]))
   return { position: r.position, digest: showDigest(r.digest), lines }
