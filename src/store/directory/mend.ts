@@ -29,7 +29,7 @@ import type { DamagedFile } from '../files/check.ts'
 import { publicPath } from '../files/files.ts'
 import { readAt, salvage } from '../files/lines.ts'
 import { ask, type BlockSupply, CHUNK_BYTES, type RepairSource, writeChunk } from '../files/source.ts'
-import { FileCheck, type FileState } from '../files/sums.ts'
+import { FileCheck, type HashedState } from '../files/sums.ts'
 import { segmentPath } from '../journal/segments.ts'
 import { movablePaths, moveAside } from './aside.ts'
 import type { Changes } from './changes.ts'
@@ -247,8 +247,8 @@ function fillByBlocks(wanted: WantedFile, onChunk: () => void): Fill {
 }
 
 /** One digest does not tell which blocks are right, so all bytes are fetched, and then compared with it. */
-function fillByDigest(log: string, state: FileState): Fill {
-  let check = new FileCheck(state)
+function fillByDigest(log: string, state: HashedState): Fill {
+  let check = new FileCheck()
   return async (file, supply) => {
     for (let at = check.sums.length; at < state.bytes; at = check.sums.length) {
       const given = await ask(supply, log, at, Math.min(at + CHUNK_BYTES, state.bytes))
@@ -257,10 +257,10 @@ function fillByDigest(log: string, state: FileState): Fill {
       check.update(given)
       supply.onBytes?.(given.length)
     }
-    if (check.isRight()) return true
+    if (check.isRight(state)) return true
     supply.onWrongBytes?.()
     supply.source.next(log)
-    check = new FileCheck(state)
+    check = new FileCheck()
     return false
   }
 }

@@ -6,7 +6,7 @@ import { BLOCK_BYTES, BlockSums, type Checksummed } from '../../core/records/sum
 import { DamageError, reading } from '../../platform/disk/damage.ts'
 import { publicPath } from './files.ts'
 import { type Readable, readRange } from './lines.ts'
-import { checkedFile, FileCheck, type FileState } from './sums.ts'
+import { checkedFile, FileCheck, type FileState, type HashedState } from './sums.ts'
 
 const CHUNK_BYTES = 1 << 20
 const ROOM_BYTES = CHUNK_BYTES + 2 * BLOCK_BYTES
@@ -136,13 +136,13 @@ export async function readRest(file: () => Readable, unread: number, signal: Abo
   }
 }
 
-async function readHashed(handle: FileHandle, log: string, state: FileState): Promise<BlockSums> {
-  const check = new FileCheck(state)
+async function readHashed(handle: FileHandle, log: string, state: HashedState): Promise<BlockSums> {
+  const check = new FileCheck()
   for (let at = 0; at < state.bytes; at += CHUNK_BYTES) {
     const upTo = Math.min(at + CHUNK_BYTES, state.bytes)
     check.update(await reading(`${log}.jsonl, bytes ${at} to ${upTo}`, () => readRange(handle.fd, at, upTo)))
   }
-  if (!check.isRight())
+  if (!check.isRight(state))
     throw new DamageError(`${log}.jsonl, bytes 0 to ${state.bytes} differ from the checkpoint (SHA-256)`)
   return check.sums
 }

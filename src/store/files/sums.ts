@@ -3,7 +3,7 @@
  * so the next start detects blocks that have changed on disk. Every later read is compared with them, too, so a running
  * server never gives out damaged bytes.
  */
-import { createHash, type Hash } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import { BLOCK_BYTES, BlockSums, type Checksummed, type Sums, wrongBlocks } from '../../core/records/sums.ts'
 import { DamageError, reading } from '../../platform/disk/damage.ts'
@@ -39,7 +39,8 @@ export function checkedFile(sums: BlockSums, log: string, descriptor: number, on
 }
 
 /** A public file's state in a checkpoint. Up to format 2, it was one SHA-256 digest of the whole file. */
-export type FileState = Checksummed | { bytes: number; sha256: string }
+export type FileState = Checksummed | HashedState
+export type HashedState = { bytes: number; sha256: string }
 
 /** Whether a checkpoint has one checksum for each block of a file. */
 export const hasAllSums = ({ bytes, sums }: Checksummed): boolean =>
@@ -48,24 +49,16 @@ export const hasAllSums = ({ bytes, sums }: Checksummed): boolean =>
 /** Compares a file, given chunk by chunk, with its state in a checkpoint. */
 export class FileCheck {
   readonly sums = new BlockSums()
-  readonly #state: FileState
-  readonly #hash: Hash | null
-
-  constructor(state: FileState) {
-    this.#state = state
-    this.#hash = 'sha256' in state ? createHash('sha256') : null
-  }
+  readonly #hash = createHash('sha256')
 
   update(bytes: Uint8Array): void {
     this.sums.update(bytes)
-    this.#hash?.update(bytes)
+    this.#hash.update(bytes)
   }
 
   /** Whether the bytes so far are exactly those of the checkpoint. */
-  isRight(): boolean {
-    const state = this.#state
-    if ('sha256' in state) return this.#hash!.digest('hex') === state.sha256
-    return this.sums.encode().sums === state.sums
+  isRight({ sha256 }: HashedState): boolean {
+    return this.#hash.digest('hex') === sha256
   }
 }
 
