@@ -11,9 +11,10 @@
  *   afresh once it has its name. archive-guard.ts looks after the segments.
  */
 import { type BigIntStats, type FSWatcher, fstatSync, rmSync, statSync } from 'node:fs'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { BLOCK_BYTES } from '../../core/records/sums.ts'
+import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { everySecond } from '../../platform/base/every-second.ts'
+import { pause } from '../../platform/base/waiting.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import type { Archive } from '../archive/archive.ts'
 import { type PublicFiles, publicPath } from '../files/files.ts'
@@ -228,7 +229,7 @@ export function guardFiles(
     }
     const rebuild = new Rebuild(options, files, log)
     const attempts = async (): Promise<void> => {
-      for (let failure = ''; !signal.aborted; await sleep(AGAIN_MS, null, { signal }).catch(() => {})) {
+      for (let failure = ''; !signal.aborted; await pause(AGAIN_MS, signal)) {
         try {
           if (!isOwnFolder()) continue
           if ((await rebuild.fill(source, signal)) && isOwnFolder())
@@ -270,18 +271,13 @@ export function guardFiles(
   }
   const allDone = (): Promise<unknown> => Promise.all([...watches.values()].map(({ work }) => work))
   const look = async (limitMs: number): Promise<void> => {
-    const ended = new AbortController()
     const lookAnew = async (watch: Watch): Promise<void> => {
       // A check that is running has begun before the caller's question.
       await watch.work
       lookAtAll()
       await watches.get(watch.log)!.work
     }
-    await Promise.race([
-      Promise.all([...files.logs.map(watchOf).map(lookAnew), archiveGuard?.look(true)]),
-      sleep(limitMs, null, ended),
-    ])
-    ended.abort()
+    await isDoneWithin(Promise.all([...files.logs.map(watchOf).map(lookAnew), archiveGuard?.look(true)]), limitMs)
   }
 
   // The start has found the files whole, so what an interrupted repair has left is of no use.
