@@ -6,11 +6,11 @@ import { type Hash, hashText } from '../../protocol/hash.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { checkId } from '../../protocol/names.ts'
 import { isCount, type Origin } from '../../protocol/replica.ts'
-import { type ParsedLine, parseLine, startOf, textOf } from './lines.ts'
+import { type ParsedLine, parseLine, type Span, startOf, textOf } from './lines.ts'
 import { found, originPart, readPlainEvent } from './plain.ts'
 
 /** The line is `blob[start, end)`; all events of a batch share one blob. */
-export type HeldEvent = {
+export type HeldEvent = Span & {
   clock: number
   log: string
   /** The hash of the id, with sign, because V8 needs no object for such numbers. */
@@ -18,9 +18,6 @@ export type HeldEvent = {
   lo: number
   /** Null if the line is plain and nobody has asked for its id. Use `idOf`. */
   id: string | null
-  blob: Uint8Array
-  start: number
-  end: number
 }
 
 const hashed: Hash = { hi: 0, lo: 0 }

@@ -9,9 +9,7 @@ import type { Window } from '../../core/writes/window.ts'
 import { retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { isFull } from '../../platform/disk/full.ts'
-import type { Logger } from '../../platform/logger/logger.ts'
-import type { Cluster, Position, ViewId } from '../../protocol/replica.ts'
-import type { Application } from '../../protocol/service.ts'
+import type { Cluster, Position, Report } from '../../protocol/replica.ts'
 import type { Archive } from '../archive/archive.ts'
 import { readRest } from '../files/check.ts'
 import { type CopiedLines, type CopyOffsets, copyLines } from '../files/copy.ts'
@@ -26,7 +24,7 @@ import { FORMAT, PLAIN_FORMAT, SAVED_FILE, type Saved, writeSaved } from './form
 import type { Guard } from './guard.ts'
 import { putMarker } from './marker.ts'
 import type { CommitSwitch, SnapshotStore } from './snapshot-store.ts'
-import type { StateCache } from './state-cache.ts'
+import type { StateCache, StateCacheOptions } from './state-cache.ts'
 import { keepWindow } from './window.ts'
 
 /** How many places in the files are remembered, so that several servers can go on copying without a search. */
@@ -263,22 +261,18 @@ export class Store {
   }
 }
 
-export type StoreOptions = WriterOptions & {
-  directory: string
-  rank: number
-  app: Application
-  logger: Logger
-  others: RepairPeers
-  changes: Changes
-  /** Starts to guard the public files once they are open. */
-  guard?(files: PublicFiles, archive?: Archive): Guard
-  /** See `JournalOptions`. */
-  segmentBytes?: number
-  /** `CHECKED_AT_ONCE` by default. */
-  checkedAtOnce?: number
-  /** See `StateCacheOptions`. */
-  cacheAfterBytes?: number
-}
+export type StoreOptions = WriterOptions &
+  StateCacheOptions & {
+    rank: number
+    others: RepairPeers
+    changes: Changes
+    /** Starts to guard the public files once they are open. */
+    guard?(files: PublicFiles, archive?: Archive): Guard
+    /** See `JournalOptions`. */
+    segmentBytes?: number
+    /** `CHECKED_AT_ONCE` by default. */
+    checkedAtOnce?: number
+  }
 
 /** The other servers, as needed to repair a damaged directory. */
 export type RepairPeers = {
@@ -291,15 +285,12 @@ export type RepairPeers = {
   lend(startup: StartupState, work: (source: RepairSource) => Promise<void>): Promise<void>
 }
 
+/** What a disk says about the cluster and its views, as in a report to ref. */
+type DiskReport = Pick<Report, 'cluster' | 'known' | 'recorded' | 'quorum' | 'fresh'>
+
 /** The state of a server that cannot start yet. */
-export type StartupState = {
+export type StartupState = DiskReport & {
   position: Position
   digest: string
-  /** What its disk says about the cluster and its views, as in a report to ref. */
-  cluster: Cluster
-  known: ViewId | null
-  recorded: number
-  quorum: number
-  fresh: boolean
   readable(log: string): Readable | null
 }
