@@ -73,16 +73,13 @@ export type Agreement = { at: number; voters: Rank[]; thrownOut: Rank[] }
  * @param members the number of members in the view, whether they answered or not
  * @returns null if no majority is within the tolerance of each other
  */
-export function agree(clocks: readonly SeenClock[], members: number, tolerance = TOLERANCE_MS): Agreement | null {
+export function agree(clocks: readonly SeenClock[], members: number): Agreement | null {
   const isMajority = (set: readonly SeenClock[]): boolean => set.length * 2 > members
-  let voters = largestSet(
-    clocks.filter(({ fresh }) => !fresh),
-    tolerance,
-  )
-  if (!isMajority(voters)) voters = largestSet(clocks, tolerance)
+  let voters = largestSet(clocks.filter(({ fresh }) => !fresh))
+  if (!isMajority(voters)) voters = largestSet(clocks)
   if (!isMajority(voters)) return null
   const at = voters.reduce((sum, { wants }) => sum + wants / voters.length, 0)
-  const thrownOut = clocks.filter((clock) => !voters.includes(clock) && !fits([...voters, clock], tolerance))
+  const thrownOut = clocks.filter((clock) => !voters.includes(clock) && !fits([...voters, clock]))
   const ranks = (set: readonly SeenClock[]): Rank[] => set.map(({ rank }) => rank).sort((a, b) => a - b)
   return { at, voters: ranks(voters), thrownOut: ranks(thrownOut) }
 }
@@ -107,16 +104,16 @@ export function followMachines(agreement: Agreement, raws: ReadonlyMap<Rank, num
  * equally large sets, the narrowest one. Every such set begins at one of the clocks, so it is enough to try each clock
  * as the beginning, for both values.
  */
-function largestSet(clocks: readonly SeenClock[], tolerance: number): SeenClock[] {
+function largestSet(clocks: readonly SeenClock[]): SeenClock[] {
   let best: SeenClock[] = []
   for (const { shows } of clocks) {
     for (const { wants } of clocks) {
       const set = clocks.filter(
         (clock) =>
           clock.shows >= shows &&
-          clock.shows <= shows + tolerance &&
+          clock.shows <= shows + TOLERANCE_MS &&
           clock.wants >= wants &&
-          clock.wants <= wants + tolerance,
+          clock.wants <= wants + TOLERANCE_MS,
       )
       if (set.length > best.length || (set.length === best.length && spread(set) < spread(best))) best = set
     }
@@ -124,7 +121,7 @@ function largestSet(clocks: readonly SeenClock[], tolerance: number): SeenClock[
   return best
 }
 
-const fits = (set: readonly SeenClock[], tolerance: number): boolean => spread(set) <= tolerance
+const fits = (set: readonly SeenClock[]): boolean => spread(set) <= TOLERANCE_MS
 
 function spread(set: readonly SeenClock[]): number {
   const width = (values: number[]): number => Math.max(...values) - Math.min(...values)
