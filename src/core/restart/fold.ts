@@ -104,7 +104,8 @@ function rankAt({ blob, start, end }: Reader): number {
   return numberAt(blob, at + 1)
 }
 
-function numberAt(blob: Buffer, start: number): number {
+/** The whole number that begins at an offset; 0 if none does. */
+export function numberAt(blob: Buffer, start: number): number {
   let number = 0
   for (let at = start; blob[at]! >= 0x30 && blob[at]! <= 0x39; at++) number = number * 10 + blob[at]! - 0x30
   return number

@@ -5,6 +5,7 @@ import { type Hash, hashAscii } from '../../protocol/hash.ts'
 import { NEWLINE, parseLine, SKIPPED, textOf } from '../records/lines.ts'
 import { ID, POSITION } from '../records/plain.ts'
 import { findHash, outcomeOfLine, remember, rememberId, SUCCESS, type Window } from '../writes/window.ts'
+import { numberAt } from './fold.ts'
 
 const QUOTE = 0x22
 const COMMA = 0x2c
@@ -31,12 +32,7 @@ export function rememberLines(window: Window, log: string, bytes: Uint8Array, po
 }
 
 /** NaN if the line does not begin with a position. */
-function positionOf(buffer: Buffer, start: number): number {
-  let n = 0
-  for (let at = start + POSITION.length; buffer[at]! >= 0x30 && buffer[at]! <= 0x39; at++)
-    n = n * 10 + buffer[at]! - 0x30
-  return n || Number.NaN
-}
+const positionOf = (buffer: Buffer, start: number): number => numberAt(buffer, start + POSITION.length) || Number.NaN
 
 /** Hashes the id of a line without making a string. @returns false if the id is not ASCII, or has an escape */
 function hashPlainId(view: DataView, start: number, end: number, out: Hash): boolean {
