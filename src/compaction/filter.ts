@@ -122,6 +122,20 @@ export class LineFilter {
     return isPinned(this.#options.holds, log, line.n) ? 'held' : 'expired'
   }
 
+  /** Calls `visit` for each line of a part from an offset on. */
+  readPart(
+    file: FilteredLog,
+    { path, part }: FilteredPart,
+    from: number,
+    visit: (line: Line, owner: string, verdict: Verdict) => void,
+  ): void {
+    for (const chunk of chunksOf(this.#access, path, from, part.bytes))
+      for (const line of linesIn(this.catalog, file.log, chunk)) {
+        const owner = this.ownerOf(file.log, line)
+        visit(line, owner, this.verdictOf(file, line, owner))
+      }
+  }
+
   /** Adds the lines since the last snapshot to the head of a live file. */
   #extend(log: string): void {
     const { catalog, previous, position, own } = this.#options
@@ -209,13 +223,9 @@ export class LineFilter {
     filtered: FilteredPart,
     judge: (line: Line, owner: string, verdict: Verdict) => Verdict,
   ): void {
-    const { path, part } = filtered
+    const { part } = filtered
     const tally = new Tally()
-    for (const chunk of chunksOf(this.#access, path, 0, part.bytes))
-      for (const line of linesIn(this.catalog, file.log, chunk)) {
-        const owner = this.ownerOf(file.log, line)
-        tally.add(line, owner, judge(line, owner, this.verdictOf(file, line, owner)))
-      }
+    this.readPart(file, filtered, 0, (line, owner, verdict) => tally.add(line, owner, judge(line, owner, verdict)))
     const { owners, dead, held, erased } = tally
     filtered.part = { ...part, owners, dead, held, deadAt: dead === 0 ? 0 : part.deadAt || this.#options.now }
     filtered.erased = erased

@@ -2,7 +2,7 @@
 
 import { NEWLINE } from '../core/records/lines.ts'
 import { BlockSums } from '../core/records/sums.ts'
-import { asBuffer, CHUNK_BYTES, chunksOf, type FileAccess, type Line, linesIn, statedUpTo } from './file-access.ts'
+import { asBuffer, CHUNK_BYTES, type FileAccess, type Line, linesIn, statedUpTo } from './file-access.ts'
 import { type FilteredLog, type FilteredPart, type LineFilter, Tally, type Verdict } from './filter.ts'
 import {
   type ArchivedLog,
@@ -51,13 +51,10 @@ export function rewriteFile(w: Rewriting, file: FilteredLog): ArchivedLog {
     w.hasChanged ||= share !== 'link'
     if (start > 0) keep(shareBeginning(w, file, last, start))
     const writer = new SegmentWriter(w, file.log, segments)
-    for (const { path, part } of run.filter((one) => keptBytes(one) > 0))
-      for (const chunk of chunksOf(w.access, path, start, part.bytes))
-        for (const line of linesIn(w.filter.catalog, file.log, chunk)) {
-          const owner = w.filter.ownerOf(file.log, line)
-          const verdict = w.filter.verdictOf(file, line, owner)
-          if (stays(verdict)) writer.add(line, owner, verdict)
-        }
+    for (const filtered of run.filter((one) => keptBytes(one) > 0))
+      w.filter.readPart(file, filtered, start, (line, owner, verdict) => {
+        if (stays(verdict)) writer.add(line, owner, verdict)
+      })
     writer.end()
   }
   return { pieces: segments, from, head, floors: [...file.floors] }
@@ -112,11 +109,7 @@ function shareBeginning(
 ): FilteredPart {
   const { path, part } = filtered
   const rest = new Tally()
-  for (const chunk of chunksOf(access, path, bytes, part.bytes))
-    for (const line of linesIn(filter.catalog, file.log, chunk)) {
-      const owner = filter.ownerOf(file.log, line)
-      rest.add(line, owner, filter.verdictOf(file, line, owner))
-    }
+  filter.readPart(file, filtered, bytes, (line, owner, verdict) => rest.add(line, owner, verdict))
   const gone = new Map(rest.owners.map((owner) => [owner[0], owner]))
   const less = (owner: ChannelSummary): ChannelSummary => {
     const [name, size, lines, first, time] = owner
