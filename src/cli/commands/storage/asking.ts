@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { commandName } from '../../../platform/base/installation.ts'
-import type { Config } from '../../../platform/config/config.ts'
+import { loadConfig } from '../../../platform/config/config.ts'
 import { AskError, type AskTarget } from '../../../platform/net/ask.ts'
 import type { Asking } from '../../../platform/net/ask-storage.ts'
 import { closest } from '../../../protocol/closest.ts'
@@ -38,7 +38,8 @@ export class Refused extends Failure {
 }
 
 /** @throws if there is no cluster, or its key cannot be read */
-export async function reachServers(config: Config): Promise<Servers> {
+export async function reachServers(): Promise<Servers> {
+  const config = loadConfig()
   let status = await readStatus(config)
   return {
     rows: () => status.rows,

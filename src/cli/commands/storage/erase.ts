@@ -2,7 +2,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
-import { loadConfig } from '../../../platform/config/config.ts'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
 import type { Subject } from '../../../protocol/storage.ts'
@@ -66,7 +65,7 @@ export function addErase(program: Command): void {
     .addHelpText('after', HELP)
     .action(async (options: EraseOptions) => {
       const subject = readSubject(options)
-      const servers = await reachServers(loadConfig())
+      const servers = await reachServers()
       if (subject !== null) return erase(servers, subject, options)
       const receipt = await follow(servers, await askReceipt(servers, options.status!), options.wait ?? 0)
       show(servers, receipt, options)

@@ -1,7 +1,6 @@
 /** `compasso keep`: says how long, or how much, a channel or a file keeps. */
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
-import { loadConfig } from '../../../platform/config/config.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
 import { isLimit, POLICY_FILES, type PolicyFile, type RetentionPolicy } from '../../../protocol/storage.ts'
@@ -97,7 +96,7 @@ export function readKeep(words: readonly string[], options: KeepOptions): KeepRe
 }
 
 async function keep(request: KeepRequest, options: Consent): Promise<void> {
-  const servers = await reachServers(loadConfig())
+  const servers = await reachServers()
   const asked = servers.ask((to, asking) => askPreview(to, 'keep', request, asking))
   const preview = await ('channel' in request ? asked.catch(ifUnknown('channel', request.channel)) : asked)
   await requireConsent(options, describe(preview), preview, 'unset' in request ? 'Remove the rule?' : 'Set this rule?')
@@ -141,7 +140,7 @@ function describeResumed({ count: all, channels }: Resumed): string[] {
 }
 
 async function list({ json }: Consent): Promise<void> {
-  const servers = await reachServers(loadConfig())
+  const servers = await reachServers()
   const report = await servers.ask((to, asking) => askStorage(to, 'storage', { brief: true }, asking))
   const rules: (KeepTarget & RetentionPolicy)[] = [
     ...report.channels

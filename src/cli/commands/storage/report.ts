@@ -1,7 +1,6 @@
 /** `compasso storage`: what the files and channels hold, their policies, and the erasures. */
 import type { Command } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
-import { loadConfig } from '../../../platform/config/config.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
 import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
@@ -39,7 +38,7 @@ export function addStorageReport(program: Command): void {
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)
     .action(async ({ all, json }: { all?: true; json?: true }) => {
-      const servers = await reachServers(loadConfig())
+      const servers = await reachServers()
       const report = await servers.ask((to, asking) => askStorage(to, 'storage', { fresh: true }, asking))
       if (json === true) return printJson(report)
       const parts = [summary(report), files(report), channels(report, all === true), erasures(report, all === true)]

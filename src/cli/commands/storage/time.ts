@@ -1,6 +1,5 @@
 /** `compasso keep --confirm-time`: lets lines age by time that no running server has measured. */
 import { commandName } from '../../../platform/base/installation.ts'
-import { loadConfig } from '../../../platform/config/config.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
 import { describeJump, type TimePreview } from '../../../protocol/storage-tools.ts'
 import { print, printJson } from '../../terminal/output.ts'
@@ -10,7 +9,7 @@ import { reachServers } from './asking.ts'
 import { type Consent, describeRoom, requireConsent } from './consent.ts'
 
 export async function confirmTime(options: Consent): Promise<void> {
-  const servers = await reachServers(loadConfig())
+  const servers = await reachServers()
   const preview = await servers.ask((to, asking) => askPreview(to, 'time', {}, asking))
   await requireConsent(options, describe(preview), preview, 'Is this time right?')
   const { time, lines } = preview
