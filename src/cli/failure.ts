@@ -27,6 +27,9 @@ export class Failure extends Error {
   }
 }
 
+/** The failure for a command line or an input that is invalid. */
+export const misuse = (message: string): Failure => new Failure(message, EXIT.usage)
+
 const FILE_ERRORS: Readonly<Record<string, string>> = {
   ENOENT: 'no such file or folder',
   EACCES: 'permission denied',

@@ -11,7 +11,7 @@ import { TextError } from '../platform/text/decode.ts'
 import { findGarbled, NOT_UTF8 } from '../platform/text/replaced.ts'
 import { runInDocker } from './cluster/docker.ts'
 import { withPublishedPorts } from './cluster/published.ts'
-import { EXIT, Failure, fileError, hintFor } from './failure.ts'
+import { EXIT, Failure, fileError, hintFor, misuse } from './failure.ts'
 import { explainGuess } from './guesses.ts'
 import { createProgram, fullHelp } from './program.ts'
 import { say } from './terminal/output.ts'
@@ -25,10 +25,10 @@ export async function runCommand(words: readonly string[]): Promise<void> {
   const program = await createProgram(words[0])
   try {
     const garbled = findGarbled(words)
-    if (garbled !== -1) throw new Failure(`argument ${garbled + 1} ${NOT_UTF8}`, EXIT.usage)
+    if (garbled !== -1) throw misuse(`argument ${garbled + 1} ${NOT_UTF8}`)
     if (/^(help|--help|-h) (all|--all)$/.test(words.join(' '))) return void process.stdout.write(fullHelp(program))
     const guess = explainGuess(words)
-    if (guess !== null) throw new Failure(guess, EXIT.usage)
+    if (guess !== null) throw misuse(guess)
     if (!UNWARNED.has(words[0] ?? '')) warnOnce()
     await withPublishedPorts(words, async () => {
       // A container cannot see `.env`, so `doctor` has not examined it there.

@@ -1,6 +1,6 @@
 /** The commands of one worker of `work` or `serve`, and how that worker stops. */
 import { aborted, onAbort } from '../../platform/base/waiting.ts'
-import { EXIT, Failure } from '../failure.ts'
+import { EXIT, Failure, misuse } from '../failure.ts'
 import { say } from '../terminal/output.ts'
 import { beforeLeaving, leave, surviveHangUp } from '../terminal/signals.ts'
 import type { Output } from './output.ts'
@@ -25,7 +25,7 @@ export class Runner {
   /** @throws {Failure} if the program cannot be run */
   constructor(command: readonly string[], unit: 'job' | 'call') {
     const flaw = whyUnusable(command[0]!)
-    if (flaw !== null) throw new Failure(flaw, EXIT.usage)
+    if (flaw !== null) throw misuse(flaw)
     this.#command = command
     this.#unit = unit
     surviveHangUp()

@@ -9,7 +9,7 @@ import {
   withAllDigits,
 } from '../../protocol/msgpack/json-input.ts'
 import { stringify } from '../../protocol/payload/text.ts'
-import { EXIT, Failure } from '../failure.ts'
+import { misuse } from '../failure.ts'
 import { DECIMAL, type Refuse, readDuration, splitUnit } from './units.ts'
 
 export type Field = {
@@ -102,7 +102,7 @@ export function readWords(service: KnownService | null, words: readonly string[]
     }
     const field = service?.fields.find((one) => one.name === name) ?? null
     const ownName = field?.ownName ?? name
-    if (given.has(ownName)) throw new Failure(`the field ${ownName} is given twice`, EXIT.usage)
+    if (given.has(ownName)) throw misuse(`the field ${ownName} is given twice`)
     given.add(ownName)
     data[name] = read(name, field, text)
   }
@@ -114,7 +114,7 @@ export function readWords(service: KnownService | null, words: readonly string[]
   }
   if (rest.length === 0) return data
   const wrong = 'the fields of this service are not known — give each value as field=value'
-  throw new Failure(service === null ? wrong : tooMany(service, rest[0]!), EXIT.usage)
+  throw misuse(service === null ? wrong : tooMany(service, rest[0]!))
 }
 
 /** Whether a field is a payload, or has some. A plug-in with the name of such a service may take a text there. */
@@ -137,9 +137,9 @@ function readField(service: KnownService, field: Field, text: string): unknown {
  */
 export function withExactPayloads(service: string, data: Data, json: string, takesFloats = false): Data {
   const refusal = makeExact(service, data, json)
-  if (refusal !== null) throw new Failure(refusal.description, EXIT.usage)
+  if (refusal !== null) throw misuse(refusal.description)
   const changed = keepDigits(data, json)
-  if (changed !== null && !takesFloats) throw new Failure(changed, EXIT.usage)
+  if (changed !== null && !takesFloats) throw misuse(changed)
   return data
 }
 
@@ -150,7 +150,7 @@ function readItems(field: Field, words: readonly string[]): unknown[] {
 
 function refuseAmbiguity(field: Field, text: string): void {
   const ambiguity = ambiguityIn(field, text)
-  if (ambiguity !== null) throw new Failure(`${field.name}: ${ambiguity}`, EXIT.usage)
+  if (ambiguity !== null) throw misuse(`${field.name}: ${ambiguity}`)
 }
 
 const tooMany = (service: KnownService, word: string): string =>
@@ -173,7 +173,7 @@ export function readValue(field: Field, text: string): unknown {
   if (types.has('object')) return readAny(name, text)
   if (types.has('integer') && !types.has('number') && !types.has('string')) {
     const refuse: Refuse = (why = 'it must be milliseconds, or have a unit, such as 5m') =>
-      new Failure(`${name}: ${JSON.stringify(text)} cannot be read — ${why}`, EXIT.usage)
+      misuse(`${name}: ${JSON.stringify(text)} cannot be read — ${why}`)
     // `60.000` would pass as the whole number 60.
     if (DECIMAL.test(text)) return withAllDigits(splitUnit(text, refuse)[0], text)
     if (name.endsWith('_ms')) return Math.round(readDuration(text, refuse))
@@ -191,7 +191,7 @@ function parseField(name: string, text: string): unknown {
   } catch (error) {
     if (!LIKE_JSON.test(text)) return undefined
     const why = `${name} is not valid JSON: ${escapeControls((error as Error).message)}`
-    throw new Failure(`${why} — if it is meant as a text, write it as one of JSON: '"[a] b"'`, EXIT.usage)
+    throw misuse(`${why} — if it is meant as a text, write it as one of JSON: '"[a] b"'`)
   }
 }
 
@@ -199,7 +199,7 @@ function parseField(name: string, text: string): unknown {
 function readAny(name: string, text: string): unknown {
   const value = withAllDigits(parseField(name, text) ?? text, text)
   const changed = findChangedNumber(name, value, text)
-  if (changed !== null) throw new Failure(changed, EXIT.usage)
+  if (changed !== null) throw misuse(changed)
   return value
 }
 

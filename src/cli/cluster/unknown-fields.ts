@@ -2,7 +2,7 @@
 
 import { closest } from '../../protocol/closest.ts'
 import type { Data } from '../../protocol/envelope.ts'
-import { EXIT, Failure } from '../failure.ts'
+import { misuse } from '../failure.ts'
 import { inOrder, type KnownService, usageOf } from './fields.ts'
 
 /** Any request may have these fields. */
@@ -36,12 +36,12 @@ export function refuseUnknownFields(service: KnownService, data: Data): void {
   const meant = closest(ENGLISH.get(plain) ?? plain, [...inOrder(service.fields).map(({ name }) => name), 'token'])
   const takes = `${service.name} takes ${usageOf(service) || 'no values'}`
   const advice = meant === undefined ? ` — ${takes}; a text with "=" needs field=text` : `; did you mean ${meant}?`
-  throw new Failure(`there is no field ${unknown}${advice}`, EXIT.usage)
+  throw misuse(`there is no field ${unknown}${advice}`)
 }
 
 /** @throws {Failure} if a worker's schema requires a field that the data lacks. The cluster does not check that. */
 export function refuseMissingFields(service: KnownService, data: Data): void {
   const missing = service.fields.find(({ name, required }) => required && !Object.hasOwn(data, name))
   if (missing === undefined) return
-  throw new Failure(`the field ${missing.name} is missing — ${service.name} takes ${usageOf(service)}`, EXIT.usage)
+  throw misuse(`the field ${missing.name} is missing — ${service.name} takes ${usageOf(service)}`)
 }

@@ -14,7 +14,7 @@ import { allServices, servicesOfGateway } from '../cluster/services.ts'
 import { withClient } from '../cluster/session.ts'
 import { refuseMissingFields, refuseUnknownFields } from '../cluster/unknown-fields.ts'
 import { explainUnloaded } from '../cluster/unloaded.ts'
-import { EXIT, Failure } from '../failure.ts'
+import { Failure, misuse } from '../failure.ts'
 import { printJson, printTable, say } from '../terminal/output.ts'
 import { onlyPayloadOfInput } from '../terminal/payloads.ts'
 import { printReply } from '../terminal/reply.ts'
@@ -73,12 +73,12 @@ async function call(
           services.map((one) => one.name),
         )
       : undefined
-  const typo = new Failure(`there is no service ${JSON.stringify(name)} — did you mean ${meant}?`, EXIT.usage)
+  const typo = misuse(`there is no service ${JSON.stringify(name)} — did you mean ${meant}?`)
   const unloaded = service === null ? explainUnloaded(name, loadConfig().servicesDir) : null
   // A worker behind BROKER_ROUTES may have any name, and takes fields by their names.
   if (words.some((word) => !word.includes('='))) {
     // Only the gateway knows which plug-ins are loaded.
-    if (unloaded !== null && (await servicesOfGateway()) !== null) throw new Failure(unloaded, EXIT.usage)
+    if (unloaded !== null && (await servicesOfGateway()) !== null) throw misuse(unloaded)
     if (meant !== undefined) throw typo
   }
   const isOfServers = service !== null && service.workers === undefined
@@ -94,7 +94,7 @@ async function call(
     if (error.code === 'unknown_service' && unloaded !== null) throw new Failure(`${error.code}: ${unloaded}`)
     if (error.code === 'unknown_service' && meant !== undefined) throw typo
     if (error.code === 'bad_request' && service !== null)
-      throw new Failure(`${error.message} — usage: ${commandName()} call ${name} ${usageOf(service)}`, EXIT.usage)
+      throw misuse(`${error.message} — usage: ${commandName()} call ${name} ${usageOf(service)}`)
     throw error.retriable ? undecided(error, 'the request may still take effect', id) : error
   }
 }

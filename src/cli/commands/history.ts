@@ -6,7 +6,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { wholeBetween } from '../cluster/numbers.ts'
 import { type Items, readItems } from '../cluster/pages.ts'
 import { withClient } from '../cluster/session.ts'
-import { EXIT, Failure } from '../failure.ts'
+import { misuse } from '../failure.ts'
 import { describeEvent } from '../terminal/events.ts'
 import { print, printJson, say } from '../terminal/output.ts'
 
@@ -42,9 +42,9 @@ export function addHistory(program: Command): void {
     .addHelpText('after', HELP)
     .action(async (channel: string | undefined, { json, ...asked }: Options) => {
       if ((channel === undefined) === (asked.user === undefined))
-        throw new Failure(`give either a channel or --user — ${commandName()} history --help`, EXIT.usage)
+        throw misuse(`give either a channel or --user — ${commandName()} history --help`)
       if (channel !== undefined && asked.with !== undefined)
-        throw new Failure(`--with needs --user in place of a channel — ${commandName()} history --help`, EXIT.usage)
+        throw misuse(`--with needs --user in place of a channel — ${commandName()} history --help`)
       const request = { ...(channel !== undefined && { channel }), ...asked }
       const found = await withClient((client) => readItems(client, 'history', request))
       if (json === true) return printJson(found)

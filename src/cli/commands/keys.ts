@@ -19,7 +19,7 @@ import { shellWord } from '../../platform/text/shell.ts'
 import { quote } from '../../protocol/errors.ts'
 import { isServedName, SERVED_NAME_FORM } from '../../protocol/served.ts'
 import { isLocal } from '../cluster/probe.ts'
-import { EXIT, Failure } from '../failure.ts'
+import { Failure, misuse } from '../failure.ts'
 import { print, printJson, say, tableOf } from '../terminal/output.ts'
 
 type AddOptions = { worker?: string; host?: string; out?: string; json?: true }
@@ -128,7 +128,7 @@ function roleOf({ brokerRoutes }: Config, service: string | undefined): Pick<Cli
   if (service === undefined || brokerRoutes.has(service)) return { worker: service ?? null }
   if (isServedName(service)) return { worker: null, serves: service }
   const why = `BROKER_ROUTES has no service ${quote(service)}, and a worker's own name must be ${SERVED_NAME_FORM}`
-  throw new Failure(why, EXIT.usage)
+  throw misuse(why)
 }
 
 function addressesFor(config: Config, { worker, host }: AddOptions): Omit<KeyFile, 'credentials'> {

@@ -7,7 +7,7 @@ import { escapeControls } from '../../platform/logger/phrases.ts'
 import { findClusterKey } from '../cluster/keys.ts'
 import { request, setDefaultUser, withClient } from '../cluster/session.ts'
 import { savedTokens } from '../cluster/tokens.ts'
-import { EXIT, Failure } from '../failure.ts'
+import { misuse } from '../failure.ts'
 import { JSON_OPTION, print, printJson } from '../terminal/output.ts'
 import { askPasswords } from '../terminal/password.ts'
 
@@ -88,9 +88,8 @@ async function setPassword(
   if (!remove) questions.push('New password', ...(process.stdin.isTTY ? ['New password again'] : []))
   const answers = await askPasswords(...questions)
   const password = needsCurrent ? answers.shift() : undefined
-  if (answers[0] !== answers.at(-1)) throw new Failure('the two passwords differ; nothing was changed', EXIT.usage)
-  if (!remove && answers[0] === password)
-    throw new Failure('the new password must differ from the current one', EXIT.usage)
+  if (answers[0] !== answers.at(-1)) throw misuse('the two passwords differ; nothing was changed')
+  if (!remove && answers[0] === password) throw misuse('the new password must differ from the current one')
   const token = tokens?.make(user, OPERATOR, Date.now() + OPERATOR_TOKEN_MS)
   const change = { user, password, new_password: answers[0], release: remove, token }
   await withClient((client) => client.call('login', change), { anonymous: operator === true })

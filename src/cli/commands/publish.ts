@@ -5,7 +5,7 @@ import { CallError } from '../../client/error.ts'
 import { wholeBetween } from '../cluster/numbers.ts'
 import { DEADLINE_OPTION, ID_OPTION, inMs, newId, undecided } from '../cluster/repeat.ts'
 import { userOption, withClient } from '../cluster/session.ts'
-import { EXIT, Failure } from '../failure.ts'
+import { type Failure, misuse } from '../failure.ts'
 import { linesOfInput } from '../terminal/input.ts'
 import { JSON_OPTION, print, printJson, printJsonLine, say } from '../terminal/output.ts'
 import { payloadsOfInput, readPayload } from '../terminal/payloads.ts'
@@ -46,9 +46,9 @@ export function addPublish(program: Command): void {
     .option('--payload <json>', 'a JSON value instead of a text; "-" reads values from standard input')
     .option('--key <key>', 'with --payload: jobs with the same key run one at a time, in order')
     .action((channel: string, words: string[], { payload, key, ...options }: PublishOptions) => {
-      if (payload === undefined && key !== undefined) throw new Failure('--key needs --payload', EXIT.usage)
+      if (payload === undefined && key !== undefined) throw misuse('--key needs --payload')
       if (payload !== undefined && words.length > 0)
-        throw new Failure('give either a text or --payload — put the JSON in single quotes', EXIT.usage)
+        throw misuse('give either a text or --payload — put the JSON in single quotes')
       const contents = payload === undefined ? texts(unbroken(words, command)) : payloads(payload)
       return send('publish', { user: options.user, channel, key }, contents, options)
     })
@@ -85,14 +85,11 @@ function unbroken(words: readonly string[], command: Command): readonly string[]
   const typed = command.parent?.args ?? words
   const isIn = (all: readonly string[]): boolean => all.some((_, at) => words.every((word, i) => all[at + i] === word))
   if (words.length < 2 || isIn(typed) || isIn(typed.filter((_, at) => at !== typed.indexOf('--')))) return words
-  throw new Failure(
-    'there is text on both sides of an option, so nothing was sent — put the text in quotes',
-    EXIT.usage,
-  )
+  throw misuse('there is text on both sides of an option, so nothing was sent — put the text in quotes')
 }
 
 function texts(words: readonly string[]): Contents {
-  const ifNone = new Failure('there is no text — give one, or lines on standard input', EXIT.usage)
+  const ifNone = misuse('there is no text — give one, or lines on standard input')
   if (words.length > 0) return { fields: [{ message: words.join(' ') }], isTyped: true, ifNone }
   async function* lines(): AsyncGenerator<Data> {
     for await (const message of linesOfInput()) if (message.trim() !== '') yield { message }
@@ -101,7 +98,7 @@ function texts(words: readonly string[]): Contents {
 }
 
 function payloads(json: string): Contents {
-  const ifNone = new Failure('there is no payload on standard input', EXIT.usage)
+  const ifNone = misuse('there is no payload on standard input')
   if (json !== '-') return { fields: [{ payload: readPayload(json) }], isTyped: true, ifNone }
   async function* values(): AsyncGenerator<Data> {
     for await (const payload of payloadsOfInput('message')) yield { payload }

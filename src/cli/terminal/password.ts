@@ -1,6 +1,6 @@
 /** Asks for passwords without showing them. Without a terminal, each is a line of standard input. */
 import { hasReplacedBytes, NOT_UTF8 } from '../../platform/text/replaced.ts'
-import { EXIT, Failure } from '../failure.ts'
+import { EXIT, Failure, misuse } from '../failure.ts'
 import { linesOfInput } from './input.ts'
 import { withEditor } from './question.ts'
 
@@ -12,7 +12,7 @@ async function readFromInput(count: number): Promise<string[]> {
   const answers: string[] = []
   if (count === 0) return answers
   for await (const line of linesOfInput()) if (answers.push(line) === count) return answers
-  throw new Failure('no password was given', EXIT.usage)
+  throw misuse('no password was given')
 }
 
 const askAtTerminal = (questions: readonly string[]): Promise<string[]> =>
@@ -24,7 +24,7 @@ const askAtTerminal = (questions: readonly string[]): Promise<string[]> =>
       const { done, value } = await lines.next()
       process.stderr.write('\n')
       if (done === true) throw new Failure('no password was given', EXIT.interrupted)
-      if (hasReplacedBytes(value)) throw new Failure(`the password ${NOT_UTF8}`, EXIT.usage)
+      if (hasReplacedBytes(value)) throw misuse(`the password ${NOT_UTF8}`)
       answers.push(value)
     }
     return answers

@@ -4,7 +4,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { PayloadError } from '../../protocol/msgpack/from-json.ts'
 import { parsePayload } from '../../protocol/msgpack/json-input.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
-import { EXIT, Failure } from '../failure.ts'
+import { misuse } from '../failure.ts'
 import { say } from './output.ts'
 
 /** @param what names the payload in an error @throws {Failure} */
@@ -12,7 +12,7 @@ export function readPayload(json: string, what = 'the payload'): Payload {
   try {
     return parsePayload(json, what)
   } catch (error) {
-    throw error instanceof PayloadError ? new Failure(error.message, EXIT.usage) : error
+    throw error instanceof PayloadError ? misuse(error.message) : error
   }
 }
 
@@ -31,7 +31,7 @@ async function* valuesOfInput(): AsyncGenerator<Payload, void> {
     if (json === '') what = `standard input, line ${number}: the payload`
     json += `${line}\n`
     open += opened(line)
-    if (json.length > LONGEST) throw new Failure(`${what} has more than ${LONGEST} characters`, EXIT.usage)
+    if (json.length > LONGEST) throw misuse(`${what} has more than ${LONGEST} characters`)
     if (open > 0) continue
     yield readPayload(json, what)
     json = ''
@@ -56,7 +56,7 @@ export async function onlyPayloadOfInput(): Promise<Payload> {
   if (!process.stdin.isTTY) for await (const payload of valuesOfInput()) if (payloads.push(payload) > 1) break
   if (payloads.length === 1) return payloads[0]!
   const count = payloads.length === 0 ? 'none' : 'several'
-  throw new Failure(`"-" stands for one JSON value on standard input, which has ${count}`, EXIT.usage)
+  throw misuse(`"-" stands for one JSON value on standard input, which has ${count}`)
 }
 
 /** Indentation makes JSON longer than the payload in it. */

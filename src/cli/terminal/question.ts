@@ -1,7 +1,7 @@
 /** Asks questions at the terminal, also inside the prompt. */
 import { createInterface, type Interface, type ReadLineOptions } from 'node:readline'
 import { PassThrough } from 'node:stream'
-import { EXIT, Failure } from '../failure.ts'
+import { Failure, misuse } from '../failure.ts'
 
 /** Gives `use` an editor that alone reads the keyboard. Without `output`, it does not show what is typed. */
 export async function withEditor<T>(
@@ -40,7 +40,6 @@ const isAffirmed = (question: string): Promise<boolean> =>
  * @throws {Failure} after any other answer, and if there is no terminal
  */
 export async function confirm(question: string, otherwise: string): Promise<void> {
-  if (!process.stdin.isTTY)
-    throw new Failure(`${otherwise}, because there is no terminal to ask at — add --yes`, EXIT.usage)
+  if (!process.stdin.isTTY) throw misuse(`${otherwise}, because there is no terminal to ask at — add --yes`)
   if (!(await isAffirmed(question))) throw new Failure(otherwise)
 }

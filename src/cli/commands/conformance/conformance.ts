@@ -8,7 +8,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { requireThere } from '../../cluster/probe.ts'
 import { servicesOfGateway } from '../../cluster/services.ts'
-import { EXIT, Failure } from '../../failure.ts'
+import { EXIT, misuse } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
 
 type Options = { proxy?: string; level: Level; force?: true; json?: true }
@@ -49,7 +49,7 @@ export function addConformance(program: Command): void {
 }
 
 async function testScratch({ proxy, level, json }: Options): Promise<number> {
-  if (proxy !== undefined) throw new Failure(`--proxy needs a broker — ${commandName()} conformance --help`, EXIT.usage)
+  if (proxy !== undefined) throw misuse(`--proxy needs a broker — ${commandName()} conformance --help`)
   const { withScratchCluster } = await import('./scratch.ts')
   say('starting a temporary cluster')
   return withScratchCluster((endpoints) => conformance({ ...endpoints, level }, json === true))
@@ -57,9 +57,8 @@ async function testScratch({ proxy, level, json }: Options): Promise<number> {
 
 async function testBroker(broker: string, { proxy, level, force, json }: Options): Promise<number> {
   if (force !== true && (await isOwnCluster(broker)))
-    throw new Failure(
+    throw misuse(
       `the test would leave channels in your cluster for ever — ${commandName()} conformance alone tests a temporary cluster; --force tests this one`,
-      EXIT.usage,
     )
   return conformance({ broker, proxy: proxy ?? null, level }, json === true)
 }

@@ -6,7 +6,7 @@ import { dirname } from 'node:path'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
-import { EXIT, Failure } from '../../failure.ts'
+import { Failure, misuse } from '../../failure.ts'
 import { say } from '../../terminal/output.ts'
 import { createProgress, type Progress } from '../../terminal/progress.ts'
 import { onLeave } from '../../terminal/signals.ts'
@@ -50,10 +50,7 @@ export function addLogs(program: Command): void {
     .addHelpText('after', HELP)
     .action(async (path: string | undefined, { data, format }: Options) => {
       if (format === undefined && /\.(xlsx?|ods)$/i.test(path ?? ''))
-        throw new Failure(
-          'the export is JSON lines or CSV — for a spreadsheet, give a name that ends in .csv',
-          EXIT.usage,
-        )
+        throw misuse('the export is JSON lines or CSV — for a spreadsheet, give a name that ends in .csv')
       const dataDir = data ?? loadConfig().dataDir
       const longest = await longestFiles(dataDir)
       if (longest.files.length === 0)
@@ -74,10 +71,9 @@ function readFormat(text: string): Format {
 
 /** Writes to a temporary file, which gets its name when it is complete. After an error or Ctrl-C, no file is left. */
 async function exportToFile(what: Export, path: string): Promise<void> {
-  if (existsSync(path)) throw new Failure(`${path} exists already — give another name, or delete the file`, EXIT.usage)
+  if (existsSync(path)) throw misuse(`${path} exists already — give another name, or delete the file`)
   const folder = dirname(path)
-  if (!existsSync(folder))
-    throw new Failure(`there is no folder ${folder} — create it, or give another name`, EXIT.usage)
+  if (!existsSync(folder)) throw misuse(`there is no folder ${folder} — create it, or give another name`)
   const part = `${path}.part`
   const stream = createWriteStream(part)
   await once(stream, 'open')

@@ -18,7 +18,7 @@ import { maskOf } from '../../../store/directory/data-mode.ts'
 import { planPath } from '../../../store/directory/format.ts'
 import { serversIn } from '../../../store/files/folder.ts'
 import { probe } from '../../cluster/probe.ts'
-import { EXIT, Failure, fileError } from '../../failure.ts'
+import { EXIT, Failure, fileError, misuse } from '../../failure.ts'
 import { print } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
 
@@ -29,8 +29,7 @@ const tell = (line: string): void => print(escapeControls(line))
 export async function move(isConfirmed: boolean, isLost: boolean): Promise<void> {
   const config = loadConfig()
   const { dataDir, logAddress } = config
-  if (logAddress === null)
-    throw new Failure('LOG_URL is not set — set it to the new log, in .env or in the environment', EXIT.usage)
+  if (logAddress === null) throw misuse('LOG_URL is not set — set it to the new log, in .env or in the environment')
   if (!existsSync(dataDir)) throw new Failure(`${dataDir} does not exist — set DATA_DIR as for the cluster`)
   process.umask(maskOf(config.dataMode))
   const locks: DirectoryLock[] = []

@@ -9,7 +9,7 @@ import { readTime } from '../../../protocol/time.ts'
 import { secondsBetween } from '../../cluster/numbers.ts'
 import { DEADLINE_OPTION, ID_OPTION, inMs, newId, undecided } from '../../cluster/repeat.ts'
 import { withClient } from '../../cluster/session.ts'
-import { EXIT, Failure } from '../../failure.ts'
+import { misuse } from '../../failure.ts'
 import { print, printJsonLine, say } from '../../terminal/output.ts'
 import { payloadsOfInput, readPayload } from '../../terminal/payloads.ts'
 import { readQueues } from './list.ts'
@@ -70,7 +70,7 @@ function readDue(text: string): Date {
 async function enqueue(channel: string, typed: string | undefined, options: Options): Promise<void> {
   const { key, delay, due, dedupe, wait, id = newId(), deadline, json } = options
   const isTyped = typed !== undefined && typed !== '-'
-  const none = new Failure('there is no payload — give one, or JSON on standard input', EXIT.usage)
+  const none = misuse('there is no payload — give one, or JSON on standard input')
   if (!isTyped && process.stdin.isTTY) throw none
   const payloads: Iterable<Payload> | AsyncIterable<Payload> = isTyped ? [readPayload(typed)] : payloadsOfInput('job')
   await withClient(async (client) => {
@@ -100,7 +100,7 @@ async function queueOf(client: Client, channel: string): Promise<string> {
   if (names.length === 0 || names.includes(channel.normalize())) return channel
   if (names.length === 1) return names[0]!
   const why = `channel ${quote(channel)} has ${names.length} queues, so there is no single result; nothing was sent`
-  throw new Failure(`${why} — leave out --wait`, EXIT.usage)
+  throw misuse(`${why} — leave out --wait`)
 }
 
 const PATIENCE_MS = 2000

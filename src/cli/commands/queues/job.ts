@@ -5,7 +5,7 @@ import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import type { JobStory } from '../../../services/queues/story.ts'
 import { withClient } from '../../cluster/session.ts'
-import { EXIT, Failure } from '../../failure.ts'
+import { misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, printTable } from '../../terminal/output.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { readQueue } from './list.ts'
@@ -31,8 +31,7 @@ export function addJob(program: Command): void {
     .option(...JSON_OPTION)
     .addHelpText('after', HELP)
     .action((queue: string, n: number | undefined, { dedupe, json }: { dedupe?: string; json?: true }) => {
-      if ((n === undefined) === (dedupe === undefined))
-        throw new Failure("give either a job's number or --dedupe", EXIT.usage)
+      if ((n === undefined) === (dedupe === undefined)) throw misuse("give either a job's number or --dedupe")
       return withClient(async (client) => {
         const story = await client.call('queue.job', { queue, n, dedupe })
         if (json === true) return printJson(story)

@@ -9,7 +9,7 @@ import { LIMITS } from '../../../protocol/limits.ts'
 import type { OpenJob, OpenState } from '../../../services/queues/view.ts'
 import { wholeBetween } from '../../cluster/numbers.ts'
 import { withClient } from '../../cluster/session.ts'
-import { EXIT, Failure } from '../../failure.ts'
+import { misuse } from '../../failure.ts'
 import { print, printJson, printTable, say } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
 import { timeOf } from '../../terminal/reply.ts'
@@ -97,8 +97,7 @@ function addForJobs(queue: Command, verb: 'retry' | 'drop', description: string,
     .option('--json', 'print JSON: {"jobs": […]}')
     .addHelpText('after', examples(`${verb} emails 813 820`, `${verb} emails --dead`))
     .action((name: string, named: number[], { dead, json }: { dead?: true; json?: true }) => {
-      if (named.length > 0 === (dead === true))
-        throw new Failure('give either the numbers of jobs or --dead', EXIT.usage)
+      if (named.length > 0 === (dead === true)) throw misuse('give either the numbers of jobs or --dead')
       return withClient(async (client) => {
         const all = { queue: name, state: 'dead', limit: Number.POSITIVE_INFINITY } as const
         const jobs = dead === true ? (await readJobs(client, all)).jobs.map(({ n }) => n) : [...new Set(named)]
@@ -174,6 +173,6 @@ async function confirmIfOpen(
   const { open, isCounted } = await countOpen(client, name)
   if (open === 0 && (isCounted || verb === 'deleted')) return
   const fact = `queue ${quote(name)} has ${isCounted ? '' : 'at least '}${open} open job${open === 1 ? '' : 's'}`
-  if (!process.stdin.isTTY) throw new Failure(`${fact}, so nothing was ${verb} — add --yes`, EXIT.usage)
+  if (!process.stdin.isTTY) throw misuse(`${fact}, so nothing was ${verb} — add --yes`)
   await confirm(`The ${fact}. ${question}`, `nothing was ${verb}`)
 }

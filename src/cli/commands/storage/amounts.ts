@@ -3,7 +3,7 @@ import { count } from '../../../platform/logger/phrases.ts'
 import { type RetentionPolicy, STORAGE_LIMITS } from '../../../protocol/storage.ts'
 import type { Amount } from '../../../protocol/storage-tools.ts'
 import { DAY, HOUR, MINUTE, type Refuse, readDuration, splitUnit, YEAR } from '../../cluster/units.ts'
-import { EXIT, Failure } from '../../failure.ts'
+import { misuse } from '../../failure.ts'
 
 const MOST_MS = 100 * YEAR
 const MOST_BYTES = 1e15
@@ -35,19 +35,19 @@ function split(text: string, form: string, refuse: Refuse): [number: number, uni
 
 /** @returns milliseconds @throws {Failure} */
 export function readAge(text: string): number {
-  const refuse: Refuse = (why = AGE_FORM) => new Failure(`'${text}' is not an age — ${why}`, EXIT.usage)
+  const refuse: Refuse = (why = AGE_FORM) => misuse(`'${text}' is not an age — ${why}`)
   const [, unit] = split(text, AGE_FORM, refuse)
   if (unit === 'm') throw refuse('m could be minutes or months; write hours or days, such as 2h or 90d')
   if (SIZES.has(unit)) throw refuse(`for a size, write --size ${text}`)
   const ms = Math.round(readDuration(text, refuse))
-  if (ms < STORAGE_LIMITS.leastMs) throw new Failure(`'${text}' is too short — the least age is 1h`, EXIT.usage)
-  if (ms > MOST_MS) throw new Failure(`'${text}' is too long — write at most 100y, or forever`, EXIT.usage)
+  if (ms < STORAGE_LIMITS.leastMs) throw misuse(`'${text}' is too short — the least age is 1h`)
+  if (ms > MOST_MS) throw misuse(`'${text}' is too long — write at most 100y, or forever`)
   return ms
 }
 
 /** @returns bytes @throws {Failure} */
 export function readSize(text: string): number {
-  const refuse: Refuse = (why = SIZE_FORM) => new Failure(`'${text}' is not a size — ${why}`, EXIT.usage)
+  const refuse: Refuse = (why = SIZE_FORM) => misuse(`'${text}' is not a size — ${why}`)
   const [number, unit] = split(text, SIZE_FORM, refuse)
   if (!SIZES.has(unit)) throw refuse(SIZE_FORM)
   const bytes = Math.round(number * SIZES.get(unit)!)

@@ -2,7 +2,6 @@
 import { InvalidArgumentError } from 'commander'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
 import type { Preview } from '../../../protocol/storage-tools.ts'
-import { EXIT, Failure } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
 import { showBytes } from './amounts.ts'
@@ -19,8 +18,6 @@ export const once =
     if (text.trim() === '') throw new InvalidArgumentError('It is empty.')
     return read(text)
   }
-
-export const misuse = (message: string): Failure => new Failure(message, EXIT.usage)
 
 export const describeRoom = ({ roomBytes, freeBytes }: Preview): string[] =>
   roomBytes <= freeBytes / 2

@@ -5,10 +5,11 @@ import { count } from '../../../platform/logger/phrases.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
 import { isLimit, POLICY_FILES, type PolicyFile, type RetentionPolicy } from '../../../protocol/storage.ts'
 import type { KeepPreview, KeepRequest, KeepTarget, Resumed } from '../../../protocol/storage-tools.ts'
+import { misuse } from '../../failure.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
 import { readAge, readSize, showAmount, showPolicy } from './amounts.ts'
 import { ifUnknown, reachServers } from './asking.ts'
-import { type Consent, describeRoom, misuse, once, requireConsent, YES_OPTION } from './consent.ts'
+import { type Consent, describeRoom, once, requireConsent, YES_OPTION } from './consent.ts'
 import { confirmTime } from './time.ts'
 
 export type KeepOptions = Consent & {

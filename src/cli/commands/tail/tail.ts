@@ -3,7 +3,7 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { withClient } from '../../cluster/session.ts'
-import { EXIT, Failure } from '../../failure.ts'
+import { misuse } from '../../failure.ts'
 import { describeEvent } from '../../terminal/events.ts'
 import { print, printJsonLine, say } from '../../terminal/output.ts'
 import { readPosition } from '../history.ts'
@@ -36,7 +36,7 @@ export function addTail(program: Command): void {
     .addHelpText('after', HELP)
     .action((channel: string | undefined, { user, from, json }: Options) => {
       if (channel !== undefined && user !== undefined)
-        throw new Failure(`give either a channel or --user — ${commandName()} tail --help`, EXIT.usage)
+        throw misuse(`give either a channel or --user — ${commandName()} tail --help`)
       return tail(channel, user, from, json === true)
     })
 }

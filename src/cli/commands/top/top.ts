@@ -9,7 +9,7 @@ import { isMap } from '../../../protocol/envelope.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import { gatewayUrl } from '../../cluster/probe.ts'
 import { findMonitoringToken } from '../../cluster/tokens.ts'
-import { EXIT, Failure } from '../../failure.ts'
+import { EXIT, Failure, misuse } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
 import { readHitsLimit, showHits } from '../music.ts'
@@ -48,8 +48,7 @@ export function addTop(program: Command): void {
     .addHelpText('after', HELP)
     .action(async ({ interval, once, json, limit, url = gatewayUrl(loadConfig()) }: Options) => {
       if (limit !== undefined) return showHits(limit, json === true)
-      if (!/^http:\/\//.test(url) || !URL.canParse(url))
-        throw new Failure(`--url must be like http://host:port, got ${url}`, EXIT.usage)
+      if (!/^http:\/\//.test(url) || !URL.canParse(url)) throw misuse(`--url must be like http://host:port, got ${url}`)
       // Without a console the command fails. If the console goes away later, the command waits for it.
       const first = await readSummary(url)
       if (once) return json ? printJson(first) : print(describeSummary(first).join('\n'))
