@@ -38,33 +38,30 @@ export function addPlaylist(program: Command): void {
 const example = (line: string): string =>
   `\nExamples:\n  ./compasso playlist ${line}\n  ./compasso playlist ${line} --user ana --json`
 
-function addList(playlist: Command): void {
+const addSubcommand = (playlist: Command, verb: string, description: string, line: string): Command =>
   playlist
-    .command('list')
-    .description("List a user's playlists.")
+    .command(verb)
+    .description(description)
     .option(...userOption())
     .option(...JSON_OPTION)
-    .addHelpText('after', example('list'))
-    .action(async ({ user, json }: Options) => {
-      const reply = await request('playlist.list', { user })
-      if (json === true) return printJson(reply)
-      const lists = reply.playlists as Data[]
-      if (lists.length === 0) return say(`${user} has no playlists — ${commandName()} playlist create NAME`)
-      printTable(
-        ['playlist', 'tracks', 'created'],
-        lists.map(({ name, tracks, created }) => [String(name), Number(tracks), timeOf(created)]),
-      )
-    })
+    .addHelpText('after', example(line))
+
+function addList(playlist: Command): void {
+  addSubcommand(playlist, 'list', "List a user's playlists.", 'list').action(async ({ user, json }: Options) => {
+    const reply = await request('playlist.list', { user })
+    if (json === true) return printJson(reply)
+    const lists = reply.playlists as Data[]
+    if (lists.length === 0) return say(`${user} has no playlists — ${commandName()} playlist create NAME`)
+    printTable(
+      ['playlist', 'tracks', 'created'],
+      lists.map(({ name, tracks, created }) => [String(name), Number(tracks), timeOf(created)]),
+    )
+  })
 }
 
 function addShow(playlist: Command): void {
-  playlist
-    .command('show')
-    .description('Show the tracks of a playlist.')
+  addSubcommand(playlist, 'show', 'Show the tracks of a playlist.', 'show evening')
     .argument('<playlist>')
-    .option(...userOption())
-    .option(...JSON_OPTION)
-    .addHelpText('after', example('show evening'))
     .action(async (name: string, { user, json }: Options) => {
       const reply = await request('playlist.get', { user, name })
       if (json === true) printJson(reply)
@@ -73,13 +70,8 @@ function addShow(playlist: Command): void {
 }
 
 function addNamed(playlist: Command, verb: 'create' | 'delete', description: string, done: string): void {
-  playlist
-    .command(verb)
-    .description(description)
+  addSubcommand(playlist, verb, description, `${verb} evening`)
     .argument('<playlist>')
-    .option(...userOption())
-    .option(...JSON_OPTION)
-    .addHelpText('after', example(`${verb} evening`))
     .action(async (name: string, { user, json }: Options) => {
       const reply = await request(`playlist.${verb}`, { user, name })
       if (json === true) printJson(reply)
@@ -88,14 +80,9 @@ function addNamed(playlist: Command, verb: 'create' | 'delete', description: str
 }
 
 function addTrackCommand(playlist: Command, verb: 'add' | 'remove', description: string, preposition: string): void {
-  playlist
-    .command(verb)
-    .description(description)
+  addSubcommand(playlist, verb, description, `${verb} evening espevitado`)
     .argument('<playlist>', "the playlist's name")
     .argument('<track...>', 'its id, or words from its title and artist')
-    .option(...userOption())
-    .option(...JSON_OPTION)
-    .addHelpText('after', example(`${verb} evening espevitado`))
     .action((name: string, words: string[], { user, json }: Options) =>
       withClient(async (client) => {
         const { id, title } = await findTrack(client, words.join(' '))
