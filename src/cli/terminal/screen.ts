@@ -9,24 +9,15 @@ const HOME = '\u001b[H'
 const CLEAR_LINE = '\u001b[K'
 const CLEAR_BELOW = '\u001b[J'
 
-export type Screen = { readonly columns: number; readonly rows: number; draw(lines: readonly string[]): void }
-
-export function openScreen(out: NodeJS.WriteStream): Screen {
+/** @returns a function that replaces what the screen shows */
+export function openScreen(out: NodeJS.WriteStream): (lines: readonly string[]) => void {
   let last: readonly string[] = []
   out.write(ENTER)
   // Writes to a terminal are synchronous, so they work even while the process exits.
   process.on('exit', () => out.write(`${LEAVE}${last.map((line) => `${line}\n`).join('')}`))
-  return {
-    get columns() {
-      return out.columns
-    },
-    get rows() {
-      return out.rows
-    },
-    draw(lines) {
-      last = lines
-      const fitting = lines.slice(0, Math.max(1, out.rows - 1))
-      out.write(`${HOME}${fitting.map((line) => `${line}${CLEAR_LINE}\n`).join('')}${CLEAR_BELOW}`)
-    },
+  return (lines) => {
+    last = lines
+    const fitting = lines.slice(0, Math.max(1, out.rows - 1))
+    out.write(`${HOME}${fitting.map((line) => `${line}${CLEAR_LINE}\n`).join('')}${CLEAR_BELOW}`)
   }
 }

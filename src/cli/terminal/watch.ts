@@ -37,7 +37,8 @@ export async function watch<T>(
   json: boolean,
   { read, first, lines, picture, json: asJson }: Watched<T>,
 ): Promise<never> {
-  const screen = process.stdout.isTTY === true && !json ? openScreen(process.stdout) : null
+  const { stdout } = process
+  const draw = stdout.isTTY === true && !json ? openScreen(stdout) : null
   for (let known = first; ; known = undefined) {
     const seen =
       known ??
@@ -53,9 +54,9 @@ export async function watch<T>(
         head,
         ...(seen instanceof Failure ? wrapAt(0, escapeControls(seen.message)).split('\n') : lines(seen)),
       ]
-      if (screen === null) print(shown.join('\n'))
-      else if (picture === undefined || seen instanceof Failure) screen.draw(shown)
-      else screen.draw([head, ...picture(seen, { columns: screen.columns, rows: screen.rows - OWN_ROWS })])
+      if (draw === null) print(shown.join('\n'))
+      else if (picture === undefined || seen instanceof Failure) draw(shown)
+      else draw([head, ...picture(seen, { columns: stdout.columns, rows: stdout.rows - OWN_ROWS })])
     }
     await sleep(seconds * 1000)
   }
