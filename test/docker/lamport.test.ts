@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { before, test } from 'node:test'
 import type { Clocks } from '../../src/cli/commands/clocks/read.ts'
-import { createLamportChecker, REQUIRED } from '../../src/cli/commands/lamport/check.ts'
+import { LamportChecker, REQUIRED } from '../../src/cli/commands/lamport/check.ts'
 import { readLog } from '../../src/cli/commands/lamport/lamport.ts'
 import { waitFor } from '../support/wait.ts'
 import { createProject, MINUTE_MS } from './project.ts'
@@ -57,7 +57,7 @@ test("Lamport's rule holds for every message between all containers", async (t) 
     POLL_MS,
   )
   await compose('stop')
-  const checker = createLamportChecker(LEAST)
+  const checker = new LamportChecker(LEAST)
   await readLog(Readable.from([await logs()]), '', checker)
   const { processes, checked, links, violations } = checker.report()
   assert.deepEqual(violations.slice(0, 20), [])

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import { createLamportChecker, type LamportReport, REQUIRED } from '../../../src/cli/commands/lamport/check.ts'
+import { LamportChecker, type LamportReport, REQUIRED } from '../../../src/cli/commands/lamport/check.ts'
 import { readLog } from '../../../src/cli/commands/lamport/lamport.ts'
 import type { LogRecord } from '../../../src/platform/logger/phrases.ts'
 
@@ -24,7 +24,7 @@ const whole: Line[] = REQUIRED.flatMap((link, i) => [
 ])
 
 function check(lines: readonly Line[], least = 1): LamportReport {
-  const checker = createLamportChecker(least)
+  const checker = new LamportChecker(least)
   for (const [process, record] of lines) checker.take('', { process, ...record })
   return checker.report()
 }
@@ -109,7 +109,7 @@ test('logs are read as npm start, docker compose and single processes write them
     ),
   }
   for (const lines of Object.values(texts)) {
-    const checker = createLamportChecker(1)
+    const checker = new LamportChecker(1)
     const input = Readable.from([`${['> npm start', '', '{"broken', ...lines].join('\n')}\n`])
     assert.equal(await readLog(input, '', checker), records.length)
     const report = checker.report()

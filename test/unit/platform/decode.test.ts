@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { after, test } from 'node:test'
-import { createLamportChecker } from '../../../src/cli/commands/lamport/check.ts'
+import { LamportChecker } from '../../../src/cli/commands/lamport/check.ts'
 import { readLog } from '../../../src/cli/commands/lamport/lamport.ts'
 import { clusterKeyFile, makeClusterKey, readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { formatKeyFile, readKeyFile } from '../../../src/platform/keys/key-file.ts'
@@ -52,7 +52,7 @@ for (const [name, save] of Object.entries(SAVED)) {
     const file = { broker: ['tcp://a:1'], proxy: ['tcp://a:2'], credentials }
     writeFileSync(join(keys, 'ana.key'), save(formatKeyFile('ana', file).replaceAll('\n', '\r\n')))
     assert.deepEqual(readKeyFile(join(keys, 'ana.key')), file)
-    assert.equal(await readLog(Readable.from([save('{"a":1}\r\n{"a":2}\r\n')]), '', createLamportChecker(0)), 2)
+    assert.equal(await readLog(Readable.from([save('{"a":1}\r\n{"a":2}\r\n')]), '', new LamportChecker(0)), 2)
   })
 }
 
@@ -81,7 +81,7 @@ test('an unterminated line is not read far beyond the limit', async () => {
 })
 
 test('a log may have invalid bytes in the lines of other programs, but not in a record', async () => {
-  const read = (text: string) => readLog(Readable.from([Buffer.from(text, 'latin1')]), '', createLamportChecker(0))
+  const read = (text: string) => readLog(Readable.from([Buffer.from(text, 'latin1')]), '', new LamportChecker(0))
   assert.equal(await read('olá\n{"a":1}\n'), 1)
   await assert.rejects(read('\n{"a":"olá"}\n'), /standard input, line 2: it is not UTF-8/)
 })

@@ -30,12 +30,6 @@ export type LinkReport = {
 }
 export type LamportReport = { processes: number; checked: number; links: LinkReport[]; violations: string[] }
 
-export type LamportChecker = {
-  /** @param source the file or container that the record comes from; distinguishes processes with equal names */
-  take(source: string, record: LogRecord): void
-  report(): LamportReport
-}
-
 /** The links on which a cluster with bots sends messages all the time. */
 export const REQUIRED: readonly string[] = [
   ...['client>broker', 'broker>server', 'server>broker', 'broker>client'],
@@ -46,115 +40,108 @@ const OUTSIDE = /^(client|tool|worker|publisher)>/
 
 type Process = { name: string; clock: number; unstamped: number }
 type Received = { by: string; link: string; message: string; carried: number; clock: number }
-type State = {
-  processes: Map<string, Process>
-  /** How many processes have started, by source, name and process id: ids are used again. */
-  runs: Map<string, number>
-  /** By link and message: the clocks with which the message was sent, and for each, whether it was received. */
-  sent: Map<string, Map<number, boolean>>
-  received: Received[]
-  links: Map<string, LinkReport>
-  violations: string[]
-}
 
 const INFO = 30
 
-/** @param least how many messages of each required link must have been checked */
-export function createLamportChecker(least: number): LamportChecker {
-  const state: State = {
-    processes: new Map(),
-    runs: new Map(),
-    sent: new Map(),
-    received: [],
-    links: new Map(),
-    violations: [],
+export class LamportChecker {
+  readonly #least: number
+  readonly #processes = new Map<string, Process>()
+  /** How many processes have started, by source, name and process id: ids are used again. */
+  readonly #runs = new Map<string, number>()
+  /** By link and message: the clocks with which the message was sent, and for each, whether it was received. */
+  readonly #sent = new Map<string, Map<number, boolean>>()
+  readonly #received: Received[] = []
+  readonly #violations: string[] = []
+
+  /** @param least how many messages of each required link must have been checked */
+  constructor(least: number) {
+    this.#least = least
   }
-  return {
-    take: (source, record) => take(state, source, record),
-    report: () => report(state, least),
+
+  /** @param source the file or container that the record comes from; distinguishes processes with equal names */
+  take(source: string, record: LogRecord): void {
+    const process = this.#processOf(source, record)
+    const { level, pid, msg } = record
+    const { link, message, carried, clock }: { [Name in keyof Passages['received']]?: unknown } = record
+    if (!isCount(clock)) {
+      // Only records with a process id come from a logger. Other lines of JSON need no clock.
+      if (Number(level) >= INFO && typeof pid === 'number') process.unstamped++
+      return
+    }
+    if (typeof link !== 'string' || typeof message !== 'string') return
+    if (msg === ('sent' satisfies keyof Passages)) this.#takeSent(process, link, message, clock)
+    else if (msg === ('received' satisfies keyof Passages) && isCount(carried))
+      this.#takeReceived(process, { by: process.name, link, message, carried, clock })
   }
-}
 
-function take(state: State, source: string, record: LogRecord): void {
-  const process = processOf(state, source, record)
-  const { level, pid, msg } = record
-  const { link, message, carried, clock }: { [Name in keyof Passages['received']]?: unknown } = record
-  if (!isCount(clock)) {
-    // Only records with a process id come from a logger. Other lines of JSON need no clock.
-    if (Number(level) >= INFO && typeof pid === 'number') process.unstamped++
-    return
+  #processOf(source: string, record: LogRecord): Process {
+    const name = String(record.process ?? (source === '' ? record.role : source))
+    const place = `${source} ${name} ${String(record.pid)}`
+    if (typeof record.run === 'string') this.#runs.set(place, (this.#runs.get(place) ?? 0) + 1)
+    const key = `${place} ${this.#runs.get(place) ?? 0}`
+    let process = this.#processes.get(key)
+    if (process === undefined) {
+      process = { name, clock: 0, unstamped: 0 }
+      this.#processes.set(key, process)
+    }
+    return process
   }
-  if (typeof link !== 'string' || typeof message !== 'string') return
-  if (msg === ('sent' satisfies keyof Passages)) takeSent(state, process, link, message, clock)
-  else if (msg === ('received' satisfies keyof Passages) && isCount(carried))
-    takeReceived(state, process, { by: process.name, link, message, carried, clock })
-}
 
-function processOf({ processes, runs }: State, source: string, record: LogRecord): Process {
-  const name = String(record.process ?? (source === '' ? record.role : source))
-  const place = `${source} ${name} ${String(record.pid)}`
-  if (typeof record.run === 'string') runs.set(place, (runs.get(place) ?? 0) + 1)
-  const key = `${place} ${runs.get(place) ?? 0}`
-  let process = processes.get(key)
-  if (process === undefined) {
-    process = { name, clock: 0, unstamped: 0 }
-    processes.set(key, process)
+  #takeSent(process: Process, link: string, message: string, clock: number): void {
+    const { name, clock: before } = process
+    if (clock <= before)
+      this.#violations.push(
+        `${name} sent ${link} ${message} with clock ${clock}, although its clock had been ${before}`,
+      )
+    process.clock = Math.max(before, clock)
+    const key = `${link} ${message}`
+    const clocks = this.#sent.get(key) ?? new Map<number, boolean>()
+    if (!clocks.has(clock)) clocks.set(clock, false)
+    this.#sent.set(key, clocks)
   }
-  return process
-}
 
-function takeSent(state: State, process: Process, link: string, message: string, clock: number): void {
-  const { name, clock: before } = process
-  if (clock <= before)
-    state.violations.push(`${name} sent ${link} ${message} with clock ${clock}, although its clock had been ${before}`)
-  process.clock = Math.max(before, clock)
-  const key = `${link} ${message}`
-  const clocks = state.sent.get(key) ?? new Map<number, boolean>()
-  if (!clocks.has(clock)) clocks.set(clock, false)
-  state.sent.set(key, clocks)
-}
-
-function takeReceived(state: State, process: Process, one: Received): void {
-  const { by, link, message, carried, clock } = one
-  state.received.push(one)
-  process.clock = Math.max(process.clock, clock)
-  const isDisbelieved = OUTSIDE.test(link) && carried - clock > LIMITS.clockLead
-  if (clock < carried && !isDisbelieved)
-    state.violations.push(
-      `${by} received ${link} ${message} with clock ${carried}, but its own clock was ${clock} afterwards`,
-    )
-}
-
-function report(state: State, least: number): LamportReport {
-  const links = new Map<string, LinkReport>()
-  const violations = [...state.violations]
-  for (const one of state.received) match(state, links, violations, one)
-  for (const [key, clocks] of state.sent)
-    for (const arrived of clocks.values()) if (!arrived) linkIn(links, key.slice(0, key.lastIndexOf(' '))).lost++
-  for (const { name, unstamped } of state.processes.values())
-    if (unstamped > 0) violations.push(`${name} wrote ${unstamped} records without a clock`)
-  for (const link of REQUIRED) {
-    const { checked } = linkIn(links, link)
-    if (checked < least)
-      violations.push(`${link}: only ${checked} messages were checked, at least ${least} are required`)
+  #takeReceived(process: Process, one: Received): void {
+    const { by, link, message, carried, clock } = one
+    this.#received.push(one)
+    process.clock = Math.max(process.clock, clock)
+    const isDisbelieved = OUTSIDE.test(link) && carried - clock > LIMITS.clockLead
+    if (clock < carried && !isDisbelieved)
+      this.#violations.push(
+        `${by} received ${link} ${message} with clock ${carried}, but its own clock was ${clock} afterwards`,
+      )
   }
-  const all = [...links.values()].sort((a, b) => (a.link < b.link ? -1 : 1))
-  const checked = all.reduce((sum, one) => sum + one.checked, 0)
-  return { processes: state.processes.size, checked, links: all, violations }
-}
 
-/** Looks for the sender of a message that was received. */
-function match({ sent }: State, links: Map<string, LinkReport>, violations: string[], one: Received): void {
-  const { by, link, message, carried } = one
-  const clocks = sent.get(`${link} ${message}`)
-  const what = `${by} received ${link} ${message} with clock ${carried}`
-  if (clocks?.has(carried)) {
-    clocks.set(carried, true)
-    linkIn(links, link).checked++
-  } else if (clocks !== undefined)
-    violations.push(`${what}, but it was sent with clock ${[...clocks.keys()].join(', ')}`)
-  else if (OUTSIDE.test(link)) linkIn(links, link).outside++
-  else violations.push(`${what}, but no process in these logs sent it`)
+  report(): LamportReport {
+    const links = new Map<string, LinkReport>()
+    const violations = [...this.#violations]
+    for (const one of this.#received) this.#match(links, violations, one)
+    for (const [key, clocks] of this.#sent)
+      for (const arrived of clocks.values()) if (!arrived) linkIn(links, key.slice(0, key.lastIndexOf(' '))).lost++
+    for (const { name, unstamped } of this.#processes.values())
+      if (unstamped > 0) violations.push(`${name} wrote ${unstamped} records without a clock`)
+    for (const link of REQUIRED) {
+      const { checked } = linkIn(links, link)
+      if (checked < this.#least)
+        violations.push(`${link}: only ${checked} messages were checked, at least ${this.#least} are required`)
+    }
+    const all = [...links.values()].sort((a, b) => (a.link < b.link ? -1 : 1))
+    const checked = all.reduce((sum, one) => sum + one.checked, 0)
+    return { processes: this.#processes.size, checked, links: all, violations }
+  }
+
+  /** Looks for the sender of a message that was received. */
+  #match(links: Map<string, LinkReport>, violations: string[], one: Received): void {
+    const { by, link, message, carried } = one
+    const clocks = this.#sent.get(`${link} ${message}`)
+    const what = `${by} received ${link} ${message} with clock ${carried}`
+    if (clocks?.has(carried)) {
+      clocks.set(carried, true)
+      linkIn(links, link).checked++
+    } else if (clocks !== undefined)
+      violations.push(`${what}, but it was sent with clock ${[...clocks.keys()].join(', ')}`)
+    else if (OUTSIDE.test(link)) linkIn(links, link).outside++
+    else violations.push(`${what}, but no process in these logs sent it`)
+  }
 }
 
 function linkIn(links: Map<string, LinkReport>, link: string): LinkReport {

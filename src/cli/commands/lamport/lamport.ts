@@ -9,7 +9,7 @@ import { parseJson } from '../../../protocol/envelope.ts'
 import { wholeBetween } from '../../cluster/numbers.ts'
 import { EXIT, Failure } from '../../failure.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
-import { createLamportChecker, type LamportChecker, type LamportReport } from './check.ts'
+import { LamportChecker, type LamportReport } from './check.ts'
 
 type Options = { least: number; json?: true }
 
@@ -43,7 +43,7 @@ export function addLamport(program: Command): void {
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)
     .action(async (files: string[], { least, json }: Options) => {
-      const checker = createLamportChecker(least)
+      const checker = new LamportChecker(least)
       let records = 0
       for (const file of files) {
         const input = file === '-' ? process.stdin : createReadStream(file)
