@@ -26,6 +26,8 @@ export type OrderedContext = {
   complain: Complain
 }
 
+type Reading = Pick<OrderedContext, 'ask' | 'complain'>
+
 /** The deadline for a page. It is longer than for other calls, because a failed page would only be requested again. */
 export const HISTORY_DEADLINE_MS = 30_000
 /** The shortest time between two reads at the end of the history, so that a read of a busy channel returns many messages. */
@@ -113,7 +115,7 @@ async function* follow(
 
 /** Reads the page after a position, and retries until that succeeds. @throws {CallError} if the request is refused for good */
 export async function read(
-  context: Pick<OrderedContext, 'ask' | 'complain'>,
+  context: Reading,
   of: string | OfUser,
   after: number | null,
   signal: AbortSignal,
@@ -134,7 +136,7 @@ export async function read(
 }
 
 /** Returns an empty page that ends at the newest position. A `stale` answer may not know that position, so it is not used. */
-async function readNewest(context: OrderedContext, of: string | OfUser, signal: AbortSignal): Promise<Page> {
+export async function readNewest(context: Reading, of: string | OfUser, signal: AbortSignal): Promise<Page> {
   for (;;) {
     const page = await read(context, of, null, signal)
     if (!page.stale) return { ...page, items: [] }

@@ -1,7 +1,8 @@
 /** Runs a user's command for one call or job: JSON on its standard input, and JSON or text on its standard output. */
 import { isUtf8 } from 'node:buffer'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import { getSystemErrorMap } from 'node:util'
+import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { onAbort } from '../../platform/base/waiting.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { firstLine } from '../../protocol/service.ts'
@@ -120,7 +121,8 @@ async function attend({ child, stdin, stdout, stderr }: Started, json: string, s
   await new Promise((resolve) => child.on('exit', resolve))
   forget()
   const isInterrupted = signal.aborted
-  await linger(closed)
+  // If this process was paused, it first reads what has arrived meanwhile.
+  if (!(await isDoneWithin(closed, LINGER_MS))) await setImmediate()
   // What a failed attempt has left must not work beside the next one.
   if (child.exitCode !== 0) end()
   await ending
@@ -131,15 +133,4 @@ async function attend({ child, stdin, stdout, stderr }: Started, json: string, s
   for (const stream of [stdout, stderr]) if (!stream.destroyed) stream.unref()
   const output = size > LIMITS.frameBytes ? null : Buffer.concat(chunks.splice(0))
   return { output, errors, isInterrupted, isHeld: !stdout.readableEnded }
-}
-
-function linger(closed: Promise<unknown>): Promise<void> {
-  return new Promise((resolve) => {
-    // If this process was paused, it first reads what has arrived meanwhile.
-    const timer = setTimeout(() => setImmediate(resolve), LINGER_MS)
-    void closed.then(() => {
-      clearTimeout(timer)
-      resolve()
-    })
-  })
 }

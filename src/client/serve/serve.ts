@@ -2,8 +2,7 @@
  * `client.serve`: an RPC worker. It asks every broker for as many calls as it can run. With several brokers it may
  * so get more than that, and these wait here for their turn.
  */
-import { setTimeout as sleep } from 'node:timers/promises'
-import { onAbort } from '../../platform/base/waiting.ts'
+import { onAbort, pause } from '../../platform/base/waiting.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { createComplaints } from '../../platform/logger/complaints.ts'
 import { capturePlain, captureReply } from '../../protocol/capture.ts'
@@ -79,7 +78,7 @@ export function startServing(
       const error = reply === null ? null : errorIn(reply.data)
       if (error === null) return reply
       refused(error, broker, !error.retriable)
-      await sleep(PAUSE_MS, null, { signal: stopping.signal }).catch(() => {})
+      await pause(PAUSE_MS, stopping.signal)
       if (stopping.signal.aborted) return null
     }
   }

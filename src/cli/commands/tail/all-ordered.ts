@@ -3,7 +3,7 @@
  * channels there are. Live publications only signal that there is something to read; regular polls find everything else.
  */
 import type { Client, Data } from '../../../client/client.ts'
-import { HISTORY_DEADLINE_MS, read } from '../../../client/ordered.ts'
+import { HISTORY_DEADLINE_MS, read, readNewest } from '../../../client/ordered.ts'
 import { type Page, watchFloor } from '../../../client/pages.ts'
 import { createBell, pause } from '../../../platform/base/waiting.ts'
 import { say } from '../../terminal/output.ts'
@@ -23,20 +23,14 @@ export async function followAllOrdered(
 ): Promise<void> {
   const ask = ({ channel: _, ...page }: Data): Promise<Data> =>
     client.call('publications', page, { signal, deadlineMs: HISTORY_DEADLINE_MS })
+  const reading = { ask, complain: () => {} }
   const checkFloor = watchFloor((after, floor) =>
     say(`some messages after #${after} and up to #${floor} have expired, and are not shown`),
   )
-  const pageAfter = async (position: number | null): Promise<Page> => {
-    const page = await read({ ask, complain: () => {} }, '', position, signal)
-    if (position !== null && position > 0) checkFloor(page, position)
+  const pageAfter = async (position: number): Promise<Page> => {
+    const page = await read(reading, '', position, signal)
+    if (position > 0) checkFloor(page, position)
     return page
-  }
-  const newest = async (): Promise<Page> => {
-    for (;;) {
-      const page = await pageAfter(null)
-      if (!page.stale) return { ...page, items: [] }
-      await pause(POLL_MS, signal)
-    }
   }
   const bell = createBell(signal)
   const heard = new Set<string>()
@@ -46,7 +40,7 @@ export async function followAllOrdered(
     for await (const _ of client.subscribe(channel, { signal })) bell.ring()
   }
   try {
-    let page = await (from === 'last' ? newest() : pageAfter(from))
+    let page = await (from === 'last' ? readNewest(reading, '', signal) : pageAfter(from))
     onReady()
     for (;;) {
       for (const item of page.items) show({ type: 'publication', ...item })
