@@ -66,13 +66,8 @@ async function call(
 ): Promise<Data> {
   const services = await allServices()
   const service = services.find((one) => one.name === name) ?? null
-  const meant =
-    service === null
-      ? closest(
-          name,
-          services.map((one) => one.name),
-        )
-      : undefined
+  const names = services.map((one) => one.name)
+  const meant = service === null ? closest(name, names) : undefined
   const typo = misuse(`there is no service ${JSON.stringify(name)} — did you mean ${meant}?`)
   const unloaded = service === null ? explainUnloaded(name, loadConfig().servicesDir) : null
   // A worker behind BROKER_ROUTES may have any name, and takes fields by their names.

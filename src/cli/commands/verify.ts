@@ -1,5 +1,5 @@
 /** `compasso verify`: checks that the files of all servers are the same, and that no position is missing. */
-import { type Command, Option } from 'commander'
+import type { Command } from 'commander'
 import { ARCHIVE } from '../../compaction/manifest.ts'
 import { loadConfig } from '../../platform/config/config.ts'
 import { escapeControls } from '../../platform/logger/phrases.ts'
@@ -37,7 +37,7 @@ export function addVerify(program: Command): void {
   program
     .command('verify')
     .description('Compare the files of all servers in the data directory. The cluster may be running.')
-    .addOption(new Option('--data <directory>', 'the data directory (default: DATA_DIR, or ./data)'))
+    .option('--data <directory>', 'the data directory (default: DATA_DIR, or ./data)')
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)
     .action(async ({ data, json }: Options) => {

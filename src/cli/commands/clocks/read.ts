@@ -51,11 +51,7 @@ function serverClocks(row: Row): ProcessClocks {
 /** Sums up the servers' clocks: coordinator, term and round as the server with the newest round knows them, and the differences. */
 export function summarise(processes: ProcessClocks[]): Clocks {
   const times = processes.flatMap(({ time }) => time ?? [])
-  const newest = times.reduce<ClockStatus | null>(
-    (best, time) =>
-      best === null || time.term > best.term || (time.term === best.term && time.round > best.round) ? time : best,
-    null,
-  )
+  const [newest] = times.toSorted((a, b) => b.term - a.term || b.round - a.round)
   const known = times.filter(({ errorMs }) => errorMs !== null)
   return {
     coordinator: newest?.coordinator ?? null,

@@ -33,12 +33,7 @@ export function addConformance(program: Command): void {
     .command('conformance')
     .description('Test any broker against the rules of the protocol.')
     .argument('[broker]', 'the endpoint for clients, tcp://host:port (default: a temporary cluster)', readUrl)
-    .addOption(
-      new Option(
-        '--proxy <url>',
-        'the endpoint for subscribers; without it, rules about publications are skipped',
-      ).argParser(readUrl),
-    )
+    .option('--proxy <url>', 'the endpoint for subscribers; without it, rules about publications are skipped', readUrl)
     .addOption(new Option('--level <level>', 'the rules to test').choices(['course', 'full']).default('full'))
     .option('--force', 'test your own Compasso cluster, although the test data stays in it')
     .option('--json', 'print JSON')

@@ -1,5 +1,6 @@
 /** The checks of `doctor` that concern clocks. */
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
+import { DAY } from '../../cluster/units.ts'
 import { type Finding, fine, warning } from './finding.ts'
 
 /** A clock that is off by this many ms or more is reported. */
@@ -9,10 +10,8 @@ const FAR_AHEAD_MS = 10_000
 
 const RESTART = 'stop all servers and then start them again; they begin with the time of their machines'
 
-const DAY_MS = 86_400_000
-
 const showOffset = (ms: number): string =>
-  Math.abs(ms) < 2 * DAY_MS ? `${Math.round(ms)} ms` : `${Math.round(ms / DAY_MS)} days`
+  Math.abs(ms) < 2 * DAY ? `${Math.round(ms)} ms` : `${Math.round(ms / DAY)} days`
 
 export function checkServerClock(rank: number, time: ClockStatus | null): Finding[] {
   if (time === null || time.errorMs === null) return []

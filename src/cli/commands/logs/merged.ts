@@ -4,6 +4,7 @@
  * one file (K4). The stream ends before the first such position that is in none, and is complete up to there.
  */
 
+import { SKIPPED } from '../../../core/records/lines.ts'
 import { RULES_LOG } from '../../../protocol/levels.ts'
 import { PASSWORDS_LOG } from '../../../protocol/names.ts'
 import { stampOf } from '../../../store/files/folder.ts'
@@ -100,9 +101,6 @@ async function mergeAfter(
     for (const { groups } of sources) void groups.return(0)
   }
 }
-
-/** The public file of events without effect, such as repeated requests and names that were taken. */
-const SKIPPED = 'skipped'
 
 /** Like `mergeLines`, for the events that had an effect, except those with passwords' hashes and those that must go. */
 export async function mergeEvents(
