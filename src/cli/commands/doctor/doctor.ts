@@ -46,18 +46,12 @@ async function examine(): Promise<Finding[]> {
   if (config === null) return first
   const { present, findings: reachability } = await probeAll(config)
   first.push(...(await checkData(config, present)), ...reachability)
-  // An unexpected error in a check is reported as a finding.
-  const attempt = async (check: string, run: () => Promise<Finding[]>): Promise<Finding[]> => {
-    try {
-      return await run()
-    } catch (error) {
-      return [wrong(check, (error as Error).message, `${commandName()} status`)]
-    }
+  const checks = { ports: checkPorts, cluster: checkCluster, files: checkFiles, storage: checkStorage }
+  for (const [name, check] of Object.entries(checks)) {
+    // An unexpected error in a check is reported as a finding.
+    const report = ({ message }: Error): Finding[] => [wrong(name, message, `${commandName()} status`)]
+    first.push(...(await check(config, present).catch(report)))
   }
-  first.push(...(await attempt('ports', () => checkPorts(config, present))))
-  first.push(...(await attempt('cluster', () => checkCluster(config, present))))
-  first.push(...(await attempt('files', () => checkFiles(config, present))))
-  first.push(...(await attempt('storage', () => checkStorage(config, present))))
   return first
 }
 

@@ -49,10 +49,11 @@ const COMFORTABLE_MIB = 1024
 /** @param present the processes of a cluster that answer at the ports of this configuration */
 export async function checkData({ dataDir }: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   if (!existsSync(dataDir)) {
-    const parent = await firstThere(dataDir)
+    const parent = firstThere(dataDir)
     return [
       fine('data', `${dataDir} does not exist yet; ${startCommand()} creates it`),
-      ...(await checkFolder(parent, `${startCommand()} cannot create the data directory here`)),
+      ...(await checkRights(parent, `${startCommand()} cannot create the data directory here`)),
+      ...(await checkSpace(parent)),
     ]
   }
   const holder = await holderOf(dataDir)
@@ -68,10 +69,6 @@ export async function checkData({ dataDir }: Config, present: ReadonlySet<string
     folders.map((folder) => checkRights(folder, `${startCommand()} cannot write there`)),
   )
   return [finding, ...findings.flat(), ...(await checkSpace(dataDir))]
-}
-
-async function checkFolder(folder: string, what: string): Promise<Finding[]> {
-  return [...(await checkRights(folder, what)), ...(await checkSpace(folder))]
 }
 
 async function checkRights(folder: string, what: string): Promise<Finding[]> {
@@ -98,7 +95,7 @@ async function checkSpace(folder: string): Promise<Finding[]> {
   return [fine('disk', found)]
 }
 
-async function firstThere(path: string): Promise<string> {
+function firstThere(path: string): string {
   return existsSync(path) ? path : firstThere(dirname(path))
 }
 
