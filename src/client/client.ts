@@ -75,11 +75,11 @@ export function connect(options: ClientOptions): Client {
   const warn = createWarn(options.log)
   const messages = createMessageLog(options.log)
   const readPayload = options.exactPayloads === true ? asExact : asValue
-  const requests = createRequests(brokers, credentials, clock, complain, messages, readPayload)
+  const shared = { credentials, clock, complain, messages, readPayload }
+  const requests = createRequests(brokers, shared)
   // A client that cannot subscribe must still make calls, because a key file always names proxies.
   const cannotSubscribe = missingPackage('zeromq', 'subscribe') ?? (proxies.length === 0 ? NO_PROXY : null)
-  const usedProxies = cannotSubscribe === null ? proxies : []
-  const subscriptions = createSubscriptions(usedProxies, credentials, clock, complain, messages, readPayload)
+  const subscriptions = cannotSubscribe === null ? createSubscriptions(proxies, shared) : null
   const ending = new AbortController()
   let closing: Promise<void> | null = null
   const checkOpen = (): void => {
@@ -91,7 +91,7 @@ export function connect(options: ClientOptions): Client {
   const ask = (data: Data, signal: AbortSignal): Promise<Data> =>
     call('history', data, { signal, deadlineMs: HISTORY_DEADLINE_MS })
   const subscribe = (of: string | OfUser, { from, signal }: SubscribeOptions = {}) => {
-    if (cannotSubscribe !== null) throw new TypeError(cannotSubscribe)
+    if (subscriptions === null) throw new TypeError(cannotSubscribe!)
     checkOpen()
     const topic = topicOf(of)
     if (typeof topic !== 'string') throw new TypeError('subscribe needs a channel, a topic, or { user }')
@@ -125,7 +125,7 @@ export function connect(options: ClientOptions): Client {
     return serving
   }
   const shutDown = async (graceMs: number): Promise<void> => {
-    subscriptions.close()
+    subscriptions?.close()
     ending.abort()
     const until = performance.now() + graceMs
     // Running handlers may still need the client.

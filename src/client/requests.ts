@@ -43,14 +43,17 @@ const MAX_PENDING = 100_000
 const TOO_MANY = `more than ${MAX_PENDING} calls wait for an answer`
 const closedError = (): CallError => new CallError('unavailable', 'the client is closed', false)
 
-export function createRequests(
-  urls: readonly string[],
-  credentials: Credentials | undefined,
-  clock: Clock,
-  complain: Complain,
-  messages: MessageLog | null,
-  readPayload: ReadPayload,
-): Requests {
+/** What the calls and the subscriptions of one client have in common. */
+export type Shared = {
+  credentials: Credentials | undefined
+  clock: Clock
+  complain: Complain
+  messages: MessageLog | null
+  readPayload: ReadPayload
+}
+
+export function createRequests(urls: readonly string[], shared: Shared): Requests {
+  const { credentials, clock, complain, messages, readPayload } = shared
   const nextUlid = createUlids()
   const table = new CallTable({
     clock,
@@ -106,10 +109,6 @@ export function createRequests(
     if (wrong !== null) complain('a reply could not be read', { broker: urls[broker], wrong })
     schedule.settled()
   }
-  const add = (call: Call): void => {
-    table.add(call)
-    schedule.added()
-  }
   let closed = false
   return {
     call(service, data, options) {
@@ -157,7 +156,8 @@ export function createRequests(
         resolve,
         reject,
       }
-      add(call)
+      table.add(call)
+      schedule.added()
       if (signal !== undefined) whilePending(call, signal, () => abandon(call, signal.reason))
       if (hurry !== undefined) whilePending(call, hurry, () => table.withdraw(call, now()))
     })

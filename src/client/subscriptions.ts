@@ -4,24 +4,21 @@
  */
 
 import { onAbort } from '../platform/base/waiting.ts'
-import type { Credentials } from '../platform/keys/pair.ts'
-import type { Complain } from '../platform/logger/complaints.ts'
-import type { MessageLog } from '../platform/logger/message-log.ts'
 import { retryWhenRefused } from '../platform/net/libzmq/retry.ts'
 import { connectSocket, createSocket, readLoop } from '../platform/net/libzmq/sockets.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { quote } from '../protocol/errors.ts'
-import type { Clock } from '../protocol/lamport.ts'
 import { firstClock, lastClock } from '../protocol/msgpack/carried.ts'
 import { decode } from '../protocol/msgpack/codec.ts'
 import { readSimilar } from '../protocol/msgpack/similar.ts'
-import { decodeAround, mayHavePayloads, type ReadPayload } from '../protocol/msgpack/split-payloads.ts'
+import { decodeAround, mayHavePayloads } from '../protocol/msgpack/split-payloads.ts'
 import { PUBLICATIONS } from '../protocol/payload/fields.ts'
 import { TOPIC_BYTES } from '../protocol/topics.ts'
 import { WELCOME_TOPIC } from '../protocol/welcome.ts'
 import { createConfirmations } from './confirmations.ts'
 import { CallError } from './error.ts'
 import { createRecent } from './recent.ts'
+import type { Shared } from './requests.ts'
 import { createStream } from './stream.ts'
 import type { Subscription } from './types.ts'
 
@@ -52,35 +49,27 @@ export type Subscriptions = {
   close(): void
 }
 
-export function createSubscriptions(
-  urls: string[],
-  credentials: Credentials | undefined,
-  clock: Clock,
-  complain: Complain,
-  messages: MessageLog | null,
-  readPayload: ReadPayload,
-): Subscriptions {
+export function createSubscriptions(urls: string[], shared: Shared): Subscriptions {
+  const { credentials, clock, complain, messages, readPayload } = shared
   const topics = new Map<string, Topic>()
   const closed = new AbortController()
-  const socket = urls.length === 0 ? null : createSocket('sub', { receiveHighWaterMark: READ_AHEAD })
-  const confirmations = socket === null ? null : createConfirmations(socket, closed.signal)
-  if (socket !== null) {
-    if (credentials !== undefined)
-      retryWhenRefused(
-        socket,
-        () => urls,
-        (proxy) => complain('a proxy refused the key', { proxy }),
-      )
-    connectSocket(socket, urls, credentials)
-    void readLoop(socket, receive)
-  }
+  const socket = createSocket('sub', { receiveHighWaterMark: READ_AHEAD })
+  const confirmations = createConfirmations(socket, closed.signal)
+  if (credentials !== undefined)
+    retryWhenRefused(
+      socket,
+      () => urls,
+      (proxy) => complain('a proxy refused the key', { proxy }),
+    )
+  connectSocket(socket, urls, credentials)
+  void readLoop(socket, receive)
 
   function receive(frames: Buffer[]): void {
     const name = frames[0]!.toString()
     const topic = topics.get(name)
     if (frames.length === 2) hear(name, frames[1]!)
     if (topic === undefined) {
-      confirmations!.hear(name)
+      confirmations.hear(name)
       return
     }
     if (frames.length !== 2) return
@@ -121,16 +110,16 @@ export function createSubscriptions(
     const topic = topics.get(name) ?? { readers: new Set(), recent: createRecent(RECENT_IDS) }
     if (topic.readers.size === 0) {
       topics.set(name, topic)
-      socket!.subscribe(name)
+      socket.subscribe(name)
     }
     topic.readers.add(reader)
     onAbort(signal, () => {
       topic.readers.delete(reader)
       if (topic.readers.size > 0) return
       topics.delete(name)
-      if (!socket!.closed) socket!.unsubscribe(name)
+      if (!socket.closed) socket.unsubscribe(name)
     })
-    return confirmations!.confirm(signal)
+    return confirmations.confirm(signal)
   }
 
   return {
@@ -166,7 +155,7 @@ export function createSubscriptions(
     },
     close() {
       closed.abort()
-      socket?.close()
+      socket.close()
     },
   }
 }
