@@ -5,13 +5,12 @@
 
 import { aborted } from '../platform/base/waiting.ts'
 import type { Config, Environment } from '../platform/config/config.ts'
-import type { DirectoryLock } from '../platform/disk/lock.ts'
 import { createLogger, type Logger } from '../platform/logger/logger.ts'
 import { requireAccess, warnIfOpen } from '../platform/process/open-ports.ts'
 import { onParentGone } from '../platform/process/parent.ts'
 import type { Readiness } from '../platform/process/role.ts'
 import { KILL_LIMIT_MS } from '../platform/process/stop-limits.ts'
-import { type Clock, createClock } from '../protocol/lamport.ts'
+import { createClock } from '../protocol/lamport.ts'
 import { addresses, banner } from './banner.ts'
 import { prepare } from './checks.ts'
 import { type Child, type ChildEvents, createChild } from './child.ts'
@@ -34,15 +33,6 @@ const STOP_LIMIT_MS: Readonly<Record<ProcessPlan['role'], number>> = {
 
 const OWN_NAME = 'cluster'
 
-type Running = {
-  children: Child[]
-  logger: Logger
-  clock: Clock
-  stopping: AbortController
-  failure: string | null
-  ready: boolean
-}
-
 /**
  * Runs the cluster until SIGINT, SIGTERM or SIGHUP.
  * @returns null if the cluster was stopped cleanly, otherwise one line that says what went wrong
@@ -52,27 +42,32 @@ export async function runCluster(config: Config, env: Environment): Promise<stri
   requireAccess(config)
   const plans = planCluster(config, env)
   const lock = await prepare(config, plans)
-  const output = createOutput(config, [OWN_NAME, ...plans.map(({ name }) => name)])
+  const names = plans.map(({ name }) => name)
+  const output = createOutput(config, [OWN_NAME, ...names])
   const clock = createClock()
   const lines = { write: (line: string) => output.record(OWN_NAME, line.trimEnd()) }
   const logger = createLogger(config, OWN_NAME, lines, () => clock.now)
-  const running: Running = { children: [], logger, clock, stopping: new AbortController(), failure: null, ready: false }
+  const stopping = new AbortController()
+  let failure: string | null = null
+  let isReady = false
   const onStartFailure = (name: string, reason: string): boolean => {
-    if (running.ready) {
+    if (isReady) {
       logger.error({ child: name, reason }, 'could not start')
       return true
     }
-    running.failure ??= `${name}: ${reason}`
-    running.stopping.abort()
+    failure ??= `${name}: ${reason}`
+    stopping.abort()
     return false
   }
-  const names = plans.map(({ name }) => name)
-  const becomes = awaitReadiness(names, logger, running.stopping.signal, () => announce(config, running, plans))
+  const becomes = awaitReadiness(names, logger, stopping.signal, () => {
+    isReady = true
+    announce(config, logger, plans)
+  })
   const onReadiness = (name: string, readiness: Readiness): void => {
     clock.merge(readiness.clock)
     becomes(name, readiness.ready)
   }
-  const faults = createFaults((name) => running.children.find(({ plan }) => plan.name === name), logger)
+  const faults = createFaults((name) => children.find(({ plan }) => plan.name === name), logger)
   const events: ChildEvents = {
     output,
     logger,
@@ -83,27 +78,32 @@ export async function runCluster(config: Config, env: Environment): Promise<stri
       if (name === 'console') faults.heal()
     },
     onLabRequest(name, request) {
-      if (config.lab && name === 'console' && !running.stopping.signal.aborted) faults.take(request)
+      if (config.lab && name === 'console' && !stopping.signal.aborted) faults.take(request)
     },
   }
-  running.children = plans.map((plan) => createChild(plan, events))
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => running.stopping.abort())
+  const children: Child[] = plans.map((plan) => createChild(plan, events))
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => stopping.abort())
   // `npm start | head`: nobody reads the output any more.
-  process.stdout.on('error', () => running.stopping.abort())
+  process.stdout.on('error', () => stopping.abort())
   // A program that has started the cluster with an IPC channel wants it to stop when the program ends, for whatever reason.
-  onParentGone(() => running.stopping.abort())
-  if (running.stopping.signal.aborted) return bringDown(running, lock)
+  onParentGone(() => stopping.abort())
 
-  logger.tell('info', 'starting', { servers: config.replicas, bots: config.bots })
-  for (const child of running.children) child.start()
-  await aborted(running.stopping.signal)
-  faults.stop()
-  return bringDown(running, lock)
+  if (!stopping.signal.aborted) {
+    logger.tell('info', 'starting', { servers: config.replicas, bots: config.bots })
+    for (const child of children) child.start()
+    await aborted(stopping.signal)
+    faults.stop()
+  }
+  if (failure === null) logger.tell('info', 'stopping: bots and console, servers, broker and proxy, ref', {})
+  const isClean = await bringDown(children)
+  await lock.release()
+  if (failure !== null) return failure
+  if (!isClean) return 'some processes did not stop in time and were killed'
+  logger.tell('info', 'stopped', {})
+  return null
 }
 
-function announce(config: Config, running: Running, plans: readonly ProcessPlan[]): void {
-  const { logger } = running
-  running.ready = true
+function announce(config: Config, logger: Logger, plans: readonly ProcessPlan[]): void {
   logger.tell('info', 'cluster ready', config.logFormat === 'json' ? addresses(config, plans) : {})
   warnIfOpen(logger, config)
   if (config.logFormat !== 'pretty') return
@@ -111,18 +111,13 @@ function announce(config: Config, running: Running, plans: readonly ProcessPlan[
   process.stdout.write(banner(config, hasEnter))
 }
 
-async function bringDown(running: Running, lock: DirectoryLock): Promise<string | null> {
-  const { children, logger } = running
-  if (running.failure === null) logger.tell('info', 'stopping: bots and console, servers, broker and proxy, ref', {})
+/** @returns whether all processes ended by themselves */
+async function bringDown(children: readonly Child[]): Promise<boolean> {
   let clean = true
   for (const roles of STOP_ORDER) {
     const group = children.filter(({ plan }) => roles.includes(plan.role))
     const stopped = await Promise.all(group.map((child) => child.stop(STOP_LIMIT_MS[child.plan.role])))
     clean &&= stopped.every(Boolean)
   }
-  await lock.release()
-  if (running.failure !== null) return running.failure
-  if (!clean) return 'some processes did not stop in time and were killed'
-  logger.tell('info', 'stopped', {})
-  return null
+  return clean
 }
