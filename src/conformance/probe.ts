@@ -28,8 +28,8 @@ export type Probe = {
   connect(): Connection
   /** Subscribes to topics until the end of the rule. */
   listen(...topics: string[]): Listener
-  /** Repeats an action until a condition holds, or for about 10 s. @returns whether the condition holds */
-  repeat(action: () => Promise<unknown>, until: () => boolean): Promise<boolean>
+  /** Waits until a condition holds, or for about 10 s. @param action repeated meanwhile */
+  until(isSo: () => boolean, action?: () => Promise<unknown>): Promise<void>
   /** Ends the rule: closes all connections, so that later requests fail. */
   close(): void
 }
@@ -78,12 +78,11 @@ export function createProbe(
     },
     call: async (service, data, more) => (await probe.ask(service, data, more)).data,
     listen: (...topics) => keep(openListener(proxy!, topics, `${unique}-${opened.length}`)),
-    async repeat(action, until) {
-      for (let count = 0; count < MAX_REPEATS && !until() && !closed; count++) {
-        await action()
+    async until(isSo, action) {
+      for (let count = 0; count < MAX_REPEATS && !isSo() && !closed; count++) {
+        await action?.()
         await sleep(REPEAT_MS)
       }
-      return until()
     },
     close() {
       closed = true

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDoneWithin } from '../platform/base/done-within.ts'
 import { Deviation, NotApplicable, Silence } from './deviation.ts'
-import { createProbe } from './probe.ts'
+import { createProbe, type Probe } from './probe.ts'
 import type { Level, Rule } from './rule.ts'
 
 export type Target = { broker: string; proxy: string | null; level: Level }
@@ -37,7 +37,7 @@ export async function runRules(
     const { verdict, silent } = await tryUndisturbed(rule, target, `${unique}-${index}`, clock)
     if (verdict.result !== 'ok') broken.add(rule.id)
     onVerdict(rule, verdict)
-    if (silent && !(await isThere(target, unique, clock))) silentSince = rule.id
+    if (silent && !(await isThere(createProbe(target, unique, clock)))) silentSince = rule.id
   }
 }
 
@@ -55,16 +55,19 @@ type Trial = { verdict: Verdict; silent: boolean; disturbed: boolean }
  */
 async function tryUndisturbed(rule: Rule, target: Target, unique: string, clock: { value: number }): Promise<Trial> {
   for (const [attempt, pauseMs] of PAUSES_MS.entries()) {
-    const trial = await tryRule(rule, target, attempt === 0 ? unique : `${unique}.${attempt}`, clock)
+    const trial = await tryCheck(
+      rule.check,
+      createProbe(target, attempt === 0 ? unique : `${unique}.${attempt}`, clock),
+    )
     if (!trial.disturbed) return trial
     await sleep(pauseMs)
   }
-  return tryRule(rule, target, `${unique}.${PAUSES_MS.length}`, clock)
+  return tryCheck(rule.check, createProbe(target, `${unique}.${PAUSES_MS.length}`, clock))
 }
 
-async function tryRule(rule: Rule, target: Target, unique: string, clock: { value: number }): Promise<Trial> {
-  const probe = createProbe(target, unique, clock)
-  const checking = rule.check(probe)
+/** Closes the probe afterwards. */
+async function tryCheck(check: (probe: Probe) => Promise<unknown>, probe: Probe): Promise<Trial> {
+  const checking = check(probe)
   try {
     if (!(await isDoneWithin(checking, RULE_MS))) throw new Silence('an end', `none in ${RULE_MS / 1000} s`)
     return { verdict: { result: 'ok' }, silent: false, disturbed: probe.disturbed }
@@ -81,15 +84,7 @@ async function tryRule(rule: Rule, target: Target, unique: string, clock: { valu
 }
 
 /** Whether the broker answers the simplest request, with any reply. */
-async function isThere(target: Target, unique: string, clock: { value: number }): Promise<boolean> {
-  const probe = createProbe(target, unique, clock)
-  try {
-    await probe.ask('users')
-    return true
-  } catch (error) {
-    if (!(error instanceof Deviation)) throw error
-    return !(error instanceof Silence)
-  } finally {
-    probe.close()
-  }
+async function isThere(probe: Probe): Promise<boolean> {
+  const { silent } = await tryCheck(() => probe.ask('users'), probe)
+  return !silent
 }

@@ -47,7 +47,7 @@ async function untilHeard(
   const isPublic = (topic: string): boolean => !RESERVED_PREFIXES.some((prefix) => topic.startsWith(prefix))
   const find = (): Said['message'] | undefined =>
     listener.messages.find((message) => isPublic(message.topic) && message.text.includes(text))
-  await probe.repeat(say, () => find() !== undefined)
+  await probe.until(() => find() !== undefined, say)
   const message = find()
   expect(message !== undefined, what, undefined)
   return { text, message }
@@ -157,7 +157,7 @@ export const PUBLICATION_RULES: readonly Rule[] = [
       const id = probe.name('id')
       await probe.call('publish', { user, channel, message: 'once' }, { id })
       const heard = (): boolean => mapsOn(listener, channel).some((map) => map.id === id)
-      await probe.repeat(async () => {}, heard)
+      await probe.until(heard)
       expect(heard(), `a publication with id "${id}"`, mapsOn(listener, channel).at(-1))
     },
   ),
@@ -168,10 +168,7 @@ export const PUBLICATION_RULES: readonly Rule[] = [
     'a subscriber to servers/welcome/… gets a publication when its subscriptions are known',
     async (probe) => {
       const listener = probe.listen(probe.name('samba'))
-      await probe.repeat(
-        async () => {},
-        () => listener.welcomed,
-      )
+      await probe.until(() => listener.welcomed)
       expect(listener.welcomed, 'a publication on that topic', undefined)
     },
   ),
