@@ -24,7 +24,7 @@ export function requestsIn(body: Buffer): number {
  * which answer or refuse each envelope.
  */
 export function serviceOf(body: Buffer): string | null {
-  const value = tryDecode(body)
+  const value = tryDecodeRequest(body)
   const envelopes = Array.isArray(value) ? value : [value]
   const named = (envelope: unknown): unknown => (isMap(envelope) ? asText(envelope.service) : null)
   const service = named(envelopes[0])
@@ -34,14 +34,14 @@ export function serviceOf(body: Buffer): string | null {
 
 /** The reply that refuses each envelope of a body. */
 export function refusalReply(body: Buffer, refusal: Refusal, now: number, clock: number): Buffer {
-  const { requests, batch } = readBody(tryDecode(body))
+  const { requests, batch } = readBody(tryDecodeRequest(body))
   const replies: Envelope[] = requests.map(({ service, id }) =>
     replyEnvelope(service, id, errorReply(refusal, now, clock)),
   )
   return encode(batch ? replies : replies[0])
 }
 
-export function tryDecode(body: Buffer): unknown {
+export function tryDecodeRequest(body: Buffer): unknown {
   try {
     return decodeRequest(body)
   } catch {

@@ -5,7 +5,7 @@
  * Commands: `start N` · `start N, S with another service` · `request S service {json} as id` · `view N: 1 2 …` (as ref would issue it) · `down S` · `up S` ·
  * `hold A>B` (its messages wait; A may be `ref`) · `release A>B` · `stall S` (its fsyncs do not end) · `stall checkpoints of S` ·
  * `resume S` · `wait ms` · `files` · `power cut` (all servers start again from their journals) ·
- * `purge S` (its keeper asks for a checkpoint) · `resume checkpoints of S`
+ * `purge S` (its storage asks for a checkpoint) · `resume checkpoints of S`
  */
 
 import { makeGroup, readSegment } from '../../src/core/records/journal.ts'

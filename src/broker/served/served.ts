@@ -34,7 +34,7 @@ import {
   type Serve,
   writePermit,
 } from '../../protocol/served.ts'
-import { tryDecode } from '../bodies.ts'
+import { tryDecodeRequest } from '../bodies.ts'
 import { Memory } from './memory.ts'
 import { type Handed, Pool, type Shared } from './pool.ts'
 import { Answers, mayRunAgain, NO_DATA, pollData, refusalData, replyData, workerErrorData } from './replies.ts'
@@ -124,7 +124,7 @@ export class Served {
 
   /** Handles a message. @returns false if it is left to the servers, which also say what is wrong with a body */
   take(from: Sender, sent: Buffer, now: number): boolean {
-    const { requests, batch } = readBody(tryDecode(sent))
+    const { requests, batch } = readBody(tryDecodeRequest(sent))
     if (!batch && requests[0]!.wrong !== null) return false
     this.#timestamp = this.#host.timestamp(now)
     const plain = scan(sent) === null ? sent : withoutMeaningless(sent)
