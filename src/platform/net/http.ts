@@ -1,8 +1,10 @@
 /** Asks the processes of the cluster over HTTP. It does not use `fetch`, which is slow to load. */
-import { get, type IncomingMessage } from 'node:http'
+import { Agent, get, type IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
 
 const LIMIT_MS = 3000
+/** With `NODE_USE_ENV_PROXY`, the global agent would send the tokens to the proxy of the environment. */
+const agent = new Agent({ keepAlive: true, timeout: 5000 })
 
 /** The headers that carry a token, if there is one. */
 export const bearer = (token: string | undefined): Record<string, string> =>
@@ -10,7 +12,9 @@ export const bearer = (token: string | undefined): Record<string, string> =>
 
 /** Resolves when the headers of the response have arrived. */
 export const httpGet = (url: string, signal: AbortSignal, token?: string): Promise<IncomingMessage> =>
-  new Promise((resolve, reject) => void get(url, { signal, headers: bearer(token) }, resolve).on('error', reject))
+  new Promise(
+    (resolve, reject) => void get(url, { agent, signal, headers: bearer(token) }, resolve).on('error', reject),
+  )
 
 /** @throws an `AbortError` if no answer comes in time, a `SyntaxError` if it is not JSON, or the connection's error */
 export const getJson = (url: string, limitMs = LIMIT_MS, token?: string): Promise<unknown> =>
