@@ -10,8 +10,11 @@ import { join } from 'node:path'
 import { npmCommand, root, setup } from './setup.mjs'
 import { copyLibrary, writeDeclarations } from './types.mjs'
 
-/** The library loads these only for `subscribe` and `key` (src/platform/base/native.ts), and they are large. */
-const OPTIONAL_PEERS = ['sodium-native', 'zeromq']
+/**
+ * The library loads these only for `subscribe` and `key` (src/platform/base/native.ts), and they are large. They have
+ * ranges, because npm refuses to install a package beside another version of its peer, even of an optional one.
+ */
+const OPTIONAL_PEERS = { 'sodium-native': '^5.0.1', zeromq: '^6.4.1' }
 
 await setup()
 const folder = mkdtempSync(join(tmpdir(), 'compasso-client-'))
@@ -37,8 +40,6 @@ process.exitCode = done.status ?? 1
 function manifestFor(imports) {
   const cluster = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const { version, license, type, engines, exports, dependencies } = cluster
-  /** @type {(names: string[]) => Record<string, string>} */
-  const versionsOf = (names) => Object.fromEntries(names.map((name) => [name, dependencies[name]]))
   const imported = Object.keys(dependencies).filter((name) => imports.some((path) => `${path}/`.startsWith(`${name}/`)))
   return {
     name: 'compasso-client',
@@ -48,8 +49,8 @@ function manifestFor(imports) {
     type,
     engines,
     exports,
-    dependencies: versionsOf(imported),
-    peerDependencies: versionsOf(OPTIONAL_PEERS),
-    peerDependenciesMeta: Object.fromEntries(OPTIONAL_PEERS.map((name) => [name, { optional: true }])),
+    dependencies: Object.fromEntries(imported.map((name) => [name, dependencies[name]])),
+    peerDependencies: OPTIONAL_PEERS,
+    peerDependenciesMeta: Object.fromEntries(Object.keys(OPTIONAL_PEERS).map((name) => [name, { optional: true }])),
   }
 }

@@ -164,7 +164,8 @@ test('the client has at most 10 packages and 15 MB, in the versions of package.j
   const whole = readJson(root, 'package.json')
   const { version, dependencies, peerDependencies } = readJson(modules, 'compasso-client/package.json')
   assert.equal(version, whole.version)
-  assert.deepEqual({ ...whole.dependencies, ...dependencies, ...peerDependencies }, whole.dependencies)
+  assert.deepEqual({ ...whole.dependencies, ...dependencies }, whole.dependencies)
+  assert.deepEqual(peerDependencies, { 'sodium-native': '^5.0.1', zeromq: '^6.4.1' })
 })
 
 test('with only the client, a program compiles in strict TypeScript, does a job and serves a call', async () => {
@@ -203,6 +204,19 @@ test('the client has all exports, and subscribe and key name the package that th
     `subscribe needs ${advice('zeromq')}`,
     `the option key needs ${advice('sodium-native')}`,
   ])
+})
+
+test('a program that is bundled as CommonJS calls and subscribes', async () => {
+  const program = `import { connect } from 'compasso-client'
+    const client = connect({ broker: 'tcp://127.0.0.1:5555', proxy: 'tcp://127.0.0.1:5558' })
+    client.subscribe('samba')
+    client.call('channels', {}).then(({ channels }) => console.log(Array.isArray(channels))).finally(() => client.close())`
+  writeFileSync(join(project, 'unbundled.js'), here(program))
+  const esbuild = join(root, 'node_modules/esbuild-wasm/bin/esbuild')
+  const flags = ['--bundle', '--platform=node', '--format=cjs', '--outfile=bundled.cjs']
+  await run(process.execPath, [esbuild, 'unbundled.js', ...flags], { cwd: project })
+  const { stdout } = await run(process.execPath, ['bundled.cjs'], { cwd: project, timeout: LIMIT_MS })
+  assert.equal(stdout, 'true\n')
 })
 
 test('both packages have the same declarations, so they need to be compiled only once', () => {
