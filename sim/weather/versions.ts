@@ -2,7 +2,7 @@
  * Mixed versions. All servers begin with a version that knows only the first level of rules. An operator replaces them
  * one at a time, sometimes with HOLD_RULES, and takes some back. After the faults, it finishes the upgrade.
  */
-import { FIRST_OFFER, LEVELS, levelOf, NEWEST_LEVEL, type Offer } from '../../src/protocol/levels.ts'
+import { FIRST_OFFER, firstLevelOf, LEVELS, levelOf, NEWEST_LEVEL, type Offer } from '../../src/protocol/levels.ts'
 import { crashServer, NEWEST, startServer } from '../cluster/server.ts'
 import type { Cluster, SimServer } from '../cluster/types.ts'
 import { countFault, note } from '../world.ts'
@@ -68,7 +68,9 @@ export function takePledge(cluster: Cluster, server: SimServer, level: number): 
 
 /** @returns whether the server had a right to stop. The operator then upgrades it, as its message says. */
 export function stopForLevel(cluster: Cluster, server: SimServer, why: string): boolean {
-  if (!cluster.world.weather.mixed || !why.includes('of the rules') || !cluster.check.hasPledges()) return false
+  const beganHigher = firstLevelOf(cluster.ref.persisted?.cluster ?? '') > LEVELS.first
+  const isRaised = beganHigher || cluster.check.hasPledges()
+  if (!cluster.world.weather.mixed || !why.includes('of the rules') || !isRaised) return false
   countFault(cluster.world, 'server stopped by the level')
   server.version = NEWEST
   restart(cluster, server)
