@@ -2,6 +2,7 @@
  * R6: what the flushes of all members decide: up to which position lines are copied, where closed origins end, and
  * which events every member must hold. This is a pure function of the flushes, so all members get the same result.
  */
+import { LEVELS } from '../../protocol/levels.ts'
 import {
   type FlushMessage,
   type Installed,
@@ -30,6 +31,8 @@ export function decide(view: View, flushes: readonly FlushMessage[]): Decision {
   const members = new Set(view.members.map((member) => member.origin))
   const highest = highestRecord(flushes)
   const seals: Seqs = { ...highest?.seals }
+  // A member that knows only the first level would not lower them, and all must decide alike.
+  if (flushes.every(({ rules }) => rules !== undefined && rules.knows > LEVELS.first)) lowerToHave(seals, have)
   for (const member of highest?.view.members ?? []) {
     if (!members.has(member.origin)) seals[member.origin] = have.get(member.origin) ?? 0
   }
@@ -39,6 +42,15 @@ export function decide(view: View, flushes: readonly FlushMessage[]): Decision {
   }
   const targets = new Map([...members].map((origin) => [origin, have.get(origin) ?? 0]))
   return { target, givers, seals, targets }
+}
+
+/**
+ * A server may have dropped events below a seal of its own record, in a later view change that it did not complete.
+ * Then some member of the record's view never installed it, so nothing was ordered by that seal, and it may come down.
+ */
+function lowerToHave(seals: Seqs, have: ReadonlyMap<Origin, number>): void {
+  for (const [origin, seal] of Object.entries(seals) as [Origin, number][])
+    seals[origin] = Math.min(seal, have.get(origin) ?? 0)
 }
 
 function largestHave(flushes: readonly FlushMessage[]): Map<Origin, number> {
