@@ -26,7 +26,8 @@ export class Unsettled extends Error {}
  */
 export function settleOrder(app: Application, furthest: Restored, disks: readonly Restored[]): Settled {
   const { state, window, checkpoint } = furthest
-  const { seals } = decide({ members: [] } as unknown as View, disks.map(flushOf))
+  const flushes = disks.map((disk) => ({ ...flushOf(disk), rules: app.rules }))
+  const { seals } = decide({ members: [] } as unknown as View, flushes)
   const origins = new Map<Origin, OriginEvents>()
   for (const [origin, seal] of Object.entries(seals) as [Origin, number][])
     origins.set(origin, collect(disks, origin, checkpoint.ordered[origin] ?? 0, seal))
