@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { connectSocket } from '../../src/platform/net/libzmq/sockets.ts'
+import { encode } from '../../src/protocol/msgpack/codec.ts'
 import { HeardBack, type OpenDriver } from '../driver.ts'
 import { textsOf } from '../texts.ts'
 import { type Call, connectJobs, connectPipeline } from './compasso-jobs.ts'
@@ -21,7 +22,7 @@ const PIECE_BYTES = 256 << 10
 const ALONE = { alone: true }
 
 export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, proxyIn, keysDir }, bytes) => {
-  const { connect, encode, zeromq } = await load(root)
+  const { connect, zeromq } = await load(root)
   zeromq.context.maxSockets = MAX_SOCKETS
   const textOf = textsOf(bytes)
   const user = 'ana'
@@ -107,11 +108,10 @@ export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, pr
   }
 }
 
-/** Loads the modules that the driver needs from the measured version. */
+/** Loads the library of the measured version. Its other modules are private, and may be anywhere. */
 async function load(root: string) {
-  const load = (file: string) => import(pathToFileURL(join(root, 'dist/src', file)).href)
-  const { connect }: typeof import('../../src/client/client.ts') = await load('client/client.js')
-  const { encode }: typeof import('../../src/protocol/msgpack/codec.ts') = await load('protocol/msgpack/codec.js')
+  const library = pathToFileURL(join(root, 'dist/src/client/client.js')).href
+  const { connect }: typeof import('../../src/client/client.ts') = await import(library)
   const zeromq: typeof import('zeromq') = createRequire(join(root, 'package.json'))('zeromq')
-  return { connect, encode, zeromq }
+  return { connect, zeromq }
 }
