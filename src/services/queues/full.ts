@@ -1,7 +1,7 @@
 /** The limit of a queue also holds for `publish`, which knows nothing of queues. */
-import { quote, refuse } from '../../protocol/errors.ts'
-import type { WriteService } from '../../protocol/service.ts'
-import type { ChatState } from '../chat/state.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import type { Occasion, Prepared, WriteService } from '../../protocol/service.ts'
 import { isAtLimit } from './feed.ts'
 import type { QueueState } from './types.ts'
 
@@ -9,16 +9,17 @@ export const describeFull = (channel: unknown): string =>
   `a queue of channel ${quote(channel)} has reached its limit of open jobs; try later, with a new id`
 
 /** Publications that are under way do not count yet, so a queue may get more than its limit. */
-export function withinLimits<Service extends Pick<WriteService<ChatState & QueueState>, 'prepare' | 'describe'>>(
-  service: Service,
+export function withinLimits<Service, State>(
+  service: Service & Pick<WriteService<State>, 'prepare' | 'describe'>,
 ): Service {
   return {
     ...service,
-    prepare(request, state, occasion) {
+    prepare(request: Data, state: State & QueueState, occasion: Occasion): Prepared {
       const prepared = service.prepare(request, state, occasion)
       const channel = 'body' in prepared ? state.queues.channels.get(prepared.body.channel as string) : undefined
       return channel?.queues.some(isAtLimit) ? { refusal: refuse('full', describeFull(channel.name)) } : prepared
     },
-    describe: (code, request) => (code === 'full' ? describeFull(request.channel) : service.describe!(code, request)),
+    describe: (code: ErrorCode, request: Data) =>
+      code === 'full' ? describeFull(request.channel) : service.describe!(code, request),
   }
 }
