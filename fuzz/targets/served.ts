@@ -1,5 +1,7 @@
 /** What the broker reads for workers by name: calls, batches that it splits, and `serve`. */
+
 import assert from 'node:assert/strict'
+import { NO_CALLERS } from '../../src/broker/callers.ts'
 import { type Connection, Served } from '../../src/broker/served/served.ts'
 import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
 import { RECORDED } from '../../src/protocol/served.ts'
@@ -29,6 +31,7 @@ export const SERVED: Targets = {
       const served = new Served({
         boot: Buffer.alloc(8),
         whyNot: () => null,
+        callers: NO_CALLERS,
         onWorkers() {},
         onBusy() {},
         toServers: (route) => {

@@ -3,14 +3,15 @@
  *
  * A request goes to the worker with the fewest unanswered requests; equals take turns. So a slow worker gets fewer
  * requests, and a stuck one soon gets none. A request that is sent again goes to another worker, if one has room.
- * There are two exceptions: turns.ts, and a woken request, which goes to the server that woke it.
+ * There are three exceptions: turns.ts; a woken request, which goes to the server that woke it; and the request of a
+ * limited key, which never goes to a server that is too old to check its rights.
  */
 
 import type { Gate } from '../platform/net/gates.ts'
 import type { PortLog } from '../platform/net/zmtp/port-log.ts'
 import { listen, type Peer } from '../platform/net/zmtp/zmtp.ts'
+import { CHECKS_CALLERS } from '../protocol/caller.ts'
 import { isWake } from '../protocol/park.ts'
-import { TAKES_WEAK_TOKENS } from '../protocol/served.ts'
 import { GIVE_UP_MS, NO_WORKER, type Request } from './dispatch.ts'
 import { Stall } from './stall.ts'
 import type { Outlet } from './traffic.ts'
@@ -32,14 +33,16 @@ export type BackEndOptions = {
   gate?: Gate | undefined
   log?: PortLog
   /** Makes the frames of a request at the moment it is sent. */
-  toFrames(request: Request): Buffer[]
+  toFrames(request: Request, checksCallers: boolean): Buffer[]
+  /** Only for the servers' back end. `refuse` gets the request of a limited key if all servers are too old for it. */
+  limited?: { is(request: Request): boolean; refuse(request: Request): void } | undefined
   onReply(frames: Buffer[], worker: number): void
   /** Called when the connection to a worker has closed, with the number that its requests have as `worker`. */
   onClosed(worker: number): void
   onWorkers(count: number, before: number): void
 }
 
-type Worker = { number: number; peer: Peer; unanswered: number; isHeard: boolean; stall: Stall }
+type Worker = { number: number; peer: Peer; unanswered: number; isHeard: boolean; stall: Stall; isOld: boolean }
 
 /** A worker is full when more bytes than this are waiting to be sent to it. */
 const FULL_BYTES = 64 * 1024
@@ -51,6 +54,7 @@ export async function createBackEnd({
   gate,
   log,
   toFrames,
+  limited,
   onReply,
   onClosed,
   onWorkers,
@@ -65,18 +69,18 @@ export async function createBackEnd({
    */
   let waiting: Request[] = []
 
-  let needsFullTokens = false
-  const reviewTokens = (): void => {
+  let hasOld = false
+  const reviewVersions = (): void => {
     // If all servers have gone, the same ones are likely to come back.
-    if (workers.length > 0) needsFullTokens = workers.some(({ peer }) => String(peer.identity) !== TAKES_WEAK_TOKENS)
+    if (workers.length > 0) hasOld = workers.some(({ isOld }) => isOld)
   }
 
-  const next = (except: number, after: Worker | null): Worker | null => {
+  const next = (except: number, after: Worker | null, needsNew = false): Worker | null => {
     const from = after !== null && workers.includes(after) ? workers.indexOf(after) : last
     let best: Worker | null = null
     for (let i = 1; i <= workers.length; i++) {
       const worker = workers[(from + i) % workers.length]!
-      if (worker.number === except || worker.peer.unsent >= FULL_BYTES) continue
+      if (worker.number === except || worker.peer.unsent >= FULL_BYTES || (needsNew && worker.isOld)) continue
       if (worker.unanswered < (best?.unanswered ?? Infinity)) best = worker
     }
     if (best !== null) last = workers.indexOf(best)
@@ -89,14 +93,24 @@ export async function createBackEnd({
     prefers === NO_WORKER || attempts + returned > 0
       ? undefined
       : workers.find((worker) => worker.number === prefers && hasRoom(worker))
-  /** @returns whether a worker took it */
+  const choose = (request: Request, needsNew: boolean): Worker | null => {
+    const usual = (after: Worker | null): Worker | null =>
+      next(request.worker, after, needsNew) ?? next(NO_WORKER, after, needsNew)
+    if (needsNew) return usual(null)
+    return waker(request) ?? (turns === null ? usual(null) : turns.choose(request, repliedAt, usual, hasRoom))
+  }
+  /** @returns false if the request must wait */
   const give = (request: Request): boolean => {
-    const usual = (after: Worker | null): Worker | null => next(request.worker, after) ?? next(NO_WORKER, after)
-    const worker = waker(request) ?? (turns === null ? usual(null) : turns.choose(request, repliedAt, usual, hasRoom))
+    const needsNew = hasOld && limited?.is(request) === true
+    if (needsNew && workers.length > 0 && workers.every(({ isOld }) => isOld)) {
+      limited.refuse(request)
+      return true
+    }
+    const worker = choose(request, needsNew)
     if (worker === null) return false
     if (worker.unanswered++ === 0) worker.stall.begin(performance.now())
     request.worker = worker.number
-    worker.peer.send(toFrames(request))
+    worker.peer.send(toFrames(request, limited !== undefined && !worker.isOld))
     return true
   }
   const goOn = (): void => {
@@ -112,15 +126,16 @@ export async function createBackEnd({
     // Without this, each small request would cost the broker and the worker a system call of its own.
     gathers: true,
     onOpen(peer) {
-      workers.push({ number: ++lastNumber, peer, unanswered: 0, isHeard: true, stall: new Stall() })
-      reviewTokens()
+      const isOld = String(peer.identity) !== CHECKS_CALLERS
+      workers.push({ number: ++lastNumber, peer, unanswered: 0, isHeard: true, stall: new Stall(), isOld })
+      reviewVersions()
       onWorkers(workers.length, workers.length - 1)
       goOn()
     },
     onClose(peer) {
       const index = workers.findIndex((worker) => worker.peer === peer)
       const [closed] = workers.splice(index, 1)
-      reviewTokens()
+      reviewVersions()
       onWorkers(workers.length, workers.length + 1)
       onClosed(closed!.number)
     },
@@ -156,7 +171,7 @@ export async function createBackEnd({
       return waiting.length === 0 && workers.length > 0
     },
     get needsFullTokens() {
-      return needsFullTokens
+      return hasOld
     },
     send(request) {
       if (waiting.length > 0 || !give(request)) waiting.push(request)

@@ -34,6 +34,8 @@ export type Request = {
   /** When the request arrived, or came back from being parked, ms. */
   readonly cameAt: number
   readonly firstCameAt: number
+  /** The key of the client's connection, if it has one. */
+  publicKey: Buffer | null
   /** Whether a server may park it (parking.ts). */
   mayPark: boolean
   /** How many wakes had come when it was first sent after `cameAt`. */
@@ -96,6 +98,7 @@ export class Dispatch {
       count,
       cameAt: now,
       firstCameAt: now,
+      publicKey: null,
       mayPark: false,
       wakesSeen: 0,
       prefers: NO_WORKER,

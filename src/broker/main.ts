@@ -7,7 +7,8 @@ import { clientGate, clusterGate, type Gate } from '../platform/net/gates.ts'
 import { createFront } from '../platform/net/zmtp/front.ts'
 import { createPortLog } from '../platform/net/zmtp/port-log.ts'
 import { type RoleContext, runRole } from '../platform/process/role.ts'
-import { type BackEnd, createBackEnd } from './backend.ts'
+import { type BackEnd, type BackEndOptions, createBackEnd } from './backend.ts'
+import { createCallers } from './callers.ts'
 import { MAX_PARKED, MAX_PARKED_BYTES } from './parking.ts'
 import { whyNotServe } from './served/access.ts'
 import { MAX_CALL_BYTES, MAX_CALLERS, MAX_POLLS } from './served/pool.ts'
@@ -33,13 +34,15 @@ const SERVED_SWEEP_MS = 100
 const SUMMARY_MS = 5000
 
 runRole('broker', async (context) => {
-  const { config, logger, onStop, setClock } = context
+  const { config, logger, clusterKey, audit, onStop, setClock } = context
+  const gate = clientGate(context, 'clients')
   const traffic = new Traffic({
     boot: randomBytes(8),
     limits: { redispatchMs: config.redispatchMs, maxRequests: MAX_REQUESTS, maxBytes: MAX_BYTES },
     logger,
     toClient: (frames) => front.send(frames),
     isConnected: (identity) => front.has(identity),
+    callers: gate?.keyOf && createCallers(gate.keyOf, clusterKey.clientCredentials.publicKey, audit),
     served: {
       whyNot: (name, publicKey) => whyNotServe(config, name, publicKey),
       onWorkers: (backEnd, workers, before) =>
@@ -83,7 +86,7 @@ runRole('broker', async (context) => {
   }
   const front = await createFront({
     url: `tcp://${config.bindHost}:${config.brokerPort}`,
-    gate: clientGate(context, 'clients'),
+    gate,
     log: createPortLog(logger, 'the port for clients'),
     isOpen: () => !stopping && !traffic.full,
     onMessage(frames, _hasKey, peer) {
@@ -130,6 +133,10 @@ runRole('broker', async (context) => {
 async function startBackEnds(context: RoleContext, traffic: Traffic): Promise<BackEnd[]> {
   const { config, logger, setHealth } = context
   const backEnds: BackEnd[] = []
+  const limited: BackEndOptions['limited'] = {
+    is: (request) => traffic.isLimited(request),
+    refuse: (request) => traffic.refuseLimited(request, performance.now()),
+  }
   const start = async (name: string, port: number, gate: Gate | undefined): Promise<void> => {
     const index = traffic.outlets.length
     const url = `tcp://${config.bindHost}:${port}`
@@ -139,7 +146,8 @@ async function startBackEnds(context: RoleContext, traffic: Traffic): Promise<Ba
       keepsTurns: index === MAIN,
       gate,
       log: createPortLog(logger, `the port for ${name}`),
-      toFrames: (request) => traffic.toFrames(request, performance.now()),
+      toFrames: (request, checksCallers) => traffic.toFrames(request, performance.now(), checksCallers),
+      limited: index === MAIN ? limited : undefined,
       onReply: (frames, worker) => traffic.reply(frames, performance.now(), index, worker),
       onClosed: (worker) => traffic.workerLost(index, worker),
       onWorkers(workers, before) {

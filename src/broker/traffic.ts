@@ -19,6 +19,7 @@ import { isMapValue } from '../protocol/msgpack/entries.ts'
 import { isPark, isWake, isWithdrawal, readPark } from '../protocol/park.ts'
 import { BROKER_ITSELF } from '../protocol/served.ts'
 import {
+  markCaller,
   mayHandBack,
   mayPark,
   offerParking,
@@ -28,6 +29,7 @@ import {
   writeStamp,
 } from '../protocol/stamp.ts'
 import { refusalReply, requestsIn, serviceOf } from './bodies.ts'
+import { type Callers, NO_CALLERS } from './callers.ts'
 import { Dispatch, type DispatchLimits, NO_WORKER, type Request } from './dispatch.ts'
 import { bytesIn, isFromLibrary, readClient, readWorker, whyNotClient } from './frames.ts'
 import { isSameRoute, Parking } from './parking.ts'
@@ -55,6 +57,8 @@ export type TrafficOptions = {
   toClient(frames: Uint8Array[]): void
   /** Whether the client with this identity is still connected. */
   isConnected?(identity: Buffer): boolean
+  /** Without it, every connection has all rights. */
+  callers?: Callers | undefined
   /** Without it, every connection may serve every name. */
   served?: ServedOptions
   /** The time for timestamps, ms since 1970, if the `now` of the methods counts from another moment. */
@@ -66,6 +70,10 @@ export const MAX_WAITING = 1000
 export const MAIN = 0
 const EMPTY = Buffer.alloc(0)
 const UNREADABLE = refuse('internal', "the worker's reply is not MessagePack, so it cannot be sent as JSON")
+const NO_NEW_SERVER = refuse(
+  'unavailable',
+  'the servers are too old to check the rights of a limited key; upgrade them',
+)
 const NOTHING = {
   requests: 0,
   replies: 0,
@@ -108,6 +116,7 @@ export class Traffic {
   readonly #durations = createHistogram()
   readonly #timestamp: (now: number) => number
   readonly #boot: Buffer
+  readonly #callers: Callers
   readonly #dispatch: Dispatch
   readonly #logger: Logger
   readonly #messages: MessageLog | null
@@ -115,13 +124,27 @@ export class Traffic {
   readonly #toClient: (frames: Uint8Array[]) => void
   #clock = 0
 
-  constructor({ boot, limits, logger, toClient, isConnected = () => true, served, wallTime }: TrafficOptions) {
+  constructor({
+    boot,
+    limits,
+    logger,
+    toClient,
+    isConnected = () => true,
+    callers = NO_CALLERS,
+    served,
+    wallTime,
+  }: TrafficOptions) {
+    this.#callers = callers
     this.#timestamp = (now) => wallTime?.() ?? now
     this.served = new Served({
       ...(served ?? { whyNot: () => null, onWorkers() {}, onBusy() {} }),
       boot,
-      toServers: (route, body, now) =>
-        this.outlets[MAIN]!.send(this.#dispatch.add(MAIN, route, body, requestsIn(body), now)),
+      callers,
+      toServers: (route, body, now, publicKey) => {
+        const request = this.#dispatch.add(MAIN, route, body, requestsIn(body), now)
+        request.publicKey = publicKey
+        this.outlets[MAIN]!.send(request)
+      },
       toClient,
       weakensTokens: () => this.#weakensTokens,
       stamp: (write) => this.#stamp(write),
@@ -196,15 +219,31 @@ export class Traffic {
     const outlet = this.outlets[index]!
     const request = this.#dispatch.add(index, route, body, requestsIn(body), now, wantsJson)
     request.mayPark = index === MAIN && isMapValue(body)
-    const refusal = index === MAIN ? null : whyNotQueued(outlet, route)
+    request.publicKey = connection?.publicKey ?? null
+    if (index === MAIN) return outlet.send(request)
+    const refusal = this.#callers.whyNotCall(request.publicKey, outlet.name) ?? whyNotQueued(outlet, route)
     if (refusal === null) return outlet.send(request)
-    if (outlet.workers === 0) this.#complain(...noWorker(outlet.name))
+    if (refusal.reason === 'no_worker') this.#complain(...noWorker(outlet.name))
     this.#dispatch.remove(request)
     this.#refuse(request, refusal, now)
   }
 
-  /** Makes the frames of a request for a worker. The request is stamped, and counted as sent. */
-  toFrames(request: Request, now: number): Buffer[] {
+  /** Whether only a server that checks rights may get a request. */
+  isLimited({ publicKey }: Request): boolean {
+    return this.#callers.of(publicKey)?.rights != null
+  }
+
+  /** Refuses a limited key's request, because no server checks rights. */
+  refuseLimited(request: Request, now: number): void {
+    this.#dispatch.remove(request)
+    this.#refuse(request, NO_NEW_SERVER, now)
+  }
+
+  /**
+   * Makes the frames of a request for a worker. The request is stamped, and counted as sent.
+   * @param checksCallers whether the worker is a server that does
+   */
+  toFrames(request: Request, now: number, checksCallers = false): Buffer[] {
     if (request.attempts === 0) request.wakesSeen = this.parking.wakes
     this.#dispatch.sent(request, now)
     this.#clock = tick(this.#clock)
@@ -212,7 +251,10 @@ export class Traffic {
     this.#messages?.sent(request.backEnd === MAIN ? 'broker>server' : 'broker>worker', body, this.#clock)
     const stamp = writeStamp(this.#boot, request.number, this.#clock, this.#dispatch.mayReturn(request))
     if (request.backEnd === MAIN) offerParking(stamp, request.mayPark)
-    return [...request.route, stamp, EMPTY, body]
+    const caller = checksCallers ? this.#callers.of(request.publicKey) : null
+    if (caller === null) return [...request.route, stamp, EMPTY, body]
+    markCaller(stamp)
+    return [...request.route, caller.frame, stamp, EMPTY, body]
   }
 
   /**

@@ -14,10 +14,12 @@
  * - `stop` ends this server with a line that says why: going on would break a promise.
  * - `broadcast` and `send` may lose, repeat, delay and reorder messages.
  */
+
 import type { Data } from '../protocol/envelope.ts'
 import type { Refusal } from '../protocol/errors.ts'
 import type { LogEffect } from '../protocol/log-messages.ts'
 import type { Cluster, Instance, Origin, Position, ReplicaMessage, Seqs, View } from '../protocol/replica.ts'
+import type { Rights } from '../protocol/rights.ts'
 import type { Query, WriteService } from '../protocol/service.ts'
 import type { RawBatch } from './raw/batch.ts'
 import type { Window } from './writes/window.ts'
@@ -25,8 +27,17 @@ import type { Window } from './writes/window.ts'
 /**
  * A request as the replica takes it. `replyTo` comes back with the reply. `clock` is the client's Lamport clock, and
  * `stamp` the broker's. The broker is one of our processes, so its clock is merged even if it is far ahead.
+ * `rights` are those of a limited key. They have been checked already.
  */
-export type ClientRequest = { replyTo: unknown; service: string; id: string; data: Data; clock: number; stamp: number }
+export type ClientRequest = {
+  replyTo: unknown
+  service: string
+  id: string
+  data: Data
+  clock: number
+  stamp: number
+  rights?: Rights | undefined
+}
 
 /**
  * A message whose requests may stay bytes. One reply to `replyTo` answers all of them, unless `open` is called: that

@@ -57,6 +57,8 @@ export const REASONS = [
   'wrong_password',
   /** No password would help. */
   'operator_only',
+  /** The client's key lacks a right. No password would help. */
+  'no_right',
   /** The gateway does not know the host name under which it was asked. */
   'unknown_host',
   /** The connection has reached another kind of port than it was meant for. */

@@ -108,9 +108,3 @@ export function readPermit([identity, , frame]: readonly Buffer[]): Permit | nul
 
 /** A field of the servers' reply to `serve` that tells it from a plug-in's. No worker sees it. */
 export const RECORDED = '(recorded)'
-
-/**
- * The ZMTP identity with which a server tells a broker that it accepts weak tokens. It is part of the handshake, so the
- * broker knows before the first request. A broker that does not look for it ignores it, as every DEALER does.
- */
-export const TAKES_WEAK_TOKENS = 'weak-tokens'

@@ -10,6 +10,7 @@ import type { Offer } from './levels.ts'
 import type { LogCatalog } from './logs.ts'
 import { isInternal } from './names.ts'
 import type { Origin } from './replica.ts'
+import type { Needs, Rights } from './rights.ts'
 import type { StateCodec } from './snapshot.ts'
 import type { Compactable } from './storage.ts'
 
@@ -139,11 +140,16 @@ export type Host = {
   uptimeSeconds(): number
 }
 
-type Base = {
+type Base<State> = {
   name: string
   /** One sentence for people that says what the service does. */
   summary: string
   schema: Schema
+  /**
+   * Says which rights a request needs, for the names as the state spells them. A limited key is refused if the service
+   * has no such function, or if it returns null. Only a plug-in's may throw.
+   */
+  needs?(request: Data, state: State): Needs | null
 }
 
 type WithState = {
@@ -156,12 +162,12 @@ type WithState = {
   since?: number
 }
 
-export type StatelessService = Base & {
+export type StatelessService = Base<unknown> & {
   ack: 'stateless'
   answer(request: Data, host: Host): { data: Data } | Refused
 }
 
-export type ReadService<State> = Base &
+export type ReadService<State> = Base<State> &
   WithState & {
     ack: 'read'
     /**
@@ -169,11 +175,14 @@ export type ReadService<State> = Base &
      * requests at a time.
      */
     largeReplies?: true
-    /** @param now the time on which the servers agree, in ms since 1970 */
-    read(request: Data, state: State, now: number): Answer | Refused
+    /**
+     * @param now the time on which the servers agree, in ms since 1970
+     * @param rights those of a limited key. A list must leave out what that may not read.
+     */
+    read(request: Data, state: State, now: number, rights?: Rights): Answer | Refused
   }
 
-export type WriteService<State> = Base &
+export type WriteService<State> = Base<State> &
   WithState & {
     ack: 'durable' | 'ordered'
     /** The public file of its events, without `.jsonl`. Services with the same public file share one `apply`. */

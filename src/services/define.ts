@@ -2,8 +2,10 @@
  * The functions that define Compasso's own services. They exist so that the types of request, body and reply follow
  * from the definition. protocol/service.ts describes each field.
  */
+
 import type { Data } from '../protocol/envelope.ts'
 import type { ErrorCode } from '../protocol/errors.ts'
+import type { Needs, Rights } from '../protocol/rights.ts'
 import type {
   Answer,
   AppliedEvent,
@@ -26,6 +28,11 @@ export type Typed<Name extends string, S extends Schema, Reply> = { name: Name; 
 /** A schema that makes a map. */
 export type RequestSchema = Schema<unknown, Data>
 
+type Needing<Request, State> = { needs?(request: Request, state: State): Needs | null }
+
+/** The `needs` of a service that every key may call. */
+export const NOTHING = (): Needs => ({})
+
 export type BodyOf<P> = Extract<P, { body: Data }>['body']
 type DataOf<A> = Extract<A, { data: unknown }>['data']
 type Page = { items: (Item & Data)[]; next: number | null; position: number | null; floor?: number }
@@ -36,29 +43,36 @@ export function statelessService<
   S extends RequestSchema,
   A extends { data: Data } | Refused,
 >(
-  service: Pick<StatelessService, 'summary'> & { name: Name; schema: S; answer(request: OutputOf<S>, host: Host): A },
+  service: Pick<StatelessService, 'summary'> & {
+    name: Name
+    schema: S
+    needs?(request: OutputOf<S>): Needs | null
+    answer(request: OutputOf<S>, host: Host): A
+  },
 ): StatelessService & Typed<Name, S, DataOf<A>> {
   return { ack: 'stateless', ...service }
 }
 
 export function readService<const Name extends string, S extends RequestSchema, State, A extends Answer | Refused>(
-  service: Pick<ReadService<State>, 'summary' | 'actor' | 'since' | 'largeReplies'> & {
-    name: Name
-    schema: S
-    read(request: OutputOf<S>, state: State, now: number): A
-  },
+  service: Pick<ReadService<State>, 'summary' | 'actor' | 'since' | 'largeReplies'> &
+    Needing<OutputOf<S>, State> & {
+      name: Name
+      schema: S
+      read(request: OutputOf<S>, state: State, now: number, rights?: Rights): A
+    },
 ): ReadService<State> & Typed<Name, S, ReadReply<A>> {
   return { ack: 'read', ...service }
 }
 
-type Writing<Name, S extends Schema, State, P> = Pick<WriteService<State>, 'summary' | 'log' | 'actor' | 'since'> & {
-  name: Name
-  schema: S
-  prepare(request: OutputOf<S>, state: State, occasion: Occasion): P
-  apply?(event: AppliedEvent<BodyOf<P>>, state: State): ErrorCode | null
-  describe?(code: ErrorCode, request: OutputOf<S>): string
-  publication?: { topic(body: BodyOf<P>): string; map(body: BodyOf<P>): Data }
-}
+type Writing<Name, S extends Schema, State, P> = Pick<WriteService<State>, 'summary' | 'log' | 'actor' | 'since'> &
+  Needing<OutputOf<S>, State> & {
+    name: Name
+    schema: S
+    prepare(request: OutputOf<S>, state: State, occasion: Occasion): P
+    apply?(event: AppliedEvent<BodyOf<P>>, state: State): ErrorCode | null
+    describe?(code: ErrorCode, request: OutputOf<S>): string
+    publication?: { topic(body: BodyOf<P>): string; map(body: BodyOf<P>): Data }
+  }
 
 /** Defines a write service whose successful reply is constant. */
 export function writeService<

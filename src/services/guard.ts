@@ -2,12 +2,14 @@
  * Protects the server from errors in plug-ins. If a plug-in's function throws, or returns something that cannot be sent
  * or stored, the request is refused with `internal`. A function that never returns still blocks the server.
  */
+
 import { z } from 'zod'
 import { captureOfPlugin } from '../protocol/capture.ts'
 import { type Data, isDeeper, isMap } from '../protocol/envelope.ts'
 import { type ErrorCode, quote, REASONS, type Refusal, readCode, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { OF_PLUGIN } from '../protocol/plugin.ts'
+import { type Needs, RIGHTS } from '../protocol/rights.ts'
 import { type Answer, firstLine, type Prepared, type Service, type WriteService } from '../protocol/service.ts'
 import type { PluginService, PluginWrite } from './kit.ts'
 import { returned } from './plugins.ts'
@@ -22,6 +24,7 @@ const QUERY = z.strictObject({
   before: position,
   after: position,
 })
+const NEEDS = z.partialRecord(z.enum(RIGHTS), z.array(z.string())).nullable()
 
 /**
  * Wraps a plug-in's service.
@@ -29,7 +32,17 @@ const QUERY = z.strictObject({
  * @returns the service as the core calls it
  */
 export const guard = <State>(service: PluginService, stateOf: (state: State) => unknown): Service<State> =>
-  Object.assign(wrap(service, stateOf), { [OF_PLUGIN]: true })
+  Object.assign(wrap(service, stateOf), { [OF_PLUGIN]: true }, service.needs && { needs: guardNeeds(service) })
+
+/** A misspelt right, or a promise, would otherwise pass as needing nothing. */
+const guardNeeds =
+  ({ needs }: PluginService) =>
+  (request: Data): Needs | null => {
+    const said = returned((needs as (request: Data) => unknown)(request))
+    const { success, data } = NEEDS.safeParse(said)
+    if (success && !(said instanceof Promise)) return data
+    throw new Error(`needs must return null, or lists of names under ${RIGHTS.join(', ')}`)
+  }
 
 function wrap<State>(service: PluginService, stateOf: (state: State) => unknown): Service<State> {
   const { name } = service

@@ -2,18 +2,22 @@
  * The kit: everything that a plug-in needs to define its services, so that it need not import Compasso or zod. Its
  * types are public, and offer a part of protocol/service.ts. guard.ts turns such a service into one of that contract.
  */
+
 import { z } from 'zod'
 import type { Data } from '../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../protocol/errors.ts'
+import type { Needs } from '../protocol/rights.ts'
 import type { Answer, OutputOf, ReadService, Refused, StatelessService, WriteService } from '../protocol/service.ts'
 import { type BodyOf, type ReadReply, type RequestSchema, statelessService, type Typed } from './define.ts'
 import { name, number, page, pageOf, text, whole } from './schema.ts'
 
 type Read<Request, State, A> = Pick<ReadService<State>, 'summary' | 'actor' | 'largeReplies'> & {
+  needs?(request: Request): Needs | null
   read(request: Request, state: State): A
 }
 
 type Write<Request, State, P> = Pick<WriteService<State>, 'summary' | 'ack' | 'log' | 'actor'> & {
+  needs?(request: Request): Needs | null
   prepare(request: Request, state: State): P
   apply?(event: { time: number; clock: number; body: BodyOf<P> }, state: State): ErrorCode | null
   describe?(code: ErrorCode, request: Request): string

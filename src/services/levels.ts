@@ -32,6 +32,6 @@ export function fromItsLevel<State extends LevelState>(service: Service<State>):
   if (service.ack === 'stateless' || sinceOf(service) === LEVELS.first) return service
   const early = (state: State): { refusal: Refusal } | null => untilLevel(state, sinceOf(service), service.name)
   return service.ack === 'read'
-    ? { ...service, read: (request, state, now) => early(state) ?? service.read(request, state, now) }
+    ? { ...service, read: (request, state, now, rights) => early(state) ?? service.read(request, state, now, rights) }
     : { ...service, prepare: (request, state, occasion) => early(state) ?? service.prepare(request, state, occasion) }
 }

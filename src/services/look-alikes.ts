@@ -114,6 +114,11 @@ export class SpeltNames extends Names {
     return closest ?? (index === -1 ? undefined : this.#spelt.at(index))
   }
 
+  /** A name as the set spells it, or as it is if the set lacks it. */
+  spelt(name: string): string {
+    return this.find(name) ?? name
+  }
+
   /** Whether the set has this name or a twin of it. */
   hasTwin(name: string): boolean {
     const look = lookOf(name)

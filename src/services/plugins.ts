@@ -29,6 +29,7 @@ const base = {
     .regex(/^[a-z][a-z0-9_.-]{0,63}$/, 'must be 1 to 64 lower-case letters, digits, dots, hyphens, underscores'),
   summary: z.string('must be text').min(1, 'must say what the service does'),
   schema: z.custom((value) => isMap(value) && '_zod' in value && 'safeParse' in value, 'must be a zod schema'),
+  needs: fn.optional(),
 }
 const log = z
   .string('must be the name of a public file, without .jsonl')

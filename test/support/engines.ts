@@ -35,12 +35,13 @@ export const ENGINES: readonly TestEngine[] = [
 type Setting = {
   /** Receives an engine's cluster when it is ready, before the tests run. */
   prepare(cluster: Cluster): unknown
+  env?: Record<string, string>
   /** Why the tests run only on the built-in engine. */
   skipsLogs?: string | false
 }
 
 /** Defines the same tests once for each engine. The tests of an engine share one cluster. */
-export function onEachEngine({ prepare, skipsLogs }: Setting, define: (engine: TestEngine) => void): void {
+export function onEachEngine({ prepare, env, skipsLogs }: Setting, define: (engine: TestEngine) => void): void {
   const skipOf = ({ name, isMissing }: TestEngine): string | false => (name !== 'built-in' && skipsLogs) || isMissing()
   for (const engine of ENGINES)
     suite(`on the engine ${engine.name}`, { skip: skipOf(engine) }, () => {
@@ -48,7 +49,7 @@ export function onEachEngine({ prepare, skipsLogs }: Setting, define: (engine: T
       let cluster: Cluster | undefined
       before(async () => {
         log = await engine.startLog(1, SMALL_SEGMENT_BYTES)
-        cluster = await startCluster({ env: { LOG_URL: log.url } })
+        cluster = await startCluster({ env: { ...env, LOG_URL: log.url } })
         await cluster.ready
         await prepare(cluster)
       })

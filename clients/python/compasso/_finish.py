@@ -22,7 +22,8 @@ def finish(outcomes: list[Outcome], is_serial: bool, refusals: Refusals) -> Plan
     refusal = yield _fields(outcomes)
     if refusal is None:
         return True
-    is_of_all = refusal.retriable or refusal.code in OF_ALL
+    # The key may lack only the right for one job's follow-up.
+    is_of_all = refusal.retriable or (refusal.code in OF_ALL and refusal.reason != "no_right")
     if len(outcomes) > 1 and not is_of_all:
         half = len(outcomes) // 2
         is_accepted = yield from finish(outcomes[:half], is_serial, refusals)

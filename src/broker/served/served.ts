@@ -35,6 +35,7 @@ import {
   writePermit,
 } from '../../protocol/served.ts'
 import { tryDecodeRequest } from '../bodies.ts'
+import type { Callers } from '../callers.ts'
 import { Memory } from './memory.ts'
 import { type Handed, Pool, type Shared } from './pool.ts'
 import { Answers, mayRunAgain, NO_DATA, pollData, refusalData, replyData, workerErrorData } from './replies.ts'
@@ -63,8 +64,9 @@ export type ServedOptions = {
 export type ServedHost = ServedOptions & {
   /** Tells this run of the broker from all others. */
   boot: Buffer
-  /** Sends a body to the servers. Their reply, or the broker's refusal, must be given to `heard`. */
-  toServers(route: Buffer[], body: Buffer, now: number): void
+  callers: Callers
+  /** Sends a client's body to the servers. Their reply, or the broker's refusal, must be given to `heard`. */
+  toServers(route: Buffer[], body: Buffer, now: number, publicKey: Buffer | null): void
   toClient(frames: Uint8Array[]): void
   /** Whether workers get weak tokens in place of their callers' own. */
   weakensTokens(): boolean
@@ -170,7 +172,7 @@ export class Served {
     if ('name' in serve && this.#pools.get(serve.name)?.has(connection))
       return this.#work(from, request, serve, body, now)
     const permit = 'name' in serve ? this.#permitFor(serve.name, connection) : serve
-    this.#ask([writePermit(permit)], sent, now, (reply, later) => {
+    this.#ask(connection, [writePermit(permit)], sent, now, (reply, later) => {
       if ('name' in serve && 'name' in permit && isRecorded(reply)) this.#work(from, request, serve, body, later)
       else this.#host.toClient([...from.route, EMPTY, (from.json === null ? null : toJson(reply)) ?? reply])
     })
@@ -246,10 +248,10 @@ export class Served {
     for (const [index, request] of requests.entries()) {
       const pool = request.wrong === null ? this.#pools.get(request.service) : undefined
       if (pool === undefined) others.push(index)
-      else this.#call(pool, request, envelopes[index]!, settlerOf(index), now)
+      else this.#call(from.connection, pool, request, envelopes[index]!, settlerOf(index), now)
     }
     if (others.length === 0) return
-    this.#ask([], arrayOf(others.map((index) => envelopes[index]!)), now, (reply) => {
+    this.#ask(from.connection, [], arrayOf(others.map((index) => envelopes[index]!)), now, (reply) => {
       const replies = isArray(reply) ? partsOf(reply) : []
       for (const [at, index] of others.entries()) {
         // The servers may refuse a batch as a whole.
@@ -259,24 +261,41 @@ export class Served {
     })
   }
 
-  #call(pool: Pool<Connection>, asked: Request, envelope: Buffer, settle: (data: Buffer) => void, now: number): void {
+  #call(
+    { publicKey }: Connection,
+    pool: Pool<Connection>,
+    asked: Request,
+    envelope: Buffer,
+    settle: (data: Buffer) => void,
+    now: number,
+  ): void {
     const { service, id, data } = asked
+    const refusal = this.#host.callers.whyNotCall(publicKey, service)
+    if (refusal !== null) return settle(refusalData(refusal, this.#timestamp))
     const bytes = fieldOf(envelope, 'data')
     // The copy does not keep the rest of its batch in memory.
     const request = bytes !== undefined && isMapValue(bytes) ? Buffer.from(bytes) : NO_DATA
     if (request.length > MAX_REQUEST_BYTES) return settle(refusalData(TOO_LARGE, this.#timestamp))
     if (isTooDeep(request)) return settle(refusalData(TOO_DEEP, this.#timestamp))
     if (this.#host.weakensTokens()) weakenTokenIn(request)
-    // With the token in the key, nobody gets another user's reply by choosing the same id.
-    const key = id === null ? null : `${service} ${id}\n${typeof data.token === 'string' ? data.token : ''}`
+    const caller = this.#host.callers.of(publicKey)
+    const owner = caller?.rights == null ? '' : caller.key
+    // With these in the key, nobody gets the reply of another user or a limited key by choosing the same id.
+    const key = id === null ? null : `${service} ${id}\n${owner}\n${typeof data.token === 'string' ? data.token : ''}`
     pool.call({ key, id, request, settle }, now)
   }
 
-  #ask(more: Buffer[], body: Buffer, now: number, then: (reply: Buffer, now: number) => void): void {
+  #ask(
+    { publicKey }: Connection,
+    more: Buffer[],
+    body: Buffer,
+    now: number,
+    then: (reply: Buffer, now: number) => void,
+  ): void {
     const number = Buffer.allocUnsafe(8)
     number.writeDoubleBE(++this.#lastAsked)
     this.#asked.set(this.#lastAsked, then)
-    this.#host.toServers([BROKER_ITSELF, number, ...more], body, now)
+    this.#host.toServers([BROKER_ITSELF, number, ...more], body, now, publicKey)
   }
 
   /** Puts the numbers of workers, which the servers do not know, into their reply to `services`. */

@@ -62,7 +62,7 @@ export function addLogin(program: Command): void {
 }
 
 function nullIfUnauthorised(error: unknown): null {
-  if (error instanceof CallError && error.code === 'unauthorised') return null
+  if (error instanceof CallError && error.code === 'unauthorised' && error.reason !== 'no_right') return null
   throw error
 }
 

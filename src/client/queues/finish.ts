@@ -12,6 +12,10 @@ const MAX_BYTES = 0.6 * LIMITS.chainBytes
 /** These refusals are not about any one job. */
 const OF_ALL = ['not_found', 'key_refused', 'unauthorised']
 
+/** The key may lack only the right for one job's follow-up. */
+const isOfAll = ({ retriable, code, reason }: CallError): boolean =>
+  retriable || (OF_ALL.includes(code) && reason !== 'no_right')
+
 export type Finishing = {
   /** Makes one request, and repeats it through any outage. */
   finish(fields: Data): Promise<unknown>
@@ -38,7 +42,7 @@ export function countFitting(outcomes: readonly Outcome[]): number {
 export async function finishAll(outcomes: readonly Outcome[], finishing: Finishing): Promise<boolean> {
   const refusal = await attempt(outcomes, finishing)
   if (refusal === null) return true
-  if (refusal.retriable || OF_ALL.includes(refusal.code)) {
+  if (isOfAll(refusal)) {
     for (const { kind, job } of outcomes) if (kind !== 'released') finishing.onRefused(refusal, job)
   } else if (outcomes.length === 1) await failAlone(outcomes[0]!, refusal, finishing)
   else {

@@ -5,7 +5,7 @@ import { tick } from '../../protocol/lamport.ts'
 import { makeLine, REFUSALS } from '../records/lines.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
 import { admit } from '../writes/admit.ts'
-import { outcomeOf, UNAVAILABLE } from '../writes/answers.ts'
+import { ID_IN_USE, mayJoin, outcomeOf, UNAVAILABLE } from '../writes/answers.ts'
 import { chainOf } from '../writes/chains.ts'
 import { codeOf, findId, NO_OUTCOME } from '../writes/window.ts'
 import { type Deferred, type Follower, stateOf, type Write } from './state.ts'
@@ -17,14 +17,14 @@ function reply(f: Follower, replyTo: unknown, outcome: Outcome): void {
 }
 
 export function takeRequest(f: Follower, asked: ClientRequest): void {
-  const { replyTo, id } = asked
+  const { replyTo, id, rights } = asked
   const admitted = admit(f, asked)
   if (!('service' in admitted)) return reply(f, replyTo, admitted)
   const { service, request } = admitted
   if (stateOf(f) !== 'following') return reply(f, replyTo, NO_LOG)
   const deadline = f.now + f.options.requestTimeoutMs
-  if (service.ack === 'read') defer(f, { replyTo, id, service, request, deadline })
-  else takeWrite(f, { replyTo, id, service, request, deadline }, false)
+  if (service.ack === 'read') defer(f, { replyTo, id, service, request, deadline, rights })
+  else takeWrite(f, { replyTo, id, service, request, deadline, rights }, false)
 }
 
 /** L4. The batch that is on its way does not count: it may be in the log already. */
@@ -36,6 +36,7 @@ function defer(f: Follower, asked: Omit<Deferred, 'batch'>): void {
 function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
   const { replyTo, id, service, request } = write
   const waiter = f.waiters.get(id)
+  if (waiter !== undefined && !mayJoin(write, waiter.write)) return reply(f, replyTo, ID_IN_USE)
   if (waiter !== undefined) return void waiter.replyTos.push(replyTo)
   const known = findId(f.window, id)
   if (known !== NO_OUTCOME) return reply(f, replyTo, outcomeOf(f, known, write))
@@ -85,7 +86,7 @@ export function resumeDeferred(f: Follower): void {
   for (const asked of takeDeferred(f, ({ batch }) => batch <= f.batches)) {
     const { service, replyTo, request } = asked
     if (service.ack === 'read') {
-      const result = service.read(request, f.state, f.agreed)
+      const result = service.read(request, f.state, f.agreed, asked.rights)
       reply(f, replyTo, 'query' in result ? { query: result.query, stale: false } : result)
     } else takeWrite(f, { ...asked, service }, true)
   }

@@ -1,9 +1,11 @@
 /** The state of a follower, what goes into it, and what it asks for. */
+
 import type { Data } from '../../protocol/envelope.ts'
 import type { Refusal } from '../../protocol/errors.ts'
 import type { Digest } from '../../protocol/hash.ts'
 import type { Offer } from '../../protocol/levels.ts'
 import type { Cluster, Origin, Position, Rank } from '../../protocol/replica.ts'
+import type { Rights } from '../../protocol/rights.ts'
 import type { Application, ReadService, WriteService } from '../../protocol/service.ts'
 import type { LogEngineState } from '../../protocol/status.ts'
 import type { LineWriter } from '../records/lines.ts'
@@ -78,7 +80,14 @@ export type FollowerOptions = {
   queueBytes: number
 }
 
-type PendingRequest<Service> = { replyTo: unknown; id: string; service: Service; request: Data; deadline: number }
+type PendingRequest<Service> = {
+  replyTo: unknown
+  id: string
+  service: Service
+  request: Data
+  deadline: number
+  rights?: Rights | undefined
+}
 export type Write = PendingRequest<WriteService<unknown>>
 /** A request that is answered when the batch with this number is back (L4). */
 export type Deferred = PendingRequest<ReadService<unknown> | WriteService<unknown>> & { batch: number }

@@ -16,6 +16,16 @@ export const UNAVAILABLE = (why: string, reason?: Reason): Outcome => ({
 /** Without a quorum, the retry is told so. With one, a silent member holds writes up until a view leaves it out. */
 const LATE = UNAVAILABLE('the write was not finished in time: a server is slow or down')
 
+/**
+ * A waiter's answer is made from its own request, so a limited key may join only one of its own. A server has one
+ * object of rights for each key (protocol/caller.ts).
+ */
+export const mayJoin = ({ rights }: Pick<Waiter, 'rights'>, waiter: Pick<Waiter, 'rights'>): boolean =>
+  rights === undefined || rights === waiter.rights
+
+/** The answer to the retry is made from the retry. */
+export const ID_IN_USE = UNAVAILABLE('a request with this id is under way')
+
 /** Answers waiters of `durable` services whose events are on a quorum's disks, and notifies the subscribers. */
 export function answerDurable(r: Replica): void {
   if (r.own === null) return

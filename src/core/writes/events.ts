@@ -61,6 +61,7 @@ export function addEvent(r: Replica, item: WriteItem, log: string, body: Data, r
     id: item.id,
     service: item.service,
     request: item.request,
+    rights: item.rights,
     body,
     refusal,
     replyTos: [item.replyTo],

@@ -60,7 +60,7 @@ function answer(r: Replica, item: Waiting, stale: boolean): void {
     const why = 'a server does not answer, so it is not certain whether what this request needs exists; try again'
     return reply(r, item.replyTo, { refusal: refuse('unavailable', why, 'uncertain') })
   }
-  const result = item.service.read(item.request, r.state, r.agreed)
+  const result = item.service.read(item.request, r.state, r.agreed, item.rights)
   if ('refusal' in result) {
     if (!stale) return reply(r, item.replyTo, result)
     return reply(r, item.replyTo, {

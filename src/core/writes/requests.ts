@@ -6,7 +6,7 @@ import { CUTS_LOG } from '../../protocol/storage.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
 import { admit } from './admit.ts'
-import { outcomeOf, refusalOf, reply, UNAVAILABLE } from './answers.ts'
+import { ID_IN_USE, mayJoin, outcomeOf, refusalOf, reply, UNAVAILABLE } from './answers.ts'
 import { chainOf } from './chains.ts'
 import { addEvent } from './events.ts'
 import { EVENT_BYTES, type OriginEvents } from './origin-events.ts'
@@ -19,12 +19,12 @@ const QUORUM_SILENCE_MS = 1000
 
 /** Takes one request: answers it, attaches it to an earlier copy that is under way, or makes an event. */
 export function takeRequest(r: Replica, asked: ClientRequest): void {
-  const { replyTo, id } = asked
+  const { replyTo, id, rights } = asked
   const admitted = admit(r, asked)
   if (!('service' in admitted)) return reply(r, replyTo, admitted)
   const { service, request } = admitted
-  if (service.ack === 'read') return waitForState(r, { replyTo, id, request, service })
-  takeWrite(r, { replyTo, id, request, service }, false)
+  if (service.ack === 'read') return waitForState(r, { replyTo, id, request, service, rights })
+  takeWrite(r, { replyTo, id, request, service, rights }, false)
 }
 
 /**
@@ -38,6 +38,7 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
     // The event is durable but not ordered yet, which is enough for a `durable` service.
     if (waiter.refusal === null && waiter.service.ack === 'durable' && waiter.seq <= (r.own?.stable ?? 0))
       reply(r, replyTo, { data: service.success })
+    else if (!mayJoin(item, waiter)) reply(r, replyTo, ID_IN_USE)
     else attach(r, waiter, replyTo)
     return
   }

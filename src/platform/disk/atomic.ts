@@ -6,6 +6,7 @@
 import {
   closeSync,
   existsSync,
+  fchmodSync,
   fstatSync,
   fsyncSync,
   linkSync,
@@ -23,11 +24,12 @@ import { isFull } from './full.ts'
 
 const RETRY_MS = 1000
 
-/** Replaces a file. The new content is durable when this returns. */
-export function replaceFileSync(path: string, text: string): void {
+/** Replaces a file. The new content is durable when this returns. @param mode by default, as the umask says */
+export function replaceFileSync(path: string, text: string, mode?: number): void {
   const temporary = `${path}.new`
   const file = openSync(temporary, 'w')
   try {
+    if (mode !== undefined) fchmodSync(file, mode)
     writeFileSync(file, text)
     fsyncSync(file)
   } finally {

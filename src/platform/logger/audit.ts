@@ -1,10 +1,14 @@
 /** Events that matter for security. Each one is counted, and logged unless the log is being flooded with its kind. */
+import type { Refusal } from '../../protocol/errors.ts'
 import { measure } from '../metrics/measure.ts'
 import type { Logger } from './logger.ts'
 
 const LEVELS = {
   key_refused: 'warn',
   key_changed: 'info',
+  right_refused: 'warn',
+  queue_deleted: 'info',
+  jobs_dropped: 'info',
   login_failed: 'warn',
   password_changed: 'info',
   token_refused: 'warn',
@@ -18,26 +22,34 @@ export type AuditEvent = keyof typeof LEVELS
 /** Neither the text nor the fields may contain a secret. */
 export type Audit = (event: AuditEvent, text: string, fields?: Record<string, unknown>) => void
 
-/** Of each kind, at most this many events are logged within one period. The next line says how many were left out. */
+/**
+ * Of each kind and `key`, at most this many events are logged within one period, so that no key can hide what another
+ * does. The next line says how many were left out.
+ */
 const MAX_LINES = 5
 const PERIOD_MS = 30_000
 
 export function createAudit(logger: Pick<Logger, 'info' | 'warn'>): Audit {
   const counts = Object.fromEntries(Object.keys(LEVELS).map((event) => [event, 0])) as Record<AuditEvent, number>
-  const periods = new Map<AuditEvent, { until: number; events: number }>()
+  const periods = new Map<string, { until: number; events: number }>()
   measure(() => ({ security_events_total: counts }))
   return (event, text, fields = {}) => {
     counts[event]++
     const now = performance.now()
-    let period = periods.get(event)
+    const kind = `${event} ${String(fields.key)}`
+    let period = periods.get(kind)
     let suppressed = 0
     if (period === undefined || now >= period.until) {
       suppressed = (period?.events ?? 0) - MAX_LINES
       period = { until: now + PERIOD_MS, events: 0 }
-      periods.set(event, period)
+      periods.set(kind, period)
     }
     // Only the operator changes keys, and each change must be in the log.
     if (event !== 'key_changed' && ++period.events > MAX_LINES) return
     logger[LEVELS[event]]({ audit: event, ...fields, ...(suppressed > 0 && { suppressed }) }, text)
   }
 }
+
+/** Records that a key lacks the right for a request. */
+export const auditRefusal = (audit: Audit, key: string, service: string, { description }: Refusal): void =>
+  audit('right_refused', `refused ${service}: ${description}`, { key })

@@ -4,15 +4,15 @@
  * - P1: only the cluster's own pair opens a port between its processes.
  * - P2: the decision depends on the key alone, never on the address of the other side.
  * - P3: whatever fails while a key is checked, the gate stays closed.
- * - P4: a key that is removed loses its open connections too.
+ * - P4: a key that may no longer enter loses its open connections too.
  * - P5: if both sides name a kind of port, a connection opens only if they name the same. The cluster's processes
  *   name it, so their connections cannot be relayed from one kind to another. See ports.ts.
  */
-import { everySecond } from '../base/every-second.ts'
 import type { Config } from '../config/config.ts'
-import { type ClientKey, findClientKey, listClientKeys, listPublicKeys } from '../keys/client-keys.ts'
+import type { ClientKey } from '../keys/client-keys.ts'
 import type { ClusterKey } from '../keys/cluster-key.ts'
 import { fingerprint, type KeyPair } from '../keys/pair.ts'
+import { watchKeys } from '../keys/watch.ts'
 import type { Audit } from '../logger/audit.ts'
 import { PORT_NAMES, type Port } from './ports.ts'
 
@@ -26,7 +26,9 @@ export type Gate = {
   check(publicKey: Buffer): string | null
   /** Records a refusal. @param address null if it is not known */
   onRefused(why: string, address: string | null): void
-  /** Registers a function that ends the connections of a removed key. */
+  /** Finds a key in the list of clients and workers, as it is now. */
+  keyOf?(publicKey: Buffer): ClientKey | null
+  /** Registers a function that ends the connections of a key that may no longer enter. */
   onRemoved?(disconnect: (publicKey: Buffer) => void): void
 }
 
@@ -58,43 +60,24 @@ export function clientGate(
   const gate = clusterGate(owner, port, worker === null ? undefined : `the port for ${worker}`)
   const ownClient = owner.clusterKey.clientCredentials.publicKey
   const listeners: ((publicKey: Buffer) => void)[] = []
-  /** The list as it was last seen, by public key. */
-  const known = new Map(listClientKeys(config.keysDir).map((key) => [key.publicKey.toString('hex'), key]))
-  const tell = (key: ClientKey, what: string): void => {
-    if (key.worker === worker) audit('key_changed', `key ${fingerprint(key.publicKey)} of ${key.name} was ${what}`)
+  const whyNot = (key: ClientKey): string | null => {
+    if (key.worker !== worker) return 'is for another port'
+    // The proxy cannot tell whose subscription it gets.
+    return port === 'subscribers' && key.rights !== undefined ? 'is limited, so it must read the history' : null
   }
-  const find = (hex: string): ClientKey | null => {
-    if (known.has(hex)) return known.get(hex)!
-    const key = findClientKey(config.keysDir, Buffer.from(hex, 'hex'))
-    if (key === null) return null
-    known.set(hex, key)
-    tell(key, 'added')
-    return key
-  }
-  everySecond(() => {
-    let listed: Set<string>
-    try {
-      listed = new Set(listPublicKeys(config.keysDir))
-    } catch {
-      // A flood of connections can use up the file descriptors. That must not disconnect those who have a key.
-      return
-    }
-    for (const hex of listed) find(hex)
-    for (const [hex, key] of known) {
-      if (listed.has(hex)) continue
-      known.delete(hex)
-      tell(key, 'removed')
-      for (const disconnect of listeners) disconnect(key.publicKey)
-    }
+  const keyOf = watchKeys(config.keysDir, (key, change) => {
+    if (key.worker === worker) audit('key_changed', `key ${fingerprint(key.publicKey)} of ${key.name} was ${change}`)
+    if (change === 'removed' || whyNot(key) !== null) for (const disconnect of listeners) disconnect(key.publicKey)
   })
   return {
     ...gate,
     check(publicKey) {
       if (worker === null && publicKey.equals(ownClient)) return null
-      const key = find(publicKey.toString('hex'))
-      if (key === null) return `key ${fingerprint(publicKey)} is unknown or was removed`
-      return key.worker === worker ? null : `key ${fingerprint(publicKey)} is for another port`
+      const key = keyOf(publicKey)
+      const why = key === null ? 'is unknown or was removed' : whyNot(key)
+      return why && `key ${fingerprint(publicKey)} ${why}`
     },
+    keyOf,
     onRemoved: (disconnect) => listeners.push(disconnect),
   }
 }

@@ -2,12 +2,14 @@
 
 import type { ClientRequest, RawRequest } from '../../core/types.ts'
 import { createTokens } from '../../platform/keys/tokens.ts'
+import { auditRefusal } from '../../platform/logger/audit.ts'
 import { type Data, isAboutPassword } from '../../protocol/envelope.ts'
-import type { Refusal } from '../../protocol/errors.ts'
+import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { isInternal } from '../../protocol/names.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'
 import { type Application, unknownService } from '../../protocol/service.ts'
 import type { State } from '../../services/index.ts'
+import { checkRights } from '../../services/rights.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
 import { refuseForeign } from '../clients/served.ts'
 import type { ServerContext } from '../context.ts'
@@ -16,6 +18,8 @@ import { catchUp, Refused, UNCERTAIN } from '../own-request.ts'
 import type { RequestCheck } from '../request-check.ts'
 import { checkActingUser } from './acting-user.ts'
 import { createLogin } from './login.ts'
+
+const NO_STATE = refuse('unavailable', 'this server is still loading its files; try again')
 
 export type Authoriser = Pick<Required<Engine>, 'onRequests' | 'onRaw'>
 
@@ -37,6 +41,23 @@ export function createAuthoriser(
   const supplied = new Map(checks.filter(isOwn).map((one) => [one.service, one]))
   const preparationOf = (request: ClientRequest): (() => Promise<void>) | null =>
     supplied.get(request.service)?.preparationOf?.(request) ?? null
+
+  /** The state need not be up to date. It only says how names are spelt, and which channel a queue reads. */
+  const lackOfRights = ({ batch: { caller } }: ReplyTo, name: string, data: Data): Refusal | null => {
+    if (caller?.rights == null) return null
+    const state = engine.state()
+    return state === null ? NO_STATE : checkRights(app, caller, name, data, state)
+  }
+
+  /** @returns whether the request was refused, because its key lacks a right */
+  const refuseForRights = ({ replyTo: given, service, data }: ClientRequest): boolean => {
+    const replyTo = given as ReplyTo
+    const refusal = lackOfRights(replyTo, service, data)
+    if (refusal === null) return false
+    if (refusal.reason === 'no_right') auditRefusal(audit, replyTo.batch.caller!.key, service, refusal)
+    answer(replyTo, { refusal })
+    return true
+  }
 
   /** It may change `data` (A8, A9). @param state null if it may be outdated */
   const check = (name: string, data: Data, state: State | null): Refusal | null => {
@@ -82,6 +103,7 @@ export function createAuthoriser(
     const passed: ClientRequest[] = []
     let caughtUp: Promise<unknown> | undefined
     for (const request of requests) {
+      if (refuseForRights(request)) continue
       // If the state is too old, all requests from the first that needs it wait, and so keep their order.
       const isBehindWaiting = state === null && caughtUp !== undefined
       const mustWait = isBehindWaiting || hasPassword(request)
@@ -101,6 +123,7 @@ export function createAuthoriser(
     const { name, service, heads } = request.raw
     const state = engine.isCurrent() ? engine.state() : null
     const isAllowed = (head: Data): boolean => {
+      if (lackOfRights(request.replyTo as ReplyTo, name, head) !== null) return false
       const data = { ...head }
       return check(name, data, state) === null && (service.actor ?? []).every((field) => data[field] === head[field])
     }

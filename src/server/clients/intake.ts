@@ -11,6 +11,7 @@ import type { Complain } from '../../platform/logger/complaints.ts'
 import { trace } from '../../platform/logger/trace.ts'
 import { measure } from '../../platform/metrics/measure.ts'
 import { type Connection, dial, type Frames } from '../../platform/net/zmtp/zmtp.ts'
+import { CHECKS_CALLERS, createCallerReader } from '../../protocol/caller.ts'
 import { type Request, readBody } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import type { Clock } from '../../protocol/lamport.ts'
@@ -18,9 +19,9 @@ import { decodeRequest } from '../../protocol/msgpack/codec.ts'
 import { type Wakes, writePark, writeWakes } from '../../protocol/park.ts'
 import { envelopes, IN_REQUESTS, type Layout } from '../../protocol/payload/fields.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'
-import { TAKES_WEAK_TOKENS } from '../../protocol/served.ts'
 import { type Application, checkRequest } from '../../protocol/service.ts'
 import {
+  hasCaller,
   isStamp,
   isStampId,
   mayHandBack,
@@ -31,6 +32,7 @@ import {
   takesWakes,
 } from '../../protocol/stamp.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
+import { auditRemovals } from './removals.ts'
 import { type Answer, answer, type Batch, encodeReply, type ReplyTo } from './replies.ts'
 import { createReplyLine, type ReplyLine } from './reply-line.ts'
 import { checkServe } from './served.ts'
@@ -93,7 +95,7 @@ export type Intake = {
 type Link = { url: string; connection: Connection; replies: ReplyLine; takesWakes: boolean }
 
 export function createIntake(context: ServerContext, options: IntakeOptions): Intake {
-  const { time, complain, clock, messages } = context
+  const { time, complain, clock, messages, audit } = context
   let { urls } = options
   let links: Link[] = []
   let draining = false
@@ -105,6 +107,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   const answerEarly = createEarlyAnswer(options.app, clock)
   const readRaw = createRawReader(options.app)
   const layout = envelopes(IN_REQUESTS, (name) => !isOfPlugin(options.app.services.get(name)))
+  const readCaller = createCallerReader()
   const tally = createTally(options.app)
   measure(() => ({
     queue_length: { requests: unanswered, request_bytes: bytes, raw_bytes: rawBytes },
@@ -139,6 +142,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
       letGo()
       const park = message.stamp !== null && mayPark(message.stamp) ? done.answers[0]!.park : undefined
       if (park === undefined || park.waitMs <= 0) tally(done, performance.now() - cameAt)
+      auditRemovals(audit, options.app, done)
       const body = encodeReply(done, time.now(), clock.tick())
       messages?.sent('server>broker', body, clock.now)
       trace.tag(tracedIds)
@@ -151,7 +155,8 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     const content = raw === null ? decodeBody(message.body, layout, complain) : undecoded(raw)
     checkServe(options.app, content.requests, message.route)
     const complete = (done: Batch): void => replies.add(() => reply(done))
-    const batch: Batch = { found: 0, complete, handBack: null, isGivenBack: false, ...content }
+    const caller = message.caller && readCaller(message.caller)
+    const batch: Batch = { found: 0, complete, handBack: null, isGivenBack: false, caller, ...content }
     const count = raw?.count ?? batch.requests.length
     if (message.stamp !== null && mayHandBack(message.stamp))
       batch.handBack = () => {
@@ -176,7 +181,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   const openLink = (url: string): Link => {
     const connection: Connection = dial(url, {
       ...withClusterKey(context, url, 'servers'),
-      identity: TAKES_WEAK_TOKENS,
+      identity: CHECKS_CALLERS,
       // A server that is full stops reading for a while. Heartbeats would then cut it off.
       heartbeats: false,
       isOpen,
@@ -267,15 +272,17 @@ function createEarlyAnswer({ services, host }: Application, clock: Clock): Early
   }
 }
 
-type Message = { route: Buffer[]; stamp: Buffer | null; body: Buffer }
+type Message = { route: Buffer[]; caller: Buffer | undefined; stamp: Buffer | null; body: Buffer }
 
-/** Reads `[identity, …, stamp, '', body]`. */
+/** Reads `[identity, …, caller, stamp, '', body]`. */
 function readMessage(frames: Buffer[]): Message | null {
   const at = frames.length - 2
   if (at < 0 || frames[at]!.length !== 0) return null
   const last = at === 0 ? undefined : frames[at - 1]!
   const stamp = last !== undefined && isStamp(last) ? last : null
-  return { route: frames.slice(0, stamp === null ? at : at - 1), stamp, body: frames[at + 1]! }
+  const route = frames.slice(0, stamp === null ? at : at - 1)
+  const caller = stamp !== null && hasCaller(stamp) ? (route.pop() ?? EMPTY) : undefined
+  return { route, caller, stamp, body: frames[at + 1]! }
 }
 
 type Content = Pick<Batch, 'requests' | 'raw' | 'isArray' | 'answers' | 'missing'>
@@ -302,16 +309,18 @@ function decodeBody(bytes: Buffer, layout: Layout, complain: Complain): Content 
 /** Turns a batch into requests for the core. Malformed requests, and those that need no replica, are answered here. */
 function toRequests(batch: Batch, stamp: Buffer | null, answerEarly: EarlyAnswer): ClientRequest[] {
   const broker = stamp === null ? 0 : stampClock(stamp)
+  const rights = batch.caller?.rights ?? undefined
   const requests: ClientRequest[] = []
   for (let index = 0; index < batch.requests.length; index++) {
     const request = batch.requests[index]!
     const replyTo: ReplyTo = { batch, index }
     const wrong = request.id !== null && isStampId(request.id) ? RESERVED_ID : request.wrong
-    const answered = wrong === null ? answerEarly(request) : { refusal: wrong }
+    // The requests of a limited key must pass the check of its rights first.
+    const answered = wrong !== null ? { refusal: wrong } : rights === undefined ? answerEarly(request) : null
     if (answered !== null) answer(replyTo, answered)
     else {
       const { service, data, clock } = request
-      requests.push({ replyTo, service, id: request.id ?? idOf(stamp, index), data, clock, stamp: broker })
+      requests.push({ replyTo, service, id: request.id ?? idOf(stamp, index), data, clock, stamp: broker, rights })
     }
   }
   return requests

@@ -4,6 +4,7 @@
  *
  * Most answers in a batch are the same constant (`{status: "OK"}`), so its data is encoded once per message.
  */
+
 import type { RawBatch } from '../../core/raw/batch.ts'
 import { encodeRawReply } from '../../core/raw/reply.ts'
 import type { Outcome } from '../../core/types.ts'
@@ -14,6 +15,7 @@ import { setLastClock, WIDE } from '../../protocol/msgpack/carried.ts'
 import { Encoded, encode } from '../../protocol/msgpack/codec.ts'
 import { extended } from '../../protocol/msgpack/entries.ts'
 import type { Park } from '../../protocol/park.ts'
+import type { Caller } from '../../protocol/rights.ts'
 import type { EncodedAnswer } from './lookups.ts'
 
 /**
@@ -41,6 +43,8 @@ export type Batch = {
   handBack: (() => void) | null
   /** Whether that was done: then nobody needs the answers. */
   isGivenBack: boolean
+  /** Missing unless the message came with a key from the list. */
+  caller?: Caller | undefined
 }
 
 /** Identifies a request. The core returns it together with the outcome. */

@@ -136,7 +136,8 @@ export function createQueueReplies(
     const isIdle = (): boolean => nextChange(queue, time.agreed()) > time.agreed()
     while (isIdle() && performance.now() < until && (await loader.awaited(queue)));
     if (isIdle()) return parkTake(replyTo, queue, data)
-    options.onRequests([{ ...replyTo.batch.requests[replyTo.index]!, replyTo, id, stamp: 0 }])
+    const { requests, caller } = replyTo.batch
+    options.onRequests([{ ...requests[replyTo.index]!, replyTo, id, stamp: 0, rights: caller?.rights ?? undefined }])
   }
 
   const replyToTake = (replyTo: ReplyTo, queue: Queue | undefined, data: Taken): void => {

@@ -20,6 +20,7 @@ export const channel = writeService({
   schema: alsoNamed(fields, { name: 'channel' }) as z.ZodType<Fields, Fields>,
   ack: 'ordered',
   log: 'channels',
+  needs: ({ channel }) => ({ manage: [channel] }),
   prepare({ channel }, state: ChatState) {
     if (state.channels.hasTwin(channel)) return { refusal: refuse('already_exists', taken(channel)) }
     return { body: { channel, ...markOf(channel) } }

@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
-import { readService } from '../define.ts'
+import { allows } from '../../protocol/rights.ts'
+import { NOTHING, readService } from '../define.ts'
 import { pageOfNames, readNames } from './pages.ts'
 import type { ChatState } from './state.ts'
 
@@ -12,8 +13,9 @@ export const channels = readService({
   name: 'channels',
   summary: 'The names of all channels.',
   schema: z.object(pageOfNames),
-  read(request, state: ChatState) {
-    const page = readNames(state.channels, request, 2)
+  needs: NOTHING,
+  read(request, state: ChatState, _, rights) {
+    const page = readNames(state.channels, request, 2, rights && ((name) => allows(rights, 'read', name)))
     if (page === null)
       return { refusal: refuse('unknown_channel', `after: there is no channel ${quote(request.after)}`) }
     return { data: { channels: page.names, users: page.names, next: page.next } }

@@ -4,7 +4,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import type { Query } from '../../protocol/service.ts'
 import { readService } from '../define.ts'
 import { alsoNamed, name, omissible, page } from '../schema.ts'
-import { readHistory } from './history.ts'
+import { needsOfHistory, readHistory } from './history.ts'
 import type { ChatState } from './state.ts'
 
 /** A plug-in cannot make such a query. `reader` is the user whose token opens the texts of direct messages. */
@@ -30,6 +30,7 @@ export const getHistory = readService({
   summary: 'Like history with a channel, for clients of the course. The page is in `messages`.',
   largeReplies: true,
   schema: alsoNamed(z.object({ channel: name('channel', 'the channel'), ...page }), { name: 'channel' }),
+  needs: needsOfHistory,
   read,
 })
 

@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
+import type { Needs } from '../../protocol/rights.ts'
 import type { Query } from '../../protocol/service.ts'
 import { readService } from '../define.ts'
 import { isPlain } from '../look-alikes.ts'
@@ -26,8 +27,14 @@ export const history = readService({
   largeReplies: true,
   schema,
   actor: ['user'],
+  needs: needsOfHistory,
   read: readHistory,
 })
+
+/** No right opens direct messages. */
+export function needsOfHistory({ channel }: z.output<typeof schema>, { channels }: ChatState): Needs | null {
+  return channel == null ? null : { read: [channels.spelt(channel)] }
+}
 
 export function readHistory(
   request: z.output<typeof schema>,

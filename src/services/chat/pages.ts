@@ -28,27 +28,32 @@ const firstPages = new WeakMap<Names, NamesPage & { size: number }>()
  * Reads a page of names, in the order in which they were added. So a client that continues after the last name finds
  * all new ones. Each page is sorted.
  * @param lists how many times the reply contains the names
+ * @param isShown without it, all names are
  * @returns null if the name `after` does not exist
  */
 export function readNames(
   names: Names,
   { limit, after }: { limit?: number | null | undefined; after?: string | null | undefined },
   lists = 1,
+  isShown?: (name: string) => boolean,
 ): NamesPage | null {
   const from = after == null ? 0 : names.indexOf(after) + 1
-  if (after != null && from === 0) return null
-  const isFirst = from === 0 && limit == null
+  if (after != null && (from === 0 || isShown?.(after) === false)) return null
+  const isFirst = from === 0 && limit == null && isShown === undefined
   const before = isFirst ? firstPages.get(names) : undefined
   if (before !== undefined && (before.size === names.size || before.next !== null)) return before
-  const most = Math.min(names.size, from + (limit ?? Number.POSITIVE_INFINITY))
+  const most = limit ?? Number.POSITIVE_INFINITY
   const found: string[] = []
   let room = MAX_BYTES / lists
-  for (let index = from; index < most; index++) {
+  let index = from
+  for (; index < names.size && found.length < most; index++) {
+    const one = names.at(index)
+    if (isShown?.(one) === false) continue
     room -= names.bytes(index) + HEADER_BYTES
     if (room < 0) break
-    found.push(names.at(index))
+    found.push(one)
   }
-  const next = from + found.length < names.size ? found.at(-1)! : null
+  const next = index < names.size ? found.at(-1)! : null
   const page = { names: found.sort(), next, size: names.size }
   if (isFirst) firstPages.set(names, page)
   return page

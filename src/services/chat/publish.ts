@@ -48,6 +48,7 @@ export const publish = writeService({
   actor: ['user'],
   ack: 'durable',
   log: PUBLICATIONS,
+  needs: ({ channel }, { channels }: ChatState) => ({ send: [channels.spelt(channel)] }),
   prepare(request, state: ChatState) {
     const channel = state.channels.find(request.channel)
     if (channel === undefined) return { refusal: refuse('unknown_channel', missing(request.channel)) }

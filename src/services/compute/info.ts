@@ -1,4 +1,4 @@
-import { statelessService } from '../define.ts'
+import { NOTHING, statelessService } from '../define.ts'
 import { nothing } from '../schema.ts'
 
 /** Describes the server that answers the request. */
@@ -6,6 +6,7 @@ export const info = statelessService({
   name: 'info',
   summary: 'The software and the uptime of the server that answers.',
   schema: nothing,
+  needs: NOTHING,
   answer(_, { server, version, node, os, uptimeSeconds }) {
     return { data: { status: 'sucesso', server, version, node, os, uptime: uptimeSeconds() } }
   },

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { LIMITS } from '../../protocol/limits.ts'
-import { statelessService } from '../define.ts'
+import { NOTHING, statelessService } from '../define.ts'
 import { alsoNamed, number, shown } from '../schema.ts'
 
 const values = z
@@ -17,6 +17,7 @@ export const mean = statelessService({
   name: 'mean',
   summary: 'The arithmetic mean of numbers.',
   schema: alsoNamed(z.object({ values }), { valores: 'values' }),
+  needs: NOTHING,
   answer({ values }) {
     const result = meanOf(values)
     return { data: { status: 'sucesso', result, resultado: result, count: values.length } }

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
-import { statelessService } from '../define.ts'
+import { NOTHING, statelessService } from '../define.ts'
 import { alsoNamed, name } from '../schema.ts'
 import { wordsOf } from '../words.ts'
 import { PEOPLE, type Person } from './people.ts'
@@ -15,6 +15,7 @@ export const search = statelessService({
   name: 'search',
   summary: 'Finds a person by one or more words of the name, ignoring case and accents.',
   schema: alsoNamed(z.object({ name: name('name', 'one or more words of the name') }), { nome: 'name' }),
+  needs: NOTHING,
   answer({ name }) {
     const wanted = wordsOf(name)
     const found = TABLE.find(({ words }) => wanted.length > 0 && wanted.every((word) => words.includes(word)))

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { statelessService } from '../define.ts'
+import { NOTHING, statelessService } from '../define.ts'
 import { oneOf, optional, optionalText } from '../schema.ts'
 import { wordsOf } from '../words.ts'
 import { CATALOGUE, GENRES } from './tracks.ts'
@@ -17,6 +17,7 @@ export const catalog = statelessService({
   name: 'catalog',
   summary: 'The tracks of the catalogue: all of them, or those that match.',
   schema,
+  needs: NOTHING,
   answer({ query, genre, limit }) {
     const words = wordsOf(query ?? '')
     const found = SEARCHED.filter(

@@ -43,6 +43,9 @@ export const enqueue = orderedService({
   schema,
   actor: ['user'],
   log: PUBLICATIONS,
+  needs: ({ channel }, { queues, channels }: QueueState) => ({
+    send: [queues.channels.has(channel) ? channel : channels.spelt(channel)],
+  }),
   prepare(request, state: QueueState, { now }) {
     const { queues, channels } = state
     const { user, key, dedupe, payload } = request

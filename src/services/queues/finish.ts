@@ -67,6 +67,10 @@ export const finish = orderedService({
   summary: 'Reports jobs of a lease as done, failed or released, and sends their follow-ups.',
   schema,
   log: QUEUES_LOG,
+  needs: ({ queue, send }, { channels }: QueueState) => ({
+    work: [queue],
+    send: (send ?? []).map(({ channel }) => channels.spelt(channel)),
+  }),
   prepare(request, state: QueueState, occasion) {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)

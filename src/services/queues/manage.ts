@@ -25,6 +25,7 @@ const forJobs = <const Op extends 'retry' | 'drop'>(op: Op, summary: string) =>
     summary,
     schema,
     log: QUEUES_LOG,
+    needs: ({ queue }) => ({ manage: [queue] }),
     prepare(request, state: QueueState, { now }) {
       const queue = findQueue(state, request.queue)
       if (queue === undefined) return lacksQueue(request.queue)
@@ -68,6 +69,7 @@ export const deleteQueue = orderedService({
   summary: 'Deletes a queue. Its channel and the messages stay.',
   schema: z.object({ queue: queueField }),
   log: QUEUES_LOG,
+  needs: ({ queue }) => ({ manage: [queue] }),
   prepare(request, state: QueueState, { now }) {
     const queue = findQueue(state, request.queue)
     return queue === undefined ? lacksQueue(request.queue) : { body: { op: 'delete', queue: queue.name, now } }

@@ -1,8 +1,10 @@
 /** Questions about queues and jobs. The server adds what only the files have: results, errors and a job's story. */
+
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { readService } from '../define.ts'
+import { allows } from '../../protocol/rights.ts'
+import { NOTHING, readService } from '../define.ts'
 import { name, omissible, oneOf, optional, optionalText } from '../schema.ts'
 import { findDedupe } from './feed.ts'
 import { findQueue, jobField, lacksQueue, queueField, waitField } from './fields.ts'
@@ -23,8 +25,10 @@ export const listQueues = readService({
     limit: limitField('queues'),
     after: omissible(name('after', 'the value of `next` in the previous page')),
   }),
-  read({ limit, after }, { queues: all }: QueueState, now) {
-    const names = [...all.byName.keys()].filter((one) => after == null || one > after).sort()
+  needs: NOTHING,
+  read({ limit, after }, { queues: all }: QueueState, now, rights) {
+    const isShown = (one: string): boolean => rights === undefined || allows(rights, 'read', one)
+    const names = [...all.byName.keys()].filter((one) => (after == null || one > after) && isShown(one)).sort()
     const page = names.slice(0, pageSize(limit))
     const queues = page.map((one) => viewQueue(all.byName.get(one)!, now))
     return { data: { queues, next: names.length > page.length ? page.at(-1)! : null, entries: all.entries } }
@@ -54,6 +58,7 @@ export const listJobs = readService({
     limit: limitField('jobs'),
     after: optional(0, Number.MAX_SAFE_INTEGER, 'only jobs with a higher number, such as `next` of the previous page'),
   }),
+  needs: ({ queue }) => ({ read: [queue] }),
   read(request, state: QueueState, now) {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
@@ -86,6 +91,7 @@ export const readJob = readService({
       wait_ms: waitField('until the job is done, dead or dropped'),
     })
     .refine(({ n, dedupe }) => (n == null) !== (dedupe == null), 'give either n or dedupe'),
+  needs: ({ queue }) => ({ read: [queue] }),
   read(request, state: QueueState, now) {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)

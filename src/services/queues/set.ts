@@ -82,16 +82,20 @@ function checkKeep(
   return policies.channels.size >= STORAGE_LIMITS.askedPolicies ? 'too_large' : null
 }
 
+const channelOf = ({ queue, channel }: Request, state: QueueState): string =>
+  state.channels.spelt(channel ?? findQueue(state, queue)?.channel.name ?? queue.normalize())
+
 export const setQueue = orderedService({
   name: 'queue.set',
   summary: 'Makes a queue and its channel, or changes the settings of a queue.',
   schema,
   log: QUEUES_LOG,
+  // Without a right for the channel, a key could read any channel through a queue of its own.
+  needs: (request, state: QueueState) => ({ manage: [request.queue, channelOf(request, state)] }),
   prepare(request, state: QueueState, { id, now }) {
     const queue = request.queue.normalize()
     const existing = findQueue(state, queue)
-    const wanted = request.channel ?? existing?.channel.name ?? queue
-    const channel = state.channels.find(wanted) ?? wanted
+    const channel = channelOf(request, state)
     if (isClosed(state.storage, QUEUES_LOG, { channel })) return CLOSED
     const code = check(state, existing, channel) ?? checkKeep(state, channel, request.keep_ms)
     if (code !== null) return { refusal: refuse(code, describe(code, request)) }

@@ -90,6 +90,7 @@ export const take = orderedService({
     busy: flag('whether the worker runs other jobs; it then gets none that must run alone'),
   }),
   log: QUEUES_LOG,
+  needs: ({ queue }) => ({ work: [queue] }),
   prepare(request, state: QueueState, { id, now }) {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
@@ -211,6 +212,7 @@ export const extend = orderedService({
   summary: 'Lets a lease begin anew, for a worker that needs more time.',
   schema: z.object({ queue: queueField, lease: leaseField }),
   log: QUEUES_LOG,
+  needs: ({ queue }) => ({ work: [queue] }),
   prepare(request, state: QueueState, { now }) {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)

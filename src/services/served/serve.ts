@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { type Data, isDeeper, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { isServedName, RECORDED, SERVE, SERVED_LIMITS, SERVED_NAME_FORM } from '../../protocol/served.ts'
-import { orderedService } from '../define.ts'
+import { NOTHING, orderedService } from '../define.ts'
 import { ANY_TYPE, checked, optional, optionalText } from '../schema.ts'
 import { findServed, type ServedState } from './state.ts'
 
@@ -66,6 +66,8 @@ export const serve = orderedService({
     last: z.boolean().nullish().describe('whether the worker takes no further calls'),
   }),
   log: 'services',
+  // The broker decides which key may serve a name.
+  needs: NOTHING,
   prepare(request, state: ServedState) {
     const { name } = request
     const known = findServed(state, name)

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { LIMITS } from '../../protocol/limits.ts'
 import { LIST_SERVED, SERVED_LIMITS, type ServedEntry } from '../../protocol/served.ts'
-import { readService } from '../define.ts'
+import { NOTHING, readService } from '../define.ts'
 import { optional, optionalText } from '../schema.ts'
 import type { ServedState } from './state.ts'
 
@@ -17,6 +17,7 @@ export const listServed = readService({
     after: optionalText(LIMITS.nameLength, 'the services after this name'),
   }),
   largeReplies: true,
+  needs: NOTHING,
   read({ limit, after }, { served }: ServedState) {
     const rest = served.filter(({ name }) => name > (after ?? ''))
     const page: (ServedEntry & { workers: number })[] = []

@@ -3,7 +3,7 @@ import { type TestContext, test } from 'node:test'
 import { createBackEnd } from '../../../src/broker/backend.ts'
 import { Dispatch } from '../../../src/broker/dispatch.ts'
 import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
-import { TAKES_WEAK_TOKENS } from '../../../src/protocol/served.ts'
+import { CHECKS_CALLERS } from '../../../src/protocol/caller.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
 import { waitFor } from '../../support/wait.ts'
 import { openPeer } from '../../support/zmtp.ts'
@@ -18,6 +18,7 @@ async function setUp(t: TestContext) {
     name: 'servers',
     url,
     toFrames: ({ body }) => [body],
+    limited: { is: ({ body }) => String(body) === 'limited', refuse: ({ body }) => replies.push(`refused ${body}`) },
     onReply: (frames) => replies.push(String(frames[0])),
     onClosed: (worker) => closed.push(worker),
     onWorkers() {},
@@ -141,10 +142,23 @@ test('full tokens are needed from when an old server connects until there are on
   const replaced = await work()
   replaced.close()
   assert.equal(await needsWith(0), true)
-  await work(TAKES_WEAK_TOKENS)
+  await work(CHECKS_CALLERS)
   assert.equal(await needsWith(1), false)
   const old = await work()
   assert.equal(await needsWith(2), true)
   old.close()
   assert.equal(await needsWith(1), false)
+})
+
+test("a limited key's request never goes to an old server, also after it has waited", async (t) => {
+  const { replies, send, work } = await setUp(t)
+  send('limited')
+  send('full')
+  const old = await work()
+  await waitFor(() => old.got.length > 0, 'the request of the full key')
+  assert.deepEqual([old.got, replies], [['full'], ['refused limited']])
+  const fresh = await work(CHECKS_CALLERS)
+  for (let i = 0; i < 4; i++) send('limited')
+  await waitFor(() => fresh.got.length === 4, 'all requests at the new server')
+  assert.deepEqual(old.got, ['full'])
 })

@@ -1,4 +1,5 @@
 /** The broker's `Served` without sockets: clients that keep what they get, and servers that record every name. */
+import { NO_CALLERS } from '../../../src/broker/callers.ts'
 import { type Connection, Served, type ServedOptions } from '../../../src/broker/served/served.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import { errorData } from '../../../src/protocol/errors.ts'
@@ -27,6 +28,7 @@ export function createBroker(whyNot: ServedOptions['whyNot'] = () => null) {
     served: new Served({
       boot: Buffer.alloc(8, 7),
       whyNot,
+      callers: NO_CALLERS,
       onWorkers() {},
       onBusy() {},
       toServers: (route, body) => toServers.push({ route, body }),

@@ -1,4 +1,5 @@
 /** Followers on a simulated log that loses, doubles and delays appends, with disks that lose what was not fsynced. */
+
 import assert from 'node:assert/strict'
 import { createRandom, type Random } from '../../../sim/random.ts'
 import { createFollower, firstCheckpoint, stepFollower } from '../../../src/core/log-engine/follower.ts'
@@ -18,6 +19,7 @@ import type { Outcome } from '../../../src/core/types.ts'
 import { createWindow } from '../../../src/core/writes/window.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Rank } from '../../../src/protocol/replica.ts'
+import type { Rights } from '../../../src/protocol/rights.ts'
 import type { Application } from '../../../src/protocol/service.ts'
 import { createApplication, withInternal } from '../../../src/services/index.ts'
 
@@ -128,9 +130,13 @@ export class Server {
     this.#step([{ type: 'disconnected' }])
   }
 
-  ask(service: string, id: string, data: Data, replyTo: OnReply = () => {}): void {
+  ask(service: string, id: string, data: Data, replyTo: OnReply = () => {}, rights?: Rights): void {
     this.#step([
-      { type: 'requests', time: this.#world.now, requests: [{ replyTo, service, id, data, clock: 0, stamp: 0 }] },
+      {
+        type: 'requests',
+        time: this.#world.now,
+        requests: [{ replyTo, service, id, data, clock: 0, stamp: 0, rights }],
+      },
     ])
   }
 

@@ -1,9 +1,11 @@
 /** The invariants of the log engine (src/core/log-engine/README.md). FOLLOWER_SEEDS=5000 runs more storms. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { firstCheckpoint } from '../../../src/core/log-engine/follower.ts'
 import type { Outcome } from '../../../src/core/types.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { NO_RIGHTS } from '../../../src/protocol/rights.ts'
 import { APP, linesIn, Server, World } from './follower-world.ts'
 
 const SEEDS = Number(process.env.FOLLOWER_SEEDS ?? 100)
@@ -207,6 +209,22 @@ test('L3: an accepted copy that reaches the log after a refusal of its id is a d
     lines.map(({ log, skipped }) => `${log} ${skipped}`),
     ['refusals already_exists', 'channels duplicate'],
   )
+})
+
+test("a limited key's take gets no jobs of another take with its id", () => {
+  const { world, first } = running()
+  for (const queue of ['secret', 'own']) first.ask('queue.set', queue, { queue })
+  world.run(1000)
+  first.ask('enqueue', 'job', { channel: 'secret', payload: 1 })
+  world.run(1000)
+  const answers: unknown[] = []
+  const note = (outcome: Outcome) =>
+    void answers.push('data' in outcome ? (outcome.data.jobs as unknown[]).length : resultOf(outcome))
+  first.ask('queue.take', 'same', { queue: 'secret' }, note)
+  first.ask('queue.take', 'same', { queue: 'own' }, note, NO_RIGHTS)
+  world.run(1000)
+  first.ask('queue.take', 'same', { queue: 'own' }, note, NO_RIGHTS)
+  assert.deepEqual(answers, ['unavailable', 1, 0])
 })
 
 test('without the log, the queue is bounded and every request is answered unavailable', () => {

@@ -11,8 +11,16 @@ const PATIENCE_MS = 60_000
 /** @returns `isCounted` is false while the queue may have more open jobs than it knows */
 export async function countOpen(client: Client, name: string): Promise<{ open: number; isCounted: boolean }> {
   const view = await readQueue(client, name)
-  if (view === undefined) return { open: 0, isCounted: true }
+  if (view === undefined) {
+    // The list lacks a queue that the key may not read. That must not pass for an empty one.
+    await client.call('queue.jobs', { queue: name, limit: 1 }).catch(ignoreNotFound)
+    return { open: 0, isCounted: true }
+  }
   return { open: view.waiting + view.delayed + view.leased + view.dead, isCounted: view.counted }
+}
+
+function ignoreNotFound(error: unknown): void {
+  if (!(error instanceof CallError && error.code === 'not_found')) throw error
 }
 
 /** Jobs that are added meanwhile stay. @returns how many were dropped */

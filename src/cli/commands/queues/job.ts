@@ -5,7 +5,7 @@ import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import type { JobStory } from '../../../services/queues/story.ts'
 import { withClient } from '../../cluster/session.ts'
-import { misuse } from '../../failure.ts'
+import { ignoreNoRight, misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, printTable } from '../../terminal/output.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { readQueue } from './list.ts'
@@ -35,8 +35,9 @@ export function addJob(program: Command): void {
       return withClient(async (client) => {
         const story = await client.call('queue.job', { queue, n, dedupe })
         if (json === true) return printJson(story)
-        const { items } = await client.call('history', { channel: story.channel, before: story.n + 1, limit: 1 })
-        const item = items.find((one) => one.n === story.n)
+        const asked = { channel: story.channel, before: story.n + 1, limit: 1 }
+        const page = await client.call('history', asked).catch(ignoreNoRight)
+        const item = page?.items.find((one) => one.n === story.n)
         printStory(story, item, story.behind !== undefined && (await readQueue(client, queue))?.serial === true)
       })
     })

@@ -1,7 +1,9 @@
 /** `compasso work`: runs a command for each job of a queue. */
+
 import type { Command } from 'commander'
-import { type Job, JobError } from '../../../client/client.ts'
+import { CallError, type Client, type Job, JobError } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
+import { loadConfig } from '../../../platform/config/config.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { parsePayload } from '../../../protocol/msgpack/json-input.ts'
@@ -12,6 +14,7 @@ import { ChildError, TooMuchOutput } from '../../child/run.ts'
 import { Runner } from '../../child/runner.ts'
 import { wholeBetween } from '../../cluster/numbers.ts'
 import { withClient } from '../../cluster/session.ts'
+import { ignoreNoRight } from '../../failure.ts'
 import { say } from '../../terminal/output.ts'
 
 type Options = { concurrency: number; name?: string; send?: string }
@@ -50,8 +53,10 @@ async function work(queue: string, command: string[], { concurrency, name, send 
   const runner = new Runner(command, 'job')
   // A wrong name would otherwise show only later, or fail every job.
   await withClient(async (client) => {
-    await client.call('queue.jobs', { queue, limit: 1 })
-    if (send !== undefined) await client.call('history', { channel: send, limit: 1 })
+    await client.call('queue.jobs', { queue, limit: 1 }).catch(ignoreNoRight)
+    if (send === undefined) return
+    await client.call('history', { channel: send, limit: 1 }).catch(ignoreNoRight)
+    if (loadConfig().keyFile !== null) await checkRightToSend(client, queue, send)
   })
   const handle = async (job: Job): Promise<unknown> => {
     const result = await run(runner, job)
@@ -71,6 +76,14 @@ async function work(queue: string, command: string[], { concurrency, name, send 
     },
     { quiet: true, anonymous: true },
   )
+}
+
+/** Rights are checked first, so a request for a lease that cannot exist asks for them without any effect. */
+async function checkRightToSend(client: Client, queue: string, channel: string): Promise<void> {
+  const request = { queue, lease: Number.MAX_SAFE_INTEGER, released: [1], send: [{ channel, payload: null }] }
+  await client.call('queue.finish', request).catch((error: unknown) => {
+    if (!(error instanceof CallError && error.code === 'lease_lost')) throw error
+  })
 }
 
 async function run(

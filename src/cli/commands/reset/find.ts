@@ -29,7 +29,7 @@ const OF_SERVER = [
   /^(?:private\/)?damaged-\d{4}-\d\d-\d\dT[\d-]+Z(?:-\d+)?$/,
 ]
 const OF_REF = /^ref_servers\.json(?:\.new)?$/
-const OF_KEYS = /^(?:cluster\.json(?:\.[0-9a-f]{16})?|clients\/[0-9a-f]{64}\.json(?:\.new)?)$/
+const OF_KEYS = /^(?:cluster\.json(?:\.[0-9a-f]{16})?|(?:clients|limited)\/[0-9a-f]{64}\.json(?:\.new)?)$/
 
 /** The folders of servers and of ref. @param logs the names of the public files that the services write */
 export async function findData(dataDir: string, logs: readonly string[]): Promise<Folder[]> {
@@ -42,7 +42,7 @@ export async function findData(dataDir: string, logs: readonly string[]): Promis
 /** @param isBesideData whether the rest of a cluster was found, so that even a damaged key is known to be Compasso's */
 export async function findKeys(path: string, isBesideData: boolean): Promise<Folder | null> {
   if (!isBesideData && parseClusterKey(await textOf(join(path, 'cluster.json'))) === null) return null
-  const keys = await sort(path, ['clients'], (name) => OF_KEYS.test(name))
+  const keys = await sort(path, ['clients', 'limited'], (name) => OF_KEYS.test(name))
   return keys.own.length > 0 ? keys : null
 }
 

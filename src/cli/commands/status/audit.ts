@@ -11,6 +11,9 @@ const LIMIT_MS = 2000
 const WORDS: Readonly<Record<AuditEvent, string>> = {
   key_refused: 'refused keys',
   key_changed: 'key changes',
+  right_refused: 'requests without the right',
+  queue_deleted: 'deleted queues',
+  jobs_dropped: 'drops of jobs',
   login_failed: 'failed logins',
   password_changed: 'password changes',
   token_refused: 'refused tokens',
@@ -26,7 +29,8 @@ export type AuditCounts = Record<AuditEvent, number>
 export async function readAudit(config: Config): Promise<AuditCounts | null> {
   const token = config.access === 'keys' ? findMonitoringToken(config) : undefined
   const counts = await getJson(`${gatewayUrl(config)}/audit`, LIMIT_MS, token).catch(() => null)
-  return isMap(counts) && EVENTS.every((event) => typeof counts[event] === 'number') ? (counts as AuditCounts) : null
+  // The console of an older release lacks some events.
+  return isMap(counts) && EVENTS.some((event) => typeof counts[event] === 'number') ? (counts as AuditCounts) : null
 }
 
 /** One line, or none if nothing has happened. */

@@ -1,0 +1,51 @@
+/** The options with which `keys add` and `keys set` limit a key. */
+import { type Command, InvalidArgumentError } from 'commander'
+import { shellWord } from '../../../platform/text/shell.ts'
+import {
+  countPatterns,
+  KEY_LIMITS,
+  NO_RIGHTS,
+  RIGHTS,
+  type Right,
+  type Rights,
+  whyNoPattern,
+} from '../../../protocol/rights.ts'
+import { misuse } from '../../failure.ts'
+
+export type RightsOptions = Partial<Record<Right, string[]>>
+
+const DESCRIPTIONS: Readonly<Record<Right, string>> = {
+  send: 'it may publish and enqueue to these channels, and call these RPC workers',
+  work: 'it may take and finish the jobs of these queues',
+  read: 'it may list and read these channels and queues',
+  manage: 'it may make these channels, and make, change and delete these queues',
+}
+
+export const PATTERNS_HELP = `
+A pattern is a name, or the beginning of names followed by *; put that in quotes. Each option can be repeated.
+A key with any of --send, --work, --read and --manage has only these rights.`
+
+export function withRightsOptions(command: Command): Command {
+  for (const right of RIGHTS) command.option(`--${right} <pattern>`, DESCRIPTIONS[right], addPattern)
+  return command
+}
+
+function addPattern(text: string, earlier: string[] = []): string[] {
+  const pattern = text.normalize()
+  const wrong = whyNoPattern(pattern)
+  if (wrong !== null) throw new InvalidArgumentError(wrong)
+  return earlier.includes(pattern) ? earlier : [...earlier, pattern]
+}
+
+/** @returns undefined if no option names a right */
+export function rightsOf(options: RightsOptions): Rights | undefined {
+  const rights = { ...NO_RIGHTS }
+  for (const right of RIGHTS) rights[right] = options[right] ?? []
+  const count = countPatterns(rights)
+  if (count > KEY_LIMITS.patterns) throw misuse(`a key may have at most ${KEY_LIMITS.patterns} patterns, got ${count}`)
+  return count === 0 ? undefined : rights
+}
+
+/** The rights as options, which a person can paste into `keys set`. */
+export const showRights = (rights: Rights): string =>
+  RIGHTS.flatMap((right) => rights[right].map((pattern) => `--${right} ${shellWord(pattern)}`)).join(' ')

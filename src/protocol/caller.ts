@@ -1,0 +1,38 @@
+/**
+ * The frame in which a broker tells a server with which key a request came: `[key, rights]`. It stands directly before
+ * the stamp, which says that it is there (stamp.ts). Clients choose the frames of their route but never the stamp, so
+ * they can neither forge it nor leave it out.
+ */
+import { encode, tryDecode } from './msgpack/codec.ts'
+import { type Caller, KEY_LIMITS, NO_RIGHTS, readRights } from './rights.ts'
+
+/**
+ * The ZMTP identity with which a server tells a broker that it enforces rights and accepts weak tokens. It is part of
+ * the handshake, so the broker knows before the first request. A broker that does not look for it ignores it, as every
+ * DEALER does.
+ */
+export const CHECKS_CALLERS = 'checks-callers'
+
+const UNREADABLE: Caller = { key: '(unreadable)', rights: NO_RIGHTS }
+
+export const writeCaller = ({ key, rights }: Caller): Buffer => encode([key, rights])
+
+/** @returns a function that reads such frames, and remembers them. A frame that it cannot read has no rights. */
+export function createCallerReader(): (frame: Buffer) => Caller {
+  const known = new Map<string, Caller>()
+  return (frame) => {
+    const bytes = frame.toString('latin1')
+    if (!known.has(bytes)) {
+      if (known.size > KEY_LIMITS.keys) known.clear()
+      known.set(bytes, readCaller(frame))
+    }
+    return known.get(bytes)!
+  }
+}
+
+function readCaller(frame: Buffer): Caller {
+  const value = tryDecode(frame)
+  if (!Array.isArray(value) || typeof value[0] !== 'string') return UNREADABLE
+  const [key, rights] = value
+  return { key, rights: rights === null ? null : (readRights(rights) ?? NO_RIGHTS) }
+}

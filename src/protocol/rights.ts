@@ -1,0 +1,61 @@
+/** The rights of a limited key. services/rights.ts holds each request against them; docs/security.md is for users. */
+import { isMap } from './envelope.ts'
+import { quote, type Refusal, refuse } from './errors.ts'
+import { checkName } from './names.ts'
+
+export const RIGHTS = ['send', 'work', 'read', 'manage'] as const
+
+export type Right = (typeof RIGHTS)[number]
+
+/** For each right, its patterns in NFC. A pattern is a name, or the beginning of names followed by `*`. */
+export type Rights = Readonly<Record<Right, readonly string[]>>
+
+/** What a request needs: for each right, the names of channels, queues or services. `{}` lets every key pass. */
+export type Needs = { readonly [One in Right]?: readonly string[] }
+
+/** The key with which a request came. `rights` is null if it has all. */
+export type Caller = { readonly key: string; readonly rights: Rights | null }
+
+/** The most keys of a cluster, and the most patterns of one key, for all its rights together. */
+export const KEY_LIMITS = { keys: 1000, patterns: 100 } as const
+
+export const NO_RIGHTS: Rights = { send: [], work: [], read: [], manage: [] }
+
+export function allows(rights: Rights, right: Right, name: string): boolean {
+  const usual = name.normalize()
+  return rights[right].some((one) => (one.endsWith('*') ? usual.startsWith(one.slice(0, -1)) : usual === one))
+}
+
+/** @returns the refusal for the first need that the key lacks, or null */
+export function refuseLacking({ key, rights }: Caller, needs: Needs): Refusal | null {
+  if (rights === null) return null
+  for (const right of RIGHTS) {
+    const name = needs[right]?.find((one) => !allows(rights, right, one))
+    if (name !== undefined) return noRight(`key ${key} lacks the right --${right} for ${JSON.stringify(name)}`)
+  }
+  return null
+}
+
+export const noRight = (description: string): Refusal => refuse('unauthorised', description, 'no_right')
+
+/** Why a text is not a pattern, or null. */
+export function whyNoPattern(text: string): string | null {
+  if (text === '*') return null
+  const name = text.endsWith('*') ? text.slice(0, -1) : text
+  if (name.includes('*')) return `a pattern may have * only at its end, got ${quote(text)}`
+  if (text !== text.trim()) return `a pattern must not begin or end with a space, got ${quote(text)}`
+  return checkName(name, 'a pattern')?.description ?? null
+}
+
+export const countPatterns = (rights: Rights): number => RIGHTS.reduce((sum, right) => sum + rights[right].length, 0)
+
+/** @returns null unless the value has exactly the known rights, with valid patterns */
+export function readRights(value: unknown): Rights | null {
+  const isPattern = (one: unknown): boolean => typeof one === 'string' && whyNoPattern(one) === null
+  const isList = (list: unknown): boolean => Array.isArray(list) && list.every(isPattern)
+  if (!isMap(value) || Object.keys(value).length !== RIGHTS.length) return null
+  if (!RIGHTS.every((right) => isList(value[right]))) return null
+  const rights = { ...(value as Rights) }
+  for (const right of RIGHTS) rights[right] = rights[right].map((pattern) => pattern.normalize())
+  return countPatterns(rights) > KEY_LIMITS.patterns ? null : rights
+}

@@ -1,0 +1,31 @@
+/** Decides whether a key may make a request. Each service declares its `needs`, and this is the only reader of them. */
+import type { Data } from '../protocol/envelope.ts'
+import { type Refusal, refuse } from '../protocol/errors.ts'
+import { type Caller, noRight, refuseLacking } from '../protocol/rights.ts'
+import { type Application, checkRequest, firstLine } from '../protocol/service.ts'
+import type { State } from './index.ts'
+import { findServed } from './served/state.ts'
+
+/**
+ * The needs come from the request as its schema has read it, so every name of a field counts.
+ * @param name the name under which the service was called
+ * @returns null if the request may go on
+ */
+export function checkRights(app: Application, caller: Caller, name: string, data: Data, state: State): Refusal | null {
+  if (caller.rights === null) return null
+  const service = app.services.get(name)
+  // A broker that has workers for this name checks the same. Any other name is refused as unknown.
+  if (service === undefined)
+    return findServed(state, name) === undefined ? null : refuseLacking(caller, { send: [name] })
+  const notForLimited = (): Refusal =>
+    noRight(`key ${caller.key} is limited, and this request to ${name} needs all rights`)
+  if (service.needs === undefined) return notForLimited()
+  const checked = checkRequest(service.schema, data)
+  if ('refusal' in checked) return checked.refusal
+  try {
+    const needs = service.needs(checked.request, state)
+    return needs === null ? notForLimited() : refuseLacking(caller, needs)
+  } catch (error) {
+    return refuse('internal', `service ${name} failed: ${firstLine(error)}`)
+  }
+}

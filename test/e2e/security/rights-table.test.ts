@@ -1,0 +1,125 @@
+/** For each service, each right and each way in: a limited key is allowed or refused as docs/security.md says. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { Dealer } from 'zeromq'
+import { connect, type Data } from '../../../src/client/client.ts'
+import { readKeyFile } from '../../../src/platform/keys/key-file.ts'
+import { curveOptions } from '../../../src/platform/net/libzmq/sockets.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
+import { RIGHTS, type Right } from '../../../src/protocol/rights.ts'
+import { createApplication } from '../../../src/services/index.ts'
+import type { Cluster } from '../../support/cluster.ts'
+import { onEachEngine } from '../../support/engines.ts'
+import { makeKey } from '../../support/limited.ts'
+import { leftToSoak } from '../../support/soak.ts'
+import { root } from '../processes/broker-harness.ts'
+
+/** A valid request of each service that a right opens. All name the channel or queue `mine`. */
+const REQUESTS: Record<string, Data> = {
+  publish: { user: 'ana', channel: 'mine', message: 'olá' },
+  enqueue: { channel: 'mine', payload: 1 },
+  'queue.take': { queue: 'mine' },
+  'queue.extend': { queue: 'mine', lease: 1 },
+  'queue.finish': { queue: 'mine', lease: 1, released: [1] },
+  history: { channel: 'mine', limit: 1 },
+  get_history: { name: 'mine', limit: 1 },
+  'queue.jobs': { queue: 'mine', limit: 1 },
+  'queue.job': { queue: 'mine', n: 1 },
+  channel: { name: 'mine' },
+  'queue.set': { queue: 'mine' },
+  'queue.retry': { queue: 'mine', jobs: [1] },
+  'queue.drop': { queue: 'mine', jobs: [1] },
+  'queue.delete': { queue: 'mine-too' },
+}
+const FOR_ALL = ['channels', 'queues', 'services', 'serve', 'sum', 'mean', 'search', 'info', 'catalog']
+const FOR_FULL_KEYS = [
+  ...['login', 'account', 'account.erase', 'erasure', 'users', 'online', 'message', 'private_history', 'publications'],
+  ...['playlist.create', 'playlist.delete', 'playlist.add', 'playlist.remove', 'playlist.list', 'playlist.get'],
+  ...['profile.set', 'profile.get', 'play', 'plays', 'top'],
+]
+
+const manual = readFileSync(join(root, 'docs/security.md'), 'utf8')
+const rightOf = (service: string): Right | undefined =>
+  RIGHTS.find((right) => new RegExp(`^\\| \`--${right}\` .*\`${service}\``, 'm').test(manual))
+
+const services = [...createApplication().services].map(([called, { name }]) => ({ called, name }))
+const everything = (pattern: string) => Object.fromEntries(RIGHTS.map((right) => [right, [pattern]]))
+/** By the key's name: its rights, and those of them that cover `mine`. */
+const KEYS: [name: string, rights: object | null, covering: readonly Right[]][] = [
+  ...RIGHTS.map((right): [string, object, Right[]] => [`only-${right}`, { [right]: ['mine*'] }, [right]]),
+  ['neighbour', everything('min'), []],
+  ['wildcard', everything('*'), RIGHTS],
+  ['full', null, RIGHTS],
+]
+
+let cluster: Cluster
+const closing: (() => unknown)[] = []
+after(() => Promise.all(closing.map((close) => close())))
+
+/** Each way returns the data of all replies to a request. */
+function waysOf(key: string): Record<string, (service: string, data: Data) => Promise<Data[]>> {
+  const { broker, credentials } = readKeyFile(key)
+  const client = connect({ key })
+  const socket = new Dealer({ linger: 0, receiveTimeout: 30_000, ...curveOptions(credentials) })
+  socket.connect(broker[0]!)
+  closing.push(
+    () => client.close(0),
+    () => socket.close(),
+  )
+  const exchange = async (body: Uint8Array | string, read: (reply: Buffer) => unknown): Promise<Data[]> => {
+    for (;;) {
+      await socket.send(['', body])
+      const replies = ([read((await socket.receive()).at(-1)!)].flat() as { data: Data }[]).map(({ data }) => data)
+      if (!replies.some(({ retriable }) => retriable)) return replies
+    }
+  }
+  const envelope = (service: string, data: Data) => ({ service, id: crypto.randomUUID(), data })
+  return {
+    library: async (service, data) => [
+      await client.call(service, data, { deadlineMs: 60_000 }).catch((error) => error),
+    ],
+    JSON: (service, data) => exchange(JSON.stringify({ service, data }), (reply) => JSON.parse(String(reply))),
+    // So many publications take the fast path.
+    batch(service, data) {
+      const envelopes = Array.from({ length: service === 'publish' ? 40 : 2 }, () => envelope(service, data))
+      return exchange(encode(envelopes), decode)
+    },
+  }
+}
+
+test('every service is open to all keys, needs a documented right, or needs a full key', () => {
+  for (const { name } of services) {
+    const kinds = [rightOf(name) !== undefined, FOR_ALL.includes(name), FOR_FULL_KEYS.includes(name)]
+    assert.equal(kinds.filter(Boolean).length, 1, `declare what ${name} needs, and document it`)
+  }
+})
+
+const prepare = async (started: Cluster): Promise<void> => {
+  cluster = started
+  const client = connect({ key: makeKey(cluster.config, 'operator', null) })
+  await client.call('queue.set', { queue: 'mine' }, { deadlineMs: 60_000 })
+  await client.close()
+}
+
+onEachEngine({ prepare, env: { ACCESS: 'keys' }, skipsLogs: leftToSoak }, () => {
+  for (const [key, rights, covering] of KEYS)
+    test(`the key ${key} is allowed exactly what the manual says`, async () => {
+      for (const [way, ask] of Object.entries(waysOf(makeKey(cluster.config, key, rights)))) {
+        for (const { called, name } of services) {
+          const right = rightOf(name)
+          const isAllowed = rights === null || FOR_ALL.includes(name) || covering.includes(right!)
+          for (const { code, reason, description } of await ask(called, REQUESTS[name] ?? {})) {
+            const what = `${called} as ${way}: ${description}`
+            assert.equal(reason !== 'no_right', isAllowed, what)
+            if (right !== undefined) assert.notEqual(code, 'bad_request', what)
+            if (isAllowed) continue
+            assert.equal(code, 'unauthorised', what)
+            const names = right === undefined ? `is limited.* ${called} ` : `lacks the right --${right} for "mine`
+            assert.match(String(description), new RegExp(`^key ${key} ${names}`))
+          }
+        }
+      }
+    })
+})

@@ -1,0 +1,238 @@
+/** Limited keys as people and programs meet them. rights-table.test.ts goes through all services. */
+import assert from 'node:assert/strict'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, type TestContext, test } from 'node:test'
+import { type Client, connect } from '../../../src/client/client.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { compasso, startCommand } from '../../support/command.ts'
+import { makeKey } from '../../support/limited.ts'
+import { runPython } from '../../support/python.ts'
+import { CHECKOUT, packageIsMissing } from '../../support/python-package.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'compasso-rights-'))
+const SETTINGS = { ACCESS: 'keys', BROKER_ROUTES: 'mean=5566' }
+const PLUGIN = `export const plugin = ({ z, statelessService }) => {
+  const service = (name, more) =>
+    statelessService({ name, summary: 'Greets.', schema: z.object({ to: z.string() }), answer: () => ({ data: {} }), ...more })
+  return { services: [
+    service('silent'),
+    service('greet', { needs: ({ to }) => ({ send: [to] }) }),
+    service('misspelt', { needs: ({ to }) => ({ sned: [to] }) }),
+    service('late', { needs: async ({ to }) => ({ send: [to] }) }),
+  ] }
+}`
+const NO_RIGHT = { code: 'unauthorised', reason: 'no_right' }
+let cluster: Cluster
+let operator: Client
+
+const asOperator = (...words: string[]) =>
+  compasso(words, { ...SETTINGS, DATA_DIR: cluster.dataDir, PORT_OFFSET: String(cluster.portOffset) })
+
+function connectAs(t: TestContext, ...key: [name: string, rights: object | null, serves?: string]): Client {
+  const client = connect({ key: makeKey(cluster.config, ...key) })
+  t.after(() => client.close(0))
+  return client
+}
+
+const audited = (event: string): string[] =>
+  cluster.records().flatMap(({ audit, msg }) => (audit === event ? String(msg) : []))
+
+before(async () => {
+  writeFileSync(join(folder, 'greetings.mjs'), PLUGIN)
+  cluster = await startCluster({ env: { ...SETTINGS, SERVICES_DIR: folder } })
+  await cluster.ready
+  operator = connect({ key: makeKey(cluster.config, 'operator', null) })
+  for (const queue of ['orders.new', 'payroll', 'orders.paid', 'café', 'emails'])
+    await operator.call('queue.set', { queue }, { deadlineMs: 60_000 })
+})
+after(async () => {
+  await operator?.close(0)
+  await cluster?.stop()
+  rmSync(folder, { recursive: true })
+})
+
+test('keys add limits a key, keys list shows that, and keys set changes it for an open connection', async (t) => {
+  const file = join(folder, 'shop.key')
+  const added = await asOperator('keys', 'add', 'shop', '-o', file, '--send', 'orders.*', '--send', 'emails')
+  assert.deepEqual([added.code, added.errors], [0, ''])
+  assert.match(
+    (await asOperator('keys', 'list')).out,
+    /shop +\w{8} +a client, only --send 'orders\.\*' --send emails\n/,
+  )
+  const shop = connect({ key: file })
+  t.after(() => shop.close(0))
+  const maySend = (channel: string) =>
+    shop.call('publish', { user: 'ana', channel, message: 'olá' }).then(Boolean, ({ reason }) => {
+      assert.equal(reason, 'no_right')
+      return false
+    })
+  assert.deepEqual([await maySend('orders.paid'), await maySend('payroll')], [true, false])
+  const refused = await compasso(['enqueue', 'payroll', '1'], { KEY_FILE: file })
+  assert.match(refused.errors, /key shop lacks the right --send for "payroll" — .* keys set\n/)
+
+  assert.equal((await asOperator('keys', 'set', 'shop', '--all')).out, 'the key of shop has all rights\n')
+  await waitFor(() => shop.call('users', {}).catch(() => false), 'all rights')
+  assert.equal((await asOperator('keys', 'set', 'shop', '--read', 'emails')).code, 0)
+  await waitFor(async () => !(await maySend('orders.paid')), 'the narrower rights')
+  assert.ok(audited('key_changed').some((line) => line.endsWith('of shop was changed')))
+})
+
+test('wrong rights get a clear error, and make no key', async () => {
+  const file = join(folder, 'wrong.key')
+  const many = Array.from({ length: 101 }, (_, i) => ['--read', `channel-${i}`]).flat()
+  const cases: [string[], RegExp][] = [
+    [['--send', '*.new'], /a pattern may have \* only at its end, got "\*\.new"/],
+    [['--work', ''], /a pattern must have 1 to 64 characters/],
+    [many, /at most 100 patterns, got 101/],
+    [['--worker', 'mean', '--send', 'a'], /takes no rights/],
+  ]
+  for (const [words, error] of cases)
+    assert.match((await asOperator('keys', 'add', 'wrong', '-o', file, ...words)).errors, error)
+  assert.ok(!existsSync(file))
+  assert.match((await asOperator('keys', 'set', 'operator')).errors, /give either --all, or the rights/)
+})
+
+test('lists show only what a key may read, on every page', async (t) => {
+  const reader = connectAs(t, 'reader', { read: ['orders.*'], work: ['payroll'] })
+  const first = await reader.call('channels', { limit: 1 })
+  const second = await reader.call('channels', { after: first.next })
+  assert.deepEqual([first.channels, second.channels, second.next], [['orders.new'], ['orders.paid'], null])
+  await assert.rejects(reader.call('channels', { after: 'payroll' }), { code: 'unknown_channel' })
+  const { queues } = await reader.call('queues', {})
+  assert.deepEqual(
+    queues.map(({ queue }) => queue),
+    ['orders.new', 'orders.paid'],
+  )
+  assert.equal((await operator.call('channels', {})).channels.length, 5)
+})
+
+test('a right holds for every spelling of a name, and no spelling widens it', async (t) => {
+  const speller = connectAs(t, 'speller', { send: ['café', 'payroll *'], read: ['cafe*'] })
+  await speller.call('enqueue', { channel: 'cafe\u0301', payload: 1 })
+  await speller.call('publish', { user: 'ana', channel: 'caf\u200bé', message: 'olá' })
+  await assert.rejects(speller.call('enqueue', { channel: 'payroll \u200b', payload: 1 }), NO_RIGHT)
+  await assert.rejects(speller.call('publish', { channel: 'payroll \u200b', payload: 1 }), NO_RIGHT)
+  await assert.rejects(speller.call('history', { channel: 'cafe\u0301' }), NO_RIGHT)
+  await assert.rejects(speller.call('queue.jobs', { queue: 'cafe\u0301' }), NO_RIGHT)
+})
+
+test('no right opens direct messages, the proxy, or a channel through a queue of its own', async (t) => {
+  const spy = connectAs(t, 'spy', { read: ['*'], manage: ['spy*'], work: ['spy*'] })
+  await assert.rejects(spy.call('history', { user: 'ana' }), NO_RIGHT)
+  await assert.rejects(spy.call('queue.set', { queue: 'spy', channel: 'payroll' }), NO_RIGHT)
+  await operator.call('queue.set', { queue: 'spy-given', channel: 'payroll' })
+  await assert.rejects(spy.call('queue.set', { queue: 'spy-given', limit: 1 }), NO_RIGHT)
+  await operator.call('queue.delete', { queue: 'spy-given' })
+  const heard: unknown[] = []
+  void (async () => {
+    for await (const { message } of spy.subscribe('emails')) heard.push(message)
+  })()
+  await waitFor(() => audited('key_refused').some((line) => line.includes('is limited')), 'the proxy to refuse')
+  const ordered = spy.subscribe('emails', { from: 'last' })
+  await ordered.ready
+  await operator.call('publish', { user: 'ana', channel: 'emails', message: 'olá' })
+  assert.equal((await ordered[Symbol.asyncIterator]().next()).value.message, 'olá')
+  assert.deepEqual(heard, [])
+})
+
+test('a follow-up without the right kills only its own job', async (t) => {
+  await operator.call('queue.set', { queue: 'steps' })
+  const worker = connectAs(t, 'stepper', { work: ['steps'], send: ['orders.paid'] })
+  const jobs = ['orders.paid', 'payroll'].map((payload) => operator.call('enqueue', { channel: 'steps', payload }))
+  const [good, bad] = await Promise.all(jobs)
+  worker.work<string>('steps', { concurrency: 2, onError() {} }, (job) => void job.send(job.payload, 'next'))
+  await operator.result('steps', good!.n)
+  await assert.rejects(operator.result('steps', bad!.n), /key stepper lacks the right --send for "payroll"/)
+  assert.deepEqual((await operator.call('history', { channel: 'payroll' })).items, [])
+})
+
+test('so it does in Python', { skip: packageIsMissing() }, async () => {
+  await operator.call('queue.set', { queue: 'snakes' })
+  const key = makeKey(cluster.config, 'python', { work: ['snakes'], read: ['snakes'] })
+  const { n } = await operator.call('enqueue', { channel: 'snakes', payload: 1 })
+  const program = `import sys, threading
+sys.path.insert(0, ${JSON.stringify(join(CHECKOUT, 'clients/python'))})
+import compasso
+client = compasso.Client(key=${JSON.stringify(key)})
+threading.Thread(target=lambda: client.work("snakes", lambda job: job.send("payroll", 1)), daemon=True).start()
+try:
+    client.result("snakes", ${n}, deadline_ms=30_000)
+except compasso.CallError as error:
+    print(error)`
+  const { stdout, stderr } = await runPython(['-c', program])
+  assert.match(stdout, /key python lacks the right --send for "payroll"/, stderr)
+})
+
+test('a take that waits gets no job once its key has lost the right', async (t) => {
+  await operator.call('queue.set', { queue: 'slow' })
+  const waiter = connectAs(t, 'waiter', { work: ['slow'] })
+  await waiter.call('queue.take', { queue: 'slow' })
+  const refused = assert.rejects(waiter.call('queue.take', { queue: 'slow', wait_ms: 30_000 }), NO_RIGHT)
+  await asOperator('keys', 'set', 'waiter', '--work', 'other')
+  await waitFor(() => waiter.call('queue.take', { queue: 'slow' }).then(() => false, Boolean), 'the change')
+  await operator.call('enqueue', { channel: 'slow', payload: 1 })
+  await refused
+})
+
+test("the id of another key's take gives none of its jobs", async (t) => {
+  for (const queue of ['secret', 'own']) await operator.call('queue.set', { queue })
+  const thief = connectAs(t, 'thief', { work: ['own'] })
+  await operator.call('enqueue', { channel: 'secret', payload: 'salary' })
+  assert.equal((await operator.call('queue.take', { queue: 'secret' }, { id: 'guessed' })).jobs.length, 1)
+  assert.deepEqual((await thief.call('queue.take', { queue: 'own' }, { id: 'guessed' })).jobs, [])
+})
+
+test('calls to workers need --send, and a limited key gets no reply that was meant for another', async (t) => {
+  let calls = 0
+  const serving = connectAs(t, 'resizer', { read: ['emails'] }, 'resize').serve('resize', {}, () => ++calls)
+  await serving.ready
+  const [caller, stranger] = [connectAs(t, 'caller', { send: ['resize'] }), connectAs(t, 'stranger', { send: ['x'] })]
+  assert.equal((await operator.call('resize', {}, { id: 'same' })).result, 1)
+  assert.equal((await caller.call('resize', {}, { id: 'same' })).result, 2)
+  // In one batch, the broker refuses the first, and the servers the second.
+  const batch = [stranger.call('resize', {}), stranger.call('enqueue', { channel: 'payroll', payload: 1 })]
+  await Promise.all(batch.map((call) => assert.rejects(call, NO_RIGHT)))
+  await assert.rejects(stranger.call('mean', { values: [1] }), NO_RIGHT)
+  await serving.stop()
+  await assert.rejects(stranger.call('resize', {}), NO_RIGHT)
+  assert.equal(calls, 2)
+})
+
+test('a plug-in is open to a limited key only as far as it declares', async (t) => {
+  const greeter = connectAs(t, 'greeter', { send: ['ana', 'silent'] })
+  await greeter.call('greet', { to: 'ana' })
+  await assert.rejects(greeter.call('greet', { to: 'rui' }), NO_RIGHT)
+  await assert.rejects(greeter.call('silent', { to: 'ana' }), NO_RIGHT)
+  for (const service of ['misspelt', 'late'])
+    await assert.rejects(greeter.call(service, { to: 'rui' }), { code: 'internal', description: /needs must return/ })
+  await operator.call('silent', { to: 'ana' })
+})
+
+test('the commands work with the rights for their task, and delete no queue unseen', async (t) => {
+  await operator.call('queue.set', { queue: 'shell' })
+  const [first, second] = await Promise.all(
+    [1, 2].map((payload) => operator.call('enqueue', { channel: 'shell', payload })),
+  )
+  const manager = { KEY_FILE: makeKey(cluster.config, 'manager', { manage: ['shell'] }) }
+  assert.match((await compasso(['queue', 'delete', 'shell'], manager)).errors, /lacks the right --read for "shell"/)
+  assert.equal((await compasso(['queue', 'drop', 'shell', String(first!.n)], manager)).code, 0)
+  const cat = { KEY_FILE: makeKey(cluster.config, 'cat', { work: ['shell'], send: ['emails'] }) }
+  const mistaken = await compasso(['work', 'shell', '--send', 'payroll', '--', 'cat'], cat)
+  assert.match(mistaken.errors, /lacks the right --send for "payroll"/)
+  const worker = startCommand(['work', 'shell', '--send', 'emails', '--', 'cat'], cat)
+  t.after(() => worker.child.kill('SIGKILL'))
+  assert.equal(await operator.result('shell', second!.n), 2)
+  assert.equal((await compasso(['queue', 'delete', 'shell', '--yes'], manager)).code, 0)
+  await waitFor(() => audited('queue_deleted').includes('key manager deleted queue "shell"'), 'the record')
+  assert.ok(audited('jobs_dropped').includes('key manager dropped 1 job of queue "shell"'))
+})
+
+test('a flood of refusals fills few lines, and hides no other key', async (t) => {
+  const [noisy, quiet] = [connectAs(t, 'noisy', { send: ['x'] }), connectAs(t, 'quiet', { send: ['x'] })]
+  await Promise.all(Array.from({ length: 1000 }, () => assert.rejects(noisy.call('users', {}), NO_RIGHT)))
+  await assert.rejects(quiet.call('users', {}), NO_RIGHT)
+  await waitFor(() => audited('right_refused').some((line) => line.includes('key quiet')), 'the record')
+  assert.ok(audited('right_refused').filter((line) => line.includes('key noisy')).length <= 30)
+})
