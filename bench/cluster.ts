@@ -37,18 +37,18 @@ const OTHERS = ['ref', 'broker', 'proxy', 'console']
 /** The cluster counts as whole until `ref` has noticed a kill, ms. */
 const NOTICE_MS = 500
 
-/**
- * @param root a compiled checkout of the version
- * @param log the log that the servers follow. Its nodes count as processes of the cluster.
- */
-export async function createCluster(name: string, root: string, servers: number, log?: TestLog): Promise<Cluster> {
+/** `root` is a compiled checkout. With `key`, the cluster has ACCESS=keys, and the load uses such a key. */
+export type Version = { name: string; root: string; key?: 'limited' | 'full' }
+
+/** @param log the log that the servers follow. Its nodes count as processes of the cluster. */
+export async function createCluster({ name, root, key }: Version, servers: number, log?: TestLog): Promise<Cluster> {
   const dataDir = mkdtempSync(join(tmpdir(), 'compasso-bench-'))
   atEnd(() => rmSync(dataDir, { recursive: true, force: true }))
   const portOffset = await freeOffset({ REPLICAS: String(servers), BOTS: '0' })
   const at = (port: number): string => `tcp://127.0.0.1:${port + portOffset}`
   const names = Array.from({ length: servers }, (_, i) => `server-${i + 1}`)
   const nodes = Object.fromEntries(log?.nodes.map((node, index) => [`${name}-${index + 1}`, node.pid()]) ?? [])
-  const env = { LOG_LEVEL: 'info', LOG_URL: log?.url ?? '' }
+  const env = { LOG_LEVEL: 'info', LOG_URL: log?.url ?? '', ...(key && { ACCESS: 'keys' }) }
   /** Null while the cluster is stopped. */
   let launched: Launched | null = null
   const stop = async (): Promise<void> => {
@@ -84,6 +84,7 @@ export async function createCluster(name: string, root: string, servers: number,
       proxy: at(PORTS.proxyOut),
       proxyIn: at(PORTS.proxyIn),
       keysDir: join(dataDir, 'keys'),
+      key,
     },
     dataDir,
     servers: names,

@@ -3,13 +3,12 @@
 import { connect } from '../src/client/client.ts'
 import { ENGINES, type TestLog } from '../test/support/engines.ts'
 import { atEnd } from './cleanup.ts'
-import { type Cluster, createCluster } from './cluster.ts'
+import { type Cluster, createCluster, type Version } from './cluster.ts'
 import { flood } from './flood.ts'
 import { figure } from './report.ts'
 import { root } from './revision.ts'
 
-/** @param root a compiled checkout */
-export type Version = { name: string; root: string }
+export type { Version }
 export type Say = (text: string) => void
 
 const LOG_NODES = 3
@@ -28,9 +27,9 @@ export async function startClusters(
   say: Say,
 ): Promise<{ clusters: Cluster[]; stop(): Promise<boolean> }> {
   const clusters: Cluster[] = []
-  for (const { name, root } of versions) clusters.push(await createCluster(name, root, servers))
+  for (const version of versions) clusters.push(await createCluster(version, servers))
   const logs = engines ? await startLogs(say) : []
-  for (const [name, log] of logs) clusters.push(await createCluster(name, root, servers, log))
+  for (const [name, log] of logs) clusters.push(await createCluster({ name, root }, servers, log))
   for (const cluster of clusters) await cluster.start()
   const stop = async (): Promise<boolean> => {
     let filesAreEqual = true

@@ -10,6 +10,7 @@ export const USAGE = `usage: npm run bench -- [options]
                            retention stands for all works that begin with retention-
   --against REVISION       also measures another version of this repository, in turns; prints ratios
   --engines                also measures Compasso on three nodes of etcd and of RabbitMQ; prints ratios
+  --keys                   measures publish and jobs under ACCESS=keys, with a limited key and a full one
   --peers                  also measures RabbitMQ, NATS, Redis, BullMQ, Moleculer and etcd, if they are installed
                            (bench/install-peers.sh); prints ratios. NATS 2.10 or newer is also measured as
                            "NATS sync", with sync_interval: always
@@ -33,6 +34,7 @@ export type Options = {
   works: string[]
   against: string | null
   engines: boolean
+  keys: boolean
   peers: boolean
   servers: number[]
   history: number[]
@@ -45,6 +47,8 @@ export type Options = {
 
 /** An invalid command line; the message is for the user. */
 export class UsageError extends Error {}
+
+const KEYED_WORKS = ['publish', 'jobs']
 
 const GROUPS = new Map([
   ['failover', FAILOVER_WORKS],
@@ -67,15 +71,19 @@ export function readOptions(args: string[]): Options {
     if (more.length === 0) return value!
     throw new UsageError(`--${limits[0]} takes one number`)
   }
-  const named = values.work?.split(',') ?? Object.keys(WORKS)
+  const named = values.work?.split(',') ?? (values.keys ? KEYED_WORKS : Object.keys(WORKS))
   const works = named.flatMap((key) => GROUPS.get(key) ?? key)
   const unknown = works.find((key) => !(key in WORKS))
   if (unknown !== undefined)
     throw new UsageError(`there is no work ${JSON.stringify(unknown)}; one of ${Object.keys(WORKS).join(', ')}`)
+  const isOther = values.against !== undefined || values.engines || values.peers || values.history !== undefined
+  if (values.keys && (isOther || works.some((key) => !KEYED_WORKS.includes(key))))
+    throw new UsageError('--keys measures only publish and jobs, without --against, --engines, --peers and --history')
   return {
     works,
     against: values.against ?? null,
     engines: values.engines ?? false,
+    keys: values.keys ?? false,
     peers: values.peers ?? false,
     servers: numbers('servers', 3, 1, 99),
     // Ascending, because a cluster's history can only grow.
@@ -98,6 +106,7 @@ function parse(args: string[]) {
         work: text,
         against: text,
         engines: flag,
+        keys: flag,
         peers: flag,
         servers: text,
         history: text,

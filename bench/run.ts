@@ -1,7 +1,7 @@
 /** Runs the benchmark: every work in every setting, on all systems. */
 import { isEnding } from './cleanup.ts'
 import type { Cluster } from './cluster.ts'
-import { fill, MILLION, startClusters } from './clusters.ts'
+import { fill, MILLION, startClusters, type Version } from './clusters.ts'
 import type { Options } from './options.ts'
 import { startPeers } from './peers/peers.ts'
 import { hasQueues, type Measured, measureBacklogWorks, measureQueueLoad } from './queues/run.ts'
@@ -30,7 +30,8 @@ export type Outcome = {
 }
 
 export async function run(options: Options, { say, found }: Listener): Promise<Outcome> {
-  const versions = [{ name: 'this', root }]
+  const keyed = (['limited', 'full'] as const).map((key) => ({ name: `${key} key`, root, key }))
+  const versions: Version[] = options.keys ? keyed : [{ name: 'this', root }]
   if (options.against !== null) versions.push(buildRevision(options.against))
   const peers = options.peers ? await startPeers(options.works, say) : []
   const outcome: Outcome = {

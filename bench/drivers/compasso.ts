@@ -1,4 +1,5 @@
 /** The driver for Compasso. It uses the client library of the version that is measured. */
+
 import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -6,28 +7,40 @@ import { pathToFileURL } from 'node:url'
 import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { connectSocket } from '../../src/platform/net/libzmq/sockets.ts'
 import { encode } from '../../src/protocol/msgpack/codec.ts'
+import { makeKey } from '../../test/support/limited.ts'
 import { HeardBack, type OpenDriver } from '../driver.ts'
 import { textsOf } from '../texts.ts'
 import { type Call, connectJobs, connectPipeline } from './compasso-jobs.ts'
 import { publisherOn } from './plain.ts'
 
 /** @param root a compiled checkout of the version */
-export type CompassoTarget = { root: string; broker: string; proxy: string; proxyIn: string; keysDir: string }
+export type CompassoTarget = {
+  root: string
+  broker: string
+  proxy: string
+  proxyIn: string
+  keysDir: string
+  key?: 'limited' | 'full' | undefined
+}
 
 /** The most sockets per process; ZeroMQ's default is 1,023. */
 const MAX_SOCKETS = 8192
 const CHANNELS = 10_000
 /** The most bytes of messages in one array. */
 const PIECE_BYTES = 256 << 10
+const RIGHTS = { send: ['bench', 'jobs'], work: ['jobs'], read: ['bench'], manage: ['jobs'] }
 const ALONE = { alone: true }
 
-export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, proxyIn, keysDir }, bytes) => {
+export const open: OpenDriver<CompassoTarget> = async (target, bytes) => {
+  const { root, broker, proxy, proxyIn, keysDir } = target
   const { connect, zeromq } = await load(root)
   zeromq.context.maxSockets = MAX_SOCKETS
   const textOf = textsOf(bytes)
   const user = 'ana'
   const channel = 'bench'
-  const first = connect({ broker })
+  const addresses = { keysDir, brokerUrls: [broker], proxyOutUrls: [proxy] }
+  const key = target.key && makeKey(addresses, `load-${process.pid}`, target.key === 'limited' ? RIGHTS : null)
+  const first = connect({ broker, key: key && readClusterKey(keysDir).clientCredentials })
   /** Errors are ignored, because another process may have created the channels already. */
   const makeChannels = (names: readonly string[]) =>
     Promise.all(names.map((name) => first.call('channel', { channel: name }).catch(() => {})))
@@ -61,7 +74,7 @@ export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, pr
     }
   }
 
-  const callOf = (): Call => connect({ broker }).call as Call
+  const callOf = (): Call => connect({ broker, key }).call as Call
 
   return {
     async connect(operation) {
@@ -74,12 +87,12 @@ export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, pr
         const publish = publisherOn(socket, user, channel)
         return { publishPlain: (i) => publish(textOf(i)) }
       }
-      const client = connect({ broker })
+      const client = connect({ broker, key })
       const publishTo = (name: string, i: number) => client.call('publish', { user, channel: name, message: textOf(i) })
       const users = () => client.call('users', {})
       let spreading: Promise<unknown> | null = null
       let relay: ReturnType<typeof createRelay> | null = null
-      await users()
+      await client.call('sum', { a: 1, b: 2 })
       return {
         publish: (i) => publishTo(channel, i),
         publishQueued: (i) => publishTo(channel, i),
