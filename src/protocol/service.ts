@@ -188,6 +188,11 @@ export type WriteService<State> = Base<State> &
     /** The public file of its events, without `.jsonl`. Services with the same public file share one `apply`. */
     log: string
     /**
+     * If `needs` takes a name from the state, this returns it as a field of the request. A limited key's request gets
+     * that field, so it cannot act on another name when the state has changed.
+     */
+    implied?(request: Data, state: State): Data
+    /**
      * Makes an event's body from a request, or refuses the request because of the state. The body may be made from an
      * older state. A refusal is final only after the core has made sure that the state is recent enough and that no copy
      * of the request takes effect.

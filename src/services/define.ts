@@ -28,7 +28,9 @@ export type Typed<Name extends string, S extends Schema, Reply> = { name: Name; 
 /** A schema that makes a map. */
 export type RequestSchema = Schema<unknown, Data>
 
-type Needing<Request, State> = { needs?(request: Request, state: State): Needs | null }
+type Needing<Request, State> = {
+  needs?(request: Request, state: State): Needs | null
+}
 
 /** The `needs` of a service that every key may call. */
 export const NOTHING = (): Needs => ({})
@@ -68,6 +70,7 @@ type Writing<Name, S extends Schema, State, P> = Pick<WriteService<State>, 'summ
   Needing<OutputOf<S>, State> & {
     name: Name
     schema: S
+    implied?(request: OutputOf<S>, state: State): Data
     prepare(request: OutputOf<S>, state: State, occasion: Occasion): P
     apply?(event: AppliedEvent<BodyOf<P>>, state: State): ErrorCode | null
     describe?(code: ErrorCode, request: OutputOf<S>): string

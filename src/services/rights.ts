@@ -9,6 +9,7 @@ import { findServed } from './served/state.ts'
 /**
  * The needs come from the request as its schema has read it, so every name of a field counts.
  * @param name the name under which the service was called
+ * @param data gets the fields that it implies
  * @returns null if the request may go on
  */
 export function checkRights(app: Application, caller: Caller, name: string, data: Data, state: State): Refusal | null {
@@ -24,6 +25,7 @@ export function checkRights(app: Application, caller: Caller, name: string, data
   if ('refusal' in checked) return checked.refusal
   try {
     const needs = service.needs(checked.request, state)
+    if ('log' in service && service.implied !== undefined) Object.assign(data, service.implied(checked.request, state))
     return needs === null ? notForLimited() : refuseLacking(caller, needs)
   } catch (error) {
     return refuse('internal', `service ${name} failed: ${firstLine(error)}`)

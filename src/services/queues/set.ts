@@ -92,6 +92,7 @@ export const setQueue = orderedService({
   log: QUEUES_LOG,
   // Without a right for the channel, a key could read any channel through a queue of its own.
   needs: (request, state: QueueState) => ({ manage: [request.queue, channelOf(request, state)] }),
+  implied: (request, state: QueueState) => ({ channel: channelOf(request, state) }),
   prepare(request, state: QueueState, { id, now }) {
     const queue = request.queue.normalize()
     const existing = findQueue(state, queue)
