@@ -5,6 +5,7 @@
  *     await client.call('publish', { user: 'ana', channel: 'music', message: 'hello' })
  *     for await (const { n, message } of client.subscribe('music', { from: 0 })) console.log(n, message)
  */
+
 import { missingPackage } from '../platform/base/native.ts'
 import { endedBy } from '../platform/base/waiting.ts'
 import { type KeyFile, readKeyFile } from '../platform/keys/key-file.ts'
@@ -14,6 +15,7 @@ import { createMessageLog } from '../platform/logger/message-log.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { quote } from '../protocol/errors.ts'
 import { asExact, asValue } from '../protocol/msgpack/payload-values.ts'
+import { watchLimited, withFallback } from './limited.ts'
 import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
 import { isDirectMessage, topicOf } from './pages.ts'
 import { createContact } from './queues/contact.ts'
@@ -27,7 +29,7 @@ import { clockFor } from './shared-clock.ts'
 import { findUsual } from './spelling.ts'
 import { createSubscriptions } from './subscriptions.ts'
 import { withTokens } from './tokens.ts'
-import type { Client, ClientOptions, OfUser, SubscribeOptions } from './types.ts'
+import type { Client, ClientOptions, OfUser, SubscribeOptions, Subscription } from './types.ts'
 import { createWarn } from './warnings.ts'
 
 export type { Data } from '../protocol/envelope.ts'
@@ -79,8 +81,9 @@ export function connect(options: ClientOptions): Client {
   const requests = createRequests(brokers, shared)
   // A client that cannot subscribe must still make calls, because a key file always names proxies.
   const cannotSubscribe = missingPackage('zeromq', 'subscribe') ?? (proxies.length === 0 ? NO_PROXY : null)
-  const subscriptions = cannotSubscribe === null ? createSubscriptions(proxies, shared) : null
   const ending = new AbortController()
+  const limited = watchLimited(requests.call, ending.signal)
+  const subscriptions = cannotSubscribe === null ? createSubscriptions(proxies, shared, limited) : null
   let closing: Promise<void> | null = null
   const checkOpen = (): void => {
     if (ending.signal.aborted) throw new TypeError('the client is closed')
@@ -101,11 +104,16 @@ export function connect(options: ClientOptions): Client {
     // The proxy does not carry the texts for a user with a password, so they come from the history.
     const hasToken = typeof of !== 'string' && (of.token ?? tokens?.get(of.user)) !== undefined
     const own = typeof of === 'string' ? of : { user: of.user, token: of.token }
-    if (from !== undefined || hasToken)
-      return subscribeOrdered({ ask, listen: subscriptions.listen, complain }, own, from ?? 'last', ended)
+    const context = { ask, listen: subscriptions.listen, isDeaf: () => limited.known.aborted, complain }
+    const fromHistory = (): Subscription => subscribeOrdered(context, own, from ?? 'last', ended)
+    if (from !== undefined || hasToken || limited.known.aborted) return fromHistory()
     const isUser = typeof of !== 'string'
     const respelt = findUsual({ call: call as Client['call'] }, isUser ? 'users' : 'channels', topic, ended.signal)
-    return subscriptions.subscribe(topic, ended, isUser ? isDirectMessage : undefined, respelt)
+    const live = (until: AbortController): Subscription =>
+      subscriptions.subscribe(topic, until, isUser ? isDirectMessage : undefined, respelt)
+    return credentials === undefined
+      ? live(ended)
+      : withFallback(live(endedBy(ended.signal)), limited, fromHistory, ended)
   }
   const contact = createContact(requests.isConnected, warn)
   const workers = new Set<Worker | Serving>()

@@ -17,6 +17,7 @@ import { TOPIC_BYTES } from '../protocol/topics.ts'
 import { WELCOME_TOPIC } from '../protocol/welcome.ts'
 import { createConfirmations } from './confirmations.ts'
 import { CallError } from './error.ts'
+import type { Limited } from './limited.ts'
 import { createRecent } from './recent.ts'
 import type { Shared } from './requests.ts'
 import { createStream } from './stream.ts'
@@ -49,7 +50,7 @@ export type Subscriptions = {
   close(): void
 }
 
-export function createSubscriptions(urls: string[], shared: Shared): Subscriptions {
+export function createSubscriptions(urls: string[], shared: Shared, limited: Limited): Subscriptions {
   const { credentials, clock, complain, messages, readPayload } = shared
   const topics = new Map<string, Topic>()
   const closed = new AbortController()
@@ -58,8 +59,11 @@ export function createSubscriptions(urls: string[], shared: Shared): Subscriptio
   if (credentials !== undefined)
     retryWhenRefused(
       socket,
-      () => urls,
-      (proxy) => complain('a proxy refused the key', { proxy }),
+      () => (limited.known.aborted ? [] : urls),
+      (proxy) => {
+        complain('a proxy refused the key', { proxy })
+        limited.onRefused()
+      },
     )
   connectSocket(socket, urls, credentials)
   void readLoop(socket, receive)

@@ -29,11 +29,23 @@ POLL_SECONDS = 2
 # The shortest time between two reads at the end of the history, so that a read of a busy channel returns many messages.
 GATHER_SECONDS = 0.02
 STALE_SECONDS = 0.1
+# The proxy refuses a limited key, so only polls find its messages.
+LIMITED_POLL_SECONDS = 0.25
+ASK_SECONDS = 2
 # How often a reader that waits looks whether another thread has closed the subscription.
 TICK_SECONDS = 0.5
 REMEMBERED_IDS = 10_000
 # The kernel finds dead connections. With ZMTP heartbeats, libzmq aborts if it loses a connection whose queue is full.
 KEEP_ALIVE = {zmq.TCP_KEEPALIVE: 1, zmq.TCP_KEEPALIVE_IDLE: 1, zmq.TCP_KEEPALIVE_INTVL: 1, zmq.TCP_KEEPALIVE_CNT: 4}
+
+
+def _is_limited(brokers: Brokers) -> bool:
+    """Whether the client's key is limited. Only a full key may read all channels at once."""
+    try:
+        Call(brokers, "publications", encode_fields({"limit": 1})).wait(ASK_SECONDS)
+    except CallError as error:
+        return error.reason == "no_right"
+    return False
 
 
 class Subscription:
@@ -50,7 +62,9 @@ class Subscription:
         if len(name.encode()) > TOPIC_BYTES:
             raise CallError("bad_request", f"a topic has at most {TOPIC_BYTES} bytes")
         self._topics = {topic.encode() for topic in topics_of(brokers, kind, name)}
-        self._items = self._run(proxies, start)
+        is_limited = self._wire.has_key and _is_limited(brokers)
+        self._poll_seconds = LIMITED_POLL_SECONDS if is_limited else POLL_SECONDS
+        self._items = self._run([], "last" if start is None else start) if is_limited else self._run(proxies, start)
         if next(self._items, None) is None:
             raise CallError("closed", "the client is closed")
 
@@ -168,7 +182,7 @@ class Subscription:
                         yield {"type": "message", **item, "from": item["src"], "to": item["dst"], "user": item["src"]}
             after = max(after, page["next"] or page.get("position") or 0)
             if page["next"] is None:
-                self._receive(socket, STALE_SECONDS if page.get("stale") else POLL_SECONDS)
+                self._receive(socket, STALE_SECONDS if page.get("stale") else self._poll_seconds)
                 until = time.monotonic() + GATHER_SECONDS
                 while (left := until - time.monotonic()) > 0 and not self._is_closed():
                     self._receive(socket, max(left, 0.001))

@@ -52,6 +52,7 @@ class Wire:
     def __init__(self, curve: dict[int, bytes], clock: int) -> None:
         self.loop = current_loop()
         self.clock = clock
+        self.has_key = bool(curve)
         self._curve = curve
         self._lock = threading.Lock()
 

@@ -31,6 +31,7 @@ export function withRightsOptions(command: Command): Command {
 }
 
 function addPattern(text: string, earlier: string[] = []): string[] {
+  if (text.startsWith('--')) throw new InvalidArgumentError('that is an option; a pattern is missing before it')
   const pattern = text.normalize()
   const wrong = whyNoPattern(pattern)
   if (wrong !== null) throw new InvalidArgumentError(wrong)

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError, type Client } from '../../../client/client.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { EXIT, Failure } from '../../failure.ts'
-import { readQueue } from './list.ts'
+import { readQueue, requireRightToRead } from './list.ts'
 
 const LOOK_MS = 100
 const PATIENCE_MS = 60_000
@@ -12,15 +12,10 @@ const PATIENCE_MS = 60_000
 export async function countOpen(client: Client, name: string): Promise<{ open: number; isCounted: boolean }> {
   const view = await readQueue(client, name)
   if (view === undefined) {
-    // The list lacks a queue that the key may not read. That must not pass for an empty one.
-    await client.call('queue.jobs', { queue: name, limit: 1 }).catch(ignoreNotFound)
+    await requireRightToRead(client, name)
     return { open: 0, isCounted: true }
   }
   return { open: view.waiting + view.delayed + view.leased + view.dead, isCounted: view.counted }
-}
-
-function ignoreNotFound(error: unknown): void {
-  if (!(error instanceof CallError && error.code === 'not_found')) throw error
 }
 
 /** Jobs that are added meanwhile stay. @returns how many were dropped */

@@ -12,7 +12,7 @@ import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
 import { print, printJsonLine, say } from '../../terminal/output.ts'
 import { payloadsOfInput, readPayload } from '../../terminal/payloads.ts'
-import { readQueues } from './list.ts'
+import { readQueues, requireRightToRead } from './list.ts'
 import { asMs } from './set.ts'
 
 type Options = {
@@ -97,6 +97,7 @@ async function enqueue(channel: string, typed: string | undefined, options: Opti
 async function queueOf(client: Client, channel: string): Promise<string> {
   const { queues } = await readQueues(client)
   const names = queues.filter((one) => one.channel.normalize() === channel.normalize()).map(({ queue }) => queue)
+  if (names.length === 0) await requireRightToRead(client, channel)
   if (names.length === 0 || names.includes(channel.normalize())) return channel
   if (names.length === 1) return names[0]!
   const why = `channel ${quote(channel)} has ${names.length} queues, so there is no single result; nothing was sent`

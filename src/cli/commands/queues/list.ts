@@ -1,6 +1,7 @@
 /** `compasso queues`: shows all queues with the numbers of their jobs. */
 import type { Command } from 'commander'
 import type { Client } from '../../../client/client.ts'
+import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { withClient } from '../../cluster/session.ts'
@@ -44,6 +45,13 @@ export async function readQueues(client: Client): Promise<{ queues: QueueView[];
 
 export const readQueue = async (client: Client, name: string): Promise<QueueView | undefined> =>
   (await readQueues(client)).queues.find(({ queue }) => queue === name.normalize())
+
+/** The list also lacks the queues that a key may not read. This tells them from those that do not exist. */
+export async function requireRightToRead(client: Client, queue: string): Promise<void> {
+  await client.call('queue.jobs', { queue, limit: 1 }).catch((error: unknown) => {
+    if (!(error instanceof CallError) || error.retriable || error.reason === 'no_right') throw error
+  })
+}
 
 function rowOf(view: QueueView): (string | number)[] {
   const { queue, channel, waiting, delayed, leased, dead, done, oldest_ms: oldest, workers } = view
