@@ -1,8 +1,9 @@
 """The service `order`: it checks an order, and hands it to the pipeline."""
 
-from shop import connect
+import logging
+import os
 
-from compasso import CallError, Data
+from compasso import CallError, Client, Data
 
 FIELDS = ("order", "item")
 SCHEMA = {"properties": {field: {"type": "string"} for field in FIELDS}, "required": FIELDS}
@@ -23,5 +24,6 @@ def place(request: Data) -> Data:
     return {"order": order["order"], "job": job["n"]}
 
 
-with connect() as client:
+logging.basicConfig(level=logging.INFO, format="%(message)s")
+with Client(key=os.environ["KEY_FILE"]) as client:
     client.serve("order", place, summary="Places an order.", schema=SCHEMA, concurrency=4).wait()

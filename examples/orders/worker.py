@@ -4,9 +4,7 @@ import logging
 import os
 import time
 
-from shop import connect
-
-from compasso import Data, Job
+from compasso import Client, Data, Job
 
 PAYMENT_SECONDS = float(os.environ.get("PAYMENT_SECONDS", "20"))
 
@@ -24,7 +22,8 @@ def ship(job: Job) -> None:
     job.send("shipped", job.payload)
 
 
-with connect() as client:
+logging.basicConfig(level=logging.INFO, format="%(message)s")
+with Client(key=os.environ["KEY_FILE"]) as client:
     # In Docker, this is the container's id.
     name = os.environ.get("HOSTNAME")
     client.work("payments", charge, concurrency=4, name=name)

@@ -34,8 +34,8 @@ export type BackEndOptions = {
   log?: PortLog
   /** Makes the frames of a request at the moment it is sent. */
   toFrames(request: Request, checksCallers: boolean): Buffer[]
-  /** Only for the servers' back end. `refuse` gets the request of a limited key if all servers are too old for it. */
-  limited?: { is(request: Request): boolean; refuse(request: Request): void } | undefined
+  /** Only for the servers' back end. `refuse` gets a request that must avoid old servers if all are old. */
+  oldServers?: { mustAvoid(request: Request): boolean; refuse(request: Request): void } | undefined
   onReply(frames: Buffer[], worker: number): void
   /** Called when the connection to a worker has closed, with the number that its requests have as `worker`. */
   onClosed(worker: number): void
@@ -54,7 +54,7 @@ export async function createBackEnd({
   gate,
   log,
   toFrames,
-  limited,
+  oldServers,
   onReply,
   onClosed,
   onWorkers,
@@ -101,16 +101,16 @@ export async function createBackEnd({
   }
   /** @returns false if the request must wait */
   const give = (request: Request): boolean => {
-    const needsNew = hasOld && limited?.is(request) === true
+    const needsNew = hasOld && oldServers?.mustAvoid(request) === true
     if (needsNew && workers.length > 0 && workers.every(({ isOld }) => isOld)) {
-      limited.refuse(request)
+      oldServers.refuse(request)
       return true
     }
     const worker = choose(request, needsNew)
     if (worker === null) return false
     if (worker.unanswered++ === 0) worker.stall.begin(performance.now())
     request.worker = worker.number
-    worker.peer.send(toFrames(request, limited !== undefined && !worker.isOld))
+    worker.peer.send(toFrames(request, oldServers !== undefined && !worker.isOld))
     return true
   }
   const goOn = (): void => {

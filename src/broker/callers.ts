@@ -1,8 +1,8 @@
 /** Says with which key a request came. The servers enforce its rights, except for calls to RPC workers. */
 import type { ClientKey } from '../platform/keys/client-keys.ts'
+import type { KeyList } from '../platform/keys/list.ts'
 import { fingerprint } from '../platform/keys/pair.ts'
 import { type Audit, auditRefusal } from '../platform/logger/audit.ts'
-import type { Gate } from '../platform/net/gates.ts'
 import { writeCaller } from '../protocol/caller.ts'
 import type { Refusal } from '../protocol/errors.ts'
 import { type Caller, NO_RIGHTS, refuseLacking } from '../protocol/rights.ts'
@@ -20,12 +20,12 @@ export type Callers = {
 export const NO_CALLERS: Callers = { of: () => null, whyNotCall: () => null }
 
 /** @param ownKey the public key of the cluster's own clients */
-export function createCallers(keyOf: NonNullable<Gate['keyOf']>, ownKey: Buffer, audit: Audit): Callers {
+export function createCallers(list: Pick<KeyList, 'find'>, ownKey: Buffer, audit: Audit): Callers {
   const made = new WeakMap<ClientKey, Caller & { frame: Buffer }>()
   const withFrame = (caller: Caller): Caller & { frame: Buffer } => ({ ...caller, frame: writeCaller(caller) })
   const of: Callers['of'] = (publicKey) => {
     if (publicKey === null || publicKey.equals(ownKey)) return null
-    const key = keyOf(publicKey)
+    const key = list.find(publicKey)
     // The requests of a removed key may still be waiting.
     if (key === null) return withFrame({ key: fingerprint(publicKey), rights: NO_RIGHTS })
     if (!made.has(key)) made.set(key, withFrame({ key: key.name, rights: key.rights ?? null }))

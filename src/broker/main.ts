@@ -2,13 +2,16 @@
 
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { KeyList } from '../platform/keys/list.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import { clientGate, clusterGate, type Gate } from '../platform/net/gates.ts'
+import { shareKeys } from '../platform/net/share-keys.ts'
 import { createFront } from '../platform/net/zmtp/front.ts'
 import { createPortLog } from '../platform/net/zmtp/port-log.ts'
 import { type RoleContext, runRole } from '../platform/process/role.ts'
 import { type BackEnd, type BackEndOptions, createBackEnd } from './backend.ts'
 import { createCallers } from './callers.ts'
+import { createKeyExchange } from './key-exchange.ts'
 import { MAX_PARKED, MAX_PARKED_BYTES } from './parking.ts'
 import { whyNotServe } from './served/access.ts'
 import { MAX_CALL_BYTES, MAX_CALLERS, MAX_POLLS } from './served/pool.ts'
@@ -35,16 +38,18 @@ const SUMMARY_MS = 5000
 
 runRole('broker', async (context) => {
   const { config, logger, clusterKey, audit, onStop, setClock } = context
-  const gate = clientGate(context, 'clients')
+  const keys = await shareKeys(context)
+  const list = keys?.list
+  const ownKey = clusterKey.clientCredentials.publicKey
   const traffic = new Traffic({
     boot: randomBytes(8),
     limits: { redispatchMs: config.redispatchMs, maxRequests: MAX_REQUESTS, maxBytes: MAX_BYTES },
     logger,
     toClient: (frames) => front.send(frames),
     isConnected: (identity) => front.has(identity),
-    callers: gate?.keyOf && createCallers(gate.keyOf, clusterKey.clientCredentials.publicKey, audit),
+    callers: list && createCallers(list, ownKey, audit),
     served: {
-      whyNot: (name, publicKey) => whyNotServe(config, name, publicKey),
+      whyNot: (name, publicKey) => whyNotServe(config, name, publicKey && (list?.find(publicKey) ?? null)),
       onWorkers: (backEnd, workers, before) =>
         logger.tell('info', `a worker ${workers > before ? 'connected' : 'disconnected'}`, { backEnd, workers }),
       onBusy: () => {
@@ -53,7 +58,8 @@ runRole('broker', async (context) => {
     },
     wallTime: Date.now,
   })
-  const backEnds = await startBackEnds(context, traffic)
+  const backEnds = await startBackEnds(context, traffic, list)
+  const exchangeKeys = keys && createKeyExchange(keys, ownKey, (carried) => traffic.tickAfter(carried))
   let stopping = false
   /** Runs only while requests are unanswered or parked. */
   let sweeper: NodeJS.Timeout | null = null
@@ -86,10 +92,12 @@ runRole('broker', async (context) => {
   }
   const front = await createFront({
     url: `tcp://${config.bindHost}:${config.brokerPort}`,
-    gate,
+    gate: clientGate(context, list, 'clients'),
     log: createPortLog(logger, 'the port for clients'),
     isOpen: () => !stopping && !traffic.full,
     onMessage(frames, _hasKey, peer) {
+      const reply = exchangeKeys?.(frames, peer.publicKey)
+      if (reply) return front.send(reply)
       traffic.request(frames, performance.now(), peer)
       sweepEvery(SWEEP_MS)
     },
@@ -130,11 +138,11 @@ runRole('broker', async (context) => {
 })
 
 /** The broker is healthy while its main back end has workers. */
-async function startBackEnds(context: RoleContext, traffic: Traffic): Promise<BackEnd[]> {
+async function startBackEnds(context: RoleContext, traffic: Traffic, list: KeyList | undefined): Promise<BackEnd[]> {
   const { config, logger, setHealth } = context
   const backEnds: BackEnd[] = []
-  const limited: BackEndOptions['limited'] = {
-    is: (request) => traffic.isLimited(request),
+  const oldServers: BackEndOptions['oldServers'] = {
+    mustAvoid: (request) => traffic.isLimited(request),
     refuse: (request) => traffic.refuseLimited(request, performance.now()),
   }
   const start = async (name: string, port: number, gate: Gate | undefined): Promise<void> => {
@@ -147,7 +155,7 @@ async function startBackEnds(context: RoleContext, traffic: Traffic): Promise<Ba
       gate,
       log: createPortLog(logger, `the port for ${name}`),
       toFrames: (request, checksCallers) => traffic.toFrames(request, performance.now(), checksCallers),
-      limited: index === MAIN ? limited : undefined,
+      oldServers: index === MAIN ? oldServers : undefined,
       onReply: (frames, worker) => traffic.reply(frames, performance.now(), index, worker),
       onClosed: (worker) => traffic.workerLost(index, worker),
       onWorkers(workers, before) {
@@ -162,7 +170,7 @@ async function startBackEnds(context: RoleContext, traffic: Traffic): Promise<Ba
   await start('servers', config.brokerBackPort, clusterGate(context, 'servers'))
   for (const [service, port] of config.brokerRoutes) {
     traffic.routes.set(service, traffic.outlets.length)
-    await start(service, port, clientGate(context, 'workers', service))
+    await start(service, port, clientGate(context, list, 'workers', service))
   }
   return backEnds
 }

@@ -228,6 +228,12 @@ export class Traffic {
     this.#refuse(request, refusal, now)
   }
 
+  /** The clock for the reply to a request that the broker answers itself, and does not count. */
+  tickAfter(carried: number): number {
+    this.#clock = tick(mergeClient(this.#clock, carried))
+    return this.#clock
+  }
+
   /** Whether only a server that checks rights may get a request. */
   isLimited({ publicKey }: Request): boolean {
     return this.#callers.of(publicKey)?.rights != null

@@ -74,8 +74,3 @@ export function hintFor(error: CallError): string | undefined {
   if (error.reason === 'operator_only') return undefined
   return HINTS[error.code]
 }
-
-/** For a request that a command can do without. @throws any error but that of a key which lacks the right */
-export function ignoreNoRight(error: unknown): undefined {
-  if (!(error instanceof CallError && error.reason === 'no_right')) throw error
-}

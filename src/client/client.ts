@@ -15,9 +15,9 @@ import { createMessageLog } from '../platform/logger/message-log.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { quote } from '../protocol/errors.ts'
 import { asExact, asValue } from '../protocol/msgpack/payload-values.ts'
-import { watchLimited, withFallback } from './limited.ts'
 import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
 import { isDirectMessage, topicOf } from './pages.ts'
+import { watchProxyRefusal, withFallback } from './proxy-refusal.ts'
 import { createContact } from './queues/contact.ts'
 import { resultOf } from './queues/result.ts'
 import type { Handler, Worker, WorkOptions } from './queues/types.ts'
@@ -82,8 +82,8 @@ export function connect(options: ClientOptions): Client {
   // A client that cannot subscribe must still make calls, because a key file always names proxies.
   const cannotSubscribe = missingPackage('zeromq', 'subscribe') ?? (proxies.length === 0 ? NO_PROXY : null)
   const ending = new AbortController()
-  const limited = watchLimited(requests.call, ending.signal)
-  const subscriptions = cannotSubscribe === null ? createSubscriptions(proxies, shared, limited) : null
+  const refusal = watchProxyRefusal(requests.call, ending.signal)
+  const subscriptions = cannotSubscribe === null ? createSubscriptions(proxies, shared, refusal) : null
   let closing: Promise<void> | null = null
   const checkOpen = (): void => {
     if (ending.signal.aborted) throw new TypeError('the client is closed')
@@ -104,16 +104,16 @@ export function connect(options: ClientOptions): Client {
     // The proxy does not carry the texts for a user with a password, so they come from the history.
     const hasToken = typeof of !== 'string' && (of.token ?? tokens?.get(of.user)) !== undefined
     const own = typeof of === 'string' ? of : { user: of.user, token: of.token }
-    const context = { ask, listen: subscriptions.listen, isDeaf: () => limited.known.aborted, complain }
+    const context = { ask, listen: subscriptions.listen, hasNoProxy: () => refusal.limited.aborted, complain }
     const fromHistory = (): Subscription => subscribeOrdered(context, own, from ?? 'last', ended)
-    if (from !== undefined || hasToken || limited.known.aborted) return fromHistory()
+    if (from !== undefined || hasToken || refusal.limited.aborted) return fromHistory()
     const isUser = typeof of !== 'string'
     const respelt = findUsual({ call: call as Client['call'] }, isUser ? 'users' : 'channels', topic, ended.signal)
     const live = (until: AbortController): Subscription =>
       subscriptions.subscribe(topic, until, isUser ? isDirectMessage : undefined, respelt)
     return credentials === undefined
       ? live(ended)
-      : withFallback(live(endedBy(ended.signal)), limited, fromHistory, ended)
+      : withFallback(live(endedBy(ended.signal)), refusal, fromHistory, ended)
   }
   const contact = createContact(requests.isConnected, warn)
   const workers = new Set<Worker | Serving>()

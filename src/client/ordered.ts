@@ -24,7 +24,7 @@ export type OrderedContext = {
   /** Calls `heard` for each publication on a topic until the signal is aborted, and once when the subscription is active. */
   listen(topic: string, signal: AbortSignal, heard: () => void): void
   /** Whether no publication will be heard, so that polls must stay frequent. */
-  isDeaf?(): boolean
+  hasNoProxy?(): boolean
   complain: Complain
 }
 
@@ -99,7 +99,7 @@ async function* follow(
       }
       if (!page.more) {
         // If a poll found messages, their publications were lost. A proxy may be down, so the next poll comes soon.
-        if (page.stale || context.isDeaf?.() || (polled && page.items.length > 0)) pollMs = SOONEST_POLL_MS
+        if (page.stale || context.hasNoProxy?.() || (polled && page.items.length > 0)) pollMs = SOONEST_POLL_MS
         else if (polled) pollMs = Math.min(2 * pollMs, LATEST_POLL_MS)
         polled = !(await bell.wait(pollMs * (0.75 + Math.random() / 2)))
         await pause(Math.max(0, readAt + GATHER_MS - performance.now()), signal)

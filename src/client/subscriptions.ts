@@ -17,7 +17,7 @@ import { TOPIC_BYTES } from '../protocol/topics.ts'
 import { WELCOME_TOPIC } from '../protocol/welcome.ts'
 import { createConfirmations } from './confirmations.ts'
 import { CallError } from './error.ts'
-import type { Limited } from './limited.ts'
+import type { ProxyRefusal } from './proxy-refusal.ts'
 import { createRecent } from './recent.ts'
 import type { Shared } from './requests.ts'
 import { createStream } from './stream.ts'
@@ -50,7 +50,7 @@ export type Subscriptions = {
   close(): void
 }
 
-export function createSubscriptions(urls: string[], shared: Shared, limited: Limited): Subscriptions {
+export function createSubscriptions(urls: string[], shared: Shared, refusal: ProxyRefusal): Subscriptions {
   const { credentials, clock, complain, messages, readPayload } = shared
   const topics = new Map<string, Topic>()
   const closed = new AbortController()
@@ -59,10 +59,10 @@ export function createSubscriptions(urls: string[], shared: Shared, limited: Lim
   if (credentials !== undefined)
     retryWhenRefused(
       socket,
-      () => (limited.known.aborted ? [] : urls),
+      () => (refusal.limited.aborted ? [] : urls),
       (proxy) => {
         complain('a proxy refused the key', { proxy })
-        limited.onRefused()
+        refusal.onRefused()
       },
     )
   connectSocket(socket, urls, credentials)

@@ -1,10 +1,11 @@
 /** The console's process: the HTTP gateway, with the page and its routes. */
 
-import { connect } from '../client/client.ts'
+import { type Client, connect } from '../client/client.ts'
 import { watchCluster } from '../client/readiness.ts'
 import { SHARED_CLOCK } from '../client/shared-clock.ts'
 import { SKIPPED } from '../core/records/lines.ts'
 import { createAccess } from '../gateway/access/access.ts'
+import { createKeyTokens } from '../gateway/access/key-tokens.ts'
 import { createGateway, type Gateway } from '../gateway/gateway.ts'
 import { HTTP_LIMITS } from '../gateway/limits.ts'
 import { servedAt } from '../gateway/openrpc-server.ts'
@@ -12,10 +13,12 @@ import { isDoneWithin } from '../platform/base/done-within.ts'
 import { everySecond } from '../platform/base/every-second.ts'
 import { version } from '../platform/base/version.ts'
 import { readCompose } from '../platform/config/compose.ts'
+import type { Credentials } from '../platform/keys/pair.ts'
 import { monitoringToken } from '../platform/keys/tokens.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import { ownClock } from '../platform/net/ask.ts'
+import { shareKeys } from '../platform/net/share-keys.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import { runRole } from '../platform/process/role.ts'
 import { createInvoke } from '../rpc/calls.ts'
@@ -44,6 +47,10 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const options = { broker: config.brokerUrls, proxy: config.proxyOutUrls, key: clientKey, [SHARED_CLOCK]: ownClock }
   const client = connect({ ...options, log: logger, exactPayloads: true })
+  const keys = await shareKeys({ config, clusterKey, logger })
+  const connectWith = (key: Credentials): Client =>
+    connect({ ...options, proxy: [], key, log: logger, exactPayloads: true })
+  const keyTokens = keys && createKeyTokens({ clusterKey, audit }, keys.list, connectWith)
   setClock(() => client.clock)
   const methods = createMethods(app.services)
   const allMethods = followServed(client, methods)
@@ -56,7 +63,7 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
   askWith(clusterKey.credentials)
   const roster = keepRoster(config.refUrl, processes)
   const watched = { processes, roster, logs: [...app.logs, SKIPPED] }
-  const access = createAccess({ config, clusterKey, audit }, app, client)
+  const access = createAccess({ config, clusterKey, audit }, app, client, keyTokens)
   const gateway = createGateway({
     client,
     logger,
@@ -94,7 +101,7 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
     setHealth(false, { why: 'stopping' })
     const closed = gateway.close()
     // Calls that are not answered by then fail, and these errors are sent too.
-    await client.close(GRACE_MS)
+    await Promise.all([client.close(GRACE_MS), keyTokens?.close(GRACE_MS)])
     if (!(await isDoneWithin(closed, LEAVE_MS))) gateway.cut()
     await closed
   })

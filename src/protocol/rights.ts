@@ -1,6 +1,6 @@
 /** The rights of a limited key. services/rights.ts holds each request against them; docs/security.md is for users. */
 import { isMap } from './envelope.ts'
-import { quote, type Refusal, refuse } from './errors.ts'
+import { type Refusal, refuse } from './errors.ts'
 import { checkName } from './names.ts'
 
 export const RIGHTS = ['send', 'work', 'read', 'manage'] as const
@@ -18,6 +18,9 @@ export type Caller = { readonly key: string; readonly rights: Rights | null }
 
 /** The most keys of a cluster, and the most patterns of one key, for all its rights together. */
 export const KEY_LIMITS = { keys: 1000, patterns: 100 } as const
+
+/** The service that tells a key its rights. No plug-in and no worker can have a name with a colon. */
+export const KEY_RIGHTS = 'key:rights'
 
 export const NO_RIGHTS: Rights = { send: [], work: [], read: [], manage: [] }
 
@@ -42,8 +45,8 @@ export const noRight = (description: string): Refusal => refuse('unauthorised', 
 export function whyNoPattern(text: string): string | null {
   if (text === '*') return null
   const name = text.endsWith('*') ? text.slice(0, -1) : text
-  if (name.includes('*')) return `a pattern may have * only at its end, got ${quote(text)}`
-  if (text !== text.trim()) return `a pattern must not begin or end with a space, got ${quote(text)}`
+  if (name.includes('*')) return 'a pattern may have * only at its end'
+  if (text !== text.trim()) return 'a pattern must not begin or end with a space'
   return checkName(name, 'a pattern')?.description ?? null
 }
 

@@ -4,6 +4,7 @@ import { measure } from '../platform/metrics/measure.ts'
 import { clientGate, clusterGate } from '../platform/net/gates.ts'
 import { bindGuarded } from '../platform/net/libzmq/guarded.ts'
 import { readLoop, SocketWriter } from '../platform/net/libzmq/sockets.ts'
+import { shareKeys } from '../platform/net/share-keys.ts'
 import { createPortLog } from '../platform/net/zmtp/port-log.ts'
 import { runRole } from '../platform/process/role.ts'
 import { Forward } from './forward.ts'
@@ -28,6 +29,7 @@ const SERVERS_CONNECT_MS = 500
 
 runRole('proxy', async (context) => {
   const { config, logger, onStop, setHealth, setClock } = context
+  const keys = await shareKeys(context)
   const connections = { publishers: 0, subscribers: 0 }
   const forward = new Forward({
     logger,
@@ -49,7 +51,7 @@ runRole('proxy', async (context) => {
   // any memory.
   const subscribers = await bindGuarded('xpub', {
     url: `tcp://${config.bindHost}:${config.proxyOutPort}`,
-    gate: clientGate(context, 'subscribers'),
+    gate: clientGate(context, keys?.list, 'subscribers'),
     log: createPortLog(logger, 'the port for subscribers'),
     sendHighWaterMark: SUBSCRIBER_QUEUE,
     maxMessageSize: SUBSCRIPTION_BYTES,

@@ -11,6 +11,7 @@ import { createTokens } from '../platform/keys/tokens.ts'
 import { createComplaints } from '../platform/logger/complaints.ts'
 import { trace } from '../platform/logger/trace.ts'
 import { measure } from '../platform/metrics/measure.ts'
+import { shareKeys } from '../platform/net/share-keys.ts'
 import { describeHost } from '../platform/process/host.ts'
 import { isLoopback } from '../platform/process/open-ports.ts'
 import { loadServices } from '../platform/process/plugins.ts'
@@ -62,6 +63,8 @@ const engineAdvice = ({ logAddress }: Config): string =>
 export async function startServer(role: RoleContext): Promise<void> {
   const { config, logger, clusterKey, onStop, setHealth, fatal } = role
   keepHeapSmall()
+  // A server checks no client's key. But its host's folder is one more copy of the list, and commands change it.
+  void shareKeys(role)
   const { name } = config
   const host = describeHost(name)
   const loaded = await loadServices(config.servicesDir, (modules) => withInternal(createApplication(host, modules)))

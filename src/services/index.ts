@@ -24,6 +24,7 @@ import { mean } from './compute/mean.ts'
 import { search } from './compute/search.ts'
 import { sum } from './compute/sum.ts'
 import { guard } from './guard.ts'
+import { keyRights } from './key-rights.ts'
 import { fromItsLevel, raiseLevel, sinceOf } from './levels.ts'
 import { CATALOG } from './logs.ts'
 import { catalog } from './music/catalog.ts'
@@ -65,6 +66,7 @@ export const SERVICES = [
   mean,
   search,
   info,
+  keyRights,
   catalog,
   createPlaylist,
   deletePlaylist,

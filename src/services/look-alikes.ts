@@ -46,7 +46,7 @@ export const skeletonOf = (name: string): string => decomposed(toPrototypes(deco
 export const withPrototypes = (name: string): string => name.replace(NOT_ASCII, skeletonOf)
 
 /** All spellings of a name give the same text. */
-const spellingOf = (name: string): string =>
+export const spellingOf = (name: string): string =>
   isPlain(name) ? name : visible(name).replace(EQUIVALENT, (run) => run.normalize('NFD'))
 
 /** Twins give the same text. */

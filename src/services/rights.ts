@@ -1,9 +1,10 @@
 /** Decides whether a key may make a request. Each service declares its `needs`, and this is the only reader of them. */
 import type { Data } from '../protocol/envelope.ts'
 import { type Refusal, refuse } from '../protocol/errors.ts'
-import { type Caller, noRight, refuseLacking } from '../protocol/rights.ts'
+import { type Caller, type Needs, noRight, RIGHTS, refuseLacking } from '../protocol/rights.ts'
 import { type Application, checkRequest, firstLine } from '../protocol/service.ts'
 import type { State } from './index.ts'
+import { isPlain, spellingOf } from './look-alikes.ts'
 import { findServed } from './served/state.ts'
 
 /**
@@ -26,8 +27,16 @@ export function checkRights(app: Application, caller: Caller, name: string, data
   try {
     const needs = service.needs(checked.request, state)
     if ('log' in service && service.implied !== undefined) Object.assign(data, service.implied(checked.request, state))
-    return needs === null ? notForLimited() : refuseLacking(caller, needs)
+    return needs === null ? notForLimited() : refuseLacking(caller, withLaterSpellings(needs, state))
   } catch (error) {
     return refuse('internal', `service ${name} failed: ${firstLine(error)}`)
   }
+}
+
+/** The state may be behind. A name that it lacks may still come to stand for a channel without its invisible parts. */
+function withLaterSpellings(needs: Needs, { channels }: State): Needs {
+  const spellings = (name: string): string[] =>
+    isPlain(name) || channels.has(name) ? [name] : [name, spellingOf(name)]
+  if (RIGHTS.every((right) => needs[right]?.every(isPlain) ?? true)) return needs
+  return Object.fromEntries(RIGHTS.map((right) => [right, needs[right]?.flatMap(spellings) ?? []]))
 }

@@ -21,7 +21,7 @@ export type EventReader = {
 
 const AGAIN_MS = 50
 
-export function readEvents(url: string): EventReader {
+export function readEvents(url: string, more: Record<string, string> = {}): EventReader {
   const received: Received[] = []
   const refusals: string[] = []
   let lastId: string | null = null
@@ -39,7 +39,7 @@ export function readEvents(url: string): EventReader {
   const open = (): void => {
     timer = null
     // A connection of its own, so that a pause really stops its data.
-    const headers = { accept: 'text/event-stream', ...(lastId !== null && { 'last-event-id': lastId }) }
+    const headers = { accept: 'text/event-stream', ...more, ...(lastId !== null && { 'last-event-id': lastId }) }
     request = get(url, { agent: false, headers }, take)
     request.on('error', again)
   }

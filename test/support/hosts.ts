@@ -2,12 +2,15 @@
  * Three hosts on one machine, set up with the files in deploy/. Each has a network namespace on a bridge, a disk for
  * Compasso and a disk for its node of the log. The calling process must have a network namespace of its own.
  */
+
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { networkInterfaces, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import type { TestContext } from 'node:test'
 import { endProcess, hasEnded, startProcess } from './child.ts'
 import { createDisks, type Disks } from './hostile/disks.ts'
 import { tool } from './hostile/tools.ts'
@@ -39,6 +42,15 @@ export type Host = {
 export type Site = { hosts: Host[]; dataDir: string; disks: Disks; stop(): Promise<void> }
 
 const ip = (words: string): Promise<string> => tool('ip', ...words.split(' '))
+
+/** Runs a program of this folder in a new network namespace, and shows what it prints. */
+export async function runOnHosts(t: TestContext, program: string, ...words: string[]): Promise<void> {
+  const command = ['unshare', '--net', process.execPath, join(import.meta.dirname, program), ...words]
+  const child = startProcess(command, process.env)
+  const [out, errors, [code]] = await Promise.all([text(child.stdout!), text(child.stderr!), once(child, 'close')])
+  for (const line of out.trim().split('\n')) t.diagnostic(line)
+  assert.equal(code, 0, errors)
+}
 
 export async function createSite(): Promise<Site> {
   assert.deepEqual(Object.keys(networkInterfaces()), [], 'this process needs a new network namespace: unshare --net')

@@ -4,6 +4,9 @@ import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 
+/** The previous release. It knows only level 6 of the rules. */
+export const RELEASE = '676aa337db795d493ba389ec60bb66fc44ca876f'
+
 const CHECKOUT = join(import.meta.dirname, '..', '..', '..')
 const COMPILER = join(CHECKOUT, 'node_modules', 'typescript', 'bin', 'tsc')
 /** Runs its arguments, with the program of the same role from the build beside it. */

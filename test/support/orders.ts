@@ -5,13 +5,19 @@ import { waitFor } from './wait.ts'
 
 const LIMIT_MS = 120_000
 
+export const ADD_CUSTOMER = 'keys add customer --http --send order --read payments --read shipped'.split(' ')
+
 /** @param kill gets the name of the worker that has the payment */
-export async function orderAndKill(httpPort: number | string, kill: (worker: string) => unknown): Promise<void> {
+export async function orderAndKill(
+  httpPort: number | string,
+  token: string,
+  kill: (worker: string) => unknown,
+): Promise<void> {
   let last: { result?: Data; error?: { data: Data } } = {}
   const rpc = async (method: string, params: Data): Promise<Data | undefined> => {
     const response = await fetch(`http://127.0.0.1:${httpPort}/rpc`, {
       method: 'POST',
-      headers: { 'content-type': 'application/json' },
+      headers: { 'content-type': 'application/json', authorization: `Bearer ${token.trim()}` },
       body: JSON.stringify({ jsonrpc: '2.0', id: 1, method, params }),
     })
     last = (await response.json()) as typeof last
@@ -39,11 +45,11 @@ export async function orderAndKill(httpPort: number | string, kill: (worker: str
   const done = await until('queue.job', payment, ({ state }) => state === 'done')
   assert.notEqual(done.worker, worker)
   assert.equal((done.history as Data[])[0]!.event, 'expired')
-  for (const channel of ['shipped', 'shipments']) {
-    const { items } = await until('history', { channel }, ({ items }) => (items as Data[]).length > 0)
-    assert.deepEqual(
-      (items as Data[]).map(({ payload }) => payload),
-      [order],
-    )
-  }
+  const { items } = await until('history', { channel: 'shipped' }, ({ items }) => (items as Data[]).length > 0)
+  assert.deepEqual(
+    (items as Data[]).map(({ payload }) => payload),
+    [order],
+  )
+  await rpc('enqueue', { channel: 'shipments', payload: order })
+  assert.equal(last.error?.data.description, 'key customer lacks the right --send for "shipments"')
 }

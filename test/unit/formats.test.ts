@@ -11,9 +11,9 @@ import { makeRecord, readRecord } from '../../src/core/log-engine/record.ts'
 import { readSegment } from '../../src/core/records/journal.ts'
 import { WINDOW_POSITIONS } from '../../src/core/writes/window.ts'
 import { readChecked, showChecked } from '../../src/platform/disk/checked-json.ts'
-import { listClientKeys } from '../../src/platform/keys/client-keys.ts'
 import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { formatKeyFile, readKeyFile } from '../../src/platform/keys/key-file.ts'
+import { KeyList } from '../../src/platform/keys/list.ts'
 import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import { loadState, saveState } from '../../src/ref/state-file.ts'
 import { loadSaved, readSaved } from '../../src/server/log-engine/directory.ts'
@@ -166,7 +166,7 @@ test("a client's key file still fits the cluster's key and its list of clients, 
     const file = readKeyFile(path)
     const { serverKey, publicKey } = file.credentials
     assert.deepEqual(readClusterKey(keys).credentials.serverKey, serverKey)
-    assert.deepEqual(listClientKeys(keys), [{ name: 'ana', publicKey, worker: null }])
+    assert.deepEqual(new KeyList(keys).keys, [{ name: 'ana', publicKey, worker: null }])
   }
   const isWrittenAlike = (path: string): boolean =>
     formatKeyFile('ana', readKeyFile(path)) === readFileSync(path, 'utf8')

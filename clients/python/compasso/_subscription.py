@@ -4,6 +4,7 @@ With a position, the messages come from `history`, page by page, and each page c
 ended. Live publications only say that there is something to read. Regular polls find what a proxy has lost.
 """
 
+import itertools
 import math
 import threading
 import time
@@ -40,12 +41,11 @@ KEEP_ALIVE = {zmq.TCP_KEEPALIVE: 1, zmq.TCP_KEEPALIVE_IDLE: 1, zmq.TCP_KEEPALIVE
 
 
 def _is_limited(brokers: Brokers) -> bool:
-    """Whether the client's key is limited. Only a full key may read all channels at once."""
+    """Whether the client's key is limited. An older server lacks this service, and gets only full keys."""
     try:
-        Call(brokers, "publications", encode_fields({"limit": 1})).wait(ASK_SECONDS)
-    except CallError as error:
-        return error.reason == "no_right"
-    return False
+        return Call(brokers, "key:rights", encode_fields({})).wait(ASK_SECONDS)["rights"] is not None
+    except CallError:
+        return False
 
 
 class Subscription:
@@ -167,6 +167,10 @@ class Subscription:
                     seen.popitem(last=False)
                 yield item
             items = self._receive(socket, POLL_SECONDS) or []
+            # The silence may mean that the key has become limited.
+            if not items and self._wire.has_key and _is_limited(self._brokers):
+                self._poll_seconds = LIMITED_POLL_SECONDS
+                yield from itertools.islice(self._ordered(socket, "last"), 1, None)
 
     def _ordered(self, socket: "zmq.Socket[bytes]", start: int | Literal["last"]) -> Iterator[Data]:
         after = self._newest() if start == "last" else start

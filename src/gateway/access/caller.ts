@@ -1,13 +1,26 @@
 /** Who has sent an HTTP request. */
 import type { FastifyRequest } from 'fastify'
+import { isKeyToken } from '../../platform/keys/tokens.ts'
 
 export const COOKIE = 'compasso_token'
 const COOKIE_VALUE = new RegExp(`(?:^|;\\s*)${COOKIE}=([^;]+)`)
 const PROXY_HEADERS = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto', 'x-real-ip']
 
-/** The bearer token, or else the cookie's. It has not been checked. */
-export const tokenOf = ({ headers }: Pick<FastifyRequest, 'headers'>): string | undefined =>
-  /^Bearer (\S+)$/i.exec(headers.authorization ?? '')?.[1] ?? COOKIE_VALUE.exec(headers.cookie ?? '')?.[1]
+type Headed = Pick<FastifyRequest, 'headers'>
+
+const bearerOf = ({ headers }: Headed): string | undefined => /^Bearer (\S+)$/i.exec(headers.authorization ?? '')?.[1]
+
+/** The bearer token, if it has the form of those of `keys add --http`. It has not been checked. */
+export function keyTokenOf(request: Headed): string | undefined {
+  const token = bearerOf(request)
+  return token !== undefined && isKeyToken(token) ? token : undefined
+}
+
+/** Any other bearer token, or else the cookie's. It has not been checked. */
+export const tokenOf = (request: Headed): string | undefined =>
+  keyTokenOf(request) !== undefined
+    ? undefined
+    : (bearerOf(request) ?? COOKIE_VALUE.exec(request.headers.cookie ?? '')?.[1])
 
 /** Whether a reverse proxy says that it has passed the request on. */
 export const isProxied = ({ headers }: FastifyRequest): boolean =>

@@ -25,8 +25,7 @@ import { isFull } from './full.ts'
 const RETRY_MS = 1000
 
 /** Replaces a file. The new content is durable when this returns. @param mode by default, as the umask says */
-export function replaceFileSync(path: string, text: string, mode?: number): void {
-  const temporary = `${path}.new`
+export function replaceFileSync(path: string, text: string, mode?: number, temporary = `${path}.new`): void {
   const file = openSync(temporary, 'w')
   try {
     if (mode !== undefined) fchmodSync(file, mode)

@@ -1,10 +1,12 @@
 /**
- * The list of clients and workers that may connect: one file for each, named after its public key. The list contains no
- * secrets. Limited keys have a folder of their own, because a release that knows no rights would grant them all. If a
- * key is in both folders, it is limited.
+ * The files of the list of keys: one for each key, named after its public key. They contain no secrets. Limited keys
+ * have a folder of their own, because a release that knows no rights would grant them all. If a key is in several
+ * folders, `removed` counts first, and then `limited`.
  */
-import { chmodSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { chmodSync, chownSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
 import { type Rights, readRights } from '../../protocol/rights.ts'
 import { replaceFileSync, syncPathSync } from '../disk/atomic.ts'
 import { readText } from '../text/decode.ts'
@@ -16,15 +18,26 @@ export type ClientKey = {
   worker: string | null
   /** The name that this client may serve, if there is one. */
   serves?: string
+  /** Set if gateways derive the key from a bearer token (tokens.ts). */
+  http?: true
+  /** It grows with each change. Missing counts as 0. */
+  version?: number
   /** Missing if the key has all rights. */
   rights?: Rights
 }
+
+export type RemovedKey = { name: string; publicKey: Buffer; removed: true }
+export type Entry = ClientKey | RemovedKey
+
+export const isRemoved = (entry: Entry): entry is RemovedKey => 'removed' in entry
 
 export const isKeyName = (name: unknown): name is string => typeof name === 'string' && /^\w[\w.-]{0,63}$/.test(name)
 
 const FULL = 'clients'
 const LIMITED = 'limited'
-/** The format of a limited key's file. */
+const REMOVED = 'removed'
+export const KEY_FOLDERS = [FULL, LIMITED, REMOVED]
+/** The format of the files in `limited` and `removed`. */
 const FORMAT = 1
 /** In Docker, root writes the list and other users read it. */
 const MODES = { folder: 0o755, file: 0o644 }
@@ -32,47 +45,82 @@ const MODES = { folder: 0o755, file: 0o644 }
 const fileOf = (directory: string, folder: string, hex: string): string => join(directory, folder, `${hex}.json`)
 const isMissing = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'ENOENT'
 
-/** @returns null if the key is not in the list, or its file is unreadable or damaged */
-export function findClientKey(directory: string, publicKey: Buffer): ClientKey | null {
-  const hex = publicKey.toString('hex')
-  try {
-    return parseLimitedKey(readText(fileOf(directory, LIMITED, hex)), publicKey)
-  } catch (error) {
-    if (!isMissing(error)) return null
+/** @returns null if the key has no file, or that is unreadable or damaged */
+export function readEntry(directory: string, publicKey: Buffer): Entry | null {
+  const textIn = (folder: string): string | null => {
+    try {
+      return readText(fileOf(directory, folder, publicKey.toString('hex')))
+    } catch (error) {
+      if (isMissing(error)) return null
+      throw error
+    }
   }
   try {
-    return parseClientKey(readText(fileOf(directory, FULL, hex)), publicKey)
+    const removed = textIn(REMOVED)
+    if (removed !== null) return parseRemovedKey(removed, publicKey)
+    const limited = textIn(LIMITED)
+    return limited === null ? parseClientKey(textIn(FULL) ?? '{}', publicKey) : parseLimitedKey(limited, publicKey)
   } catch {
     return null
   }
 }
 
 /** @returns null if a field is wrong @throws if the text is not a JSON object */
-export function parseClientKey(text: string, publicKey: Buffer): ClientKey | null {
-  const { name, worker, serves } = JSON.parse(text)
-  if (!isKeyName(name) || (worker !== null && typeof worker !== 'string')) return null
-  return { name, publicKey, worker, ...(typeof serves === 'string' && { serves }) }
-}
+export const parseClientKey = (text: string, publicKey: Buffer): ClientKey | null =>
+  keyOfFields({ ...JSON.parse(text), rights: undefined }, publicKey)
 
 function parseLimitedKey(text: string, publicKey: Buffer): ClientKey | null {
-  const { format, rights: given } = JSON.parse(text)
-  const [key, rights] = [parseClientKey(text, publicKey), readRights(given)]
-  return format === FORMAT && key?.worker === null && rights !== null ? { ...key, rights } : null
+  const fields = JSON.parse(text)
+  return fields.format === FORMAT && fields.rights !== undefined ? keyOfFields(fields, publicKey) : null
 }
 
-/** A text that changes whenever the rights of a key do. It costs less than reading them. */
-export function versionOfKey(directory: string, hex: string): string {
-  try {
-    const file = statSync(fileOf(directory, LIMITED, hex), { throwIfNoEntry: false })
-    return file === undefined ? FULL : `${file.ino} ${file.ctimeMs} ${file.size}`
-  } catch {
-    return 'unreadable'
+/** The file counts whatever it holds. */
+function parseRemovedKey(text: string, publicKey: Buffer): RemovedKey {
+  const fields = parseJson(text)
+  return { name: isMap(fields) && isKeyName(fields.name) ? fields.name : 'unknown', publicKey, removed: true }
+}
+
+/** Reads what `fieldsOf` gives for a key that is not removed. @returns null if a field is wrong */
+export function keyOfFields(fields: Data, publicKey: Buffer): ClientKey | null {
+  const { name, worker, serves, http, version } = fields
+  if (!isKeyName(name) || (worker !== null && typeof worker !== 'string')) return null
+  const rights = fields.rights === undefined ? undefined : readRights(fields.rights)
+  if (rights === null || (rights !== undefined && worker !== null)) return null
+  return {
+    name,
+    publicKey,
+    worker,
+    ...(typeof serves === 'string' && { serves }),
+    ...(http === true && { http }),
+    ...(Number.isSafeInteger(version) && { version: version as number }),
+    ...(rights !== undefined && { rights }),
   }
 }
 
-/** The public keys in the list, as hex. @throws if a folder exists but cannot be read */
-export const listPublicKeys = (directory: string): Set<string> =>
-  new Set([FULL, LIMITED].flatMap((folder) => publicKeysIn(join(directory, folder))))
+/** All but the public key, in a fixed order. */
+export function fieldsOf(entry: Entry): Data {
+  if (isRemoved(entry)) return { name: entry.name }
+  const { name, worker, serves, http, version, rights } = entry
+  const fields = Object.entries({ name, worker, serves, http, version, rights })
+  return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
+}
+
+/**
+ * For each public key in the list, as hex: a text that changes whenever its files do. It costs less than reading them.
+ * @throws if a folder exists but cannot be read
+ */
+export function listFiles(directory: string): Map<string, string> {
+  const marks = new Map<string, string>()
+  for (const folder of KEY_FOLDERS)
+    for (const hex of publicKeysIn(join(directory, folder))) {
+      const file = folder === REMOVED ? undefined : statSync(fileOf(directory, folder, hex), { throwIfNoEntry: false })
+      marks.set(hex, `${marks.get(hex) ?? ''}${folder} ${file?.ino} ${file?.ctimeMs} ${file?.size};`)
+    }
+  return marks
+}
+
+/** Whether a text of `listFiles` says that a removed key still has a file that an older release would accept. */
+export const isHalfRemoved = (mark: string): boolean => mark.includes(`;${REMOVED} `)
 
 function publicKeysIn(folder: string): string[] {
   try {
@@ -83,26 +131,42 @@ function publicKeysIn(folder: string): string[] {
   }
 }
 
-export const listClientKeys = (directory: string): ClientKey[] =>
-  [...listPublicKeys(directory)]
-    .flatMap((hex) => findClientKey(directory, Buffer.from(hex, 'hex')) ?? [])
-    .sort((a, b) => a.name.localeCompare(b.name))
-
-/** Adds a key, or changes its rights. At every moment it has either its old rights or its new ones. */
-export function storeClientKey(directory: string, { name, publicKey, worker, serves, rights }: ClientKey): void {
-  const [own, other] = rights === undefined ? [FULL, LIMITED] : [LIMITED, FULL]
-  const hex = publicKey.toString('hex')
-  const fields = { name, worker, serves }
-  const stored = rights === undefined ? fields : { format: FORMAT, ...fields, rights }
-  mkdirSync(join(directory, own), { recursive: true })
-  chmodSync(join(directory, own), MODES.folder)
-  replaceFileSync(fileOf(directory, own, hex), `${JSON.stringify(stored)}\n`, MODES.file)
-  removeIfThere(fileOf(directory, other, hex))
+/** Adds, changes or removes a key. At every moment it has either its old rights or its new ones. */
+export function storeEntry(directory: string, entry: Entry): void {
+  const hex = entry.publicKey.toString('hex')
+  const write = (folder: string): void => {
+    const path = fileOf(directory, folder, hex)
+    const fields = folder === FULL ? fieldsOf(entry) : { format: FORMAT, ...fieldsOf(entry) }
+    // Several processes of a host may write the same file at once.
+    const temporary = `${path}.${randomBytes(8).toString('hex')}`
+    makeFolder(directory, folder)
+    try {
+      replaceFileSync(path, `${JSON.stringify(fields)}\n`, MODES.file, temporary)
+    } finally {
+      rmSync(temporary, { force: true })
+    }
+  }
+  if (!isRemoved(entry)) {
+    const [own, other] = entry.rights === undefined ? [FULL, LIMITED] : [LIMITED, FULL]
+    write(own)
+    removeIfThere(fileOf(directory, other, hex))
+    return
+  }
+  try {
+    write(REMOVED)
+  } finally {
+    // This also works on a full disk. In this order, an interruption cannot leave a limited key with all rights.
+    for (const folder of [FULL, LIMITED]) removeIfThere(fileOf(directory, folder, hex))
+  }
 }
 
-export function removeClientKey(directory: string, { publicKey }: ClientKey): void {
-  // In this order, an interruption cannot leave a limited key with all rights.
-  for (const folder of [FULL, LIMITED]) removeIfThere(fileOf(directory, folder, publicKey.toString('hex')))
+function makeFolder(directory: string, folder: string): void {
+  const path = join(directory, folder)
+  if (mkdirSync(path, { recursive: true }) !== undefined) syncPathSync(directory)
+  chmodSync(path, MODES.folder)
+  // After a command that root has run, the cluster's processes must still be able to write here.
+  const { uid, gid } = statSync(directory)
+  if (process.getuid?.() === 0 && statSync(path).uid !== uid) chownSync(path, uid, gid)
 }
 
 function removeIfThere(path: string): void {

@@ -3,8 +3,9 @@
  * any. A login gives a full token. Workers get a weak one, which acts as the user but cannot erase the user.
  */
 import { isUtf8 } from 'node:buffer'
-import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
+import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import type { ClusterKey } from './cluster-key.ts'
+import { type Credentials, KEY_BYTES, makePair } from './pair.ts'
 
 /** In place of a password's hash: such a token comes from the cluster's operator, and allows replacing the password. */
 export const OPERATOR = 'operator'
@@ -73,6 +74,23 @@ export function isSameSecret(given: string, secret: string): boolean {
   const [a, b] = [Buffer.from(given), Buffer.from(secret)]
   return a.length === b.length && timingSafeEqual(a, b)
 }
+
+const KEY_TOKEN = 'compasso_key_'
+
+/** The bearer token of `keys add --http`. It belongs to no user, and the cluster stores only its key's public half. */
+export const makeKeyToken = (): string => KEY_TOKEN + randomBytes(KEY_BYTES).toString('hex')
+
+/** A user's token has dots. */
+export const isKeyToken = (token: string): boolean => token.startsWith(KEY_TOKEN) && !token.includes('.')
+
+/**
+ * The key with which a gateway connects for such a token, so the broker and the servers treat it like any other. It
+ * takes the cluster's key to find it, so the token's owner cannot connect to a broker.
+ */
+export const credentialsOfToken = (key: ClusterKey, token: string): Credentials => ({
+  ...makePair(key.secretFor(`http ${token}`)),
+  serverKey: key.credentials.serverKey,
+})
 
 /** The bearer token for metrics, logs and traces. It belongs to no user, and lasts as long as the cluster's key. */
 export const monitoringToken = (key: ClusterKey): string => key.secretFor('monitoring').toString('hex')

@@ -27,6 +27,12 @@ export type Audit = (event: AuditEvent, text: string, fields?: Record<string, un
  * does. The next line says how many were left out.
  */
 const MAX_LINES = 5
+/** Each of these tells of something lost. Only the operator changes keys, so those lines need no limit. */
+const MORE_LINES: { readonly [Event in AuditEvent]?: number } = {
+  queue_deleted: 100,
+  jobs_dropped: 100,
+  key_changed: Number.POSITIVE_INFINITY,
+}
 const PERIOD_MS = 30_000
 
 export function createAudit(logger: Pick<Logger, 'info' | 'warn'>): Audit {
@@ -38,14 +44,14 @@ export function createAudit(logger: Pick<Logger, 'info' | 'warn'>): Audit {
     const now = performance.now()
     const kind = `${event} ${String(fields.key)}`
     let period = periods.get(kind)
+    const maxLines = MORE_LINES[event] ?? MAX_LINES
     let suppressed = 0
     if (period === undefined || now >= period.until) {
-      suppressed = (period?.events ?? 0) - MAX_LINES
+      suppressed = (period?.events ?? 0) - maxLines
       period = { until: now + PERIOD_MS, events: 0 }
       periods.set(kind, period)
     }
-    // Only the operator changes keys, and each change must be in the log.
-    if (event !== 'key_changed' && ++period.events > MAX_LINES) return
+    if (++period.events > maxLines) return
     logger[LEVELS[event]]({ audit: event, ...fields, ...(suppressed > 0 && { suppressed }) }, text)
   }
 }

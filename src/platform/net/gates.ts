@@ -8,11 +8,12 @@
  * - P5: if both sides name a kind of port, a connection opens only if they name the same. The cluster's processes
  *   name it, so their connections cannot be relayed from one kind to another. See ports.ts.
  */
-import type { Config } from '../config/config.ts'
+
 import type { ClientKey } from '../keys/client-keys.ts'
 import type { ClusterKey } from '../keys/cluster-key.ts'
+import type { KeyList } from '../keys/list.ts'
 import { fingerprint, type KeyPair } from '../keys/pair.ts'
-import { watchKeys } from '../keys/watch.ts'
+import { showRights } from '../keys/show-rights.ts'
 import type { Audit } from '../logger/audit.ts'
 import { PORT_NAMES, type Port } from './ports.ts'
 
@@ -26,8 +27,6 @@ export type Gate = {
   check(publicKey: Buffer): string | null
   /** Records a refusal. @param address null if it is not known */
   onRefused(why: string, address: string | null): void
-  /** Finds a key in the list of clients and workers, as it is now. */
-  keyOf?(publicKey: Buffer): ClientKey | null
   /** Registers a function that ends the connections of a key that may no longer enter. */
   onRemoved?(disconnect: (publicKey: Buffer) => void): void
 }
@@ -48,15 +47,15 @@ export function clusterGate({ clusterKey, audit }: Owner, port: Port, name: stri
 
 /**
  * The gate of a port for clients, or for the workers of one service.
- * @returns undefined if such ports are open to everybody
+ * @param list undefined if such ports are open to everybody. They then have no gate.
  */
 export function clientGate(
-  owner: Owner & { config: Pick<Config, 'access' | 'keysDir'> },
+  owner: Owner,
+  list: KeyList | undefined,
   port: 'clients' | 'subscribers' | 'workers',
   worker: string | null = null,
 ): Gate | undefined {
-  const { config, audit } = owner
-  if (config.access !== 'keys') return undefined
+  if (list === undefined) return undefined
   const gate = clusterGate(owner, port, worker === null ? undefined : `the port for ${worker}`)
   const ownClient = owner.clusterKey.clientCredentials.publicKey
   const listeners: ((publicKey: Buffer) => void)[] = []
@@ -65,19 +64,20 @@ export function clientGate(
     // The proxy cannot tell whose subscription it gets.
     return port === 'subscribers' && key.rights !== undefined ? 'is limited, so it must read the history' : null
   }
-  const keyOf = watchKeys(config.keysDir, (key, change) => {
-    if (key.worker === worker) audit('key_changed', `key ${fingerprint(key.publicKey)} of ${key.name} was ${change}`)
+  list.onChange((key, change) => {
+    const fields = change === 'removed' || key.rights === undefined ? {} : { rights: showRights(key.rights) }
+    if (key.worker === worker)
+      owner.audit('key_changed', `key ${fingerprint(key.publicKey)} of ${key.name} was ${change}`, fields)
     if (change === 'removed' || whyNot(key) !== null) for (const disconnect of listeners) disconnect(key.publicKey)
   })
   return {
     ...gate,
     check(publicKey) {
       if (worker === null && publicKey.equals(ownClient)) return null
-      const key = keyOf(publicKey)
+      const key = list.find(publicKey)
       const why = key === null ? 'is unknown or was removed' : whyNot(key)
-      return why && `key ${fingerprint(publicKey)} ${why}`
+      return why && `key ${fingerprint(publicKey)}${key === null ? '' : ` of ${key.name}`} ${why}`
     },
-    keyOf,
     onRemoved: (disconnect) => listeners.push(disconnect),
   }
 }

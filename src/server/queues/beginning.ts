@@ -23,7 +23,7 @@ export const checkBeginning = (engine: Pick<Engine, 'visibleFiles'>): RequestChe
 function refuseExpired(state: QueueState, files: Files, { queue, channel, from }: Data): Refusal | null {
   const wanted = channel ?? queue
   if (typeof queue !== 'string' || typeof wanted !== 'string' || findQueue(state, queue) !== undefined) return null
-  const floor = floorOf(files, state.channels.find(wanted) ?? wanted)
+  const floor = floorOf(files, state.channels.spelt(wanted))
   if ((from as number) >= floor) return null
   const why = `the messages of ${quote(wanted)} up to position ${floor} have expired`
   return refuse('expired', `from: ${why}; begin there, or at 0 for the oldest that is kept`)

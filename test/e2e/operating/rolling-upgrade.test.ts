@@ -13,7 +13,7 @@ import { compasso } from '../../support/command.ts'
 import { ENGINES, type TestLog } from '../../support/engines.ts'
 import { type Hostile, startHostile } from '../../support/hostile/hostile.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { buildCommit, lacksCommit } from '../../support/old-build.ts'
+import { buildCommit, lacksCommit, RELEASE } from '../../support/old-build.ts'
 import {
   keepAndCut,
   recordsOf,
@@ -30,8 +30,6 @@ import { type Shop, startShop } from '../../support/shop.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { filesBelow, storedLines, tracesIn } from '../../support/storage.ts'
 
-/** The previous release. It knows only level 6 of the rules. */
-const RELEASE = '676aa337db795d493ba389ec60bb66fc44ca876f'
 const WAITS = 'level 6 is in force, and level 7 waits: '
 const RISEN = `level ${NEWEST_LEVEL} is in force`
 /** They follow the servers, as in docs/upgrades.md. */

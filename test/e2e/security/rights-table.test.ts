@@ -12,7 +12,7 @@ import { RIGHTS, type Right } from '../../../src/protocol/rights.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import type { Cluster } from '../../support/cluster.ts'
 import { onEachEngine } from '../../support/engines.ts'
-import { makeKey } from '../../support/limited.ts'
+import { callOverHttp, makeKey, makeToken } from '../../support/limited.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { root } from '../processes/broker-harness.ts'
 
@@ -33,7 +33,7 @@ const REQUESTS: Record<string, Data> = {
   'queue.drop': { queue: 'mine', jobs: [1] },
   'queue.delete': { queue: 'mine-too' },
 }
-const FOR_ALL = ['channels', 'queues', 'services', 'serve', 'sum', 'mean', 'search', 'info', 'catalog']
+const FOR_ALL = ['channels', 'queues', 'services', 'serve', 'sum', 'mean', 'search', 'info', 'catalog', 'key:rights']
 const FOR_FULL_KEYS = [
   ...['login', 'account', 'account.erase', 'erasure', 'users', 'online', 'message', 'private_history', 'publications'],
   ...['playlist.create', 'playlist.delete', 'playlist.add', 'playlist.remove', 'playlist.list', 'playlist.get'],
@@ -59,7 +59,8 @@ const closing: (() => unknown)[] = []
 after(() => Promise.all(closing.map((close) => close())))
 
 /** Each way returns the data of all replies to a request. */
-function waysOf(key: string): Record<string, (service: string, data: Data) => Promise<Data[]>> {
+function waysOf(name: string, rights: object | null): Record<string, (service: string, data: Data) => Promise<Data[]>> {
+  const [key, token] = [makeKey(cluster.config, name, rights), makeToken(cluster.config, name, rights)]
   const { broker, credentials } = readKeyFile(key)
   const client = connect({ key })
   const socket = new Dealer({ linger: 0, receiveTimeout: 30_000, ...curveOptions(credentials) })
@@ -81,6 +82,9 @@ function waysOf(key: string): Record<string, (service: string, data: Data) => Pr
       await client.call(service, data, { deadlineMs: 60_000 }).catch((error) => error),
     ],
     JSON: (service, data) => exchange(JSON.stringify({ service, data }), (reply) => JSON.parse(String(reply))),
+    HTTP: async (service, data) => [
+      await callOverHttp(`http://127.0.0.1:${cluster.config.httpPort}`, token, service, data),
+    ],
     // So many publications take the fast path.
     batch(service, data) {
       const envelopes = Array.from({ length: service === 'publish' ? 40 : 2 }, () => envelope(service, data))
@@ -106,7 +110,7 @@ const prepare = async (started: Cluster): Promise<void> => {
 onEachEngine({ prepare, env: { ACCESS: 'keys' }, skipsLogs: leftToSoak }, () => {
   for (const [key, rights, covering] of KEYS)
     test(`the key ${key} is allowed exactly what the manual says`, async () => {
-      for (const [way, ask] of Object.entries(waysOf(makeKey(cluster.config, key, rights)))) {
+      for (const [way, ask] of Object.entries(waysOf(key, rights))) {
         for (const { called, name } of services) {
           const right = rightOf(name)
           const isAllowed = rights === null || FOR_ALL.includes(name) || covering.includes(right!)

@@ -1,15 +1,19 @@
 /** Limited keys as people and programs meet them. rights-table.test.ts goes through all services. */
+
 import assert from 'node:assert/strict'
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso, startCommand } from '../../support/command.ts'
+import { plantKey } from '../../support/keys.ts'
 import { makeKey } from '../../support/limited.ts'
+import { freeOffset } from '../../support/ports.ts'
 import { runPython } from '../../support/python.ts'
 import { CHECKOUT, packageIsMissing } from '../../support/python-package.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'compasso-rights-'))
 const SETTINGS = { ACCESS: 'keys', BROKER_ROUTES: 'mean=5566' }
@@ -83,7 +87,7 @@ test('wrong rights get a clear error, and make no key', async () => {
   const file = join(folder, 'wrong.key')
   const many = Array.from({ length: 101 }, (_, i) => ['--read', `channel-${i}`]).flat()
   const cases: [string[], RegExp][] = [
-    [['--send', '*.new'], /a pattern may have \* only at its end, got "\*\.new"/],
+    [['--send', '*.new'], /'\*\.new'.* a pattern may have \* only at its end/],
     [['--work', ''], /a pattern must have 1 to 64 characters/],
     [many, /at most 100 patterns, got 101/],
     [['--worker', 'mean', '--send', 'a'], /takes no rights/],
@@ -152,7 +156,7 @@ test('tail goes on when its key is limited, and ends when that loses the right',
   t.after(() => tail.child.kill('SIGKILL'))
   await tail.printed('listening to emails')
   await asOperator('keys', 'set', 'tailer', '--read', 'emails')
-  await waitFor(() => audited('right_refused').some((line) => line.includes('key tailer')), 'the client to ask')
+  await waitFor(() => audited('key_refused').some((line) => line.includes('of tailer is limited')), 'the proxy')
   const publish = () => operator.call('publish', { user: 'ana', channel: 'emails', message: 'still here' })
   await waitFor(() => publish().then(() => tail.out().includes('still here')), 'a message')
   await asOperator('keys', 'set', 'tailer', '--read', 'other')
@@ -192,6 +196,27 @@ except compasso.CallError as error:
     print(error.reason)`
   const { stdout, stderr } = await runPython(['-c', program])
   assert.match(stdout, /key python lacks the right --send for "payroll".*\nhiss\nno_right\n$/, stderr)
+})
+
+test('a subscription in Python goes on when its key is limited', { skip: packageIsMissing() }, async () => {
+  const key = makeKey(cluster.config, 'adder', null)
+  const program = `import sys
+sys.path.insert(0, ${JSON.stringify(join(CHECKOUT, 'clients/python'))})
+import compasso
+client = compasso.Client(key=${JSON.stringify(key)})
+with client.subscribe("orders.new") as subscription:
+    client.call("channel", {"channel": "adder-listens"})
+    print(next(subscription)["message"])`
+  let ended: { stdout: string; stderr: string } | undefined
+  const running = runPython(['-c', program]).then((result) => (ended = result))
+  await waitFor(async () => (await operator.call('channels', {})).channels.includes('adder-listens'), 'the subscriber')
+  await asOperator('keys', 'set', 'adder', '--read', 'orders.*')
+  await waitFor(() => audited('key_refused').some((line) => line.includes('of adder is limited')), 'the proxy')
+  await waitFor(
+    () => operator.call('publish', { user: 'ana', channel: 'orders.new', message: 'hiss' }).then(() => ended),
+    'its end',
+  )
+  assert.equal((await running).stdout, 'hiss\n', ended?.stderr)
 })
 
 test('a take that waits gets no job once its key has lost the right', async (t) => {
@@ -256,9 +281,41 @@ test('the commands work with the rights for their task, and delete no queue unse
   const worker = startCommand(['work', 'shell', '--send', 'emails', '--', 'cat'], cat)
   t.after(() => worker.child.kill('SIGKILL'))
   assert.equal(await operator.result('shell', second!.n), 2)
+  assert.equal(audited('right_refused').filter((line) => line.includes('key cat')).length, 1)
+  assert.match((await compasso(['tail', 'shell'], sender)).errors, /lacks the right --read for "shell"/)
+  await operator.call('enqueue', { channel: 'shell', payload: 3, delay_ms: 3_600_000 })
+  const keeper = { KEY_FILE: makeKey(cluster.config, 'keeper', { manage: ['shell'], read: ['shell'] }) }
+  assert.equal((await compasso(['queue', 'empty', 'shell', '--yes'], keeper)).code, 0)
+  assert.deepEqual((await operator.call('queue.jobs', { queue: 'shell' })).jobs, [])
   assert.equal((await compasso(['queue', 'delete', 'shell', '--yes'], manager)).code, 0)
   await waitFor(() => audited('queue_deleted').includes('key manager deleted queue "shell"'), 'the record')
   assert.ok(audited('jobs_dropped').includes('key manager dropped 1 job of queue "shell"'))
+})
+
+test('a key learns its rights, and following a channel is no refusal', async (t) => {
+  const rights = { send: [], work: [], read: ['emails'], manage: [] }
+  const polite = connectAs(t, 'polite', rights)
+  assert.deepEqual((await polite.call('key:rights', {})).rights, rights)
+  assert.equal((await operator.call('key:rights', {})).rights, null)
+  await polite.subscribe('emails').ready
+  assert.deepEqual(
+    audited('right_refused').filter((line) => line.includes('key polite')),
+    [],
+  )
+})
+
+test('a cluster takes 1,000 keys and no more, and commands work while it is down', async (t) => {
+  const dataDir = temporaryFolder(t)
+  const keysDir = join(dataDir, 'keys')
+  plantKey(keysDir)
+  mkdirSync(join(keysDir, 'clients'))
+  for (let i = 1; i < 1000; i++)
+    writeFileSync(join(keysDir, 'clients', `${String(i).padStart(64, '0')}.json`), `{"name":"k${i}","worker":null}`)
+  const env = { ACCESS: 'keys', DATA_DIR: dataDir, PORT_OFFSET: String(await freeOffset({})) }
+  const last = await compasso(['keys', 'add', 'last', '--http'], env)
+  assert.equal(last.code, 0)
+  assert.match(last.errors, /has not taken the change yet/)
+  assert.match((await compasso(['keys', 'add', 'more', '--http'], env)).errors, /at most 1000 keys/)
 })
 
 test('a flood of refusals fills few lines, and hides no other key', async (t) => {

@@ -18,7 +18,10 @@ async function setUp(t: TestContext) {
     name: 'servers',
     url,
     toFrames: ({ body }) => [body],
-    limited: { is: ({ body }) => String(body) === 'limited', refuse: ({ body }) => replies.push(`refused ${body}`) },
+    oldServers: {
+      mustAvoid: ({ body }) => String(body) === 'limited',
+      refuse: ({ body }) => replies.push(`refused ${body}`),
+    },
     onReply: (frames) => replies.push(String(frames[0])),
     onClosed: (worker) => closed.push(worker),
     onWorkers() {},

@@ -21,3 +21,18 @@ test('queue.set does not change a queue that another has made on a foreign chann
   assert.equal(apply(late), 'already_exists')
   assert.equal(checkRights(app as never, spy, 'queue.set', { queue: 'spy-given' }, state)?.reason, 'no_right')
 })
+
+test('a name with invisible characters cannot stand for a channel that the server learns of after the check', () => {
+  const app = createApplication()
+  const check = (pattern: string, channel: string) =>
+    checkRights(
+      app as never,
+      { key: 'spy', rights: { ...NO_RIGHTS, read: [pattern] } },
+      'history',
+      { channel },
+      app.create(),
+    )
+  assert.equal(check('pay\u200b*', 'pay\u200broll')?.reason, 'no_right')
+  assert.equal(check('cafe*', 'cafe\u200b\u0301')?.reason, 'no_right')
+  assert.equal(check('café*', 'café-olé'), null)
+})

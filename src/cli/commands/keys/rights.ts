@@ -1,6 +1,8 @@
 /** The options with which `keys add` and `keys set` limit a key. */
+
 import { type Command, InvalidArgumentError } from 'commander'
-import { shellWord } from '../../../platform/text/shell.ts'
+import type { ClientKey } from '../../../platform/keys/client-keys.ts'
+import { showRights } from '../../../platform/keys/show-rights.ts'
 import {
   countPatterns,
   KEY_LIMITS,
@@ -47,6 +49,11 @@ export function rightsOf(options: RightsOptions): Rights | undefined {
   return count === 0 ? undefined : rights
 }
 
-/** The rights as options, which a person can paste into `keys set`. */
-export const showRights = (rights: Rights): string =>
-  RIGHTS.flatMap((right) => rights[right].map((pattern) => `--${right} ${shellWord(pattern)}`)).join(' ')
+export function withRights(key: ClientKey, rights: ClientKey['rights']): ClientKey {
+  if (rights === undefined) return key
+  if (key.worker === null) return { ...key, rights }
+  throw misuse(`a key for ${key.worker} opens only that port of BROKER_ROUTES, so it takes no rights`)
+}
+
+export const tellRights = ({ name, rights }: ClientKey): string =>
+  `the key of ${name} has ${rights === undefined ? 'all rights' : `only ${showRights(rights)}`}`

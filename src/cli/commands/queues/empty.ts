@@ -1,7 +1,9 @@
 /** `compasso queue empty`: drops all open jobs. The queue keeps its settings, its position and its workers. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError, type Client } from '../../../client/client.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
+import { ownRights } from '../../cluster/rights.ts'
 import { EXIT, Failure } from '../../failure.ts'
 import { readQueue, requireRightToRead } from './list.ts'
 
@@ -20,7 +22,7 @@ export async function countOpen(client: Client, name: string): Promise<{ open: n
 
 /** Jobs that are added meanwhile stay. @returns how many were dropped */
 export async function dropAll(client: Client, queue: string): Promise<number> {
-  const { position: last, stale } = (await client.call('publications', { limit: 1 })) as Covered
+  const { position: last, stale } = await askPosition(client, queue)
   if (last === null || stale) throw new Failure('the server is behind, so nothing was dropped', EXIT.unreachable)
   let dropped = 0
   let after = 0
@@ -42,6 +44,12 @@ export async function dropAll(client: Client, queue: string): Promise<number> {
 }
 
 type Covered = { position: number | null; stale?: boolean }
+
+/** A limited key may not read all publications, but the history of the queue's channel has the position too. */
+async function askPosition(client: Client, queue: string): Promise<Covered> {
+  if ((await ownRights(client)) === null) return client.call('publications', { limit: 1 })
+  return client.call('history', { channel: (await readQueue(client, queue))?.channel ?? queue, limit: 1 })
+}
 
 /** A drop is all or nothing, and a worker may have finished some of the jobs since they were listed. */
 async function dropOpen(client: Client, queue: string, jobs: number[]): Promise<number> {

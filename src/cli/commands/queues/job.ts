@@ -1,11 +1,13 @@
 /** `compasso job`: shows a job with all its attempts. */
+
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Data } from '../../../client/client.ts'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import type { JobStory } from '../../../services/queues/story.ts'
+import { mayRead, ownRights } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
-import { ignoreNoRight, misuse } from '../../failure.ts'
+import { misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, printTable } from '../../terminal/output.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { readQueue } from './list.ts'
@@ -36,7 +38,7 @@ export function addJob(program: Command): void {
         const story = await client.call('queue.job', { queue, n, dedupe })
         if (json === true) return printJson(story)
         const asked = { channel: story.channel, before: story.n + 1, limit: 1 }
-        const page = await client.call('history', asked).catch(ignoreNoRight)
+        const page = mayRead(await ownRights(client), story.channel) ? await client.call('history', asked) : undefined
         const item = page?.items.find((one) => one.n === story.n)
         printStory(story, item, story.behind !== undefined && (await readQueue(client, queue))?.serial === true)
       })

@@ -3,7 +3,6 @@
 import type { Command } from 'commander'
 import { CallError, type Client, type Job, JobError } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { loadConfig } from '../../../platform/config/config.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { parsePayload } from '../../../protocol/msgpack/json-input.ts'
@@ -13,8 +12,8 @@ import { firstLine } from '../../../protocol/service.ts'
 import { ChildError, TooMuchOutput } from '../../child/run.ts'
 import { Runner } from '../../child/runner.ts'
 import { wholeBetween } from '../../cluster/numbers.ts'
+import { mayRead, ownRights } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
-import { ignoreNoRight } from '../../failure.ts'
 import { say } from '../../terminal/output.ts'
 
 type Options = { concurrency: number; name?: string; send?: string }
@@ -53,10 +52,11 @@ async function work(queue: string, command: string[], { concurrency, name, send 
   const runner = new Runner(command, 'job')
   // A wrong name would otherwise show only later, or fail every job.
   await withClient(async (client) => {
-    await client.call('queue.jobs', { queue, limit: 1 }).catch(ignoreNoRight)
+    const rights = await ownRights(client)
+    if (mayRead(rights, queue)) await client.call('queue.jobs', { queue, limit: 1 })
     if (send === undefined) return
-    await client.call('history', { channel: send, limit: 1 }).catch(ignoreNoRight)
-    if (loadConfig().keyFile !== null) await checkRightToSend(client, queue, send)
+    if (mayRead(rights, send)) await client.call('history', { channel: send, limit: 1 })
+    if (rights !== null) await checkRightToSend(client, queue, send)
   })
   const handle = async (job: Job): Promise<unknown> => {
     const result = await run(runner, job)

@@ -2,9 +2,11 @@
  * Tells Compasso's files from other people's. A folder's name proves nothing: it counts only if it holds a file that
  * Compasso has written, and then only the names that Compasso uses are taken from it.
  */
+
 import { readdir, readFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { ARCHIVE, isArchiveName } from '../../../compaction/manifest.ts'
+import { KEY_FOLDERS } from '../../../platform/keys/client-keys.ts'
 import { parseClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { FOLLOWER_FILE, SAVED_FILE } from '../../../store/directory/format.ts'
 import { hasMarker } from '../../../store/directory/marker.ts'
@@ -29,7 +31,8 @@ const OF_SERVER = [
   /^(?:private\/)?damaged-\d{4}-\d\d-\d\dT[\d-]+Z(?:-\d+)?$/,
 ]
 const OF_REF = /^ref_servers\.json(?:\.new)?$/
-const OF_KEYS = /^(?:cluster\.json(?:\.[0-9a-f]{16})?|(?:clients|limited)\/[0-9a-f]{64}\.json(?:\.new)?)$/
+const OF_KEYS =
+  /^(?:cluster\.json(?:\.[0-9a-f]{16})?|(?:clients|limited|removed)\/[0-9a-f]{64}\.json(?:\.new|\.[0-9a-f]{16})?)$/
 
 /** The folders of servers and of ref. @param logs the names of the public files that the services write */
 export async function findData(dataDir: string, logs: readonly string[]): Promise<Folder[]> {
@@ -42,7 +45,7 @@ export async function findData(dataDir: string, logs: readonly string[]): Promis
 /** @param isBesideData whether the rest of a cluster was found, so that even a damaged key is known to be Compasso's */
 export async function findKeys(path: string, isBesideData: boolean): Promise<Folder | null> {
   if (!isBesideData && parseClusterKey(await textOf(join(path, 'cluster.json'))) === null) return null
-  const keys = await sort(path, ['clients', 'limited'], (name) => OF_KEYS.test(name))
+  const keys = await sort(path, KEY_FOLDERS, (name) => OF_KEYS.test(name))
   return keys.own.length > 0 ? keys : null
 }
 

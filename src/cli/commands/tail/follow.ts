@@ -8,6 +8,7 @@ import { loadConfig } from '../../../platform/config/config.ts'
 import { connectSocket, createSocket, watchPeers } from '../../../platform/net/libzmq/sockets.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { probeAny } from '../../cluster/probe.ts'
+import { mayRead, ownRights } from '../../cluster/rights.ts'
 import { Failure } from '../../failure.ts'
 import { namesAfter, storedName } from '../../names.ts'
 import { say } from '../../terminal/output.ts'
@@ -28,6 +29,9 @@ export type Follow = {
 /** Follows a channel until the signal is aborted. @throws {Failure} if the channel does not exist */
 export async function followChannel(follow: Follow, typed: string): Promise<void> {
   const channel = await storedName(follow.client, 'channels', typed)
+  // The list also lacks the channels that a key may not read. This gets the refusal that says so.
+  if (channel === null && !mayRead(await ownRights(follow.client), typed))
+    await follow.client.call('history', { channel: typed, limit: 1 })
   if (channel === null)
     throw new Failure(
       `there is no channel ${JSON.stringify(typed)} — ${commandName()} channels lists all channels, ${commandName()} channel NAME creates one`,

@@ -1,31 +1,40 @@
 /** Subscriptions with a limited key. The proxy refuses such a key, so they poll the history, which checks its rights. */
 import { onAbort } from '../platform/base/waiting.ts'
+import { KEY_RIGHTS, type Rights } from '../protocol/rights.ts'
 import { CallError } from './error.ts'
 import type { Requests } from './requests.ts'
-import type { Subscription } from './types.ts'
+import type { CallOptions, Subscription } from './types.ts'
 
-export type Limited = {
+export type ProxyRefusal = {
   /** Aborted when the key is known to be limited. The client then stays with the history, whatever rights it gets. */
-  readonly known: AbortSignal
+  readonly limited: AbortSignal
   /** Call this when a proxy has refused the key. The refusal does not say why, so this asks the servers. */
   onRefused(): void
 }
 
 const ASK_MS = 5000
 
-export function watchLimited(call: Requests['call'], ending: AbortSignal): Limited {
+/** @returns null if the key has all rights */
+export async function askRights(call: Requests['call'], options?: CallOptions): Promise<Rights | null> {
+  try {
+    return (await call(KEY_RIGHTS, {}, options)).rights as Rights | null
+  } catch (error) {
+    // An older server gets only the requests of full keys.
+    if (error instanceof CallError && error.code === 'unknown_service') return null
+    throw error
+  }
+}
+
+export function watchProxyRefusal(call: Requests['call'], ending: AbortSignal): ProxyRefusal {
   const known = new AbortController()
   let isAsking = false
   const ask = async (): Promise<void> => {
     isAsking = true
-    try {
-      await call('publications', { limit: 1 }, { deadlineMs: ASK_MS, signal: ending })
-    } catch (error) {
-      if (error instanceof CallError && error.reason === 'no_right') known.abort()
-    }
+    const rights = await askRights(call, { deadlineMs: ASK_MS, signal: ending }).catch(() => null)
+    if (rights !== null) known.abort()
     isAsking = false
   }
-  return { known: known.signal, onRefused: () => void (isAsking || known.signal.aborted || ask()) }
+  return { limited: known.signal, onRefused: () => void (isAsking || known.signal.aborted || ask()) }
 }
 
 /**
@@ -34,12 +43,12 @@ export function watchLimited(call: Requests['call'], ending: AbortSignal): Limit
  */
 export function withFallback(
   live: Subscription,
-  { known }: Limited,
+  { limited }: ProxyRefusal,
   fromHistory: () => Subscription,
   ended: AbortController,
 ): Subscription {
   let polled: Subscription | null = null
-  const forget = onAbort(known, () => {
+  const forget = onAbort(limited, () => {
     if (!ended.signal.aborted) polled = fromHistory()
     live.close()
   })

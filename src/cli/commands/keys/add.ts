@@ -1,0 +1,110 @@
+/** `compasso keys add`: makes a key, and gives its owner a file or a bearer token. */
+import { existsSync, writeFileSync } from 'node:fs'
+import { type Command, InvalidArgumentError, Option } from 'commander'
+import { commandName } from '../../../platform/base/installation.ts'
+import type { Config } from '../../../platform/config/config.ts'
+import type { ClientKey } from '../../../platform/keys/client-keys.ts'
+import type { ClusterKey } from '../../../platform/keys/cluster-key.ts'
+import { isSeenByGit } from '../../../platform/keys/git.ts'
+import { formatKeyFile, type KeyFile } from '../../../platform/keys/key-file.ts'
+import { makePair } from '../../../platform/keys/pair.ts'
+import { credentialsOfToken, makeKeyToken } from '../../../platform/keys/tokens.ts'
+import { shellWord } from '../../../platform/text/shell.ts'
+import { quote } from '../../../protocol/errors.ts'
+import { KEY_LIMITS } from '../../../protocol/rights.ts'
+import { isServedName, SERVED_NAME_FORM } from '../../../protocol/served.ts'
+import { isLocal } from '../../cluster/probe.ts'
+import { Failure, misuse } from '../../failure.ts'
+import { print, printJson, say } from '../../terminal/output.ts'
+import { PATTERNS_HELP, type RightsOptions, rightsOf, tellRights, withRights, withRightsOptions } from './rights.ts'
+import { describeKey, NEEDS_ACCESS, nextVersion, openList } from './shared-list.ts'
+
+type Options = RightsOptions & { worker?: string; http?: true; host?: string; out?: string; json?: true }
+
+/** What the key's owner gets, and the half that the cluster keeps. */
+type Secret = { text: string; publicKey: Buffer }
+
+const HELP = `
+The file contains the cluster's addresses and a secret key, of which the cluster keeps no copy.
+With --worker, the key opens the port of a service in BROKER_ROUTES. For any other service, it is a client's key that
+may also serve that name. With --http, the command prints a bearer token for /rpc and /events in place of a file.
+${PATTERNS_HELP}
+
+Examples:
+  ./compasso keys add ana
+  ./compasso keys add ana --host chat.example.org
+  ./compasso keys add shop --send 'orders.*' --read 'orders.*'
+  ./compasso keys add hook --http --send orders.new
+  ./compasso keys add calculator --worker mean
+  ./compasso keys add thumbnails --worker resize
+`
+
+export function defineAdd(command: Command): void {
+  withRightsOptions(command)
+    .description('Make a key, and write the file that its owner needs.')
+    .option('--worker <service>', 'make it for the RPC workers of a service')
+    .addOption(new Option('--http', 'make a bearer token for the HTTP gateway').conflicts(['worker', 'host']))
+    .option('--host <host>', 'the name or address at which its owner reaches the cluster', readHost)
+    .option('-o, --out <file>', 'the file to write, or - for standard output (default: NAME.key; with --http, -)')
+    .option('--json', 'print JSON')
+    .addHelpText('after', HELP)
+    .action(add)
+}
+
+async function add(name: string, options: Options): Promise<void> {
+  const { http, out = http ? '-' : `${name}.key`, json } = options
+  const rights = rightsOf(options)
+  const { config, clusterKey, keys, change } = await openList()
+  if (keys.some((key) => key.name === name))
+    throw new Failure(`${name} has a key already — to replace it, first run ${commandName()} keys remove ${name}`)
+  if (keys.length >= KEY_LIMITS.keys)
+    throw new Failure(`a cluster may have at most ${KEY_LIMITS.keys} keys — ${commandName()} keys remove makes room`)
+  if (out !== '-' && existsSync(out)) throw new Failure(`${out} exists — delete it, or choose another file with --out`)
+  const role = roleOf(config, options.worker)
+  const addresses = addressesFor(config, options)
+  const { text, publicKey } = http ? makeToken(clusterKey) : makeFile(clusterKey, name, addresses)
+  const key = withRights({ name, publicKey, ...role, ...(http && { http }), version: nextVersion() }, rights)
+  if (out !== '-') writeFileSync(out, text, { mode: 0o600, flag: 'wx' })
+  await change([key])
+  if (config.access !== 'keys') say(NEEDS_ACCESS)
+  if (out === '-' && http && json) return printJson({ ...describeKey(key), token: text.trim() })
+  if (out === '-') return void process.stdout.write(text)
+  if (isSeenByGit(out)) say(`git does not ignore ${out}, which is secret — add it to .gitignore`)
+  if (json) return printJson({ ...describeKey(key), file: out })
+  print(`wrote ${out} for ${http ? 'the HTTP gateway' : addresses.broker.join(', ')}; keep it secret`)
+  if (role.worker !== null) return
+  print(tellRights(key))
+  const command = role.serves === undefined ? 'channels' : `serve ${role.serves} -- cat`
+  if (!http) print(`try it: KEY_FILE=${shellWord(out)} ${commandName()} ${command}`)
+}
+
+function makeFile({ credentials: { serverKey } }: ClusterKey, name: string, to: Omit<KeyFile, 'credentials'>): Secret {
+  const pair = makePair()
+  return { text: formatKeyFile(name, { ...to, credentials: { ...pair, serverKey } }), publicKey: pair.publicKey }
+}
+
+function makeToken(clusterKey: ClusterKey): Secret {
+  const token = makeKeyToken()
+  return { text: `${token}\n`, publicKey: credentialsOfToken(clusterKey, token).publicKey }
+}
+
+function roleOf({ brokerRoutes }: Config, service: string | undefined): Pick<ClientKey, 'worker' | 'serves'> {
+  if (service === undefined || brokerRoutes.has(service)) return { worker: service ?? null }
+  if (isServedName(service)) return { worker: null, serves: service }
+  const why = `BROKER_ROUTES has no service ${quote(service)}, and a worker's own name must be ${SERVED_NAME_FORM}`
+  throw misuse(why)
+}
+
+function addressesFor(config: Config, { worker, host }: Options): Omit<KeyFile, 'credentials'> {
+  const workerPort = worker === undefined ? undefined : config.brokerRoutes.get(worker)
+  const fromOutside = (urls: string[], port?: number): string[] => {
+    const hostOf = (url: string): string => host ?? (isLocal(url) ? config.advertiseHost : new URL(url).hostname)
+    return [...new Set(urls.map((url) => `tcp://${hostOf(url)}:${port ?? new URL(url).port}`))]
+  }
+  return { broker: fromOutside(config.brokerUrls, workerPort), proxy: fromOutside(config.proxyOutUrls) }
+}
+
+function readHost(text: string): string {
+  if (/^[\w.-]+$/.test(text)) return text
+  throw new InvalidArgumentError('a host is a name or an IPv4 address, without a port')
+}

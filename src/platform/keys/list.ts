@@ -1,0 +1,169 @@
+/**
+ * The list of keys as one process knows it: the files of its host, and what other hosts have told it (exchange.ts).
+ * Lists merge in any order with the same result, so a key can be changed or removed without a majority.
+ *
+ * - R1: a removal is final. No file and no other host brings the key back.
+ * - R2: a key never returns to a lower version.
+ * - R3: a change takes effect when it is known, also if it cannot be stored.
+ * - R4: a key whose file is deleted or damaged stops working in this process, and is not passed on. That is no removal,
+ *   because a lost folder must not destroy the keys of the cluster. The process does not take the same version again,
+ *   because older releases remove a key in this way.
+ */
+import { existsSync } from 'node:fs'
+import { isDeepStrictEqual } from 'node:util'
+import {
+  type ClientKey,
+  type Entry,
+  fieldsOf,
+  isHalfRemoved,
+  isRemoved,
+  listFiles,
+  readEntry,
+  storeEntry,
+} from './client-keys.ts'
+import { clusterKeyFile } from './cluster-key.ts'
+
+export type KeyChange = 'added' | 'changed' | 'removed'
+
+type Known = {
+  entry: Entry
+  /** Whether the files have the entry, are behind it, or have lost it (R4). */
+  files: 'same' | 'behind' | 'lost'
+  /** The number of its last change in this process. */
+  change: number
+}
+
+const keyOf = (known: Known | undefined): ClientKey | null =>
+  known === undefined || known.files === 'lost' || isRemoved(known.entry) ? null : known.entry
+
+const versionOf = (entry: Entry): number => (isRemoved(entry) ? Number.POSITIVE_INFINITY : (entry.version ?? 0))
+
+/** A total order, so that all hosts decide alike. Within one version, a limited key comes after a full one. */
+function isLater(one: Entry, other: Entry): boolean {
+  if (isRemoved(one) || isRemoved(other) || versionOf(one) !== versionOf(other))
+    return versionOf(one) > versionOf(other)
+  const textOf = (key: ClientKey): string => `${key.rights === undefined ? 0 : 1}${JSON.stringify(fieldsOf(key))}`
+  return textOf(one) > textOf(other)
+}
+
+export class KeyList {
+  readonly #directory: string
+  /** By public key, in the order of their last changes. */
+  readonly #known = new Map<string, Known>()
+  #marks = new Map<string, string>()
+  #changes = 0
+  readonly #listeners: ((key: ClientKey, change: KeyChange) => void)[] = []
+
+  /** @throws if a folder exists but cannot be read */
+  constructor(directory: string) {
+    this.#directory = directory
+    this.#compare(listFiles(directory))
+  }
+
+  /** Also finds a key that was added on this host just now. A change gives a new object. */
+  find(publicKey: Buffer): ClientKey | null {
+    const hex = publicKey.toString('hex')
+    const known = this.#known.get(hex)
+    if (known === undefined || known.files === 'lost') this.#read(hex)
+    return keyOf(this.#known.get(hex))
+  }
+
+  /** The keys that may connect, sorted by name. */
+  get keys(): ClientKey[] {
+    return [...this.#known.values()].flatMap((known) => keyOf(known) ?? []).sort((a, b) => a.name.localeCompare(b.name))
+  }
+
+  onChange(listener: (key: ClientKey, change: KeyChange) => void): void {
+    this.#listeners.push(listener)
+  }
+
+  /** Reads the files that have changed. */
+  review(): void {
+    let marks = new Map<string, string>()
+    try {
+      marks = listFiles(this.#directory)
+    } catch (error) {
+      // A flood of connections can use up the file descriptors. That must not disconnect those who have a key.
+      if (['EMFILE', 'ENFILE'].includes((error as NodeJS.ErrnoException).code!)) return
+    }
+    this.#compare(marks)
+  }
+
+  /** Takes an entry of another process, if it is later than the known one. */
+  merge(entry: Entry): void {
+    const hex = entry.publicKey.toString('hex')
+    const known = this.#known.get(hex)
+    if (known === undefined || isLater(entry, known.entry)) this.#set(hex, entry, 'behind')
+  }
+
+  /** The entries that have changed after the change with this number, in that order. */
+  *after(change: number): Generator<{ entry: Entry; change: number }> {
+    if (change >= this.#changes) return
+    for (const known of this.#known.values()) if (known.change > change && known.files !== 'lost') yield known
+  }
+
+  /**
+   * Writes what the files lack, removals first.
+   * @param limitMs after this time, the rest is left for the next call
+   * @throws the error of the file system
+   */
+  store(limitMs = Number.POSITIVE_INFINITY): void {
+    const behind = [...this.#known].filter(([, { files }]) => files === 'behind')
+    // Whoever has deleted the whole folder does not want it back.
+    if (behind.length === 0 || !existsSync(clusterKeyFile(this.#directory))) return
+    behind.sort(([, a], [, b]) => Number(isRemoved(b.entry)) - Number(isRemoved(a.entry)))
+    const until = performance.now() + limitMs
+    for (const [hex] of behind) {
+      // A command or another process of this host may have been first.
+      this.#read(hex)
+      const known = this.#known.get(hex)!
+      if (known.files === 'behind') storeEntry(this.#directory, known.entry)
+      known.files = 'same'
+      if (performance.now() > until) return
+    }
+  }
+
+  /** @param marks as they were before the files are read, so that no later change is missed */
+  #compare(marks: Map<string, string>): void {
+    const old = this.#marks
+    this.#marks = marks
+    for (const hex of new Set([...marks.keys(), ...this.#known.keys()])) {
+      const isInDoubt = this.#known.get(hex)?.files !== (marks.has(hex) ? 'same' : 'lost')
+      if (isInDoubt || !marks.has(hex) || marks.get(hex) !== old.get(hex)) this.#read(hex)
+    }
+  }
+
+  #read(hex: string): void {
+    const known = this.#known.get(hex)
+    const found = readEntry(this.#directory, Buffer.from(hex, 'hex'))
+    if (found === null) {
+      if (known?.files === 'same') this.#set(hex, known.entry, isRemoved(known.entry) ? 'behind' : 'lost')
+      return
+    }
+    // Within one version, a file that has changed counts: somebody has edited it.
+    const isOld =
+      known !== undefined &&
+      (known.files === 'behind' ? isLater(known.entry, found) : versionOf(known.entry) > versionOf(found))
+    if (isOld) this.#set(hex, known.entry, 'behind')
+    else this.#set(hex, found, isHalfRemoved(this.#marks.get(hex) ?? '') ? 'behind' : 'same')
+  }
+
+  #set(hex: string, entry: Entry, files: Known['files']): void {
+    const known = this.#known.get(hex)
+    if (
+      known !== undefined &&
+      isDeepStrictEqual(known.entry, entry) &&
+      (known.files === 'lost') === (files === 'lost')
+    ) {
+      known.files = files
+      return
+    }
+    const next = { entry, files, change: ++this.#changes }
+    this.#known.delete(hex)
+    this.#known.set(hex, next)
+    const [before, now] = [keyOf(known), keyOf(next)]
+    if (before === null && now === null) return
+    const change = now === null ? 'removed' : before === null ? 'added' : 'changed'
+    for (const listener of this.#listeners) listener(now ?? before!, change)
+  }
+}

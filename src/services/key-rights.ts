@@ -1,0 +1,11 @@
+import { z } from 'zod'
+import { KEY_RIGHTS } from '../protocol/rights.ts'
+import { NOTHING, readService } from './define.ts'
+
+export const keyRights = readService({
+  name: KEY_RIGHTS,
+  summary: "The rights of the caller's key, or null if it has all.",
+  schema: z.object({}),
+  needs: NOTHING,
+  read: (_request, _state: unknown, _now, rights) => ({ data: { rights: rights ?? null } }),
+})

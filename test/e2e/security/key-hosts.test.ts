@@ -1,0 +1,11 @@
+/** One list of keys on the three hosts of deploy/. support/key-hosts-main.ts has the steps and the checks. */
+import { test } from 'node:test'
+import { isMissing } from '../../support/hostile/tools.ts'
+import { runOnHosts } from '../../support/hosts.ts'
+import { lacksCommit, RELEASE } from '../../support/old-build.ts'
+
+const skip = isMissing('namespaces', 'disks') || lacksCommit(RELEASE)
+
+test('a change of keys reaches all hosts, and no older release grants more than a key has', { skip }, (t) =>
+  runOnHosts(t, 'key-hosts-main.js'),
+)

@@ -1,0 +1,208 @@
+/** R1 to R4 of platform/keys/list.ts, with real folders and exchanges that go through MessagePack. */
+import assert from 'node:assert/strict'
+import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { type ClientKey, type Entry, readEntry, storeEntry } from '../../../src/platform/keys/client-keys.ts'
+import { answerExchanges, exchangeWith } from '../../../src/platform/keys/exchange.ts'
+import { KeyList } from '../../../src/platform/keys/list.ts'
+import type { Data } from '../../../src/protocol/envelope.ts'
+import { LIMITS } from '../../../src/protocol/limits.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
+import { KEY_LIMITS, NO_RIGHTS } from '../../../src/protocol/rights.ts'
+import { plantKey } from '../../support/keys.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
+
+const FIXTURE = join(import.meta.dirname, '../../../../test/vectors/keys-shared-1')
+const keyOf = (number: number, more = {}): ClientKey => ({
+  name: `key-${number}`,
+  publicKey: Buffer.from(number.toString(16).padStart(64, '0'), 'hex'),
+  worker: null,
+  ...more,
+})
+const mayRead = (pattern: string) => ({ rights: { ...NO_RIGHTS, read: [pattern] } })
+const removalOf = ({ name, publicKey }: ClientKey): Entry => ({ name, publicKey, removed: true })
+const pathOf = (folder: string, kind: string, { publicKey }: Entry) =>
+  join(folder, kind, `${publicKey.toString('hex')}.json`)
+
+function overWire(data: Data): Data {
+  const bytes = encode(data)
+  assert.ok(bytes.length < LIMITS.frameBytes / 2)
+  return decode(bytes) as Data
+}
+
+class Host {
+  readonly folder: string
+  list!: KeyList
+  answer!: (request: Data) => Data
+  #exchanges = new Map<Host, () => Promise<void>>()
+  /** Whether the next reply to this host is lost. */
+  losesReply = false
+  heard = 0
+
+  constructor(t: TestContext, ...entries: Entry[]) {
+    this.folder = temporaryFolder(t)
+    plantKey(this.folder)
+    for (const entry of entries) storeEntry(this.folder, entry)
+    this.restart()
+  }
+
+  restart(): void {
+    this.list = new KeyList(this.folder)
+    this.answer = answerExchanges(this.list)
+    this.#exchanges.clear()
+  }
+
+  command(entry: Entry): void {
+    storeEntry(this.folder, entry)
+    this.list.review()
+  }
+
+  async ask(other: Host): Promise<void> {
+    const ask = async (request: Data) => {
+      const reply = overWire(other.answer(overWire(request)))
+      this.heard += (reply.entries as unknown[]).length
+      if (!this.losesReply) return reply
+      this.losesReply = false
+      throw new Error('lost')
+    }
+    if (!this.#exchanges.has(other)) this.#exchanges.set(other, exchangeWith(this.list, ask))
+    await this.#exchanges.get(other)!().catch((error) => assert.equal(error.message, 'lost'))
+  }
+
+  settle(): void {
+    this.list.review()
+    this.list.store()
+  }
+}
+
+test('the files of a shared list are read, and written alike', (t) => {
+  const folder = temporaryFolder(t)
+  const [hook, shop, ana] = [1, 2, 3].map((byte) => readEntry(FIXTURE, Buffer.alloc(32, byte))!)
+  assert.deepEqual(new KeyList(FIXTURE).keys, [hook, shop])
+  assert.deepEqual(ana, { name: 'ana', publicKey: Buffer.alloc(32, 3), removed: true })
+  for (const [kind, entry] of Object.entries({ clients: hook!, limited: shop!, removed: ana! })) {
+    storeEntry(folder, entry)
+    assert.equal(readFileSync(pathOf(folder, kind, entry), 'utf8'), readFileSync(pathOf(FIXTURE, kind, entry), 'utf8'))
+  }
+})
+
+test('three hosts end with the latest entry of each key, whatever is lost or restarted', async (t) => {
+  for (let seed = 1; seed <= 12; seed++) {
+    let state = seed
+    const below = (limit: number): number => {
+      state = (state * 48271) % 2147483647
+      return state % limit
+    }
+    const hosts = [0, 1, 2].map((number) => new Host(t, keyOf(number)))
+    const latest = new Map<number, ClientKey | null>([0, 1, 2].map((number) => [number, keyOf(number)]))
+    const watch = ({ list }: Host) => {
+      const seen = new Map<string, number>()
+      list.onChange(({ name, version = 0 }, change) => {
+        assert.ok(version >= (seen.get(name) ?? 0), `seed ${seed}: ${name} went back`)
+        seen.set(name, change === 'removed' ? Number.POSITIVE_INFINITY : version)
+      })
+    }
+    hosts.forEach(watch)
+    for (let version = 1; version <= 80; version++) {
+      const [host, number, step] = [hosts[below(3)]!, below(6), below(12)]
+      if (step < 3 && latest.get(number) !== null) {
+        latest.set(number, keyOf(number, { version, ...(step > 0 && mayRead(`v${version}`)) }))
+        host.command(latest.get(number)!)
+      } else if (step === 3 && number > 2) {
+        latest.set(number, null)
+        host.command(removalOf(keyOf(number)))
+      } else if (step === 4) {
+        host.restart()
+        watch(host)
+      } else if (step === 5) host.losesReply = true
+      else if (step === 6) host.settle()
+      else await host.ask(hosts[below(3)]!)
+    }
+    // The first and the last host never meet again.
+    for (const host of hosts) host.losesReply = false
+    for (const index of [0, 2, 0]) await hosts[index]!.ask(hosts[1]!)
+    const expected = [...latest].sort(([a], [b]) => a - b).flatMap(([, key]) => key ?? [])
+    for (const host of hosts) {
+      host.settle()
+      assert.deepEqual([host.list.keys, new KeyList(host.folder).keys], [expected, expected], `seed ${seed}`)
+    }
+  }
+})
+
+test('within one version, all hosts choose the limited key', async (t) => {
+  const limited = keyOf(1, mayRead('a'))
+  const [one, other] = [new Host(t, keyOf(1)), new Host(t, limited)]
+  await one.ask(other)
+  one.settle()
+  assert.deepEqual([one.list.keys, other.list.keys, new KeyList(one.folder).keys], [[limited], [limited], [limited]])
+})
+
+test('an old copy of the folder brings back neither a removed key nor old rights', (t) => {
+  const host = new Host(t, keyOf(1), keyOf(2))
+  const backup = temporaryFolder(t)
+  cpSync(host.folder, backup, { recursive: true })
+  const limited = keyOf(2, { version: 1, ...mayRead('a') })
+  host.command(removalOf(keyOf(1)))
+  host.command(limited)
+  for (const isDeletedFirst of [false, true]) {
+    if (isDeletedFirst) rmSync(host.folder, { recursive: true })
+    cpSync(backup, host.folder, { recursive: true })
+    host.settle()
+    assert.deepEqual([host.list.keys, new KeyList(host.folder).keys], [[limited], [limited]])
+    // An older release reads only this folder.
+    assert.ok(!existsSync(pathOf(host.folder, 'clients', keyOf(1))))
+  }
+})
+
+test('a deleted file ends its key on that host alone, and is not passed on or taken again', async (t) => {
+  const [one, other, fresh] = [new Host(t, keyOf(1)), new Host(t, keyOf(1)), new Host(t)]
+  rmSync(pathOf(one.folder, 'clients', keyOf(1)))
+  one.settle()
+  await one.ask(other)
+  await fresh.ask(one)
+  one.settle()
+  assert.deepEqual([one.list.keys, other.list.keys, fresh.list.keys], [[], [keyOf(1)], []])
+  assert.equal(readEntry(one.folder, keyOf(1).publicKey), null)
+  one.command(keyOf(1))
+  await fresh.ask(one)
+  assert.deepEqual(fresh.list.keys, [keyOf(1)])
+})
+
+test('a removal is in force although it cannot be stored, and is stored later', async (t) => {
+  const [one, other] = [new Host(t, keyOf(1)), new Host(t, removalOf(keyOf(1)))]
+  await one.ask(other)
+  writeFileSync(join(one.folder, 'removed'), '')
+  assert.throws(() => one.settle(), { code: 'EEXIST' })
+  assert.equal(one.list.find(keyOf(1).publicKey), null)
+  rmSync(join(one.folder, 'removed'))
+  one.settle()
+  assert.ok(existsSync(pathOf(one.folder, 'removed', keyOf(1))))
+})
+
+test('a folder that was deleted as a whole stays away', (t) => {
+  const host = new Host(t, removalOf(keyOf(1)))
+  rmSync(host.folder, { recursive: true })
+  host.settle()
+  assert.ok(!existsSync(host.folder))
+})
+
+test('the longest list travels in pages, and then costs nothing', async (t) => {
+  const [one, other, third] = [new Host(t), new Host(t), new Host(t)]
+  const read = Array.from({ length: KEY_LIMITS.patterns }, (_, i) => String(i).padEnd(LIMITS.nameLength, 'x'))
+  for (let i = 0; i < KEY_LIMITS.keys; i++) one.list.merge(keyOf(i, { rights: { ...NO_RIGHTS, read } }))
+  await one.ask(other)
+  await third.ask(other)
+  assert.equal(third.list.keys.length, KEY_LIMITS.keys)
+  third.heard = 0
+  await third.ask(other)
+  assert.equal(third.heard, 0)
+})
+
+test('an entry that cannot be read holds up no other', (t) => {
+  const host = new Host(t, keyOf(1))
+  const key = keyOf(1).publicKey.toString('hex')
+  const wrong = [null, { key: '../x', name: 'a', worker: null }, { key, name: 'a', worker: null, rights: { all: 1 } }]
+  host.answer({ entries: [...wrong, { key, name: 'key-1', removed: true }] })
+  assert.deepEqual(host.list.keys, [])
+})
