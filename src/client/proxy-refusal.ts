@@ -9,7 +9,7 @@ export type ProxyRefusal = {
   /** Aborted when the key is known to be limited. The client then stays with the history, whatever rights it gets. */
   readonly limited: AbortSignal
   /** Call this when a proxy has refused the key. The refusal does not say why, so this asks the servers. */
-  onRefused(): void
+  isForLimits(): Promise<boolean>
 }
 
 const ASK_MS = 5000
@@ -27,14 +27,20 @@ export async function askRights(call: Requests['call'], options?: CallOptions): 
 
 export function watchProxyRefusal(call: Requests['call'], ending: AbortSignal): ProxyRefusal {
   const known = new AbortController()
-  let isAsking = false
+  let asking: Promise<void> | null = null
   const ask = async (): Promise<void> => {
-    isAsking = true
     const rights = await askRights(call, { deadlineMs: ASK_MS, signal: ending }).catch(() => null)
     if (rights !== null) known.abort()
-    isAsking = false
+    asking = null
   }
-  return { limited: known.signal, onRefused: () => void (isAsking || known.signal.aborted || ask()) }
+  return {
+    limited: known.signal,
+    async isForLimits() {
+      if (!known.signal.aborted) asking ??= ask()
+      await asking
+      return known.signal.aborted
+    },
+  }
 }
 
 /**

@@ -60,9 +60,8 @@ export function createSubscriptions(urls: string[], shared: Shared, refusal: Pro
     retryWhenRefused(
       socket,
       () => (refusal.limited.aborted ? [] : urls),
-      (proxy) => {
-        complain('a proxy refused the key', { proxy })
-        refusal.onRefused()
+      async (proxy) => {
+        if (!(await refusal.isForLimits()) && !closed.signal.aborted) complain('a proxy refused the key', { proxy })
       },
     )
   connectSocket(socket, urls, credentials)

@@ -15,6 +15,8 @@ import type { KeyList } from '../keys/list.ts'
 import { fingerprint, type KeyPair } from '../keys/pair.ts'
 import { showRights } from '../keys/show-rights.ts'
 import type { Audit } from '../logger/audit.ts'
+import { createComplaints } from '../logger/complaints.ts'
+import type { Logger } from '../logger/logger.ts'
 import { PORT_NAMES, type Port } from './ports.ts'
 
 export type Gate = {
@@ -45,12 +47,14 @@ export function clusterGate({ clusterKey, audit }: Owner, port: Port, name: stri
   }
 }
 
+const MUST_READ_HISTORY = 'is limited, so it must read the history'
+
 /**
  * The gate of a port for clients, or for the workers of one service.
  * @param list undefined if such ports are open to everybody. They then have no gate.
  */
 export function clientGate(
-  owner: Owner,
+  owner: Owner & { logger: Logger },
   list: KeyList | undefined,
   port: 'clients' | 'subscribers' | 'workers',
   worker: string | null = null,
@@ -62,7 +66,7 @@ export function clientGate(
   const whyNot = (key: ClientKey): string | null => {
     if (key.worker !== worker) return 'is for another port'
     // The proxy cannot tell whose subscription it gets.
-    return port === 'subscribers' && key.rights !== undefined ? 'is limited, so it must read the history' : null
+    return port === 'subscribers' && key.rights !== undefined ? MUST_READ_HISTORY : null
   }
   list.onChange((key, change) => {
     const fields = change === 'removed' || key.rights === undefined ? {} : { rights: showRights(key.rights) }
@@ -70,8 +74,11 @@ export function clientGate(
       owner.audit('key_changed', `key ${fingerprint(key.publicKey)} of ${key.name} was ${change}`, fields)
     if (change === 'removed' || whyNot(key) !== null) for (const disconnect of listeners) disconnect(key.publicKey)
   })
+  const mention = createComplaints({ warn: (fields, text) => owner.logger.info(fields, text) })
   return {
     ...gate,
+    // The libraries try the proxy with every key, so that refusal is no event for the audit log.
+    onRefused: (why, address) => (why.endsWith(MUST_READ_HISTORY) ? mention(why) : gate.onRefused(why, address)),
     check(publicKey) {
       if (worker === null && publicKey.equals(ownClient)) return null
       const key = list.find(publicKey)

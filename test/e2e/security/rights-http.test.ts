@@ -59,7 +59,10 @@ test('keys add --http prints a token that works until its key is removed, and th
   assert.equal((await asOperator('keys', 'remove', 'hook')).code, 0)
   await waitFor(async () => (await get('/events?channel=orders', token)).status === 401, 'the refusal')
   assert.deepEqual(await enqueue('orders'), { status: 401, error: 'the key of this token is unknown or was removed' })
-  assert.match((await asOperator('keys', 'add', 'x', '--http', '--worker', 'y')).errors, /--http.* --worker/)
+  assert.match(
+    (await asOperator('keys', 'add', 'x', '--http', '--worker', 'y')).errors,
+    /'--http' cannot be used with option '--worker/,
+  )
 })
 
 test('a token opens no other route, even with all rights, and a guessed one opens none', async () => {

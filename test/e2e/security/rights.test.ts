@@ -156,7 +156,7 @@ test('tail goes on when its key is limited, and ends when that loses the right',
   t.after(() => tail.child.kill('SIGKILL'))
   await tail.printed('listening to emails')
   await asOperator('keys', 'set', 'tailer', '--read', 'emails')
-  await waitFor(() => audited('key_refused').some((line) => line.includes('of tailer is limited')), 'the proxy')
+  await waitFor(() => cluster.log().includes('of tailer is limited'), 'the proxy')
   const publish = () => operator.call('publish', { user: 'ana', channel: 'emails', message: 'still here' })
   await waitFor(() => publish().then(() => tail.out().includes('still here')), 'a message')
   await asOperator('keys', 'set', 'tailer', '--read', 'other')
@@ -211,7 +211,7 @@ with client.subscribe("orders.new") as subscription:
   const running = runPython(['-c', program]).then((result) => (ended = result))
   await waitFor(async () => (await operator.call('channels', {})).channels.includes('adder-listens'), 'the subscriber')
   await asOperator('keys', 'set', 'adder', '--read', 'orders.*')
-  await waitFor(() => audited('key_refused').some((line) => line.includes('of adder is limited')), 'the proxy')
+  await waitFor(() => cluster.log().includes('of adder is limited'), 'the proxy')
   await waitFor(
     () => operator.call('publish', { user: 'ana', channel: 'orders.new', message: 'hiss' }).then(() => ended),
     'its end',
@@ -298,6 +298,7 @@ test('a key learns its rights, and following a channel is no refusal', async (t)
   assert.deepEqual((await polite.call('key:rights', {})).rights, rights)
   assert.equal((await operator.call('key:rights', {})).rights, null)
   await polite.subscribe('emails').ready
+  assert.doesNotMatch(audited('key_refused').join(), /is limited/)
   assert.deepEqual(
     audited('right_refused').filter((line) => line.includes('key polite')),
     [],
