@@ -130,7 +130,7 @@ test('no right opens direct messages, the proxy, or a channel through a queue of
   // A server that does not know the queue yet refuses only when it applies the event.
   await assert.rejects(spy.call('queue.set', { queue: 'spy-given', limit: 1 }), { code: /unauthorised|already_exists/ })
   await operator.call('queue.delete', { queue: 'spy-given' })
-  await waitFor(() => audited('key_refused').some((line) => line.includes('is limited')), 'the proxy to refuse')
+  await waitFor(() => cluster.log().includes('of spy is limited'), 'the proxy to refuse')
 })
 
 const firstOf = async (subscription: AsyncIterable<Data>): Promise<unknown> => {
