@@ -38,7 +38,7 @@ const SUMMARY_MS = 5000
 
 runRole('broker', async (context) => {
   const { config, logger, clusterKey, audit, onStop, setClock } = context
-  const keys = await shareKeys(context)
+  const keys = await shareKeys(context, 'broker')
   const list = keys?.list
   const ownKey = clusterKey.clientCredentials.publicKey
   const traffic = new Traffic({
@@ -59,7 +59,6 @@ runRole('broker', async (context) => {
     wallTime: Date.now,
   })
   const backEnds = await startBackEnds(context, traffic, list)
-  const exchangeKeys = keys && createKeyExchange(keys, ownKey, (carried) => traffic.tickAfter(carried))
   let stopping = false
   /** Runs only while requests are unanswered or parked. */
   let sweeper: NodeJS.Timeout | null = null
@@ -94,10 +93,10 @@ runRole('broker', async (context) => {
     url: `tcp://${config.bindHost}:${config.brokerPort}`,
     gate: clientGate(context, list, 'clients'),
     log: createPortLog(logger, 'the port for clients'),
+    // A flood of requests must not delay the removal of the key that sends it.
+    aside: keys && createKeyExchange(keys, ownKey, (carried) => traffic.tickAfter(carried)),
     isOpen: () => !stopping && !traffic.full,
     onMessage(frames, _hasKey, peer) {
-      const reply = exchangeKeys?.(frames, peer.publicKey)
-      if (reply) return front.send(reply)
       traffic.request(frames, performance.now(), peer)
       sweepEvery(SWEEP_MS)
     },

@@ -1,9 +1,8 @@
 /** Subscriptions with a limited key. The proxy refuses such a key, so they poll the history, which checks its rights. */
 import { onAbort } from '../platform/base/waiting.ts'
-import { KEY_RIGHTS, type Rights } from '../protocol/rights.ts'
-import { CallError } from './error.ts'
 import type { Requests } from './requests.ts'
-import type { CallOptions, Subscription } from './types.ts'
+import { askRights } from './rights.ts'
+import type { Subscription } from './types.ts'
 
 export type ProxyRefusal = {
   /** Aborted when the key is known to be limited. The client then stays with the history, whatever rights it gets. */
@@ -13,17 +12,6 @@ export type ProxyRefusal = {
 }
 
 const ASK_MS = 5000
-
-/** @returns null if the key has all rights */
-export async function askRights(call: Requests['call'], options?: CallOptions): Promise<Rights | null> {
-  try {
-    return (await call(KEY_RIGHTS, {}, options)).rights as Rights | null
-  } catch (error) {
-    // An older server gets only the requests of full keys.
-    if (error instanceof CallError && error.code === 'unknown_service') return null
-    throw error
-  }
-}
 
 export function watchProxyRefusal(call: Requests['call'], ending: AbortSignal): ProxyRefusal {
   const known = new AbortController()

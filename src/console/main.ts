@@ -47,7 +47,7 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const options = { broker: config.brokerUrls, proxy: config.proxyOutUrls, key: clientKey, [SHARED_CLOCK]: ownClock }
   const client = connect({ ...options, log: logger, exactPayloads: true })
-  const keys = await shareKeys({ config, clusterKey, logger })
+  const keys = await shareKeys({ config, clusterKey, logger, audit }, 'console')
   const connectWith = (key: Credentials): Client =>
     connect({ ...options, proxy: [], key, log: logger, exactPayloads: true })
   const keyTokens = keys && createKeyTokens({ clusterKey, audit }, keys.list, connectWith)

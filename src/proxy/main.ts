@@ -29,7 +29,7 @@ const SERVERS_CONNECT_MS = 500
 
 runRole('proxy', async (context) => {
   const { config, logger, onStop, setHealth, setClock } = context
-  const keys = await shareKeys(context)
+  const keys = await shareKeys(context, 'proxy')
   const connections = { publishers: 0, subscribers: 0 }
   const forward = new Forward({
     logger,

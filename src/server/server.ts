@@ -64,7 +64,9 @@ export async function startServer(role: RoleContext): Promise<void> {
   const { config, logger, clusterKey, onStop, setHealth, fatal } = role
   keepHeapSmall()
   // A server checks no client's key. But its host's folder is one more copy of the list, and commands change it.
-  void shareKeys(role)
+  shareKeys(role, 'server').catch(({ message }: Error) =>
+    logger.warn(`this server keeps no copy of the keys: ${message}`),
+  )
   const { name } = config
   const host = describeHost(name)
   const loaded = await loadServices(config.servicesDir, (modules) => withInternal(createApplication(host, modules)))

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { mkdirSync } from 'node:fs'
+import { cpSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { type Client, connect } from '../../src/client/client.ts'
@@ -92,8 +92,11 @@ async function deploy(): Promise<string[]> {
 
 async function whileMixed(operator: Client): Promise<void> {
   const file = await add(first, 'shop', '--send', 'orders')
-  const { errors } = await keys(first, 'set', 'shop', '--send', 'orders')
-  assert.match(errors, /10\.0\.0\.3:5555 is of an older release/)
+  const leaked = connectTo(third, await add(first, 'leaked'))
+  cpSync(join(keysOf(first), 'clients'), join(keysOf(third), 'clients'), { recursive: true })
+  await untilAll([leaked], 'orders', 'OK')
+  await assert.rejects(keys(first, 'set', 'leaked', '--send', 'orders'), /would still grant all rights/)
+  assert.match((await keys(first, 'remove', 'leaked')).errors, /10\.0\.0\.3:5555 is of an older release/)
   const [atNew, atOld] = [connectTo(second, file), connectTo(third, file)]
   await untilAll([atNew], 'orders', 'OK')
   // The broker would give a third of these to the old server.
@@ -102,8 +105,13 @@ async function whileMixed(operator: Client): Promise<void> {
   // The new server of the third host writes the folder that its old broker reads.
   await third.kill('server')
   start(third, 'server')
-  await waitFor(() => namesOn(third).includes('shop'), 'the limited key on the third host', LIMIT_MS)
+  await waitFor(
+    () => new KeyList(keysOf(third)).keys.some(({ rights }) => rights),
+    'the limited key on the third host',
+    LIMIT_MS,
+  )
   await untilAll([atOld], 'payroll', 'key_refused')
+  await untilAll([leaked], 'orders', 'key_refused')
   assert.deepEqual((await operator.call('history', { channel: 'payroll' }, { deadlineMs: LIMIT_MS })).items, [])
   for (const role of ['broker', 'proxy']) {
     await third.kill(role)

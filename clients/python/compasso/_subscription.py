@@ -33,6 +33,7 @@ STALE_SECONDS = 0.1
 # The proxy refuses a limited key, so only polls find its messages.
 LIMITED_POLL_SECONDS = 0.25
 ASK_SECONDS = 2
+LONGEST_SILENCE_SECONDS = 30
 # How often a reader that waits looks whether another thread has closed the subscription.
 TICK_SECONDS = 0.5
 REMEMBERED_IDS = 10_000
@@ -157,6 +158,7 @@ class Subscription:
             socket.subscribe(self._welcome)
         yield {}
         seen: OrderedDict[str, None] = OrderedDict()
+        patience = POLL_SECONDS
         while not self._is_closed():
             for item in items:
                 if item.get("id") in seen or ("user" in self._of and item.get("type") != "message"):
@@ -166,7 +168,8 @@ class Subscription:
                 if len(seen) > REMEMBERED_IDS:
                     seen.popitem(last=False)
                 yield item
-            items = self._receive(socket, POLL_SECONDS) or []
+            items = self._receive(socket, patience) or []
+            patience = POLL_SECONDS if items else min(2 * patience, LONGEST_SILENCE_SECONDS)
             # The silence may mean that the key has become limited.
             if not items and self._wire.has_key and _is_limited(self._brokers):
                 self._poll_seconds = LIMITED_POLL_SECONDS

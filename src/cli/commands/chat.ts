@@ -4,6 +4,7 @@ import type { Command } from 'commander'
 import type { NameKind } from '../../client/spelling.ts'
 import { commandName } from '../../platform/base/installation.ts'
 import { escapeControls } from '../../platform/logger/phrases.ts'
+import { whyEmpty } from '../cluster/rights.ts'
 import { request, withClient } from '../cluster/session.ts'
 import { namesAfter } from '../names.ts'
 import { JSON_OPTION, print, printJson, say } from '../terminal/output.ts'
@@ -22,7 +23,9 @@ export function addChat(program: Command): void {
     .addHelpText('after', '\nExamples:\n  ./compasso channels\n  ./compasso channels --json')
     .action(async (options: Options) => {
       const none = `there are no channels yet — ${commandName()} channel NAME creates one`
-      printNames('channels', await allNames('channels'), none, options)
+      const list = await allNames('channels')
+      const why = list.names.length > 0 ? none : await withClient((client) => whyEmpty(client, 'channels', none))
+      printNames('channels', list, why, options)
     })
   program
     .command('channel')

@@ -2,6 +2,7 @@
  * Admits the bearer tokens of `keys add --http`. The gateway connects to the brokers with each token's own key, so they
  * and the servers check its calls as they do all others. Only streams are checked here, because they share their feeds.
  */
+
 import type { ServerResponse } from 'node:http'
 import type { FastifyRequest } from 'fastify'
 import { CallError, type Client } from '../../client/client.ts'
@@ -9,8 +10,10 @@ import type { ClientKey } from '../../platform/keys/client-keys.ts'
 import type { KeyList } from '../../platform/keys/list.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { credentialsOfToken } from '../../platform/keys/tokens.ts'
+import { auditRefusal } from '../../platform/logger/audit.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
-import { refuseLacking } from '../../protocol/rights.ts'
+import type { Refusal } from '../../protocol/errors.ts'
+import { noRight, refuseLacking } from '../../protocol/rights.ts'
 import { HttpError } from '../http-error.ts'
 
 const DEADLINE_MS = 5000
@@ -48,28 +51,35 @@ export function createKeyTokens(
         throw new HttpError(401, 'the key of this token is unknown or was removed')
       }
       const route = request.routeOptions.url
+      const refuse = (refusal: Refusal): never => {
+        auditRefusal(audit, key.name, String(route), refusal)
+        throw new HttpError(403, refusal.description, refusal.reason)
+      }
       if (route !== '/rpc' && route !== '/events')
-        throw new HttpError(403, `the token of key ${key.name} opens only /rpc and /events`, 'no_right')
+        refuse(noRight(`the token of key ${key.name} opens only /rpc and /events`))
       const hex = key.publicKey.toString('hex')
       if (!holders.has(hex)) holders.set(hex, { client: connectWith(credentials), streams: new Set() })
       const { client, streams } = holders.get(hex)!
       if (route === '/rpc') return client
       streams.add(response)
       response.once('close', () => streams.delete(response))
-      await checkStream(key, client, request.query as Record<string, unknown>)
-      return client
+      const refusal = await checkStream(key, client, request.query as Record<string, unknown>)
+      return refusal === null ? client : refuse(refusal)
     },
     close: (graceMs) => Promise.all([...holders.values()].map(({ client }) => client.close(graceMs))),
   }
 }
 
-/** A wrong query passes, because the route refuses it. @throws {HttpError} */
-async function checkStream({ name, rights }: ClientKey, client: Client, query: Record<string, unknown>): Promise<void> {
-  if (rights === undefined) return
+/** A wrong query passes, because the route refuses it. @throws {HttpError} if the servers refuse */
+async function checkStream(
+  { name, rights }: ClientKey,
+  client: Client,
+  query: Record<string, unknown>,
+): Promise<Refusal | null> {
+  if (rights === undefined) return null
   const { channel, user } = query
-  if (user !== undefined)
-    throw new HttpError(403, `key ${name} is limited, and direct messages need all rights`, 'no_right')
-  if (typeof channel !== 'string') return
+  if (user !== undefined) return noRight(`key ${name} is limited, and direct messages need all rights`)
+  if (typeof channel !== 'string') return null
   // Only the servers know which channel a spelling stands for.
   await client.call('history', { channel, limit: 1 }, { deadlineMs: DEADLINE_MS }).catch((error: unknown) => {
     if (!(error instanceof CallError)) throw error
@@ -77,6 +87,5 @@ async function checkStream({ name, rights }: ClientKey, client: Client, query: R
     if (error.retriable) throw new HttpError(503, error.description, error.reason)
   })
   // The gateway may have heard of a change before that broker has.
-  const refusal = refuseLacking({ key: name, rights }, { read: [channel] })
-  if (refusal !== null) throw new HttpError(403, refusal.description, refusal.reason)
+  return refuseLacking({ key: name, rights }, { read: [channel] })
 }

@@ -4,7 +4,7 @@
  * folders, `removed` counts first, and then `limited`.
  */
 import { randomBytes } from 'node:crypto'
-import { chmodSync, chownSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
 import { type Rights, readRights } from '../../protocol/rights.ts'
@@ -105,22 +105,21 @@ export function fieldsOf(entry: Entry): Data {
   return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
 }
 
-/**
- * For each public key in the list, as hex: a text that changes whenever its files do. It costs less than reading them.
- * @throws if a folder exists but cannot be read
- */
-export function listFiles(directory: string): Map<string, string> {
-  const marks = new Map<string, string>()
-  for (const folder of KEY_FOLDERS)
-    for (const hex of publicKeysIn(join(directory, folder))) {
-      const file = folder === REMOVED ? undefined : statSync(fileOf(directory, folder, hex), { throwIfNoEntry: false })
-      marks.set(hex, `${marks.get(hex) ?? ''}${folder} ${file?.ino} ${file?.ctimeMs} ${file?.size};`)
-    }
-  return marks
-}
+/** `mark` changes whenever a key's files do. A key is half removed while an older release would still find it. */
+export type KeyFiles = { mark: string; isHalfRemoved: boolean }
 
-/** Whether a text of `listFiles` says that a removed key still has a file that an older release would accept. */
-export const isHalfRemoved = (mark: string): boolean => mark.includes(`;${REMOVED} `)
+/** By public key, as hex. This costs less than reading the files. @throws if a folder exists but cannot be read */
+export function listFiles(directory: string): Map<string, KeyFiles> {
+  const removed = new Set(publicKeysIn(join(directory, REMOVED)))
+  const all = new Map([...removed].map((hex): [string, KeyFiles] => [hex, { mark: REMOVED, isHalfRemoved: false }]))
+  for (const folder of [FULL, LIMITED])
+    for (const hex of publicKeysIn(join(directory, folder))) {
+      const file = statSync(fileOf(directory, folder, hex), { throwIfNoEntry: false })
+      const mark = `${all.get(hex)?.mark} ${folder} ${file?.ino} ${file?.ctimeMs} ${file?.size}`
+      all.set(hex, { mark, isHalfRemoved: removed.has(hex) })
+    }
+  return all
+}
 
 function publicKeysIn(folder: string): string[] {
   try {
@@ -149,14 +148,24 @@ export function storeEntry(directory: string, entry: Entry): void {
   if (!isRemoved(entry)) {
     const [own, other] = entry.rights === undefined ? [FULL, LIMITED] : [LIMITED, FULL]
     write(own)
-    removeIfThere(fileOf(directory, other, hex))
+    // Another process may have stored a later version meanwhile.
+    const path = fileOf(directory, other, hex)
+    if (versionIn(path) <= (entry.version ?? 0)) removeIfThere(path)
     return
   }
   try {
-    write(REMOVED)
+    if (!existsSync(fileOf(directory, REMOVED, hex))) write(REMOVED)
   } finally {
     // This also works on a full disk. In this order, an interruption cannot leave a limited key with all rights.
     for (const folder of [FULL, LIMITED]) removeIfThere(fileOf(directory, folder, hex))
+  }
+}
+
+function versionIn(path: string): number {
+  try {
+    return Number(JSON.parse(readText(path)).version) || 0
+  } catch {
+    return 0
   }
 }
 

@@ -8,7 +8,7 @@ import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type Entry, fieldsOf, isKeyName, isRemoved, keyOfFields } from './client-keys.ts'
 import type { KeyList } from './list.ts'
 
-/** No plug-in and no worker can have this name, so behind an older broker nobody else answers. */
+/** The service, and the identity of the side that asks. Behind an older broker, nobody else can have this name. */
 export const EXCHANGE_KEYS = '(keys)'
 
 /** A page ends when it has so many bytes of JSON. */
@@ -16,14 +16,19 @@ const PAGE_BYTES = 128 * 1024
 
 type Page = { entries: Data[]; upTo: number; hasMore: boolean }
 
-function pageOf(list: KeyList, after: number): Page {
+/**
+ * A key without a version comes from an earlier release, which left no trace of a removal. Only a broker passes it on,
+ * because it admitted that key anyway. Any other folder may be an old copy.
+ */
+function pageOf(list: KeyList, after: number, isBroker: boolean): Page {
   const page: Page = { entries: [], upTo: after, hasMore: false }
   let bytes = 0
   for (const { entry, change } of list.after(after)) {
     if (bytes >= PAGE_BYTES) return { ...page, hasMore: true }
+    page.upTo = change
+    if (!isBroker && !isRemoved(entry) && entry.version === undefined) continue
     const fields = { key: entry.publicKey.toString('hex'), ...fieldsOf(entry), removed: isRemoved(entry) }
     page.entries.push(fields)
-    page.upTo = change
     bytes += Buffer.byteLength(JSON.stringify(fields))
   }
   return page
@@ -46,8 +51,10 @@ export function answerExchanges(list: KeyList): (request: Data) => Data {
   // The numbers of changes begin again with each run.
   const run = randomBytes(8).toString('hex')
   return (request) => {
+    // Whoever asks for the first time gets everything, and must not get a key whose file has just gone.
+    if (request.run !== run) list.review()
     mergeAll(list, request.entries)
-    const { entries, upTo, hasMore } = pageOf(list, request.run === run ? Number(request.after) || 0 : 0)
+    const { entries, upTo, hasMore } = pageOf(list, request.run === run ? Number(request.after) || 0 : 0, true)
     return { run, entries, up_to: upTo, more: hasMore }
   }
 }
@@ -57,13 +64,17 @@ export function answerExchanges(list: KeyList): (request: Data) => Data {
  * @returns a function that resolves when each side has all entries of the other. If `ask` rejects, so does it, and the
  * next call goes on from there.
  */
-export function exchangeWith(list: KeyList, ask: (request: Data) => Promise<Data>): () => Promise<void> {
+export function exchangeWith(
+  list: KeyList,
+  ask: (request: Data) => Promise<Data>,
+  isBroker: boolean,
+): () => Promise<void> {
   let run: unknown = null
   let heard = 0
   let sent = 0
   return async () => {
     for (let isDone = false; !isDone; ) {
-      const [from, page] = [sent, pageOf(list, sent)]
+      const [from, page] = [sent, pageOf(list, sent, isBroker)]
       const reply = await ask({ run, after: heard, entries: page.entries })
       mergeAll(list, reply.entries)
       // A broker that has restarted may have lost what it could not store.

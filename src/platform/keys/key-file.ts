@@ -30,6 +30,7 @@ export function readKeyFile(path: string, writer = 'compasso keys add NAME'): Ke
   if (file !== null) return file
   let cause = 'a key or an address in it is missing or malformed'
   if (parseJson(text) === undefined) cause = text.trim() === '' ? 'it is empty' : 'it is not valid JSON'
+  if (text.startsWith('compasso_key_')) cause = 'it has a token, which works only over HTTP'
   throw new TypeError(`${path} is not a key file; ${writer} writes one (${cause})`)
 }
 

@@ -15,8 +15,8 @@ import {
   type ClientKey,
   type Entry,
   fieldsOf,
-  isHalfRemoved,
   isRemoved,
+  type KeyFiles,
   listFiles,
   readEntry,
   storeEntry,
@@ -50,8 +50,10 @@ export class KeyList {
   readonly #directory: string
   /** By public key, in the order of their last changes. */
   readonly #known = new Map<string, Known>()
-  #marks = new Map<string, string>()
+  #marks = new Map<string, KeyFiles>()
   #changes = 0
+  /** The entries whose last attempt at storing has failed. */
+  readonly #failed = new WeakSet<Entry>()
   readonly #listeners: ((key: ClientKey, change: KeyChange) => void)[] = []
 
   /** @throws if a folder exists but cannot be read */
@@ -68,6 +70,11 @@ export class KeyList {
     return keyOf(this.#known.get(hex))
   }
 
+  /** Also for a key that was removed. */
+  nameOf(publicKey: Buffer): string | undefined {
+    return this.#known.get(publicKey.toString('hex'))?.entry.name
+  }
+
   /** The keys that may connect, sorted by name. */
   get keys(): ClientKey[] {
     return [...this.#known.values()].flatMap((known) => keyOf(known) ?? []).sort((a, b) => a.name.localeCompare(b.name))
@@ -79,7 +86,7 @@ export class KeyList {
 
   /** Reads the files that have changed. */
   review(): void {
-    let marks = new Map<string, string>()
+    let marks = new Map<string, KeyFiles>()
     try {
       marks = listFiles(this.#directory)
     } catch (error) {
@@ -103,33 +110,41 @@ export class KeyList {
   }
 
   /**
-   * Writes what the files lack, removals first.
+   * Writes what the files lack, removals first, and last what has failed before.
    * @param limitMs after this time, the rest is left for the next call
-   * @throws the error of the file system
+   * @throws the first error of the file system, after the other entries have had their turn
    */
   store(limitMs = Number.POSITIVE_INFINITY): void {
     const behind = [...this.#known].filter(([, { files }]) => files === 'behind')
     // Whoever has deleted the whole folder does not want it back.
     if (behind.length === 0 || !existsSync(clusterKeyFile(this.#directory))) return
-    behind.sort(([, a], [, b]) => Number(isRemoved(b.entry)) - Number(isRemoved(a.entry)))
+    const turnOf = ({ entry }: Known): number => (this.#failed.has(entry) ? 2 : isRemoved(entry) ? 0 : 1)
+    behind.sort(([, a], [, b]) => turnOf(a) - turnOf(b))
     const until = performance.now() + limitMs
+    const errors: unknown[] = []
     for (const [hex] of behind) {
       // A command or another process of this host may have been first.
       this.#read(hex)
       const known = this.#known.get(hex)!
-      if (known.files === 'behind') storeEntry(this.#directory, known.entry)
-      known.files = 'same'
-      if (performance.now() > until) return
+      try {
+        if (known.files === 'behind') storeEntry(this.#directory, known.entry)
+        known.files = 'same'
+      } catch (error) {
+        this.#failed.add(known.entry)
+        errors.push(error)
+      }
+      if (performance.now() > until) break
     }
+    if (errors.length > 0) throw errors[0]
   }
 
   /** @param marks as they were before the files are read, so that no later change is missed */
-  #compare(marks: Map<string, string>): void {
+  #compare(marks: Map<string, KeyFiles>): void {
     const old = this.#marks
     this.#marks = marks
     for (const hex of new Set([...marks.keys(), ...this.#known.keys()])) {
       const isInDoubt = this.#known.get(hex)?.files !== (marks.has(hex) ? 'same' : 'lost')
-      if (isInDoubt || !marks.has(hex) || marks.get(hex) !== old.get(hex)) this.#read(hex)
+      if (isInDoubt || !marks.has(hex) || marks.get(hex)!.mark !== old.get(hex)?.mark) this.#read(hex)
     }
   }
 
@@ -145,7 +160,7 @@ export class KeyList {
       known !== undefined &&
       (known.files === 'behind' ? isLater(known.entry, found) : versionOf(known.entry) > versionOf(found))
     if (isOld) this.#set(hex, known.entry, 'behind')
-    else this.#set(hex, found, isHalfRemoved(this.#marks.get(hex) ?? '') ? 'behind' : 'same')
+    else this.#set(hex, found, this.#marks.get(hex)?.isHalfRemoved ? 'behind' : 'same')
   }
 
   #set(hex: string, entry: Entry, files: Known['files']): void {

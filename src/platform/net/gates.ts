@@ -13,7 +13,6 @@ import type { ClientKey } from '../keys/client-keys.ts'
 import type { ClusterKey } from '../keys/cluster-key.ts'
 import type { KeyList } from '../keys/list.ts'
 import { fingerprint, type KeyPair } from '../keys/pair.ts'
-import { showRights } from '../keys/show-rights.ts'
 import type { Audit } from '../logger/audit.ts'
 import { createComplaints } from '../logger/complaints.ts'
 import type { Logger } from '../logger/logger.ts'
@@ -69,9 +68,6 @@ export function clientGate(
     return port === 'subscribers' && key.rights !== undefined ? MUST_READ_HISTORY : null
   }
   list.onChange((key, change) => {
-    const fields = change === 'removed' || key.rights === undefined ? {} : { rights: showRights(key.rights) }
-    if (key.worker === worker)
-      owner.audit('key_changed', `key ${fingerprint(key.publicKey)} of ${key.name} was ${change}`, fields)
     if (change === 'removed' || whyNot(key) !== null) for (const disconnect of listeners) disconnect(key.publicKey)
   })
   const mention = createComplaints({ warn: (fields, text) => owner.logger.info(fields, text) })
@@ -82,8 +78,9 @@ export function clientGate(
     check(publicKey) {
       if (worker === null && publicKey.equals(ownClient)) return null
       const key = list.find(publicKey)
-      const why = key === null ? 'is unknown or was removed' : whyNot(key)
-      return why && `key ${fingerprint(publicKey)}${key === null ? '' : ` of ${key.name}`} ${why}`
+      if (key !== null) return whyNot(key) && `key ${fingerprint(publicKey)} of ${key.name} ${whyNot(key)}`
+      const name = list.nameOf(publicKey)
+      return `key ${fingerprint(publicKey)} is unknown or was removed${name === undefined ? '' : ` (its name was ${name})`}`
     },
     onRemoved: (disconnect) => listeners.push(disconnect),
   }

@@ -1,10 +1,15 @@
 /** Keeps the list of keys the same on all hosts: processes and commands exchange theirs with all of BROKER_URL. */
+
 import { isDoneWithin } from '../base/done-within.ts'
 import { everySecond } from '../base/every-second.ts'
+import { unusable } from '../base/start-error.ts'
 import type { Config } from '../config/config.ts'
 import type { ClusterKey } from '../keys/cluster-key.ts'
 import { EXCHANGE_KEYS, exchangeWith } from '../keys/exchange.ts'
 import { KeyList } from '../keys/list.ts'
+import { fingerprint } from '../keys/pair.ts'
+import { showRights } from '../keys/show-rights.ts'
+import type { Audit } from '../logger/audit.ts'
 import type { Logger } from '../logger/logger.ts'
 import { type AskError, type AskTarget, ask } from './ask.ts'
 import { createExchanges } from './zmtp/exchange.ts'
@@ -21,9 +26,11 @@ export function brokerExchanges(
   list: KeyList,
   urls: readonly string[],
   connection: Pick<AskTarget, 'credentials' | 'kept'>,
+  isBroker = false,
 ): BrokerExchange[] {
   return urls.map((url) => {
-    const exchange = exchangeWith(list, (data) => ask({ url, port: 'clients', ...connection }, EXCHANGE_KEYS, data))
+    const to: AskTarget = { url, port: 'clients', identity: EXCHANGE_KEYS, ...connection }
+    const exchange = exchangeWith(list, (data) => ask(to, EXCHANGE_KEYS, data), isBroker)
     return {
       url,
       exchange: () =>
@@ -44,12 +51,38 @@ export type SharedKeys = {
   store(): void
 }
 
-type Owner = { config: Pick<Config, 'access' | 'keysDir' | 'brokerUrls'>; clusterKey: ClusterKey; logger: Logger }
+type Owner = {
+  config: Pick<Config, 'access' | 'keysDir' | 'brokerUrls'>
+  clusterKey: ClusterKey
+  logger: Logger
+  audit: Audit
+}
 
-/** @returns undefined if clients need no keys */
-export async function shareKeys({ config, clusterKey, logger }: Owner): Promise<SharedKeys | undefined> {
+/** @throws {StartError} */
+export function readList(directory: string): KeyList {
+  try {
+    return new KeyList(directory)
+  } catch (error) {
+    throw unusable((error as NodeJS.ErrnoException).path ?? directory, error)
+  }
+}
+
+function auditChanges(list: KeyList, audit: Audit): void {
+  list.onChange(({ name, publicKey, worker, rights }, change) => {
+    const may = rights === undefined ? 'all rights' : `only ${showRights(rights)}`
+    const has = change === 'removed' || worker !== null ? '' : `, and has ${may}`
+    audit('key_changed', `key ${fingerprint(publicKey)} of ${name} was ${change}${has}`)
+  })
+}
+
+/** @returns undefined if clients need no keys @throws {StartError} */
+export async function shareKeys(
+  { config, clusterKey, logger, audit }: Owner,
+  role: 'broker' | 'proxy' | 'console' | 'server',
+): Promise<SharedKeys | undefined> {
   if (config.access !== 'keys') return undefined
-  const list = new KeyList(config.keysDir)
+  const list = readList(config.keysDir)
+  if (role === 'broker' || role === 'proxy') auditChanges(list, audit)
   let isFailing = false
   const store = (): void => {
     try {
@@ -62,7 +95,7 @@ export async function shareKeys({ config, clusterKey, logger }: Owner): Promise<
     }
   }
   const credentials = clusterKey.clientCredentials
-  const brokers = brokerExchanges(list, config.brokerUrls, { kept: createExchanges(credentials) })
+  const brokers = brokerExchanges(list, config.brokerUrls, { kept: createExchanges(credentials) }, role === 'broker')
   const busy = new Set<BrokerExchange>()
   const exchange = async (broker: BrokerExchange): Promise<void> => {
     if (busy.has(broker)) return

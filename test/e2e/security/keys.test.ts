@@ -65,7 +65,10 @@ test('the command line needs only the key file, and reports a missing one', asyn
   assert.match(without.errors, /this port requires a key — KEY_FILE/)
   assert.match((await asOperator('users')).out, /\bana\b/)
   assert.match((await asOperator('status')).out, /server-1 .* serving/)
-  assert.match((await asOperator('keys', 'list')).out, /ana +\w{8} +a client\n *calculator +\w{8} +workers of mean/)
+  assert.match(
+    (await asOperator('keys', 'list')).out,
+    /ana +\w{8} +a client, all rights\n *calculator +\w{8} +workers of mean/,
+  )
   assert.match((await asOperator('keys', 'add', 'ana', '--out', fileOf('second'))).errors, /ana has a key already/)
   assert.ok(!existsSync(fileOf('second')))
 })

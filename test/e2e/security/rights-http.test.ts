@@ -46,7 +46,8 @@ after(async () => {
 
 test('keys add --http prints a token that works until its key is removed, and that nothing stores', async () => {
   const { out, errors } = await asOperator('keys', 'add', 'hook', '--http', '--send', 'orders')
-  assert.match(out + errors, /^compasso_key_[0-9a-f]{64}\n$/)
+  assert.match(out, /^compasso_key_[0-9a-f]{64}\n$/)
+  assert.equal(errors, 'compasso: the key of hook has only --send orders\n')
   const token = out.trim()
   const enqueue = (channel: string) => callOverHttp(gateway, token, 'enqueue', { channel, payload: 1 })
   assert.equal((await enqueue('orders')).status, 'OK')
@@ -73,6 +74,7 @@ test('a token opens no other route, even with all rights, and a guessed one open
       /^the token of key mighty opens only \/rpc and \/events$/,
       path,
     )
+  await waitFor(() => cluster.log().includes('refused /live: the token of key mighty'), 'the record')
   assert.equal((await get('/events?channel=payroll', token)).status, 200)
   const { secretKey } = readKeyFile(makeKey(cluster.config, 'filed', null)).credentials
   for (const wrong of [`${token}0`, `compasso_key_${secretKey.toString('hex')}`])
@@ -120,7 +122,7 @@ test('a stream goes on without a gap when its key keeps the right, and ends when
 
 test("only the cluster's processes can read or change the list of keys", async () => {
   const request = { run: null, after: 0, entries: [{ key: '11'.repeat(32), name: 'intruder', worker: null }] }
-  const to = { url: cluster.config.brokerUrls[0]!, port: 'clients', limitMs: 30_000 } as const
+  const to = { url: cluster.config.brokerUrls[0]!, port: 'clients', identity: EXCHANGE_KEYS, limitMs: 30_000 } as const
   const { credentials } = readKeyFile(makeKey(cluster.config, 'full', null))
   await assert.rejects(ask({ ...to, credentials }, EXCHANGE_KEYS, request), { code: 'unknown_service' })
   // A user's calls come with the key of the cluster's own clients.

@@ -80,7 +80,7 @@ test('keys add limits a key, keys list shows that, and keys set changes it for a
   await waitFor(() => shop.call('users', {}).catch(() => false), 'all rights')
   assert.equal((await asOperator('keys', 'set', 'shop', '--read', 'emails')).code, 0)
   await waitFor(async () => !(await maySend('orders.paid')), 'the narrower rights')
-  assert.ok(audited('key_changed').some((line) => line.endsWith('of shop was changed')))
+  assert.ok(audited('key_changed').some((line) => line.endsWith('of shop was changed, and has only --read emails')))
 })
 
 test('wrong rights get a clear error, and make no key', async () => {
@@ -89,6 +89,8 @@ test('wrong rights get a clear error, and make no key', async () => {
   const cases: [string[], RegExp][] = [
     [['--send', '*.new'], /'\*\.new'.* a pattern may have \* only at its end/],
     [['--work', ''], /a pattern must have 1 to 64 characters/],
+    [['--send', 'a', 'b'], /unexpected argument "b": repeat an option/],
+    [['--send', 'a,b', '--work', ''], /"a,b" is taken literally/],
     [many, /at most 100 patterns, got 101/],
     [['--worker', 'mean', '--send', 'a'], /takes no rights/],
   ]
@@ -282,6 +284,8 @@ test('the commands work with the rights for their task, and delete no queue unse
   t.after(() => worker.child.kill('SIGKILL'))
   assert.equal(await operator.result('shell', second!.n), 2)
   assert.equal(audited('right_refused').filter((line) => line.includes('key cat')).length, 1)
+  for (const list of ['queues', 'channels'])
+    assert.match((await compasso([list], sender)).errors, /that this key may list/)
   assert.match((await compasso(['tail', 'shell'], sender)).errors, /lacks the right --read for "shell"/)
   await operator.call('enqueue', { channel: 'shell', payload: 3, delay_ms: 3_600_000 })
   const keeper = { KEY_FILE: makeKey(cluster.config, 'keeper', { manage: ['shell'], read: ['shell'] }) }
@@ -314,8 +318,7 @@ test('a cluster takes 1,000 keys and no more, and commands work while it is down
     writeFileSync(join(keysDir, 'clients', `${String(i).padStart(64, '0')}.json`), `{"name":"k${i}","worker":null}`)
   const env = { ACCESS: 'keys', DATA_DIR: dataDir, PORT_OFFSET: String(await freeOffset({})) }
   const last = await compasso(['keys', 'add', 'last', '--http'], env)
-  assert.equal(last.code, 0)
-  assert.match(last.errors, /has not taken the change yet/)
+  assert.deepEqual([last.code, last.errors], [0, 'compasso: the key of last has all rights\n'])
   assert.match((await compasso(['keys', 'add', 'more', '--http'], env)).errors, /at most 1000 keys/)
 })
 

@@ -1,8 +1,10 @@
 /** R1 to R4 of platform/keys/list.ts, with real folders and exchanges that go through MessagePack. */
+
 import assert from 'node:assert/strict'
-import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { nextVersion } from '../../../src/cli/commands/keys/shared-list.ts'
 import { type ClientKey, type Entry, readEntry, storeEntry } from '../../../src/platform/keys/client-keys.ts'
 import { answerExchanges, exchangeWith } from '../../../src/platform/keys/exchange.ts'
 import { KeyList } from '../../../src/platform/keys/list.ts'
@@ -39,6 +41,7 @@ class Host {
   /** Whether the next reply to this host is lost. */
   losesReply = false
   heard = 0
+  isBroker = true
 
   constructor(t: TestContext, ...entries: Entry[]) {
     this.folder = temporaryFolder(t)
@@ -66,7 +69,7 @@ class Host {
       this.losesReply = false
       throw new Error('lost')
     }
-    if (!this.#exchanges.has(other)) this.#exchanges.set(other, exchangeWith(this.list, ask))
+    if (!this.#exchanges.has(other)) this.#exchanges.set(other, exchangeWith(this.list, ask, this.isBroker))
     await this.#exchanges.get(other)!().catch((error) => assert.equal(error.message, 'lost'))
   }
 
@@ -158,9 +161,8 @@ test('an old copy of the folder brings back neither a removed key nor old rights
 test('a deleted file ends its key on that host alone, and is not passed on or taken again', async (t) => {
   const [one, other, fresh] = [new Host(t, keyOf(1)), new Host(t, keyOf(1)), new Host(t)]
   rmSync(pathOf(one.folder, 'clients', keyOf(1)))
-  one.settle()
-  await one.ask(other)
   await fresh.ask(one)
+  await one.ask(other)
   one.settle()
   assert.deepEqual([one.list.keys, other.list.keys, fresh.list.keys], [[], [keyOf(1)], []])
   assert.equal(readEntry(one.folder, keyOf(1).publicKey), null)
@@ -205,4 +207,48 @@ test('an entry that cannot be read holds up no other', (t) => {
   const wrong = [null, { key: '../x', name: 'a', worker: null }, { key, name: 'a', worker: null, rights: { all: 1 } }]
   host.answer({ entries: [...wrong, { key, name: 'key-1', removed: true }] })
   assert.deepEqual(host.list.keys, [])
+})
+
+test('only a broker passes on the keys of an earlier release', async (t) => {
+  const [copy, broker] = [new Host(t, keyOf(1), keyOf(2, { version: 1 }), removalOf(keyOf(3))), new Host(t, keyOf(3))]
+  copy.isBroker = false
+  await copy.ask(broker)
+  assert.deepEqual(broker.list.keys, [keyOf(2, { version: 1 })])
+})
+
+test('a broker that restarts before it has stored a removal gets it again', async (t) => {
+  const [one, broker] = [new Host(t, removalOf(keyOf(1))), new Host(t, keyOf(1))]
+  await one.ask(broker)
+  broker.restart()
+  assert.deepEqual(broker.list.keys, [keyOf(1)])
+  await one.ask(broker)
+  assert.deepEqual(broker.list.keys, [])
+})
+
+test('what a process stores late replaces no later version of its host', (t) => {
+  const [full, limited] = [keyOf(1, { version: 2 }), keyOf(1, { version: 3, ...mayRead('a') })]
+  const host = new Host(t)
+  host.list.merge(keyOf(1, { version: 1, ...mayRead('*') }))
+  storeEntry(host.folder, limited)
+  host.list.store()
+  assert.deepEqual(readEntry(host.folder, full.publicKey), limited)
+  storeEntry(host.folder, full)
+  assert.deepEqual(readEntry(host.folder, full.publicKey), limited)
+})
+
+test('removals are stored first, and an entry that cannot be stored holds up no other', (t) => {
+  const host = new Host(t, keyOf(2), keyOf(3))
+  const limited = keyOf(3, { version: 1, ...mayRead('a') })
+  mkdirSync(pathOf(host.folder, 'clients', keyOf(1)))
+  for (const entry of [limited, removalOf(keyOf(2)), removalOf(keyOf(1))]) host.list.merge(entry)
+  host.list.store(0)
+  assert.deepEqual(new KeyList(host.folder).keys, [keyOf(3)])
+  host.list.review()
+  assert.throws(() => host.list.store())
+  assert.deepEqual(new KeyList(host.folder).keys, [limited])
+})
+
+test('a change wins over one from a host whose clock is ahead', () => {
+  const ahead = Date.now() + 86_400_000
+  assert.equal(nextVersion(keyOf(1, { version: ahead })), ahead + 1)
 })

@@ -11,7 +11,7 @@ import { makePair } from '../../../platform/keys/pair.ts'
 import { credentialsOfToken, makeKeyToken } from '../../../platform/keys/tokens.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
 import { quote } from '../../../protocol/errors.ts'
-import { KEY_LIMITS } from '../../../protocol/rights.ts'
+import { KEY_LIMITS, KEY_RIGHTS } from '../../../protocol/rights.ts'
 import { isServedName, SERVED_NAME_FORM } from '../../../protocol/served.ts'
 import { isLocal } from '../../cluster/probe.ts'
 import { Failure, misuse } from '../../failure.ts'
@@ -68,13 +68,15 @@ async function add(name: string, options: Options): Promise<void> {
   await change([key])
   if (config.access !== 'keys') say(NEEDS_ACCESS)
   if (out === '-' && http && json) return printJson({ ...describeKey(key), token: text.trim() })
+  if (out === '-' && http) say(tellRights(key))
   if (out === '-') return void process.stdout.write(text)
   if (isSeenByGit(out)) say(`git does not ignore ${out}, which is secret — add it to .gitignore`)
   if (json) return printJson({ ...describeKey(key), file: out })
   print(`wrote ${out} for ${http ? 'the HTTP gateway' : addresses.broker.join(', ')}; keep it secret`)
   if (role.worker !== null) return
   print(tellRights(key))
-  const command = role.serves === undefined ? 'channels' : `serve ${role.serves} -- cat`
+  const command =
+    role.serves !== undefined ? `serve ${role.serves} -- cat` : rights === undefined ? 'channels' : `call ${KEY_RIGHTS}`
   if (!http) print(`try it: KEY_FILE=${shellWord(out)} ${commandName()} ${command}`)
 }
 

@@ -4,7 +4,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { type ClientKey, isKeyName } from '../../../platform/keys/client-keys.ts'
 import { fingerprint } from '../../../platform/keys/pair.ts'
 import { showRights } from '../../../platform/keys/show-rights.ts'
-import { misuse } from '../../failure.ts'
+import { Failure, misuse } from '../../failure.ts'
 import { print, printJson, say, tableOf } from '../../terminal/output.ts'
 import { defineAdd } from './add.ts'
 import { PATTERNS_HELP, type RightsOptions, rightsOf, tellRights, withRights, withRightsOptions } from './rights.ts'
@@ -63,7 +63,9 @@ async function set(name: string, options: SetOptions): Promise<void> {
   const rights = rightsOf(options)
   if ((rights === undefined) !== (options.all === true))
     throw misuse('give either --all, or the rights with --send, --work, --read and --manage')
-  const { config, keysOf, change } = await openList()
+  const { config, keysOf, olderBrokers, change } = await openList()
+  if (rights !== undefined && olderBrokers.length > 0 && keysOf(name).some((key) => key.rights === undefined))
+    throw new Failure(`${olderBrokers[0]} is of an older release, and would still grant all rights — upgrade it first`)
   const changed = keysOf(name).map(({ rights: _, ...key }) => withRights({ ...key, version: nextVersion(key) }, rights))
   await change(changed)
   if (config.access !== 'keys') say(NEEDS_ACCESS)
@@ -72,8 +74,8 @@ async function set(name: string, options: SetOptions): Promise<void> {
 }
 
 async function list({ json }: Options): Promise<void> {
-  const { keys, warnIfAlone } = await openList()
-  warnIfAlone()
+  const { keys, warnOfSilent } = await openList()
+  warnOfSilent()
   if (json) printJson({ keys: keys.map(describeKey) })
   else if (keys.length === 0) print(`there are no keys; ${commandName()} keys add NAME makes one`)
   else print(tableOf(['name', 'key', 'for'], keys.map(rowOf)).join('\n'))
@@ -82,7 +84,11 @@ async function list({ json }: Options): Promise<void> {
 function rowOf({ name, publicKey, worker, serves, http, rights }: ClientKey): string[] {
   const service = serves ?? worker
   const role = service !== null ? `workers of ${service}` : http ? 'an HTTP client' : 'a client'
-  return [name, fingerprint(publicKey), rights === undefined ? role : `${role}, only ${showRights(rights)}`]
+  return [
+    name,
+    fingerprint(publicKey),
+    worker !== null ? role : `${role}, ${rights === undefined ? 'all rights' : `only ${showRights(rights)}`}`,
+  ]
 }
 
 async function remove(name: string, { json }: Options): Promise<void> {

@@ -3,6 +3,7 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import type { ClientKey } from '../../../platform/keys/client-keys.ts'
 import { showRights } from '../../../platform/keys/show-rights.ts'
+import { quote } from '../../../protocol/errors.ts'
 import {
   countPatterns,
   KEY_LIMITS,
@@ -13,6 +14,7 @@ import {
   whyNoPattern,
 } from '../../../protocol/rights.ts'
 import { misuse } from '../../failure.ts'
+import { say } from '../../terminal/output.ts'
 
 export type RightsOptions = Partial<Record<Right, string[]>>
 
@@ -29,7 +31,10 @@ A key with any of --send, --work, --read and --manage has only these rights.`
 
 export function withRightsOptions(command: Command): Command {
   for (const right of RIGHTS) command.option(`--${right} <pattern>`, DESCRIPTIONS[right], addPattern)
-  return command
+  return command.allowExcessArguments().hook('preAction', ({ args }) => {
+    if (args.length > 1)
+      throw misuse(`unexpected argument ${quote(args[1])}: repeat an option for each pattern, and put * in quotes`)
+  })
 }
 
 function addPattern(text: string, earlier: string[] = []): string[] {
@@ -37,6 +42,8 @@ function addPattern(text: string, earlier: string[] = []): string[] {
   const pattern = text.normalize()
   const wrong = whyNoPattern(pattern)
   if (wrong !== null) throw new InvalidArgumentError(wrong)
+  if (/[,?#^ ]/.test(pattern))
+    say(`${quote(pattern)} is taken literally: only a * at the end is special, and each pattern needs its own option`)
   return earlier.includes(pattern) ? earlier : [...earlier, pattern]
 }
 

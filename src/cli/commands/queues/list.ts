@@ -1,9 +1,11 @@
 /** `compasso queues`: shows all queues with the numbers of their jobs. */
+
 import type { Command } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
+import { whyEmpty } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { printJson, printTable, say } from '../../terminal/output.ts'
 
@@ -25,7 +27,8 @@ export function addList(program: Command): void {
     .action(async ({ json }: { json?: true }) => {
       const list = await withClient(readQueues)
       if (json === true) return printJson(list)
-      if (list.queues.length === 0) return say(`there are no queues — ${commandName()} queue set NAME makes one`)
+      const none = `there are no queues — ${commandName()} queue set NAME makes one`
+      if (list.queues.length === 0) return say(await withClient((client) => whyEmpty(client, 'queues', none)))
       const head = ['queue', 'waiting', 'delayed', 'leased', 'dead', 'done', 'oldest', 'workers', 'notes']
       printTable(head, list.queues.map(rowOf))
     })

@@ -3,8 +3,13 @@ import type { Port } from '../ports.ts'
 import { KeyRefusal } from './handshake.ts'
 import { type Connection, dial, type Frames } from './zmtp.ts'
 
-/** A port, its kind, and the key for it if it needs one. */
-export type Destination = { url: string; port?: Port | undefined; credentials?: Credentials | undefined }
+/** A port, its kind, the key for it if it needs one, and the identity with which to connect. */
+export type Destination = {
+  url: string
+  port?: Port | undefined
+  credentials?: Credentials | undefined
+  identity?: string
+}
 
 /** A connection for one request at a time. */
 class Conversation {
@@ -12,10 +17,11 @@ class Conversation {
   #unanswered: Frames | null = null
   #settle: (outcome: Buffer | KeyRefusal | null) => void = () => {}
 
-  constructor({ url, port, credentials }: Destination) {
+  constructor({ url, port, credentials, identity }: Destination) {
     this.connection = dial(url, {
       port,
       credentials,
+      ...(identity && { identity }),
       heartbeats: false,
       onOpen: () => this.#send(),
       onMessage: (frames) => this.#settle(frames.at(-1)!),
@@ -65,10 +71,10 @@ export function createExchanges(credentials: Credentials | undefined) {
     return found?.conversation
   }
   const discard = (name: string): void => take(name)?.connection.close()
-  return async ({ url, port }: Destination, body: Uint8Array, limitMs: number): Promise<Buffer | null> => {
-    const name = `${port} ${url}`
+  return async (to: Destination, body: Uint8Array, limitMs: number): Promise<Buffer | null> => {
+    const name = `${to.port} ${to.url}`
     if (!kept.get(name)?.conversation.connection.isOpen) discard(name)
-    const conversation = take(name) ?? new Conversation({ url, port, credentials })
+    const conversation = take(name) ?? new Conversation({ ...to, credentials })
     const reply = await conversation.ask(body, limitMs)
     if (reply === null) return null
     discard(name)

@@ -8,12 +8,13 @@
 
 import type { Gate } from '../gates.ts'
 import type { PortLog } from './port-log.ts'
-import { type Frames, listen, type Peer } from './zmtp.ts'
+import { type Aside, type Frames, listen, type Peer } from './zmtp.ts'
 
 export type FrontOptions = {
   url: string
   gate?: Gate | undefined
   log?: PortLog | undefined
+  aside?: Aside | undefined
   /** See `Reading`. */
   isOpen?(): boolean
   /** Called with `[identity, …]`. */

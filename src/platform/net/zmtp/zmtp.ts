@@ -27,8 +27,12 @@ export type Reading = {
   isOpen?(): boolean
 }
 
+/** Takes some connections for itself, when their handshake has ended. They are read also while `isOpen` is false. */
+export type Aside = Pick<Reading, 'onMessage'> & { takes(peer: Peer): boolean }
+
 export type ListenOptions = Reading & {
   kind: Kind
+  aside?: Aside | undefined
   /** Without a gate, the port is open to everybody. */
   gate?: Gate | undefined
   /** Hears of connections that fail, apart from the refusals of the gate. */
@@ -72,6 +76,7 @@ export async function listen(
   url: string,
   {
     kind,
+    aside,
     gate,
     log,
     frameBytes,
@@ -86,19 +91,22 @@ export async function listen(
   const reader = new Reader(reading)
   const options: PeerOptions = { kind, listens: true, gate, frameBytes, gathers }
   const peers = new Set<Peer>()
+  const asideReader = aside && new Reader(aside)
+  const taken = new WeakSet<Peer>()
   const events = {
     onOpen(peer: Peer) {
       if (heartbeats) peer.beat()
-      onOpen?.(peer)
+      if (aside?.takes(peer)) taken.add(peer)
+      else onOpen?.(peer)
     },
     onDrained,
     ...log,
     onRefused: gate?.onRefused,
-    onReadable: (peer: Peer) => reader.add(peer),
+    onReadable: (peer: Peer) => (taken.has(peer) ? asideReader! : reader).add(peer),
     onClose(peer: Peer, wasOpen: boolean) {
       peers.delete(peer)
       reader.remove(peer)
-      if (wasOpen) onClose?.(peer)
+      if (wasOpen && !taken.has(peer)) onClose?.(peer)
     },
   }
   gate?.onRemoved?.((publicKey) => {
