@@ -37,6 +37,8 @@ export type ClientRequest = {
   clock: number
   stamp: number
   rights?: Rights | undefined
+  /** `data` as the service's schema has read it, if the check of rights has done that already. */
+  checked?: Data | undefined
 }
 
 /**

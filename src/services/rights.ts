@@ -1,19 +1,23 @@
 /** Decides whether a key may make a request. Each service declares its `needs`, and this is the only reader of them. */
+
 import type { Data } from '../protocol/envelope.ts'
 import { type Refusal, refuse } from '../protocol/errors.ts'
+import { isOfPlugin } from '../protocol/plugin.ts'
 import { type Caller, type Needs, noRight, RIGHTS, refuseLacking } from '../protocol/rights.ts'
 import { type Application, checkRequest, firstLine } from '../protocol/service.ts'
 import type { State } from './index.ts'
 import { isPlain, spellingOf } from './look-alikes.ts'
 import { findServed } from './served/state.ts'
 
+export type Asked = { service: string; data: Data; checked?: Data | undefined }
+
 /**
  * The needs come from the request as its schema has read it, so every name of a field counts.
- * @param name the name under which the service was called
- * @param data gets the fields that it implies
+ * @param asked its `data` gets the fields that it implies. Otherwise it gets `checked`, which spares a second reading.
  * @returns null if the request may go on
  */
-export function checkRights(app: Application, caller: Caller, name: string, data: Data, state: State): Refusal | null {
+export function checkRights(app: Application, caller: Caller, asked: Asked, state: State): Refusal | null {
+  const { service: name, data } = asked
   if (caller.rights === null) return null
   const service = app.services.get(name)
   // A broker that has workers for this name checks the same. Any other name is refused as unknown.
@@ -27,6 +31,7 @@ export function checkRights(app: Application, caller: Caller, name: string, data
   try {
     const needs = service.needs(checked.request, state)
     if ('log' in service && service.implied !== undefined) Object.assign(data, service.implied(checked.request, state))
+    else if (!isOfPlugin(service)) asked.checked = checked.request
     return needs === null ? notForLimited() : refuseLacking(caller, withLaterSpellings(needs, state))
   } catch (error) {
     return refuse('internal', `service ${name} failed: ${firstLine(error)}`)

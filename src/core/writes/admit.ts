@@ -22,7 +22,7 @@ export function admit(engine: { clock: number; app: Application }, asked: Client
   engine.clock = mergeClient(mergeTrusted(engine.clock, asked.stamp), asked.clock)
   const service = app.services.get(asked.service)
   if (service === undefined) return { refusal: unknownService(app, asked.service) }
-  const checked = checkRequest(service.schema, asked.data)
+  const checked = asked.checked === undefined ? checkRequest(service.schema, asked.data) : { request: asked.checked }
   if ('refusal' in checked) return checked
   const { request } = checked
   return service.ack === 'stateless' ? service.answer(request, app.host) : { service, request }

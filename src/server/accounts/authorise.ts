@@ -9,7 +9,7 @@ import { isInternal } from '../../protocol/names.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'
 import { type Application, unknownService } from '../../protocol/service.ts'
 import type { State } from '../../services/index.ts'
-import { checkRights } from '../../services/rights.ts'
+import { type Asked, checkRights } from '../../services/rights.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
 import { refuseForeign } from '../clients/served.ts'
 import type { ServerContext } from '../context.ts'
@@ -43,18 +43,25 @@ export function createAuthoriser(
     supplied.get(request.service)?.preparationOf?.(request) ?? null
 
   /** The state need not be up to date. It only says how names are spelt, and which channel a queue reads. */
-  const lackOfRights = ({ batch: { caller } }: ReplyTo, name: string, data: Data): Refusal | null => {
+  const lackOfRights = ({ batch: { caller } }: ReplyTo, asked: Asked): Refusal | null => {
     if (caller?.rights == null) return null
     const state = engine.state()
-    return state === null ? NO_STATE : checkRights(app, caller, name, data, state)
+    return state === null ? NO_STATE : checkRights(app, caller, asked, state)
+  }
+
+  const namesActor = ({ service: name, data }: ClientRequest): boolean => {
+    const service = app.services.get(name)!
+    return service.ack !== 'stateless' && service.actor?.some((field) => data[field] != null) === true
   }
 
   /** @returns whether the request was refused, because its key lacks a right */
-  const refuseForRights = ({ replyTo: given, service, data }: ClientRequest): boolean => {
-    const replyTo = given as ReplyTo
-    const refusal = lackOfRights(replyTo, service, data)
+  const refuseForRights = (request: ClientRequest): boolean => {
+    const replyTo = request.replyTo as ReplyTo
+    const refusal = lackOfRights(replyTo, request)
+    // The check of the acting user may spell it otherwise (A8).
+    if (request.checked !== undefined && namesActor(request)) request.checked = undefined
     if (refusal === null) return false
-    if (refusal.reason === 'no_right') auditRefusal(audit, replyTo.batch.caller!.key, service, refusal)
+    if (refusal.reason === 'no_right') auditRefusal(audit, replyTo.batch.caller!.key, request.service, refusal)
     answer(replyTo, { refusal })
     return true
   }
@@ -123,7 +130,7 @@ export function createAuthoriser(
     const { name, service, heads } = request.raw
     const state = engine.isCurrent() ? engine.state() : null
     const isAllowed = (head: Data): boolean => {
-      if (lackOfRights(request.replyTo as ReplyTo, name, head) !== null) return false
+      if (lackOfRights(request.replyTo as ReplyTo, { service: name, data: head }) !== null) return false
       const data = { ...head }
       return check(name, data, state) === null && (service.actor ?? []).every((field) => data[field] === head[field])
     }

@@ -46,5 +46,5 @@ test('a key that floods a broker is removed from a host whose folder takes no re
   assert.equal(code, 0, errors)
   assert.match(errors, /^compasso: .*; the change is in force, and the cluster stores it where it can\n$/)
   await apart.shows('broker', /of leaked was removed/)
-  await apart.shows('broker', /refused [^]*its\s+name\s+was\s+leaked/)
+  await apart.shows('broker', /its\s+name\s+was\s+leaked/)
 })

@@ -124,6 +124,14 @@ test('a right holds for every spelling of a name, and no spelling widens it', as
   await assert.rejects(speller.call('queue.jobs', { queue: 'cafe\u0301' }), NO_RIGHT)
 })
 
+test('a limited key writes under the name of a user as the files spell it', async (t) => {
+  await operator.call('login', { user: 'Zoé' })
+  const writer = connectAs(t, 'speller', { send: ['emails'] })
+  await writer.call('channels', {})
+  const { n } = await writer.call('enqueue', { user: 'Zoe\u0301', channel: 'emails', payload: 1 })
+  assert.equal((await operator.call('history', { channel: 'emails', after: n - 1 })).items[0]!.user, 'Zoé')
+})
+
 test('no right opens direct messages, the proxy, or a channel through a queue of its own', async (t) => {
   const spy = connectAs(t, 'spy', { read: ['*'], manage: ['spy*'], work: ['spy*'] })
   await assert.rejects(spy.call('history', { user: 'ana' }), NO_RIGHT)

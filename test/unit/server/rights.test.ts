@@ -15,11 +15,14 @@ test('queue.set does not change a queue that another has made on a foreign chann
   const apply = (body: Data) => app.folds.get('queues')!.apply!({ ...PLACED, time: 0, clock: 1, body }, state)
   const spy = { key: 'spy', rights: { ...NO_RIGHTS, manage: ['spy*'] } }
   const request = { queue: 'spy-given', limit: 1 }
-  assert.equal(checkRights(app as never, spy, 'queue.set', request, state), null)
+  assert.equal(checkRights(app as never, spy, { service: 'queue.set', data: request }, state), null)
   const late = bodyOf(request)
   assert.equal(apply(bodyOf({ queue: 'spy-given', channel: 'payroll' })), null)
   assert.equal(apply(late), 'already_exists')
-  assert.equal(checkRights(app as never, spy, 'queue.set', { queue: 'spy-given' }, state)?.reason, 'no_right')
+  assert.equal(
+    checkRights(app as never, spy, { service: 'queue.set', data: { queue: 'spy-given' } }, state)?.reason,
+    'no_right',
+  )
 })
 
 test('a name with invisible characters cannot stand for a channel that the server learns of after the check', () => {
@@ -28,8 +31,7 @@ test('a name with invisible characters cannot stand for a channel that the serve
     checkRights(
       app as never,
       { key: 'spy', rights: { ...NO_RIGHTS, read: [pattern] } },
-      'history',
-      { channel },
+      { service: 'history', data: { channel } },
       app.create(),
     )
   assert.equal(check('pay\u200b*', 'pay\u200broll')?.reason, 'no_right')
