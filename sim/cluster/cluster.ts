@@ -70,6 +70,7 @@ export type RunOptions = {
   cuts?: boolean | undefined
   /** Gives the seed an upgrade, whatever its profile. */
   mixed?: boolean | undefined
+  priorities?: boolean | undefined
   /** How long the faults last, virtual ms, instead of the profile's own value. */
   rage?: number
   /** Keep the whole trace. */

@@ -2,6 +2,7 @@
 import type { Mutant } from './mutant.ts'
 
 const CALM = { profile: 'calm, queues', seeds: 30 }
+const URGENT = { profile: 'calm, queues, priorities', seeds: 60 }
 const COPIES = { profile: 'late copies, queues', seeds: 60 }
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
@@ -59,7 +60,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a last attempt has company',
     file: 'services/queues/take.js',
-    find: 'job.attempt + 1 >= queue.settings.attempts',
+    find: 'job.attempt + 1 >= mostAttempts(queue)',
     replace: 'false',
     ...CALM,
   },
@@ -129,5 +130,76 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: 'this.#byKey.get(key)',
     replace: 'undefined',
     ...CALM,
+  },
+  {
+    name: 'queues: an urgent job waits behind the backlog',
+    file: 'services/queues/feed.js',
+    find: 'priority !== undefined && n > since',
+    replace: 'false',
+    ...URGENT,
+  },
+  {
+    name: 'queues: the ready jobs ignore their priorities',
+    file: 'services/queues/jobs.js',
+    find: '-job.priority',
+    replace: '0',
+    ...URGENT,
+  },
+  {
+    name: 'queues: an urgent job that is due stays among the timers',
+    file: 'services/queues/take.js',
+    find: 'queue.urgentTimers > 0',
+    replace: 'false',
+    ...URGENT,
+    seeds: 200,
+  },
+  {
+    name: 'queues: a snapshot forgets the priorities',
+    file: 'services/queues/snapshot.js',
+    find: 'PLACES * job.priority',
+    replace: '0',
+    ...URGENT,
+  },
+  {
+    name: 'queues: a take ignores the concurrency',
+    file: 'services/queues/pace.js',
+    find: 'concurrency - queue.leased',
+    replace: 'concurrency',
+    ...URGENT,
+  },
+  {
+    name: 'queues: takes that are close together count once',
+    file: 'services/queues/pace.js',
+    find: 'shared + count',
+    replace: 'count',
+    ...URGENT,
+  },
+  {
+    name: 'queues: an extension passes the time limit',
+    file: 'services/queues/extend.js',
+    find: 'lease_ms, lease.deadline)',
+    replace: 'lease_ms)',
+    ...URGENT,
+  },
+  {
+    name: 'queues: the jobs of a refused batch count',
+    file: 'core/writes/chains.js',
+    find: 'return outcome !== SUCCESS',
+    replace: 'return outcome === NO_OUTCOME',
+    ...URGENT,
+  },
+  {
+    name: 'queues: a batch is told consecutive numbers',
+    file: 'services/queues/enqueue.js',
+    find: 'n ?? older(index)',
+    replace: 'n === null ? older(index) : positions.find(Boolean) + index',
+    ...URGENT,
+  },
+  {
+    name: 'queues: a purge leaves the jobs in the files',
+    file: 'services/queues/purge.js',
+    find: 'setLoaded(queue, n)',
+    replace: '',
+    ...URGENT,
   },
 ]

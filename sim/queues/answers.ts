@@ -22,6 +22,7 @@ export function checkAnswers(calls: readonly Call[], oracle: Oracle, { lines, fa
   const whyWrong = ({ id, service, data, reply, code }: Call): string | null => {
     if (service === 'queue.job') return whyWrongStory(data, reply!, oracle)
     if (code !== null) return null
+    if (service === 'enqueue' && data.jobs !== undefined) return whyWrongNumbers(id, data.jobs as Data[], reply!, lines)
     if (service === 'enqueue') return lines.get(reply!.n as number)?.id === id ? null : 'the number of another line'
     if (service !== 'queue.take' || reply!.lease === null) return null
     const lease = reply!.lease as number
@@ -37,6 +38,22 @@ export function checkAnswers(calls: readonly Call[], oracle: Oracle, { lines, fa
     const wrong = call.reply === null ? null : whyWrong(call)
     if (wrong !== null) fail(`${call.id} (${call.service}) was answered with ${wrong}`)
   }
+}
+
+/** Q16. The number of an older job is 0 if its `dedupe` has been forgotten since. */
+function whyWrongNumbers(
+  id: string,
+  jobs: readonly Data[],
+  { ns, existed }: Data,
+  lines: Check['lines'],
+): string | null {
+  const isRight = ({ dedupe }: Data, index: number): boolean => {
+    const n = (ns as number[])[index]!
+    const line = lines.get(n)
+    if ((existed as number[]).includes(index)) return dedupe !== undefined && (n === 0 || line?.body.dedupe === dedupe)
+    return line?.skipped === null && line.body.with === id && line.body.index === index
+  }
+  return jobs.every(isRight) ? null : `the numbers ${ns}, which are not those of its jobs (Q16)`
 }
 
 /** The result of each job is the number of the lease that did it. */

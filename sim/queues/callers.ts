@@ -52,7 +52,10 @@ export function createCallers(cluster: Cluster): Callers {
     const call: Call = { id, client, service, data, ...times, seen: null, result: 'unknown', code: null, reply: null }
     calls.set(id, call)
     check.asked(id)
-    const followUps = service === 'queue.set' ? 1 : ((data.send as unknown[] | undefined)?.length ?? 0)
+    const followUps =
+      service === 'queue.set'
+        ? 1
+        : (((data.send ?? (service === 'enqueue' ? data.jobs : [])) as unknown[] | undefined)?.length ?? 0)
     for (let i = 0; i < followUps; i++) check.asked(followUpPrefix(id) + i)
     if (data.wait_ms === undefined) awaited.add(call)
     return call

@@ -17,8 +17,14 @@ type Entry = Handed & {
   until: number | null
   isFinal: boolean
   hasRunOut?: boolean
+  /** 0 unless the message is younger than the queue. */
+  priority: number
+  /** Whether it has never been handed out, so that `due` is exact. */
+  isNew: boolean
+  deadline: number
 }
 type Rules = { lease_ms: number; attempts: number; serial: boolean; paused: boolean; limit: number }
+type Pace = { timeout_ms?: number; concurrency?: number; rate?: { max: number; per_ms: number } }
 
 export class Ledger {
   readonly name: string
@@ -29,20 +35,32 @@ export class Ledger {
   /** The lease under which each closed job was done; null if it was dropped. */
   readonly closed = new Map<number, number | null>()
   readonly #judge: Judge
+  readonly #since: number
+  readonly #pace: Pace = {}
+  /** When each job was handed out under the rate, by a clock that steps back only by more than a window. */
+  #handedAt: number[] = []
 
-  constructor(name: string, channel: string, judge: Judge) {
+  constructor(name: string, channel: string, since: number, judge: Judge) {
+    this.#since = since
     this.name = name
     this.channel = channel
     this.#judge = judge
   }
 
-  add({ n, body: { key, due = 0 } }: ParsedLine): void {
-    this.open.set(n, { n, key, due: due as number, attempt: 0, lease: 0, until: null, isFinal: false })
+  add({ n, body: { key, due = 0, priority = 0 } }: ParsedLine): void {
+    const urgency = {
+      priority: n > this.#since ? (priority as number) : 0,
+      isNew: true,
+      deadline: Number.POSITIVE_INFINITY,
+    }
+    this.open.set(n, { n, key, due: due as number, attempt: 0, lease: 0, until: null, isFinal: false, ...urgency })
   }
 
   set(body: Data): void {
     for (const rule of Object.keys(this.rules))
       if (body[rule] !== undefined) Object.assign(this.rules, { [rule]: body[rule] })
+    for (const rule of ['timeout_ms', 'concurrency', 'rate'])
+      if (body[rule] !== undefined) Object.assign(this.#pace, { [rule]: body[rule] })
     if (body.paused === true) this.#judge.count('queue paused')
   }
 
@@ -55,16 +73,8 @@ export class Ledger {
     const { paused, lease_ms } = this.rules
     if (handed.length > (paused ? 0 : (body.max as number))) this.#fail(`lease ${lease} has too many jobs`)
     if (paused) return
-    for (const job of this.open.values()) {
-      if (job.until === null || job.until > now) continue
-      if (level >= LEVELS.fairAttempts && !(body.ends as number[] | undefined)?.includes(job.lease)) {
-        this.#judge.count('lease spared')
-        continue
-      }
-      this.#judge.count('lease ran out')
-      job.hasRunOut = true
-      this.#rest(job)
-    }
+    this.#endLeases(body, level)
+    const deadline = now + (this.#pace.timeout_ms ?? Number.POSITIVE_INFINITY)
     for (const { n, attempt } of handed) {
       const job = this.open.get(n)
       const wrong = job === undefined ? 'Q2: it is not open' : this.#whyNotFree(job, now, handed)
@@ -72,8 +82,65 @@ export class Ledger {
       else if (attempt !== job!.attempt + 1) this.#fail(`attempt ${attempt} of job ${n} follows ${job!.attempt}`)
       else if (body.busy === true && job!.hasRunOut && attempt >= this.rules.attempts)
         this.#fail(`Q7: a busy worker gets the suspect ${n}`)
-      else Object.assign(job!, { attempt, lease, due: 0, until: now + lease_ms })
+      else
+        Object.assign(job!, {
+          attempt,
+          lease,
+          due: 0,
+          until: Math.min(now + lease_ms, deadline),
+          deadline,
+          isNew: false,
+        })
     }
+    if (handed.length === 0) return
+    if (!this.rules.serial) this.#checkPriorities(handed, now)
+    this.#checkPace(handed.length, now)
+  }
+
+  #endLeases(body: Data, level: number): void {
+    const now = body.now as number
+    for (const job of this.open.values()) {
+      if (job.until === null || job.until > now) continue
+      if (level >= LEVELS.fairAttempts && !(body.ends as number[] | undefined)?.includes(job.lease)) {
+        this.#judge.count('lease spared')
+        continue
+      }
+      this.#judge.count('lease ran out')
+      if (job.until === job.deadline) this.#judge.count('time limit reached')
+      job.hasRunOut = true
+      this.#rest(job)
+    }
+  }
+
+  #checkPriorities(handed: readonly Handed[], now: number): void {
+    const jobs = handed.flatMap(({ n }) => this.open.get(n) ?? [])
+    // A message that is older than the queue may have a priority too, once it is loaded.
+    const least = Math.min(...jobs.map(({ n, priority }) => (n > this.#since ? priority : Number.POSITIVE_INFINITY)))
+    for (const { n, priority, isNew, due } of this.open.values()) {
+      if (!isNew || due > now) continue
+      if (priority > least) this.#fail(`Q14: job ${n} stays, although a job with the priority ${least} is handed out`)
+      else if (priority < least && n < jobs[0]!.n) this.#judge.count('job overtaken')
+    }
+  }
+
+  #checkPace(count: number, now: number): void {
+    const { concurrency, rate } = this.#pace
+    const leased = [...this.open.values()].filter(({ until }) => until !== null).length
+    if (leased === concurrency) this.#judge.count('concurrency reached')
+    if (leased > (concurrency ?? leased)) this.#fail(`Q15: ${leased} jobs are leased`)
+    if (rate === undefined) return
+    if ((this.#handedAt.at(-1) ?? now) - now >= rate.per_ms) this.#handedAt = []
+    const time = Math.max(now, ...this.#handedAt.slice(-1))
+    this.#handedAt.push(...Array<number>(count).fill(time))
+    const recent = this.#handedAt.filter((at) => at > time - rate.per_ms).length
+    if (recent === rate.max) this.#judge.count('rate reached')
+    if (recent > rate.max) this.#fail(`Q15: ${recent} jobs are handed out within ${rate.per_ms} ms`)
+  }
+
+  purge(body: Data, level: number): void {
+    this.#judge.count('queue purged')
+    this.#endLeases(body, level)
+    for (const { n, until } of this.open.values()) if (until === null) this.#close(n, null)
   }
 
   #whyNotFree(job: Entry, now: number, handed: readonly Handed[]): string | null {
@@ -118,14 +185,19 @@ export class Ledger {
     }
   }
 
-  runningIn(lease: unknown): Entry[] {
+  #runningIn(lease: unknown): Entry[] {
     return [...this.open.values()].filter((job) => job.lease === lease && job.until !== null)
   }
 
-  extend({ lease, now }: Data): void {
-    const jobs = this.runningIn(lease)
-    if (jobs.length === 0) this.#fail(`lease ${lease} is extended after its end`)
-    for (const job of jobs) job.until = (now as number) + this.rules.lease_ms
+  mayExtend(lease: unknown, now: number): boolean {
+    return this.#runningIn(lease).some(({ deadline }) => now < deadline)
+  }
+
+  extend({ lease, now, progress }: Data): void {
+    const jobs = this.#runningIn(lease)
+    if (progress !== undefined) this.#judge.count('progress')
+    if (!this.mayExtend(lease, now as number)) this.#fail(`lease ${lease} is extended after its end`)
+    for (const job of jobs) job.until = Math.min((now as number) + this.rules.lease_ms, job.deadline)
     this.#judge.count('lease extended')
   }
 

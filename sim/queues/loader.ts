@@ -31,7 +31,7 @@ export function createLoader(
 
   const run = (queue: Queue): void => {
     const [query, upTo] = [queryOf(state, queue), replica.position]
-    const channel = `"channel":"${queue.channel.name}"`
+    const channel = `,"channel":"${queue.channel.name}"`
     const after = Math.max(query.after!, floorOf(server, queue))
     const found = itemsOf(server, PUBLICATIONS, after, upTo, channel, query.limit + 1)
     const items = found.slice(0, query.limit)

@@ -4,7 +4,7 @@ import { DEAD, type Job, LEASED, type Queue, type Queues } from '../../src/servi
 import { CLOCKS_PROFILE } from '../cluster/timekeeping.ts'
 import type { Cluster } from '../cluster/types.ts'
 import type { Caller } from './callers.ts'
-import { CHAT, FIRST, SECOND, SERIAL } from './plan.ts'
+import { CHAT, FIRST, PACED, SECOND, SERIAL } from './plan.ts'
 
 const LOOK_MS = 200
 /** No delay, back-off or lease of the workload is so long. Only a wrong clock can have set such a time, ms. */
@@ -15,7 +15,12 @@ type Order = [service: string, data: Data]
 export type Operator = { isContent(): boolean }
 
 /** @param seen gives the newest state, and its position */
-export function startOperator(cluster: Cluster, caller: Caller, seen: () => [Queues, number]): Operator {
+export function startOperator(
+  cluster: Cluster,
+  caller: Caller,
+  hasPriorities: () => boolean,
+  seen: () => [Queues, number],
+): Operator {
   const { world, times, servers } = cluster
   const { random, schedule, weather } = world
   const serialAt = random.between(0, weather.rage)
@@ -36,8 +41,9 @@ export function startOperator(cluster: Cluster, caller: Caller, seen: () => [Que
     if (kind < 0.05) return ['queue.set', { ...named, paused: true }]
     if (kind < 0.08) return ['queue.delete', { queue: CHAT.queue }]
     if (kind < 0.1) return ['queue.set', { queue: SECOND.queue, serial: random.chance(0.5) }]
+    if (kind > 0.96 && hasPriorities() && queue.name !== FIRST.queue) return ['queue.purge', named]
     if (kind > 0.2 || queue.jobs.size === 0) return kind > 0.4 ? repair(queue) : null
-    return [random.pick(['queue.retry', 'queue.drop']), { ...named, jobs: [random.pick([...queue.jobs.keys()])] }]
+    return [random.pick(['queue.retry', 'queue.drop']), { ...named, jobs: [random.pick([...queue.jobs.values()]).n] }]
   }
   const decide = (): Order | null => {
     const [{ byName }, position] = seen()
@@ -45,6 +51,10 @@ export function startOperator(cluster: Cluster, caller: Caller, seen: () => [Que
     const missing = wanted.find(({ queue }) => !byName.has(queue))
     if (missing === CHAT) return ['queue.set', { ...CHAT, from: random.pick([0, 'last', position >> 1]) }]
     if (missing !== undefined) return ['queue.set', missing]
+    const isUnset = ({ queue, ...settings }: Data): boolean =>
+      !(Object.keys(settings)[0]! in byName.get(queue as string)!.settings)
+    const paced = world.raging && hasPriorities() ? PACED.find(isUnset) : undefined
+    if (paced !== undefined) return ['queue.set', paced]
     const queues = [...byName.values()]
     return world.raging ? meddle(random.pick(queues)) : (queues.map(repair).find((order) => order !== null) ?? null)
   }

@@ -1,7 +1,9 @@
 /** Follows the ordered lines, and checks each against the ledgers, and against what its sender has asked for. */
+
 import { isDeepStrictEqual } from 'node:util'
 import { DUPLICATE, type ParsedLine, REFUSALS } from '../../src/core/records/lines.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
+import { hasErased } from '../../src/services/queues/erased.ts'
 import { heldBy } from '../../src/services/queues/jobs.ts'
 import { DEAD, type Queue, type Queues } from '../../src/services/queues/types.ts'
 import type { Cluster } from '../cluster/types.ts'
@@ -17,7 +19,7 @@ export class Oracle {
   readonly leases = new Map<number, Handed[]>()
   /** The publications that had an effect. */
   readonly messages: ParsedLine[] = []
-  /** For each `finish` that had an effect, the follow-ups that have not come yet. */
+  /** For each `finish` or `enqueue` of many jobs that had an effect, the follow-ups that have not come yet. */
   readonly owed = new Map<string, Data[]>()
   readonly #dedupes: string[] = []
   readonly #witness: Witness
@@ -47,6 +49,10 @@ export class Oracle {
     return this.#witness.state.queues
   }
 
+  get level(): number {
+    return this.#witness.state.level
+  }
+
   catchUp(): void {
     while (this.#lines.has(this.position + 1)) {
       const line = this.#lines.get(++this.position)!
@@ -64,8 +70,8 @@ export class Oracle {
     return [...this.ledgers.values()].filter((ledger) => ledger.channel === channel)
   }
 
-  #isFull(channel: unknown): boolean {
-    return this.#ledgersOf(channel).some(({ rules, open }) => rules.limit > 0 && open.size >= rules.limit)
+  #isFull(channel: unknown, more = 1): boolean {
+    return this.#ledgersOf(channel).some(({ rules, open }) => rules.limit > 0 && open.size + more > rules.limit)
   }
 
   #isTaken(dedupe: unknown): boolean {
@@ -92,6 +98,12 @@ export class Oracle {
   /** A refusal must be true. A lease that is lost stays lost, so its refusal is still true when that is ordered. */
   #skipped({ id, log, skipped, body }: ParsedLine): void {
     const { fail, count } = this.#judge
+    if (log === 'publications' && body.with !== undefined && skipped === 'already_exists') {
+      if (body.index !== undefined) count('job of a batch existed')
+      const next = this.owed.get(body.with as string)?.shift()
+      if (next?.dedupe !== body.dedupe || !this.#isTaken(body.dedupe)) fail(`Q4, Q16: ${id} is left out for no reason`)
+      return
+    }
     if (body.with !== undefined) return count(skipped === DUPLICATE ? 'follow-up doubled' : 'follow-up orphaned')
     if (body.op === 'load') return count('load outrun')
     const call = this.#calls.get(id)
@@ -103,10 +115,10 @@ export class Oracle {
     if (skipped === 'lease_lost' && service === 'queue.finish') {
       count(isEarly ? 'finish refused at once' : 'finish refused in the order')
       isTrue = !ledger?.mayFinish(data)
-    } else if (skipped === 'lease_lost') isTrue = !ledger?.runningIn(data.lease).length
+    } else if (skipped === 'lease_lost') isTrue = !ledger?.mayExtend(data.lease, (body.now as number | undefined) ?? 0)
     else if (skipped === 'full') {
       count('job refused as full')
-      isTrue = isEarly || this.#isFull(data.channel)
+      isTrue = isEarly || this.#isFull(data.channel, body.count as number | undefined)
     } else if (skipped === 'already_exists' && service === 'enqueue') {
       count('job refused by its dedupe')
       isTrue = isEarly ? this.#dedupes.includes(data.dedupe as string) : this.#isTaken(data.dedupe)
@@ -117,6 +129,12 @@ export class Oracle {
   #changed(line: ParsedLine): void {
     const { id, n, body } = line
     const { op } = body
+    if (op === 'add') {
+      const more = body.count as number
+      if (more > 0 && this.#isFull(body.channel, more)) this.#judge.fail(`${id} exceeds the limit of a queue`)
+      this.owed.set(id, [...(this.#calls.get(id)!.data.jobs as Data[])])
+      return this.#judge.count('jobs added together')
+    }
     const name = body.queue as string
     const ledger = this.ledgers.get(name) ?? (op === 'set' ? this.#create(line) : undefined)
     if (ledger === undefined) return this.#judge.fail(`${op} counts for queue ${name}, which does not exist`)
@@ -128,6 +146,7 @@ export class Oracle {
     if (op === 'set') ledger.set(body)
     else if (op === 'load') this.#judge.count('load')
     else if (op === 'extend') ledger.extend(body)
+    else if (op === 'purge') ledger.purge(body, this.level)
     else if (op === 'finish') {
       ledger.finish(body)
       this.owed.set(id, [...((this.#calls.get(id)!.data.send as Data[] | undefined) ?? [])])
@@ -135,14 +154,14 @@ export class Oracle {
       const lease = queue.leases.get(n)
       const handed = lease === undefined ? [] : heldBy(lease).map(({ n, attempt }) => ({ n, attempt }))
       this.leases.set(n, handed)
-      ledger.take(line, handed, this.#witness.state.level)
+      ledger.take(line, handed, this.level)
     } else ledger.manage(body)
     this.#compare(ledger, queue)
     this.#checkMemory()
   }
 
   #create({ n, body: { queue, channel = queue, from = 0 } }: ParsedLine): Ledger {
-    const ledger = new Ledger(queue as string, channel as string, this.#judge)
+    const ledger = new Ledger(queue as string, channel as string, n, this.#judge)
     const after = from === 'last' ? n : (from as number)
     for (const line of this.messages)
       if (line.body.channel === channel && line.n > after && !this.hasExpired(line.n, n)) ledger.add(line)
@@ -152,22 +171,28 @@ export class Oracle {
   }
 
   /** Q1: up to `loaded`, a queue has exactly the open jobs, and it has counted the others. */
-  #compare(ledger: Ledger, { name, jobs, loaded, since, unloaded }: Queue): void {
+  #compare(ledger: Ledger, { name, channel, jobs, leases, loaded, since, unloaded, urgentAt }: Queue): void {
     const { fail } = this.#judge
     let [inMemory, counted] = [0, 0]
     for (const entry of ledger.open.values()) {
       const job = jobs.get(entry.n)
-      if (entry.n > loaded) counted += entry.n > since ? 1 : 0
+      if (entry.n > loaded && entry.priority > 0) this.#judge.count('job ahead of the backlog')
+      if (entry.n > loaded && entry.priority === 0) counted += entry.n > since ? 1 : 0
       // A queue from 0 that is made during a compaction begins above the low-water mark, which is known only later.
       else if (job === undefined && this.#fromStart.has(ledger) && this.hasExpired(entry.n, since))
         ledger.open.delete(entry.n)
       else if (job === undefined) fail(`Q1: queue ${name} has lost job ${entry.n}`)
       else if ((job.place === DEAD) !== ledger.isDead(entry))
         fail(`Q7: queue ${name} is wrong on whether ${job.n} is dead`)
+      else if (entry.until !== null && entry.until !== leases.get(job.lease)?.until)
+        fail(`Q15: the lease of job ${job.n} does not end at ${entry.until}`)
       else inMemory++
     }
     if (jobs.size > inMemory) fail(`Q2: queue ${name} has a job that is not open`)
-    if (unloaded !== counted) fail(`queue ${name} counts ${unloaded} jobs in the files instead of ${counted}`)
+    // After an erasure, `recount` assumes a message before the tail. There may be only urgent ones.
+    const isGuess = urgentAt !== undefined && loaded < channel.tailAfter && hasErased(this.#witness.state.storage)
+    if (unloaded !== counted && !(isGuess && unloaded === counted + 1))
+      fail(`queue ${name} counts ${unloaded} jobs in the files instead of ${counted}`)
   }
 
   /** Q10. */
@@ -177,7 +202,11 @@ export class Oracle {
     for (const { jobs } of byName.values()) entries += jobs.size
     if (entries >= sizes.entries) this.#judge.count('entry limit met')
     // Only short queues may exceed the limit.
-    for (const { jobs } of byName.values()) if (jobs.size <= sizes.load) entries -= jobs.size
+    for (const { jobs } of byName.values()) {
+      // Jobs with a priority may be under way when the limit is met.
+      const urgent = [...jobs.values()].filter(({ priority }) => priority > 0).length
+      entries -= jobs.size - urgent <= sizes.load ? jobs.size : urgent
+    }
     if (entries > sizes.entries) this.#judge.fail(`Q10: the long queues have ${entries} entries`)
     for (const { name, tail } of channels.values())
       if (tail.length > 2 * sizes.tail) this.#judge.fail(`Q10: the tail of ${name} has ${tail.length} messages`)

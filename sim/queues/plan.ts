@@ -35,3 +35,15 @@ export const QUEUE_CASES: readonly string[] = [
   ...['job refused by its dedupe', 'queue paused', 'queue deleted', 'request parked', 'wake'],
   ...['call served', 'slow call', 'call for a second worker', 'lease spared', 'outage longer than a lease'],
 ]
+
+/** The further settings in weather with priorities. The rate leaves room for the last job of a run. */
+export const PACED = [
+  { queue: FIRST.queue, concurrency: 4 },
+  { queue: SECOND.queue, timeout_ms: LEASE_MS, rate: { max: 5, per_ms: 300 } },
+]
+
+/** What must happen in a thousand seeds with priorities. */
+export const PRIORITY_CASES: readonly string[] = [
+  ...['jobs added together', 'job of a batch existed', 'job ahead of the backlog', 'job overtaken', 'queue purged'],
+  ...['rate reached', 'concurrency reached', 'time limit reached', 'progress'],
+]

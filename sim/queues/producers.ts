@@ -8,7 +8,7 @@ const BURST = 7
 const PAUSE_MS = 2400
 const RESULT_MS = 1000
 
-export function startProducer(world: World, caller: Caller): void {
+export function startProducer(world: World, caller: Caller, hasPriorities: () => boolean): void {
   const { random } = world
   let sent = 0
   const rest = (): void => caller.after(random.between(0, PAUSE_MS), () => send(random.between(1, BURST)))
@@ -17,9 +17,27 @@ export function startProducer(world: World, caller: Caller): void {
       if (state === 'done') countFault(world, 'job awaited')
       rest()
     })
+  const newJob = (): Data => ({
+    payload: { of: `${caller.name}/${++sent}` },
+    ...random.pick([
+      {},
+      { key: 'x' },
+      { priority: 1 },
+      { priority: 7 },
+      { priority: 7, delay_ms: 150 },
+      { delay_ms: 150 },
+    ]),
+    ...(random.chance(0.3) && { dedupe: `d${random.between(1, 10)}` }),
+    ...(random.chance(0.3) && { meta: { trace: sent, payload: { channel: 'out' } } }),
+  })
   const send = (left: number): void => {
     if (!world.raging) return
-    const next = ({ n }: Data): void => (left > 1 ? send(left - 1) : n === undefined ? rest() : awaitResult(n))
+    const next = ({ n }: Data): void =>
+      left > 1 ? send(left - 1) : n === undefined || n === 0 ? rest() : awaitResult(n)
+    if (hasPriorities() && random.chance(0.5)) {
+      const fields = random.chance(0.5) ? newJob() : { jobs: Array.from({ length: random.between(1, 6) }, newJob) }
+      return caller.call('enqueue', { channel: FIRST.channel, ...fields }, next)
+    }
     const payload: Work = { of: `${caller.name}/${++sent}`, ...(random.chance(0.04) && { poison: true }) }
     const message = { payload, key: random.pick([null, null, 'x', 'y', 'z']) }
     if (random.chance(0.25))

@@ -2,6 +2,7 @@
  * The queues of one run. After the faults, all jobs must get done (Q1). Then the idle queues must make no events, and
  * one more job must reach a parked worker (Q11).
  */
+import { LEVELS } from '../../src/protocol/levels.ts'
 import type { State } from '../../src/services/index.ts'
 import { showState } from '../checks/whole.ts'
 import type { Cluster } from '../cluster/types.ts'
@@ -37,7 +38,8 @@ export function startQueues(cluster: Cluster): QueueRun {
   const callers = createCallers(cluster)
   const oracle = new Oracle(cluster, callers.calls)
   const [replies, prober] = [callers.open('operator'), callers.open('producer')]
-  const operator = startOperator(cluster, replies, () => {
+  const hasPriorities = (): boolean => world.weather.priorities && oracle.level >= LEVELS.fullJobs
+  const operator = startOperator(cluster, replies, hasPriorities, () => {
     oracle.catchUp()
     return [oracle.queues, oracle.position]
   })
@@ -51,9 +53,9 @@ export function startQueues(cluster: Cluster): QueueRun {
     if (schedule.now - probe.at > MEET_MS)
       check.fail(`Q11: a job met a parked take after ${schedule.now - probe.at} ms`)
   }
-  const workers = WORKERS.map(({ queue }) => startWorker(world, callers, queue, meet))
+  const workers = WORKERS.map(({ queue }) => startWorker(world, callers, queue, meet, hasPriorities))
   workers.push(...startServed(cluster, callers))
-  for (let i = 0; i < PRODUCERS; i++) startProducer(world, callers.open('producer'))
+  for (let i = 0; i < PRODUCERS; i++) startProducer(world, callers.open('producer'), hasPriorities)
 
   const isDrained = (): boolean =>
     operator.isContent() && callers.busy === 0 && [...oracle.ledgers.values()].every(({ open }) => open.size === 0)

@@ -6,6 +6,7 @@ import type { Data } from '../../src/protocol/envelope.ts'
 import { refuse } from '../../src/protocol/errors.ts'
 import { type Park, type Wakes, writeWakes } from '../../src/protocol/park.ts'
 import { PUBLICATIONS } from '../../src/services/publication.ts'
+import { enqueue } from '../../src/services/queues/enqueue.ts'
 import { findQueue, lacksQueue } from '../../src/services/queues/fields.ts'
 import { QUEUES_LOG } from '../../src/services/queues/logs.ts'
 import { PROBE_MS, watchForOutages } from '../../src/services/queues/outages.ts'
@@ -109,7 +110,18 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
     })
   }
 
+  /** If the chain is not ordered to its end a moment later, the client asks again. */
+  const endOfChain =
+    (answer: ParkingAnswer): ParkingAnswer =>
+    (outcome) =>
+      later(() => {
+        const data = 'later' in outcome ? outcome.later() : null
+        answer(data === null ? outcome : { data }, replica.clock)
+      })
+
   const attend = (request: ClientRequest, answer: ParkingAnswer, hasWaited = false): ClientRequest => {
+    if (request.service === enqueue.name && request.data.jobs !== undefined)
+      return { ...request, replyTo: endOfChain(answer) }
     if (request.service !== take.name && request.service !== readJob.name) return request
     const reply: Reply = (outcome, park) => answer(outcome, replica.clock, park)
     const again = (): void => {
@@ -141,6 +153,10 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
 const waitOf = ({ data }: ClientRequest): number => Number(data.wait_ms ?? 0)
 
 function names(line: Data, n: number): boolean {
-  const named = [line.done, line.failed, line.released, line.jobs].flat() as (number | { n: number } | undefined)[]
+  const named = [line.done, line.failed, line.released, line.jobs, line.progress].flat() as (
+    | number
+    | { n: number }
+    | undefined
+  )[]
   return named.some((one) => (typeof one === 'object' ? one.n : one) === n)
 }

@@ -17,7 +17,13 @@ type Job = { n: number; payload?: Work }
 export type Worker = { restart(): void; stop(): void }
 
 /** @param onJob is told of each job that the worker gets */
-export function startWorker(world: World, callers: Callers, queue: string, onJob: (n: number) => void): Worker {
+export function startWorker(
+  world: World,
+  callers: Callers,
+  queue: string,
+  onJob: (n: number) => void,
+  hasPriorities: () => boolean,
+): Worker {
   const { random } = world
   const happens = (what: keyof typeof CHANCES): boolean => world.raging && random.chance(CHANCES[what])
   let caller: Caller = callers.open(queue)
@@ -51,7 +57,8 @@ export function startWorker(world: World, callers: Callers, queue: string, onJob
     if (pause > 0) countFault(world, 'worker paused')
     caller.after(pause + random.between(0, world.raging ? WORK_MS : 0), () => {
       // A worker that has lost its lease goes on all the same.
-      if (happens('extend')) caller.call('queue.extend', { queue, lease }, () => work(lease, jobs))
+      const progress = hasPriorities() ? { progress: [{ n: jobs[0]!.n, value: lease }] } : {}
+      if (happens('extend')) caller.call('queue.extend', { queue, lease, ...progress }, () => work(lease, jobs))
       else finish(lease, jobs)
     })
   }
@@ -67,6 +74,9 @@ export function startWorker(world: World, callers: Callers, queue: string, onJob
       request.released = [...((request.released as number[] | undefined) ?? []), ...jobs.splice(0).map(({ n }) => n)]
     request.done = some.map(({ n }) => ({ n, result: lease }))
     if (queue === FIRST.queue) request.send = some.flatMap(({ n }) => outputsOf(n, lease))
+    if (queue === FIRST.queue && hasPriorities())
+      for (const output of request.send as Data[])
+        Object.assign(output, random.pick([{}, { dedupe: `o${lease % 4}` }, output.key ? {} : { priority: 3 }]))
     caller.call('queue.finish', request, () => work(lease, jobs))
     crashSoon()
   }

@@ -30,6 +30,8 @@ export type Weather = {
   cuts: CutWeather | null
   /** Whether the servers are upgraded and taken back (versions.ts). */
   mixed: boolean
+  /** Whether the queues also get what level 9 has added: priorities, batches, limits on their pace, and purges. */
+  priorities: boolean
   servers: number
   clients: number
   /** How many of them only publish. Other clients also wait for the order, and make no events while it stands still. */
@@ -90,6 +92,7 @@ const CALM: Omit<Weather, 'profile' | 'moods' | 'batches' | 'servers' | 'slowLin
   queues: null,
   cuts: null,
   mixed: false,
+  priorities: false,
   clients: 3,
   publishers: 0,
   rage: 30_000,
@@ -342,19 +345,21 @@ const QUEUE_SEEDS = 5
 const CUTS = ', cuts'
 /** Appended last: the same weather, with servers of two versions. No seed has this by itself. */
 const MIXED = ', mixed'
+const PRIORITIES = ', priorities'
 
 const profileOf = (name: string): string =>
-  [MOODY, BATCHES, QUEUES, CUTS, MIXED].reduce((rest, one) => rest.replace(one, ''), name)
+  [MOODY, BATCHES, QUEUES, CUTS, MIXED, PRIORITIES].reduce((rest, one) => rest.replace(one, ''), name)
 export const isProfile = (name: string): boolean => PROFILE_NAMES.includes(profileOf(name))
-export const nameOf = ({ profile, moods, batches, queues, cuts, mixed }: Weather): string =>
+export const nameOf = ({ profile, moods, batches, queues, cuts, mixed, priorities }: Weather): string =>
   profile +
   (moods > 0 ? MOODY : '') +
   (batches ? BATCHES : '') +
   (queues ? QUEUES : '') +
   (cuts ? CUTS : '') +
-  (mixed ? MIXED : '')
+  (mixed ? MIXED : '') +
+  (priorities ? PRIORITIES : '')
 
-type Extras = Partial<Record<'queues' | 'cuts' | 'mixed', boolean | undefined>>
+type Extras = Partial<Record<'queues' | 'cuts' | 'mixed' | 'priorities', boolean | undefined>>
 
 /**
  * @param forced a name as `nameOf` gives it: a kept seed then has the same weather even after profiles are added
@@ -364,12 +369,14 @@ export function drawWeather(
   seed: number,
   random: Random,
   forced?: string,
-  { queues, cuts, mixed }: Extras = {},
+  { queues, cuts, mixed, priorities }: Extras = {},
 ): Weather {
   const drawn = random.pick(PROFILE_NAMES)
   const isMoody = forced === undefined ? seed % MOODY_SEEDS === 0 : forced.includes(MOODY)
   const batches = forced === undefined ? seed % BATCH_SEEDS === 0 : forced.includes(BATCHES)
-  const hasQueues = queues || (forced === undefined ? seed % QUEUE_SEEDS === 0 : forced.includes(QUEUES))
+  const hasPriorities = priorities === true || forced?.includes(PRIORITIES) === true
+  const hasQueues =
+    queues || hasPriorities || (forced === undefined ? seed % QUEUE_SEEDS === 0 : forced.includes(QUEUES))
   const hasCuts = cuts || forced?.includes(CUTS)
   const profile = profileOf(forced ?? drawn)
   const make = PROFILES[profile]
@@ -380,6 +387,7 @@ export function drawWeather(
   const { slow = 0, ...rest } = make(random)
   const weather = { ...CALM, profile, moods: 0, batches, servers, think, ...rest, ...(isMoody ? MOODS : {}) }
   weather.mixed = mixed === true || forced?.includes(MIXED) === true
+  weather.priorities = hasPriorities
   if (weather.scaling > 0) weather.servers = 3
   if (batches && profile === 'calm') weather.options = { ...weather.options, batchBytes: SPLITTING_BYTES }
   const name = (): string =>

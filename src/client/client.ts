@@ -19,6 +19,7 @@ import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
 import { isDirectMessage, topicOf } from './pages.ts'
 import { watchProxyRefusal, withFallback } from './proxy-refusal.ts'
 import { createContact } from './queues/contact.ts'
+import { createQueue } from './queues/handle.ts'
 import { resultOf } from './queues/result.ts'
 import type { Handler, Worker, WorkOptions } from './queues/types.ts'
 import { startWorker } from './queues/worker.ts'
@@ -35,9 +36,20 @@ import { createWarn } from './warnings.ts'
 export type { Data } from '../protocol/envelope.ts'
 export { parsePayload } from '../protocol/msgpack/json-input.ts'
 export type { Payload } from '../protocol/payload/payload.ts'
-export { CallError } from './error.ts'
+export { CallError, isQueueError, type QueueErrorCode } from './error.ts'
 export { JobError, type JobErrorOptions } from './queues/job.ts'
-export type { Handler, Job, ResultOptions, SendOptions, Worker, WorkOptions } from './queues/types.ts'
+export type {
+  AddedJob,
+  Handler,
+  Job,
+  NewJob,
+  Queue,
+  QueueSettings,
+  ResultOptions,
+  SendOptions,
+  Worker,
+  WorkOptions,
+} from './queues/types.ts'
 export type { ServedCall, ServeHandler, ServeOptions, Serving } from './serve/types.ts'
 export type {
   CallOptions,
@@ -140,10 +152,11 @@ export function connect(options: ClientOptions): Client {
     if (workers.size > 0) await Promise.all([...workers].map((worker) => worker.stop(graceMs)))
     await requests.close(Math.max(0, until - performance.now()))
   }
-  return {
+  const client: Client = {
     // The types of requests and replies come from the definitions with which the servers check them.
     call: call as Client['call'],
     subscribe: subscribe as Client['subscribe'],
+    queue: (name) => createQueue(client, name),
     work: work as Client['work'],
     result: ((queue, n, resultOptions) => resultOf(requests.call, queue, n, resultOptions)) as Client['result'],
     serve: serve as Client['serve'],
@@ -155,6 +168,7 @@ export function connect(options: ClientOptions): Client {
       return closing
     },
   }
+  return client
 }
 
 function readKey(key: ClientOptions['key']): Partial<KeyFile> {

@@ -1,7 +1,7 @@
 /** The error of a call that was refused or not answered. */
 import { isMismatch } from '../platform/net/ports.ts'
 import type { Data } from '../protocol/envelope.ts'
-import type { Reason } from '../protocol/errors.ts'
+import type { ErrorCode, Reason } from '../protocol/errors.ts'
 import { readReason } from '../protocol/read-reason.ts'
 
 /** `code` is one of those in protocol/errors.ts, or one that a worker in another language chose. */
@@ -22,6 +22,13 @@ export class CallError extends Error {
     this.retriable = retriable
   }
 }
+
+/** The codes of the errors of queues. Only an RPC worker can choose others. */
+export type QueueErrorCode = ErrorCode | 'key_refused' | 'job_dead' | 'job_dropped'
+
+/** Like `instanceof CallError`, but a comparison of `code` with a misspelt text does not compile. */
+export const isQueueError = (error: unknown): error is CallError & { readonly code: QueueErrorCode } =>
+  error instanceof CallError
 
 /** The error in a reply's data, or null if the call succeeded. Old workers send only a text, without a code. */
 export function errorIn(data: Data): CallError | null {

@@ -2,7 +2,7 @@
 import type { Data } from '../protocol/envelope.ts'
 import type { ServiceTypes } from '../services/types.ts'
 import type { CallError } from './error.ts'
-import type { Handler, ResultOptions, Worker, WorkOptions } from './queues/types.ts'
+import type { Handler, Queue, ResultOptions, Worker, WorkOptions } from './queues/types.ts'
 import type { ServeHandler, ServeOptions, Serving } from './serve/types.ts'
 
 /** Receives the library's warnings: a pino logger, or `console`. At level debug, a pino logger also gets every message. */
@@ -68,6 +68,8 @@ export type Publication = {
   message: string
   payload?: unknown
   key?: string
+  priority?: number
+  meta?: Data
 } & EventFields
 
 /** A message to a user. `from` and `user` are the same as `src` (the sender), `to` is the same as `dst` (the receiver). */
@@ -149,6 +151,8 @@ export type Client = {
   subscribe(topic: string, options?: LiveOptions): Subscription
   subscribe(of: OfUser, options?: LiveOptions): Subscription<DirectMessage>
   subscribe(of: string | OfUser, options?: SubscribeOptions): Subscription
+  /** A queue with the types of its payloads and results. This makes no request; its `set` makes the queue. */
+  queue<Payload = unknown, Result = unknown>(name: string): Queue<Payload, Result>
   /**
    * Runs a handler for each job of a queue, until the worker is stopped. It takes jobs, extends their leases, and
    * finishes them.

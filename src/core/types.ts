@@ -65,7 +65,11 @@ export type Input =
   /** `time` is for the events that the replica makes without a request. */
   | { type: 'tick'; time?: number }
 
-export type Outcome = { data: Data; stale?: boolean } | { refusal: Refusal } | { query: Query; stale: boolean }
+export type Outcome =
+  | Unfinished
+  | { data: Data; stale?: boolean }
+  | { refusal: Refusal }
+  | { query: Query; stale: boolean }
 
 /** What a checkpoint records; it is also what a restart begins with. */
 export type Checkpoint = { cluster: Cluster; position: Position; ordered: Seqs; digest: string; clock: number }
@@ -105,3 +109,6 @@ export type Effect =
   /** A message of another server was dropped. The log output warns of this, but not for every message. */
   | { type: 'complain'; text: string; fields: Data }
   | LogEffect
+
+/** The answer to a chain whose follow-ups may not be ordered yet. `later` gives its data once they are, and null before. */
+export type Unfinished = { refusal: Refusal; later(): Data | null }

@@ -19,15 +19,25 @@ export const LIMITS = {
   keyLength: 128,
   /** Most queues of a cluster. */
   queues: 1000,
-  /** Most jobs in a lease, and most follow-ups of one `queue.finish`. */
+  /** Most jobs in a lease or an `enqueue`, and most follow-ups of one `queue.finish`. */
   leaseJobs: 1000,
   /** The default of JOBS_IN_MEMORY. It is part of the rules: see services/queues/room.ts. */
   jobsInMemory: 200_000,
   /** Most bytes in the lines of one lease. As MessagePack, a list of floats can take more than twice as much. */
   leaseBytes: 384 * 1024,
-  /** Most bytes in the lines of one `queue.finish` and its follow-ups. */
+  /** Most bytes in the lines of one `enqueue`, or of one `queue.finish` and its follow-ups. */
   chainBytes: 512 * 1024,
   leaseMs: { least: 1000, most: 12 * 3_600_000 },
+  /** The time limit of an attempt, and the window of a queue's rate. */
+  timeoutMs: { least: 1000, most: 30 * 86_400_000 },
+  ratePerMs: 30 * 86_400_000,
+  /** Highest priority of a job. */
+  priority: 255,
+  /** A job's `meta` and its progress, as JSON. */
+  meta: { bytes: 16 * 1024, depth: 6 },
+  progress: { bytes: 1024, depth: 6 },
+  /** Most jobs whose progress one `queue.extend` reports. */
+  progressJobs: 250,
   /** Longest delay of a job. */
   delayMs: 400 * 86_400_000,
   /** A job's error is cut to so many UTF-16 code units. */

@@ -54,9 +54,13 @@ export type FollowUp = { log: string; body: Data; service?: WriteService<unknown
 
 /**
  * With `data`, the request is answered without an event, once the state is recent enough. Nothing records that answer,
- * so another copy of the request may still take effect.
+ * so another copy of the request may still take effect. `service` takes the place of the request's for the event of
+ * `body`, which can so have another log.
  */
-export type Prepared = { body: Data; followUps?: readonly FollowUp[] } | { data: Data } | Refused
+export type Prepared =
+  | { body: Data; followUps?: readonly FollowUp[]; service?: WriteService<unknown> }
+  | { data: Data }
+  | Refused
 
 /**
  * A schema checks a request, and returns its normalised data, or what is wrong and where. Zod's schemas fit. What a
@@ -218,6 +222,14 @@ export type WriteService<State> = Base<State> &
     success: Data
     /** Replaces `success` for an event that had its effect at position `n`. The state may be of a later position. */
     successAt?(n: number, request: Data, state: State): Data
+    /**
+     * @internal Replaces `successAt` for a request whose answer tells of its follow-ups. `length` is their number, or 0
+     * for any other request. `positions` has null for each that had no effect.
+     */
+    chain?: {
+      length(request: Data): number
+      success(positions: readonly (number | null)[], request: Data, state: State): Data
+    }
     /**
      * Lets the batches of a `durable` service take the fast path (core/raw). It names a field with a text that the
      * service only passes on: any text within the limit is valid, nothing else depends on it, and it is the last value

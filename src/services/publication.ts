@@ -1,5 +1,6 @@
 /** What subscribers get of a message in a channel, whichever service has written it. */
 import type { Data } from '../protocol/envelope.ts'
+import { Payload } from '../protocol/payload/payload.ts'
 
 export const PUBLICATIONS = 'publications'
 
@@ -8,5 +9,7 @@ export function publicationOf(body: Data): Data {
   if (body.payload === undefined) return { type: 'publication', ...body }
   const map: Data = { type: 'publication', user: body.user ?? '', channel: body.channel, message: '' }
   for (const name in body) if (body[name] !== undefined && name !== 'user') map[name] = body[name]
+  // See queues/meta.ts.
+  if (body.meta instanceof Payload) map.meta = body.meta.toJSON()
   return map
 }

@@ -32,6 +32,14 @@ const issueOf = (input: unknown, code: ErrorCode, message: string) =>
 
 export const ANY_TYPE = ['object', 'array', 'string', 'number', 'boolean', 'null']
 
+/** For `check` of a field whose value stays as it is. */
+export const refusing =
+  (check: (value: unknown) => Refusal | null) =>
+  ({ value, issues }: z.core.ParsePayload): void => {
+    const refusal = check(value)
+    if (refusal !== null) issues.push(issueOf(value, refusal.code, refusal.description))
+  }
+
 /** A field with a payload. nil is one. A server's intake has made it from the bytes; any other value is encoded. */
 export const payloadField = (field: string, description: string) =>
   z

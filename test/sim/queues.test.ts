@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runSeed } from '../../sim/cluster/cluster.ts'
-import { QUEUE_CASES } from '../../sim/queues/plan.ts'
+import { PRIORITY_CASES, QUEUE_CASES } from '../../sim/queues/plan.ts'
 
 const PROFILES = [
   'calm',
@@ -19,6 +19,17 @@ test('queues keep their promises under faults, and all their rare cases happen',
     for (const profile of PROFILES) {
       const { failures, faults } = runSeed(seed, { profile, queues: true })
       assert.deepEqual(failures, [], `npm run sim -- --seed ${seed} --profile '${profile}, queues'`)
+      for (const kind of faults.keys()) missing.delete(kind)
+    }
+  assert.deepEqual([...missing], [])
+})
+
+test('so do priorities, batches, limits on the pace and purges', () => {
+  const missing = new Set(PRIORITY_CASES)
+  for (let seed = 1; seed <= 10 && missing.size > 0; seed++)
+    for (const profile of [...PROFILES, 'crashes, cuts, mixed']) {
+      const { failures, faults } = runSeed(seed, { profile, priorities: true })
+      assert.deepEqual(failures, [], `npm run sim -- --seed ${seed} --profile '${profile}' --priorities`)
       for (const kind of faults.keys()) missing.delete(kind)
     }
   assert.deepEqual([...missing], [])

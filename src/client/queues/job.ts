@@ -8,6 +8,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { encodeExactly } from '../../protocol/msgpack/codec.ts'
 import { CallError } from '../error.ts'
 import { textOf } from '../error-text.ts'
+import { JOB_OPTIONS, jobFieldsOf } from './options.ts'
 import type { Job, SendOptions } from './types.ts'
 
 export type JobErrorOptions = {
@@ -54,6 +55,8 @@ const ENTRY_BYTES = 32
 const LINE_BYTES = 256
 const NONE: readonly Data[] = []
 
+type Reporter = { report(n: number, value: unknown): void }
+
 /** Signal and follow-ups are made when a handler asks for them, because they cost more than all the rest. */
 export class Attempt implements Job {
   readonly n: number
@@ -63,6 +66,8 @@ export class Attempt implements Job {
   readonly timestamp: number
   readonly channel: string
   readonly key: string | undefined
+  readonly priority: number
+  readonly meta: Data | undefined
   readonly payload: unknown
   readonly message: string
   readonly user: string
@@ -71,9 +76,11 @@ export class Attempt implements Job {
   /** Why a follow-up cannot be stored. The handler is not interrupted for that, because it will not run again. */
   #unsendable: Unstorable | null = null
   #hasEnded = false
+  readonly #reporter: Reporter
 
   /** @param item one of the jobs in the reply to a take */
-  constructor(item: Data, lease: number) {
+  constructor(item: Data, lease: number, reporter: Reporter) {
+    this.#reporter = reporter
     this.n = item.n as number
     this.id = item.id as string
     this.attempt = item.attempt as number
@@ -81,6 +88,8 @@ export class Attempt implements Job {
     this.timestamp = item.timestamp as number
     this.channel = item.channel as string
     this.key = item.key as string | undefined
+    this.priority = (item.priority as number | undefined) ?? 0
+    this.meta = item.meta as Data | undefined
     this.payload = item.payload
     this.message = item.message as string
     this.user = item.user as string
@@ -101,6 +110,14 @@ export class Attempt implements Job {
         this.#unsendable ??= new Unstorable('a follow-up', error as Error)
       }
     }
+  }
+
+  get sendTo(): Job['sendTo'] {
+    return (queue, payload, options) => this.send(queue.name, payload, options)
+  }
+
+  get progress(): Job['progress'] {
+    return (value) => void (this.#hasEnded || this.#reporter.report(this.n, value))
   }
 
   abort(reason: unknown): void {
@@ -143,9 +160,10 @@ export class Attempt implements Job {
 function followUpOf(channel: string, payload: unknown, options: SendOptions): Data {
   if (typeof options !== 'object') throw new TypeError(`its options must be an object, got ${quote(options)}`)
   if (types.isDate(options)) throw new TypeError('its options must be an object with delayMs, due or key, got a Date')
-  const { key, delayMs, due, ...others } = options
-  const unknown = Object.entries(others).find(([name, value]) => /^(delay|due|dedupe)/i.test(name) && value != null)
-  if (unknown !== undefined) throw new TypeError(`there is no option ${quote(unknown[0])}; use delayMs, due or key`)
-  const delay = typeof delayMs === 'number' ? Math.max(0, Math.ceil(delayMs)) : delayMs
-  return capture({ channel, key, delay_ms: delay, due, payload }) as Data
+  const isMisspelt = (name: string): boolean =>
+    /^(delay|due|dedupe)/i.test(name) && !(JOB_OPTIONS as string[]).includes(name)
+  const unknown = Object.entries(options).find(([name, value]) => isMisspelt(name) && value != null)
+  if (unknown !== undefined)
+    throw new TypeError(`there is no option ${quote(unknown[0])}; use dedupe, delayMs, due or key`)
+  return capture({ channel, ...jobFieldsOf(options), payload }) as Data
 }

@@ -4,10 +4,14 @@
  * Every job gets exactly one outcome. One `queue.finish` is under way at a time, with all outcomes that are ready, so
  * those of a serial queue arrive in order.
  */
+
 import type { Data } from '../../protocol/envelope.ts'
+import { CallError } from '../error.ts'
+import { LONGEST_TIMER_MS } from '../waits.ts'
 import { Extender } from './extender.ts'
 import { countFitting, type Finishing, finishAll } from './finish.ts'
 import { Attempt, JobError, type Outcome } from './job.ts'
+import { Progress } from './progress.ts'
 import { betweenHandlers, openLeases, watchPromises } from './turns.ts'
 import type { Handler } from './types.ts'
 
@@ -19,6 +23,7 @@ export type Taken = {
   jobs: Data[]
   serial?: boolean
   alone?: boolean
+  deadline?: number
 }
 
 /** What a lease needs of its worker. */
@@ -55,8 +60,10 @@ export class Lease {
   #isBroken = false
   #isLost = false
   readonly #extender: Extender
+  #progress: Progress | null = null
+  #timeLimit: NodeJS.Timeout | undefined
 
-  constructor({ lease, lease_ms: leaseMs, until, timestamp, jobs, serial = false }: Taken, holder: Holder) {
+  constructor({ lease, lease_ms: leaseMs, until, timestamp, jobs, serial = false, deadline }: Taken, holder: Holder) {
     this.busy = jobs.length
     this.held = jobs.length
     this.#holder = holder
@@ -65,12 +72,19 @@ export class Lease {
       isSerial: serial,
       onRefused: holder.onError,
     }
-    this.#unstarted = jobs.map((item) => new Attempt(item, lease)).reverse()
+    const reporter = {
+      report: (n: number, value: unknown): void => {
+        this.#progress ??= new Progress((progress) => holder.ask('queue.extend', { lease, progress }, holder.givenUp))
+        this.#progress.report(n, value)
+      },
+    }
+    this.#unstarted = jobs.map((item) => new Attempt(item, lease, reporter)).reverse()
     this.#extender = new Extender(leaseMs, until - timestamp, {
       extend: (signal) => holder.ask('queue.extend', { lease }, signal),
       onOverdue: holder.onOverdue,
       onRefused: (refusal) => this.#lose(refusal),
     })
+    if (deadline !== undefined) this.#limitTo(deadline - timestamp)
     openLeases.add(this)
   }
 
@@ -113,6 +127,25 @@ export class Lease {
     for (const job of running) job.abort(reason)
   }
 
+  #limitTo(ms: number): void {
+    const next = (): void => (ms > LONGEST_TIMER_MS ? this.#limitTo(ms - LONGEST_TIMER_MS) : this.#timeOut())
+    this.#timeLimit = setTimeout(next, Math.max(0, Math.min(ms, LONGEST_TIMER_MS)))
+  }
+
+  /** The running jobs fail, and their places are free again. Whatever their handlers return is ignored. */
+  #timeOut(): void {
+    const running = [...this.#running]
+    this.#running.clear()
+    this.#extender.stop()
+    this.release()
+    for (const job of running) {
+      const error = new CallError('timeout', "the attempt has reached the queue's time limit", false)
+      this.#add(job.failed(error))
+      job.abort(error)
+      this.#holder.onError(error, job)
+    }
+  }
+
   #start(job: Attempt): void {
     this.#running.add(job)
     try {
@@ -153,7 +186,10 @@ export class Lease {
   #add(outcome: Outcome | null): void {
     this.busy--
     if (outcome === null) this.held--
-    else this.#outcomes.push(outcome)
+    else {
+      this.#outcomes.push(outcome)
+      this.#progress?.forget(outcome.job.n)
+    }
     this.#holder.onChange()
     // After the promises of this turn, so that the jobs that end together are finished together.
     if (!this.#isSending && this.#outcomes.length <= 1) setImmediate(() => void this.#send())
@@ -176,6 +212,7 @@ export class Lease {
     this.#isSending = false
     if (this.held > 0) return
     this.#extender.stop()
+    clearTimeout(this.#timeLimit)
     openLeases.delete(this)
   }
 

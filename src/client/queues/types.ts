@@ -1,4 +1,4 @@
-/** The public types of workers. */
+/** The public types of queues and workers. */
 
 export type WorkOptions = {
   /** How many handlers may run at the same time. Default: 1. In a serial queue, how many jobs are taken at once. */
@@ -20,6 +20,12 @@ export type SendOptions = {
   delayMs?: number | undefined
   /** The earliest time to run it; a number is in milliseconds since 1970. */
   due?: number | Date | undefined
+  /** A name for the job. Its channel takes no second one with this name. */
+  dedupe?: string | undefined
+  /** 0 to 255; a job with a higher one is handed out first. It cannot be combined with `key`. */
+  priority?: number | undefined
+  /** Up to 16 KiB of JSON values beside the payload, such as a trace id. */
+  meta?: Record<string, unknown> | undefined
 }
 
 /** A message of the queue's channel, for one attempt. */
@@ -36,18 +42,32 @@ export type Job<Payload = unknown> = {
   readonly lease: number
   readonly channel: string
   readonly key: string | undefined
+  /** 0 if the job has none. */
+  readonly priority: number
+  readonly meta: Record<string, unknown> | undefined
   /** Undefined if the message was published with a text. */
   readonly payload: Payload
   /** The text of such a message, otherwise empty. */
   readonly message: string
   readonly user: string
-  /** Aborted when the worker learns that it has lost the lease, or when the time for its stop is over. */
+  /** Aborted when the worker learns that it has lost the lease, at the queue's time limit, or when the time for its stop is over. */
   readonly signal: AbortSignal
   /**
    * Adds a follow-up. It is sent together with the result, exactly once, and only if this attempt is the one that
    * counts. The payload is copied now.
    */
   readonly send: (channel: string, payload: unknown, options?: SendOptions) => void
+  /** Like `send`, to a queue whose type checks the payload. */
+  readonly sendTo: <Next>(
+    queue: Pick<Queue<Next>, 'name' | 'add'>,
+    payload: NoInfer<Next>,
+    options?: SendOptions,
+  ) => void
+  /**
+   * Says how far the job is, with up to 1 KiB of JSON. `queue.job` shows the newest value; one a second is stored.
+   * @throws {TypeError} if the value is too large, or not JSON
+   */
+  readonly progress: (value: unknown) => void
 }
 
 /** Does a job. What it returns is stored as the result; a throw is a failure. */
@@ -69,4 +89,59 @@ export type Worker = {
 export type ResultOptions = {
   /** Ends the wait. For a time limit, use `AbortSignal.timeout`. */
   signal?: AbortSignal | undefined
+}
+
+/** Settings that are left out stay as they are. For the limits, 0 means none. */
+export type QueueSettings = {
+  /** After how many attempts a job is dead. At first 15. */
+  attempts?: number | undefined
+  /** The pause after the first failure, which doubles each time. At first 1,000. */
+  backoffMs?: number | undefined
+  /** How many jobs all workers together may have at once. */
+  concurrency?: number | undefined
+  /** For a new queue: the position after which it begins. */
+  from?: number | 'last' | undefined
+  /** For a new channel: how long it keeps its messages. */
+  keepMs?: number | undefined
+  /** After this silence a worker loses its jobs. At first 30,000. */
+  leaseMs?: number | undefined
+  /** With so many open jobs, further ones are refused with `full`. */
+  limit?: number | undefined
+  paused?: boolean | undefined
+  /** All workers together get at most `max` jobs in any `perMs`. */
+  rate?: { max: number; perMs?: number | undefined } | undefined
+  /** Whether all jobs run one after the other, in order. */
+  serial?: boolean | undefined
+  /** An attempt fails after this time. */
+  timeoutMs?: number | undefined
+}
+
+export type NewJob<Payload> = SendOptions & { payload: Payload }
+
+export type AddedJob<Result> = {
+  readonly n: number
+  /** Whether the `dedupe` was in use. Then nothing was added, and this is the job that has it. */
+  readonly existed: boolean
+  /** See `Client.result`. */
+  result(options?: ResultOptions): Promise<Result>
+}
+
+/** A queue, and the channel of the same name. Its methods reject with a `TypeError` for an unknown option. */
+export type Queue<Payload = unknown, Result = unknown> = {
+  readonly name: string
+  /** Makes the queue, or changes its settings. It is safe to call at every start. */
+  set(settings?: QueueSettings): Promise<void>
+  add(payload: Payload, options?: SendOptions): Promise<AddedJob<Result>>
+  /**
+   * Adds jobs in their order. A long or large list is sent in parts, and only each part is all or nothing. If a later
+   * part fails, the error's `added` has the jobs of the earlier ones.
+   */
+  addMany(jobs: readonly NewJob<Payload>[]): Promise<AddedJob<Result>[]>
+  /** See `Client.work`. */
+  work(handler: Handler<Payload, Result>): Worker
+  work(options: WorkOptions, handler: Handler<Payload, Result>): Worker
+  /** See `Client.result`. */
+  result(n: number, options?: ResultOptions): Promise<Result>
+  /** Drops all jobs that no worker has. */
+  purge(): Promise<void>
 }

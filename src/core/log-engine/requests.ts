@@ -43,7 +43,8 @@ function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
   if (f.queuedBytes >= f.options.queueBytes) return reply(f, replyTo, UNAVAILABLE('too many events wait for the log'))
   const prepared = service.prepare(request, f.state, { id, now: f.agreed })
   if ('body' in prepared) {
-    addEvent(f, write, service.log, prepared.body, null)
+    const first = prepared.service === undefined ? write : { ...write, service: prepared.service }
+    addEvent(f, first, first.service.log, prepared.body, null)
     if (prepared.followUps !== undefined)
       for (const next of chainOf(write, prepared.followUps)) queueEvent(f, next, next.log, next.body)
     return

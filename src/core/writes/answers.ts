@@ -1,11 +1,13 @@
 /**
  * Answers: what a client is told of its request. A waiter waits for the outcome of its id, whichever event decides it.
  */
+
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, type Reason, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { WriteService } from '../../protocol/service.ts'
 import type { RawWaiter, Replica, Waiter } from '../state.ts'
 import type { Outcome } from '../types.ts'
+import { positionsOfChain } from './chains.ts'
 import { forgetOrdered } from './raw-waiters.ts'
 import { codeOf, findId, isRecorded, NO_OUTCOME, positionOfId, SUCCESS } from './window.ts'
 
@@ -108,17 +110,27 @@ function notifyRaw(r: Replica, waiter: RawWaiter): void {
   waiter.notice = null
 }
 
+const UNFINISHED = refuse('unavailable', 'the follow-ups of this id are not all ordered yet; try again')
+
 /** The answer for an id's outcome. */
 export function outcomeOf(
-  { window, position, state }: Pick<Replica, 'window' | 'position' | 'state'>,
+  r: Pick<Replica, 'window' | 'position' | 'state'>,
   outcome: number,
   { id, service, request }: Pick<Waiter, 'id' | 'service' | 'request'>,
 ): Outcome {
   if (outcome === NO_OUTCOME) return UNAVAILABLE('old messages are being removed just now')
   if (outcome !== SUCCESS) return { refusal: refusalOf(codeOf(outcome) ?? 'internal', service, request) }
+  const length = service.chain?.length(request) ?? 0
+  if (length > 0) {
+    const later = (): Data | null => {
+      const positions = positionsOfChain(r.window, r.position, id, length)
+      return positions && service.chain!.success(positions, request, r.state)
+    }
+    return { refusal: UNFINISHED, later }
+  }
   if (service.successAt === undefined) return { data: service.success }
-  findId(window, id)
-  return { data: service.successAt(positionOfId(window, position), request, state) }
+  findId(r.window, id)
+  return { data: service.successAt(positionOfId(r.window, r.position), request, r.state) }
 }
 
 /** A refusal with the service's own description and reason, if it has them. */

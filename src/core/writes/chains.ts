@@ -10,7 +10,7 @@
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { type Hash, hashText, readDigest, showDigest } from '../../protocol/hash.ts'
 import type { FollowUp, WriteService } from '../../protocol/service.ts'
-import { findHash, SUCCESS, type Window } from './window.ts'
+import { findHash, findId, NO_OUTCOME, positionOfId, SUCCESS, type Window } from './window.ts'
 
 /** Why a follow-up has no effect. */
 export const ORPHAN: ErrorCode = 'lease_lost'
@@ -46,4 +46,16 @@ export function isOrphan(window: Window, id: string | null): boolean {
   window.scratch.hi = hi
   window.scratch.lo = lo
   return outcome !== SUCCESS
+}
+
+/**
+ * The positions of an event's follow-ups, with null for each that had no effect. Other origins' events may come between
+ * them. @param last the newest position  @returns null until all are ordered
+ */
+export function positionsOfChain(window: Window, last: number, id: string, length: number): (number | null)[] | null {
+  const prefix = followUpPrefix(id)
+  if (findId(window, prefix + (length - 1)) === NO_OUTCOME) return null
+  return Array.from({ length }, (_, index) =>
+    findId(window, prefix + index) === SUCCESS ? positionOfId(window, last) : null,
+  )
 }

@@ -56,7 +56,7 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
   if (before !== null) return refuseWrite(r, item, refusalOf(before, service, request))
   const prepared = service.prepare(request, r.state, { id, now: r.agreed })
   if ('body' in prepared) {
-    makeEvent(r, item, prepared.body)
+    makeEvent(r, prepared.service === undefined ? item : { ...item, service: prepared.service }, prepared.body)
     if (prepared.followUps !== undefined) makeFollowUps(r, item, prepared.followUps)
   } else if (!settled) waitForState(r, item)
   else if ('data' in prepared) reply(r, replyTo, prepared)

@@ -21,7 +21,7 @@ const RESULT = field('result')
 export const RESULTS = each('done', RESULT)
 
 export const IN_REQUESTS: PayloadFields = {
-  enqueue: [PAYLOAD],
+  enqueue: [PAYLOAD, each('jobs', PAYLOAD)],
   publish: [PAYLOAD],
   'queue.finish': [RESULTS, each('send', PAYLOAD)],
 }

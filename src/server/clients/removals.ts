@@ -6,6 +6,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'
 import type { Application } from '../../protocol/service.ts'
 import { deleteQueue, drop } from '../../services/queues/manage.ts'
+import { purge } from '../../services/queues/purge.ts'
 import type { Batch } from './replies.ts'
 
 /** A request may have timed out before anybody has checked it. */
@@ -15,7 +16,7 @@ const nameOf = (queue: unknown): string => (typeof queue === 'string' ? queue.sl
 export function auditRemovals(audit: Audit, { services }: Application, { requests, answers, caller }: Batch): void {
   for (let index = 0; index < requests.length; index++) {
     const { service, data } = requests[index]!
-    if (service !== deleteQueue.name && service !== drop.name) continue
+    if (service !== deleteQueue.name && service !== drop.name && service !== purge.name) continue
     const answer = answers[index]!
     // A request that has timed out may still take effect.
     const isUncertain = 'refusal' in answer && isRetriable(answer.refusal.code)
@@ -24,6 +25,7 @@ export function auditRemovals(audit: Audit, { services }: Application, { request
     const [queue, fields] = [JSON.stringify(nameOf(data.queue)), { key: caller?.key }]
     const did = isUncertain ? `${who} may have` : who
     if (service === deleteQueue.name) audit('queue_deleted', `${did} deleted queue ${queue}`, fields)
+    else if (service === purge.name) audit('jobs_dropped', `${did} purged queue ${queue}`, fields)
     else {
       const { size } = new Set(Array.isArray(data.jobs) ? data.jobs : [])
       audit('jobs_dropped', `${did} dropped ${size} job${size === 1 ? '' : 's'} of queue ${queue}`, fields)

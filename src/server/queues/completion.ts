@@ -8,7 +8,8 @@ import { CATALOG } from '../../services/logs.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
 import { judgeLines, type OwnSnapshot } from '../../services/queues/erased.ts'
 import { QUEUES_LOG } from '../../services/queues/logs.ts'
-import { endStory, errorIn, type JobStory, tell } from '../../services/queues/story.ts'
+import { priorityOf } from '../../services/queues/message.ts'
+import { endStory, errorIn, isClosedIn, type JobStory, tell } from '../../services/queues/story.ts'
 import type { Taken, TakenJob } from '../../services/queues/take.ts'
 import type { Job, Queue, QueueState } from '../../services/queues/types.ts'
 import type { OpenJob } from '../../services/queues/view.ts'
@@ -128,21 +129,34 @@ export function createCompletion(files: Files, state: QueueState): Completion {
       const { n } = story
       if ((await hiddenAmong([n], position)).length > 0) return 'erased'
       if (files.manifest()?.shared?.some(([, job]) => job === n)) return 'erased'
-      if (is === 'unloaded') {
+      const findMessage = async (): Promise<Data | undefined> => {
         const anyOf = [{ channel: queue.channel.name }]
-        const [item] = (await pageOf({ log: PUBLICATIONS, anyOf, limit: 1, after: n - 1, before: n + 1 }, position))
-          .items
-        return item === undefined ? null : story
+        return (await pageOf({ log: PUBLICATIONS, anyOf, limit: 1, after: n - 1, before: n + 1 }, position)).items[0]
+      }
+      if (is === 'unloaded') {
+        const item = await findMessage()
+        if (item === undefined) return null
+        // An urgent job is in memory for as long as it is open.
+        if (priorityOf(item) === 0 || n <= queue.since) return story
       }
       const [take] = lease === 0 ? [] : await itemsAt(QUEUES_LOG, [lease], position)
       if (take != null) story.since = take.now as number
       const query = { log: QUEUES_LOG, anyOf: [{ queue: queue.name }], job: n, limit: 100, before: null }
-      for (let after = is === 'new' ? null : Math.max(n, queue.since); after !== null; ) {
+      let lastLine = Math.max(n, queue.since)
+      for (let after = is === 'new' ? null : lastLine; after !== null; ) {
         const { items, next } = await pageOf({ ...query, after }, position)
         for (const line of items) tell(story, line)
+        lastLine = (items.at(-1)?.n as number | undefined) ?? lastLine
         after = story.history.at(-1)?.event === 'done' ? null : next
       }
-      return endStory(story, is !== 'closed') ? story : null
+      const isOpen = is === 'new' || is === 'named'
+      // The line of a purge names no jobs.
+      if (!isOpen && !isClosedIn(story) && (await findMessage()) !== undefined) {
+        const anyOf = [{ op: 'purge', queue: queue.name }]
+        const { items } = await pageOf({ log: QUEUES_LOG, anyOf, limit: 1, after: lastLine, before: null }, position)
+        for (const line of items) tell(story, line)
+      }
+      return endStory(story, isOpen) ? story : null
     },
   }
 }

@@ -17,7 +17,7 @@ import { QUEUES_LOG } from '../../services/queues/logs.ts'
 import { PROBE_MS, watchForOutages } from '../../services/queues/outages.ts'
 import { isGuess, listJobs, noJob, readJob } from '../../services/queues/reads.ts'
 import { setQueue } from '../../services/queues/set.ts'
-import type { JobStory } from '../../services/queues/story.ts'
+import { isClosedIn, type JobStory } from '../../services/queues/story.ts'
 import { nextChange, type Taken, take, unusedId } from '../../services/queues/take.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
 import type { OpenJob } from '../../services/queues/view.ts'
@@ -29,6 +29,7 @@ import { answer, answerFound, fits, type ReplyTo } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
 import { ask, NO_CAUSE, Refused } from '../own-request.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
+import { createChainReplies } from './chains.ts'
 import { createCompletion, type Files, floorOf, type KnownJob, MissingLines } from './completion.ts'
 import { createLoader, type QueueHost } from './loader.ts'
 import { measureQueues } from './metrics.ts'
@@ -88,6 +89,7 @@ export function createQueueReplies(
   const host: QueueHost = { ...options, ask: (service, data) => ask(options, NO_CAUSE, service, data), onError }
   const loader = createLoader({ ...host, rank, files })
   const sweeper = createSweeper({ ...host, erasedAmong: (jobs) => completion.erasedAmong(jobs, position()) })
+  const chains = createChainReplies()
   const hasWaited = new WeakSet<ReplyTo>()
   const lookForOutage = watchForOutages({
     queues: () => state.queues,
@@ -109,10 +111,15 @@ export function createQueueReplies(
     if (waking.isIdle && ![...state.queues.byName.values()].some(({ leased }) => leased > 0)) stop()
   }
 
-  const complete = (replyTo: ReplyTo, stale: boolean, work: (upTo: number) => Promise<Data>, park?: Park): void => {
+  const complete = (
+    replyTo: ReplyTo,
+    stale: boolean,
+    work: (upTo: number) => Promise<Data>,
+    park?: () => Park | undefined,
+  ): void => {
     lookups.ask(work, position()).then(
       (found) => {
-        if (found !== null && fits(replyTo, found)) return answerFound(replyTo, found, stale, park)
+        if (found !== null && fits(replyTo, found)) return answerFound(replyTo, found, stale, park?.())
         // The refusal must not be final, because jobs may have been leased.
         found?.release()
         answer(replyTo, { refusal: found === null ? BUSY : NO_ROOM })
@@ -169,19 +176,25 @@ export function createQueueReplies(
       is: isGuess(seen) ? (seen.state === 'done' ? 'closed' : 'unloaded') : job?.namedAt === 0 ? 'new' : 'named',
     }
     const isOver = known.is === 'closed' || seen.state === 'dead' || (job === undefined && n <= queue.loaded)
-    const park = isOver || waitOf(replyTo) === 0 ? undefined : waking.parkJob(queue, n, waitOf(replyTo), time.agreed())
+    let park = isOver || waitOf(replyTo) === 0 ? undefined : waking.parkJob(queue, n, waitOf(replyTo), time.agreed())
     const work = async (upTo: number): Promise<Data> => {
       const story = await completion.job(seen, known, upTo)
       if (story === 'erased')
         throw new Refused(refuse('not_found', `job ${n} of queue ${quote(queue.name)} was erased`))
       if (story === null) throw new Refused(lacksJob(queue, n))
+      // Only the files know that an urgent job behind the backlog is closed.
+      if (isClosedIn(story as JobStory)) park = undefined
       return story
     }
-    complete(replyTo, stale, work, park)
+    complete(replyTo, stale, work, () => park)
   }
 
   return {
     reply(replyTo, outcome) {
+      if ('later' in outcome) {
+        chains.add(replyTo, outcome)
+        return true
+      }
       const request = replyTo.batch.requests[replyTo.index]
       const service = request?.service
       if (service === setQueue.name && 'data' in outcome && (outcome.data.keeps as Keeps | undefined)?.by === 'default')
@@ -206,6 +219,7 @@ export function createQueueReplies(
       return true
     },
     stepDone() {
+      chains.look()
       // A snapshot installation replaces the queues.
       state.queues.accepted = jobsInMemory
       keepHeapSmall(state.queues.entries > MANY_JOBS)

@@ -1,28 +1,63 @@
-/** Publishes a message as a job. Unlike `publish`, it waits for its position, so it can return that, and refuse. */
+/** Publishes messages as jobs. Unlike `publish`, it waits for their positions, so it can return those, and refuse. */
 
 import { z } from 'zod'
+import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../protocol/errors.ts'
-import { LIMITS } from '../../protocol/limits.ts'
-import type { FollowUp, Occasion } from '../../protocol/service.ts'
+import { LEVELS } from '../../protocol/levels.ts'
+import { isCount } from '../../protocol/replica.ts'
+import type { FollowUp, Occasion, Prepared, WriteService } from '../../protocol/service.ts'
 import { orderedService } from '../define.ts'
+import { untilLevel } from '../levels.ts'
 import { PUBLICATIONS, publicationOf } from '../publication.ts'
-import { name, omissible, optionalText } from '../schema.ts'
-import { findDedupe, isAtLimit } from './feed.ts'
+import { name, omissible } from '../schema.ts'
+import { checkChain } from './chain.ts'
+import { findDedupe, isAtLimit, openJobs } from './feed.ts'
+import { listOf, mapOf } from './fields.ts'
 import { describeFull } from './full.ts'
-import { keyOf, lineFieldsOf, message, type Sent } from './message.ts'
-import { lackOfRoom } from './room.ts'
-import type { QueueState, Queues } from './types.ts'
+import { QUEUES_LOG } from './logs.ts'
+import { channelField, job, keyOf, type LineFields, lineFieldsOf, type Sent, type SentJob } from './message.ts'
+import { hasRoomAhead, lackOfRoom } from './room.ts'
+import type { Channel, QueueEvent, QueueState, Queues } from './types.ts'
 
-const schema = z.object({
-  ...message,
-  dedupe: optionalText(LIMITS.keyLength, "the sender's name for the job; a second one with this name is refused"),
-  user: omissible(name('user', 'the user who sends it')),
+const user = omissible(name('user', 'the user who sends it'))
+const jobs = listOf(mapOf(job), 'instead of one job: a list of maps with its fields; all are added, or none')
+const { priority, meta, ...firstFields } = job
+
+/** Parameters by position need this order. */
+const one = z.object({ channel: channelField, ...firstFields, user, priority, meta })
+const many = z.object({
+  channel: channelField,
+  user,
+  jobs: jobs.refine(({ length }) => length > 0, 'must not be empty'),
 })
+const described = one.extend({ payload: job.payload.optional().describe('any value'), jobs: omissible(jobs) })
 
-function describe(code: ErrorCode, { channel, dedupe }: z.output<typeof schema>): string {
-  if (code === 'full') return describeFull(channel)
-  if (code === 'already_exists') return `channel ${quote(channel)} has a job with the dedupe ${quote(dedupe)} already`
-  return code === 'not_found' ? `channel ${quote(channel)} has no queue; queue.set makes one` : code
+type Request = z.output<typeof one> | z.output<typeof many>
+
+/** A request has one of two forms, and each has its own errors. */
+const schema = Object.defineProperty(described, 'safeParse', {
+  value(data: Data) {
+    if (data.jobs == null) return one.safeParse(data)
+    const stray = Object.keys(job).find((field) => data[field] != null)
+    if (stray === undefined) return many.safeParse(data)
+    return {
+      success: false,
+      error: { issues: [{ path: [stray], message: 'with jobs, it belongs into each of them' }] },
+    }
+  },
+}) as unknown as z.ZodType<Request, z.input<typeof described>>
+
+function describe(code: ErrorCode, request: Request): string {
+  const channel = quote(request.channel)
+  if (code === 'not_found') return `channel ${channel} has no queue; queue.set makes one`
+  if ('jobs' in request)
+    return code === 'full'
+      ? `${request.jobs.length} more open jobs would exceed the limit of a queue of channel ${channel}; none was added`
+      : code
+  if (code === 'full') return describeFull(request.channel)
+  return code === 'already_exists'
+    ? `channel ${channel} has a job with the dedupe ${quote(request.dedupe)} already`
+    : code
 }
 
 function noQueueOn(channel: string, queues: Queues): Refusal {
@@ -32,62 +67,129 @@ function noQueueOn(channel: string, queues: Queues): Refusal {
   return refuse('not_found', `channel ${quote(channel)} has no queue; ${advice}`, reason)
 }
 
-function noRoomFor(job: string, isDelayed: boolean): string {
-  const advice = isDelayed ? ' (see JOBS_IN_MEMORY)' : ''
-  return `the servers have no memory for ${job}: too many jobs are delayed, dead or behind a key${advice}`
+function refuseForRoom(state: QueueState, { queues }: Channel, line: LineFields, now: number): Refusal | null {
+  const isDelayed = line.due !== undefined && line.due > now
+  const isUrgentWithoutRoom = line.priority !== undefined && !hasRoomAhead(state)
+  const lack = isUrgentWithoutRoom ? 'a job with a priority' : lackOfRoom(state, queues, isDelayed, keyOf(line.key))
+  if (lack === null) return null
+  const why = isUrgentWithoutRoom ? 'have one, or are' : 'are'
+  const advice = isDelayed && !isUrgentWithoutRoom ? ' (see JOBS_IN_MEMORY)' : ''
+  const description = `the servers have no memory for ${lack}: too many jobs ${why} delayed, dead or behind a key${advice}`
+  return refuse('full', description, 'no_memory')
 }
 
-export const enqueue = orderedService({
+const findChannel = ({ queues, channels }: QueueState, channel: string): Channel | undefined =>
+  queues.channels.get(channel) ?? queues.channels.get(channels.find(channel) ?? '')
+
+/** With `jobs`, `n` is the first of `ns`. `existed` has the indexes of those whose `dedupe` was in use. */
+type Added = { status: 'OK'; n: number; ns?: number[]; existed?: number[] }
+
+const single = orderedService({
   name: 'enqueue',
-  summary: 'Adds a job to the queues of a channel, and returns its number.',
+  summary: 'Adds a job, or many, to the queues of a channel, and returns its number.',
   schema,
   actor: ['user'],
   log: PUBLICATIONS,
   needs: ({ channel }, { queues, channels }: QueueState) => ({
     send: [queues.channels.has(channel) ? channel : channels.spelt(channel)],
   }),
-  prepare(request, state: QueueState, { now }) {
-    const { queues, channels } = state
-    const { user, key, dedupe, payload } = request
-    const refused = (code: ErrorCode) => ({ refusal: refuse(code, describe(code, request)) })
-    const fields = lineFieldsOf(request, now)
-    if ('code' in fields) return { refusal: fields }
-    const channel = queues.channels.get(request.channel) ?? queues.channels.get(channels.find(request.channel) ?? '')
-    if (channel === undefined) return { refusal: noQueueOn(request.channel, queues) }
-    if (dedupe != null && findDedupe(queues, channel.name, dedupe) !== 0) return refused('already_exists')
+  prepare(request, state: QueueState, occasion): Prepared {
+    if ('jobs' in request) return prepareMany(request, state, occasion)
+    const refused = (code: ErrorCode): Prepared => ({ refusal: refuse(code, describe(code, request)) })
+    const line = lineFieldsOf(request, state, occasion.now)
+    if ('code' in line) return { refusal: line }
+    const channel = findChannel(state, request.channel)
+    if (channel === undefined) return { refusal: noQueueOn(request.channel, state.queues) }
+    const { key, due, dedupe, priority, meta } = line
+    if (dedupe !== undefined && findDedupe(state.queues, channel.name, dedupe) !== 0) return refused('already_exists')
     const limited = channel.queues.some(({ settings }) => settings.limit > 0) || undefined
     if (limited && channel.queues.some(isAtLimit)) return refused('full')
-    const isDelayed = fields.due !== undefined && fields.due > now
-    const lack = lackOfRoom(state, channel.queues, isDelayed, keyOf(key))
-    if (lack !== null) return { refusal: refuse('full', noRoomFor(lack, isDelayed), 'no_memory') }
+    const refusal = refuseForRoom(state, channel, line, occasion.now)
+    if (refusal !== null) return { refusal }
+    const { user, payload } = request
+    // Readers find the payload without parsing the line, so it must be last.
     return {
-      body: {
-        user: user ?? undefined,
-        channel: channel.name,
-        ...fields,
-        dedupe: dedupe ?? undefined,
-        limited,
-        // Readers find the payload without parsing the line, so it must be last.
-        payload,
-      },
+      body: { user: user ?? undefined, channel: channel.name, key, due, dedupe, limited, priority, meta, payload },
     }
   },
   reasons: { not_found: 'unknown_queue' },
   describe,
-  successAt: (n) => ({ status: 'OK' as const, n }),
+  successAt: (n): Added => ({ status: 'OK', n }),
   publication: { topic: ({ channel }) => channel as string, map: publicationOf },
 })
 
-/** The jobs that a `queue.finish` sends. No limit of a queue applies, so that a pipeline cannot block itself. */
+export const enqueue: typeof single = {
+  ...single,
+  chain: {
+    length: ({ jobs }) => (jobs as unknown[] | undefined)?.length ?? 0,
+    success(positions, { channel, jobs }, state): Added {
+      const name = findChannel(state, channel as string)?.name ?? ''
+      const older = (index: number): number => findDedupe(state.queues, name, (jobs as SentJob[])[index]!.dedupe ?? '')
+      const ns = positions.map((n, index) => n ?? older(index))
+      return { status: 'OK', n: ns[0]!, ns, existed: positions.flatMap((n, index) => (n === null ? index : [])) }
+    },
+  },
+}
+
+const { publication: _, ...unpublished } = enqueue
+const firstOfMany = { ...unpublished, log: QUEUES_LOG } as WriteService<unknown>
+
+const lacksRoomFor = ({ queues }: Channel, count: number): boolean =>
+  queues.some((queue) => queue.settings.limit > 0 && openJobs(queue) + count > queue.settings.limit)
+
+/**
+ * Q16: the jobs are the follow-ups of an event that decides for all of them. Each is in the chain even if its `dedupe`
+ * is in use, so that the chains of two servers for one request have the same indexes.
+ */
+function prepareMany(request: z.output<typeof many>, state: QueueState, { id, now }: Occasion): Prepared {
+  const early = untilLevel(state, LEVELS.fullJobs, 'jobs')
+  if (early !== null) return early
+  const channel = findChannel(state, request.channel)
+  if (channel === undefined) return { refusal: noQueueOn(request.channel, state.queues) }
+  const followUps: FollowUp[] = []
+  let count = 0
+  for (const [index, sent] of request.jobs.entries()) {
+    const line = lineFieldsOf(sent, state, now, `jobs.${index}.`)
+    if ('code' in line) return { refusal: line }
+    const { meta, ...flat } = line
+    const head = { user: request.user ?? undefined, channel: channel.name, ...flat, with: id, index }
+    followUps.push({ log: PUBLICATIONS, body: { ...head, meta, payload: sent.payload }, service: enqueue })
+    if (line.dedupe !== undefined && findDedupe(state.queues, channel.name, line.dedupe) !== 0) continue
+    count++
+    const refusal = refuseForRoom(state, channel, line, now)
+    if (refusal !== null) return { refusal }
+  }
+  if (count > 0 && lacksRoomFor(channel, count)) return { refusal: refuse('full', describe('full', request)) }
+  // Like every line of this log, it names a queue.
+  const body = { op: 'add', queue: channel.queues[0]!.name, channel: channel.name, now, count }
+  const refusal = checkChain('the jobs', body, followUps)
+  return refusal === null ? { body, followUps, service: firstOfMany } : { refusal }
+}
+
+export function applyAdd({ body: { channel: name, count } }: QueueEvent, all: Queues): ErrorCode | null {
+  const channel = all.channels.get(name as string)
+  if (channel === undefined) return 'not_found'
+  if (!isCount(count)) return 'bad_request'
+  return count > 0 && lacksRoomFor(channel, count) ? 'full' : null
+}
+
+/**
+ * The jobs that a `queue.finish` sends. No limit of a queue applies, so that a pipeline cannot block itself. For the
+ * same reason, a follow-up for which there is no memory loses its priority, and waits in the files.
+ */
 export function followUpsOf(send: readonly Sent[], state: QueueState, { id, now }: Occasion): FollowUp[] | Refusal {
   const followUps: FollowUp[] = []
-  for (const [index, one] of send.entries()) {
-    const channel = state.channels.find(one.channel)
+  for (const [index, sent] of send.entries()) {
+    const channel = state.channels.find(sent.channel)
     if (channel === undefined)
-      return refuse('unknown_channel', `send.${index}.channel: there is no channel ${quote(one.channel)}`)
-    const fields = lineFieldsOf(one, now, `send.${index}.`)
-    if ('code' in fields) return fields
-    const body = { channel, ...fields, with: id, payload: one.payload }
+      return refuse('unknown_channel', `send.${index}.channel: there is no channel ${quote(sent.channel)}`)
+    const path = `send.${index}.`
+    const early = sent.dedupe == null ? null : untilLevel(state, LEVELS.fullJobs, `${path}dedupe`)
+    const line = early?.refusal ?? lineFieldsOf(sent, state, now, path)
+    if ('code' in line) return line
+    const { key, due, dedupe, meta } = line
+    const priority = line.priority && hasRoomAhead(state) ? line.priority : undefined
+    const body = { channel, key, due, dedupe, priority, with: id, meta, payload: sent.payload }
     followUps.push({ log: enqueue.log, body, service: enqueue })
   }
   return followUps

@@ -1,6 +1,7 @@
 /**
  * How messages become jobs. A queue that keeps up gets them as they are ordered. One that has enough ready jobs leaves
  * them in the channel's tail, and when that overflows, only in the files. From there, `load` events bring them back.
+ * Q14: a message with a priority is *urgent* for the queues that exist already, and becomes their job at once.
  */
 
 import type { ErrorCode } from '../../protocol/errors.ts'
@@ -36,7 +37,7 @@ export const watch: Watch<QueueState> = {
   apply: (line, state) => takeMessage(state, line),
 }
 
-/** Only `enqueue` writes `dedupe` and `limited`. Other messages may have been answered `OK`, so they all count. */
+/** Only `enqueue` and follow-ups write `dedupe` and `limited`. Other messages may have been answered `OK`, so they all count. */
 function takeMessage(state: MemoryState, { n, rank, time, bytes, fields }: WatchedLine): ErrorCode | null {
   const all = state.queues
   const channel = all.channels.get(fields.channel as string)
@@ -48,12 +49,17 @@ function takeMessage(state: MemoryState, { n, rank, time, bytes, fields }: Watch
     all.dedupe ??= new Dedupe(all.sizes.dedupe)
     all.dedupe.add(hashOf(`${channel.name}\n${dedupe}`), n)
   }
-  channel.tail.push(messageOfLine(n, bytes, time, fields))
+  const message = messageOfLine(n, bytes, time, fields)
+  const isFollowUp = fields.with !== undefined && fields.index === undefined
+  channel.tail.push(message)
   for (const queue of channel.queues) {
-    queue.unloaded++
+    if (isUrgent(queue, message)) {
+      letWait(queue, addJob(all, queue, message), message.due, time)
+      queue.urgentAt = n
+    } else queue.unloaded++
     queue.stirredAt = n
     queue.stirredBy = rank
-    if (isCount(due) && due > time && fields.with === undefined) raiseLimit(state)
+    if (isCount(due) && due > time && !isFollowUp) raiseLimit(state)
     refill(state, queue, time)
   }
   trimTail(state, channel)
@@ -63,15 +69,31 @@ function takeMessage(state: MemoryState, { n, rank, time, bytes, fields }: Watch
 /** Whether the channel may have messages that the queue has not loaded. */
 export const isBehind = ({ loaded, since, unloaded }: Queue): boolean => unloaded > 0 || loaded < since
 
+const isUrgent = ({ since }: Queue, { n, priority }: Message): boolean => priority !== undefined && n > since
+
+export function setLoaded(queue: Queue, position: number): void {
+  queue.jobs.pass(position)
+  queue.loaded = position
+}
+
+/** Takes the next message of the channel. */
 export function admit(all: Queues, queue: Queue, message: Message, now: number): void {
+  setLoaded(queue, message.n)
+  if (isUrgent(queue, message)) return
   letWait(queue, addJob(all, queue, message), message.due, now)
-  queue.loaded = message.n
   if (message.n > queue.since) queue.unloaded--
 }
 
-/** Takes messages from the tail, unless some before them are missing. */
+/** Call this after each event that concerns the queue. */
 export function refill(state: MemoryState, queue: Queue, now: number): void {
   lowerLimit(state)
+  takeFromTail(state, queue, now)
+  // Only urgent messages are left, and nothing would load them.
+  if ((queue.urgentAt ?? 0) > queue.loaded && !isBehind(queue)) setLoaded(queue, queue.urgentAt!)
+}
+
+/** Does nothing if messages before the tail are missing. */
+function takeFromTail(state: MemoryState, queue: Queue, now: number): void {
   const { tail, tailAfter } = queue.channel
   if (queue.loaded < tailAfter) return
   let at = tail.length
@@ -85,7 +107,7 @@ export function recount(queue: Queue): void {
   const { tail, skip, tailAfter } = queue.channel
   const after = Math.max(queue.loaded, queue.since)
   let count = 0
-  for (let at = tail.length - 1; at >= skip && tail[at]!.n > after; at--) count++
+  for (let at = tail.length - 1; at >= skip && tail[at]!.n > after; at--) if (!isUrgent(queue, tail[at]!)) count++
   queue.unloaded = after >= tailAfter ? count : Math.max(queue.unloaded, count + 1)
 }
 

@@ -17,12 +17,12 @@ export const flag = (description: string) =>
     .describe(description)
 
 /** A list whose length is checked before its items, so that a long one is refused quickly. */
-export const listOf = <Item extends z.ZodType>(item: Item, description: string) =>
+export const listOf = <Item extends z.ZodType>(item: Item, description: string, most: number = LIMITS.leaseJobs) =>
   z
     .preprocess(
       (list, { issues }) => {
-        if (Array.isArray(list) && list.length > LIMITS.leaseJobs) {
-          const message = `must have at most ${LIMITS.leaseJobs} items, got ${list.length}`
+        if (Array.isArray(list) && list.length > most) {
+          const message = `must have at most ${most} items, got ${list.length}`
           issues.push({ code: 'custom', input: list, message, params: { code: 'too_large' } })
         }
         return list

@@ -4,10 +4,10 @@ import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { stringify } from '../../protocol/payload/text.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { orderedService } from '../define.ts'
 import { omissible, payloadField, shown } from '../schema.ts'
+import { checkChain } from './chain.ts'
 import { followUpsOf } from './enqueue.ts'
 import { awaitsSweep } from './erased.ts'
 import { findQueue, flag, jobField, lacksQueue, leaseField, listOf, mapOf, noQueue, queueField } from './fields.ts'
@@ -80,12 +80,8 @@ export const finish = orderedService({
     const body = bodyOf(request, queue, occasion.now)
     const followUps = followUpsOf(request.send ?? [], state, occasion)
     if ('code' in followUps) return { refusal: followUps }
-    let bytes = ID_BYTES
-    for (const one of [body, ...followUps.map(({ body }) => body)])
-      bytes += HEAD_BYTES + Buffer.byteLength(stringify(one))
-    if (bytes <= LIMITS.chainBytes) return { body, followUps }
-    const why = `the results, errors and follow-ups take ${bytes} bytes in the files, at most ${LIMITS.chainBytes} are allowed`
-    return { refusal: refuse('too_large', why) }
+    const refusal = checkChain('the results, errors and follow-ups', body, followUps)
+    return refusal === null ? { body, followUps } : { refusal }
   },
   reasons: { not_found: 'unknown_queue' },
   describe(code, request) {
@@ -93,11 +89,6 @@ export const finish = orderedService({
     return code === 'lease_lost' ? lost(request) : `this request was refused with ${code}`
   },
 })
-
-/** The size of a follow-up's line before its body. */
-const HEAD_BYTES = 128
-/** What a client's id and a position may add to the first line. */
-const ID_BYTES = 256
 
 /** The line also says who worked on the jobs, and in which attempt, because a `take` names none. */
 function bodyOf({ lease, done, failed, released }: Request, queue: Queue, now: number): Data {

@@ -2,16 +2,18 @@
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { isCount, readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
-import { enqueue } from './enqueue.ts'
+import { applyAdd, enqueue } from './enqueue.ts'
 import { hasErased } from './erased.ts'
+import { applyExtend, extend } from './extend.ts'
 import { recount, refill, watch } from './feed.ts'
 import { applyFinish, finish } from './finish.ts'
 import { applyLoad, load } from './load.ts'
 import { applyDelete, applyDrop, applyRetry, deleteQueue, drop, retry } from './manage.ts'
+import { applyPurge, purge } from './purge.ts'
 import { listJobs, listQueues, readJob } from './reads.ts'
 import { applySet, setQueue } from './set.ts'
 import { strict } from './strict.ts'
-import { applyExtend, applyTake, extend, take } from './take.ts'
+import { applyTake, take } from './take.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
 export const QUEUE_SERVICES = [
@@ -25,6 +27,7 @@ export const QUEUE_SERVICES = [
   listJobs,
   retry,
   drop,
+  purge,
   deleteQueue,
 ] as const
 
@@ -38,6 +41,7 @@ const CHANGES = new Map<unknown, (event: QueueEvent, queue: Queue, all: Queues, 
   ['load', applyLoad],
   ['retry', applyRetry],
   ['drop', applyDrop],
+  ['purge', applyPurge],
 ])
 
 function apply({ n, origin, body }: AppliedEvent, state: QueueState): ErrorCode | null {
@@ -45,6 +49,7 @@ function apply({ n, origin, body }: AppliedEvent, state: QueueState): ErrorCode 
   if (!isCount(now)) return 'bad_request'
   const event: QueueEvent = { n, rank: readOrigin(origin)!.rank, now, body }
   const all = state.queues
+  if (op === 'add') return applyAdd(event, all)
   const queue = op === 'set' ? applySet(event, state) : (all.byName.get(body.queue as string) ?? 'not_found')
   if (typeof queue === 'string') return queue
   if (op === 'delete') return applyDelete(queue, all)

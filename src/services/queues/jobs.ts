@@ -2,6 +2,7 @@
 
 import { Heap } from './heap.ts'
 import type { Message } from './message.ts'
+import { OpenJobs } from './open-jobs.ts'
 import {
   BLOCKED,
   type Channel,
@@ -20,9 +21,8 @@ import {
 
 const LONGEST_BACKOFF_MS = 3_600_000
 const MAX_WORKERS = 32
-const SPARE_NUMBERS = 1000
 
-const byNumber = (): number => 0
+const byPriority = (job: Job): number => -job.priority
 const byDue = (job: Job): number => job.due
 const byEnd = (lease: Lease): number => lease.until
 
@@ -32,10 +32,11 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
     uptime: all.uptime,
     channel,
     settings,
-    jobs: new Map(),
-    numbers: [],
-    ready: new Heap<Job>(byNumber),
+    jobs: new OpenJobs(),
+    ready: new Heap(byPriority),
     timers: new Heap(byDue),
+    urgentTimers: 0,
+    handed: [],
     lastOfKey: new Map(),
     leases: new Map(),
     deadlines: new Heap(byEnd),
@@ -50,8 +51,8 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
   return queue
 }
 
-/** Makes a job that is nowhere yet. Its number must be above all others of the queue. */
-export function addJob(all: Queues, queue: Queue, { n, bytes, time, key, due }: Message): Job {
+/** Makes a job that is nowhere yet. Jobs are added in their order, both those up to `loaded` and those ahead. */
+export function addJob(all: Queues, queue: Queue, { n, bytes, time, key, due, priority = 0 }: Message): Job {
   const before = key === 0 ? null : (queue.lastOfKey.get(key) ?? null)
   const job: Job = {
     n,
@@ -59,6 +60,7 @@ export function addJob(all: Queues, queue: Queue, { n, bytes, time, key, due }: 
     time,
     key,
     due,
+    priority,
     place: CLOSED,
     attempt: 0,
     lease: 0,
@@ -70,15 +72,14 @@ export function addJob(all: Queues, queue: Queue, { n, bytes, time, key, due }: 
   }
   if (before !== null) before.after = job
   if (key !== 0) queue.lastOfKey.set(key, job)
-  if (queue.numbers.length > 2 * queue.jobs.size + SPARE_NUMBERS) queue.numbers = [...queue.jobs.keys()]
-  queue.numbers.push(n)
-  queue.jobs.set(n, job)
+  queue.jobs.add(job, n > queue.loaded)
   all.entries++
   return job
 }
 
 /** Takes a job from where it is, and puts it somewhere else. To become LEASED, it must have its lease's number. */
 export function move(queue: Queue, job: Job, place: number): void {
+  if (job.priority > 0) queue.urgentTimers += Number(place === TIMED) - Number(job.place === TIMED)
   if (job.place === READY) queue.ready.remove(job)
   else if (job.place === TIMED) queue.timers.remove(job)
   else if (job.place === DEAD) queue.dead--
@@ -90,8 +91,14 @@ export function move(queue: Queue, job: Job, place: number): void {
   else if (place === LEASED) enterLease(queue, queue.leases.get(job.lease)!, job)
 }
 
-export function addLease(queue: Queue, n: number, until: number, worker: string): void {
-  const lease: Lease = { n, until, worker, jobs: [], held: 0, at: 0 }
+export function addLease(
+  queue: Queue,
+  n: number,
+  until: number,
+  worker: string,
+  deadline = Number.POSITIVE_INFINITY,
+): void {
+  const lease: Lease = { n, until, deadline, worker, jobs: [], held: 0, at: 0 }
   queue.leases.set(n, lease)
   queue.deadlines.add(lease)
 }
@@ -135,7 +142,9 @@ export function closeJob(all: Queues, queue: Queue, job: Job, now: number): void
   if (after?.place === BLOCKED) letWait(queue, after, after.due, now)
 }
 
-export const hasAttempts = (queue: Queue, job: Job): boolean => job.attempt < queue.settings.attempts
+export const mostAttempts = ({ settings }: Queue): number => settings.attempts || Number.POSITIVE_INFINITY
+
+export const hasAttempts = (queue: Queue, job: Job): boolean => job.attempt < mostAttempts(queue)
 
 /** The pause after a failure. Jobs that failed together come back at different times. */
 export function backoffOf(queue: Queue, job: Job): number {

@@ -8,7 +8,7 @@ import { isCount } from '../../protocol/replica.ts'
 import type { Query } from '../../protocol/service.ts'
 import { orderedService } from '../define.ts'
 import { PUBLICATIONS } from '../publication.ts'
-import { admit, isBehind } from './feed.ts'
+import { admit, isBehind, setLoaded } from './feed.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { messageOfRow, rowTailOf } from './message.ts'
 import { hasRoom, type MemoryState, mostStock, placesFor, stockOf } from './room.ts'
@@ -43,10 +43,13 @@ const FIELDS_BYTES = 100
 export function loadOf({ name, since }: Queue, query: Query, items: readonly Data[], to: number): LoadRequest {
   let [position, time] = [query.after!, 0]
   const messages = items.map((item): Row => {
-    const { n, timestamp, channel, user, key, dedupe, payload, message } = item
+    const { n, timestamp, channel, user, key, dedupe, meta, payload, message } = item
     const last = payload instanceof Payload ? payload.text : JSON.stringify(payload ?? message ?? '')
     const bytes =
-      FIELDS_BYTES + Buffer.byteLength(`${channel}${user}${key}${dedupe}${item.with}`) + Buffer.byteLength(last)
+      FIELDS_BYTES +
+      Buffer.byteLength(`${channel}${user}${key}${dedupe}${item.with}`) +
+      Buffer.byteLength(last) +
+      (meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(meta)))
     const row: Row = [(n as number) - position, bytes, Math.floor(timestamp as number) - time, ...rowTailOf(item)]
     position += row[0]
     time += row[2]
@@ -87,7 +90,7 @@ export function applyLoad(event: QueueEvent, queue: Queue, all: Queues, level: n
     if (!hasRoom(state, queue)) return null
     admit(all, queue, messageOfRow(n, time, row), now)
   }
-  queue.loaded = to
+  setLoaded(queue, to)
   return null
 }
 

@@ -4,11 +4,11 @@ import { RESULTS } from '../../protocol/payload/fields.ts'
 export const QUEUES_LOG = 'queues'
 
 export const JOB_LINES: JobLines = {
-  lists: ['done', 'failed', 'released', 'jobs'],
+  lists: ['done', 'failed', 'released', 'jobs', 'progress'],
   queue: 'queue',
   channelOfNew: ({ op, queue, channel }) => (op === 'set' ? String(channel ?? queue) : null),
   deletesQueue: ({ op }) => op === 'delete',
-  hasResults: ({ op }) => op === 'finish',
+  hasResults: ({ op, progress }) => op === 'finish' || progress !== undefined,
 }
 
 export const QUEUE_LOGS: Record<string, LogDeclaration> = {

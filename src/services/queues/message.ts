@@ -2,14 +2,19 @@
  * What a sender can say about a job, in each of its forms: a request, a line, the state, a `load` and a state file.
  * "Add a field to jobs" in CONTRIBUTING.md says how to extend them.
  */
+
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { hashOf } from '../../protocol/hash.ts'
+import { LEVELS, type LevelState } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import type { Payload } from '../../protocol/payload/payload.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { readTime } from '../../protocol/time.ts'
+import { untilLevel } from '../levels.ts'
 import { name, optional, optionalText, payloadField, shown } from '../schema.ts'
+import { metaField, metaInLine } from './meta.ts'
 
 export const delayField = (description: string) => optional(0, LIMITS.delayMs, description)
 
@@ -29,51 +34,91 @@ const dueField = z
     type: ['number', 'string', 'null'],
   })
 
-/** The fields of `enqueue` and of a follow-up. */
-export const message = {
-  channel: name('channel', 'the channel'),
+export const channelField = name('channel', 'the channel')
+
+/** What a sender can say about a job. */
+export const job = {
   payload: payloadField('payload', 'any value'),
   key: optionalText(LIMITS.keyLength, 'jobs with the same key run one at a time, in order'),
   delay_ms: delayField('how long no worker gets the job, ms'),
   due: dueField,
+  dedupe: optionalText(
+    LIMITS.keyLength,
+    "the sender's name for the job; the channel takes no second one with this name",
+  ),
+  priority: optional(0, LIMITS.priority, 'a job with a higher one is handed out first; 0 by default'),
+  meta: metaField,
 }
 
+/** The fields of a follow-up. */
+export const message = { channel: channelField, ...job }
+
+export type SentJob = z.output<z.ZodObject<typeof job>>
 export type Sent = z.output<z.ZodObject<typeof message>>
 
-/**
- * The fields that a request adds to its line, before the payload. They must not be nested (core/records/head.ts).
- * @param path where the message is in its request
- */
-export function lineFieldsOf(
-  { key, delay_ms: delay, due }: Sent,
-  now: number,
-  path = '',
-): { key: string | undefined; due: number | undefined } | Refusal {
+/** `meta` must come directly before the payload. No other field may be nested (core/records/head.ts). */
+export type LineFields = {
+  key: string | undefined
+  due: number | undefined
+  dedupe: string | undefined
+  priority: number | undefined
+  meta: Data | Payload | undefined
+}
+
+/** The fields that a request adds to its line. @param path where the job is in its request */
+export function lineFieldsOf(sent: SentJob, state: LevelState, now: number, path = ''): LineFields | Refusal {
+  const { key, delay_ms: delay, due, dedupe, priority, meta } = sent
   if (due != null && delay != null) return refuse('bad_request', `${path}due: give either delay_ms or due`)
   if (due != null && due - now > LIMITS.delayMs)
     return refuse('bad_request', `${path}due: must be at most ${LIMITS.delayMs / 86_400_000} days ahead`)
-  return { key: key ?? undefined, due: due != null ? Math.max(0, due) : delay ? now + delay : undefined }
+  if (priority && key != null)
+    return refuse('bad_request', `${path}priority: a job with a key keeps its place, so it cannot have a priority`)
+  const early =
+    priority || meta != null ? untilLevel(state, LEVELS.fullJobs, path + (priority ? 'priority' : 'meta')) : null
+  if (early !== null) return early.refusal
+  return {
+    key: key ?? undefined,
+    due: due != null ? Math.max(0, due) : delay ? now + delay : undefined,
+    dedupe: dedupe ?? undefined,
+    priority: priority || undefined,
+    meta: meta == null ? undefined : metaInLine(meta),
+  }
 }
 
-/** What a queue knows of a message. `key` is a hash; it and `due` are 0 if the message has none. */
-export type Message = { n: number; bytes: number; time: number; key: number; due: number }
+/**
+ * What a queue knows of a message. `key` is a hash; it and `due` are 0 if the message has none. A priority of 0 is left
+ * out, so that a state without priorities has the bytes of earlier releases.
+ */
+export type Message = { n: number; bytes: number; time: number; key: number; due: number; priority?: number }
 
 export const keyOf = (key: unknown): number => (typeof key === 'string' ? hashOf(key) : 0)
 
+/** Q5: a key outweighs a priority. */
+export const priorityOf = ({ key, priority }: Data): number =>
+  key === undefined && isCount(priority) && priority <= LIMITS.priority ? priority : 0
+
+const withPriority = (message: Message, priority: number): Message =>
+  priority > 0 ? { ...message, priority } : message
+
 /** Takes the fields of its line, which may be anything, because a faulty server may have made it. */
-export function messageOfLine(n: number, bytes: number, time: number, { key, due }: Data): Message {
-  return { n, bytes, time, key: keyOf(key), due: isCount(due) ? due : 0 }
+export function messageOfLine(n: number, bytes: number, time: number, fields: Data): Message {
+  const { key, due } = fields
+  return withPriority({ n, bytes, time, key: keyOf(key), due: isCount(due) ? due : 0 }, priorityOf(fields))
 }
 
 /** The numbers that follow position, size and time in a row of a `load`. Most messages need none. */
-export const rowTailOf = ({ key, due }: Data): number[] =>
-  key === undefined && due === undefined ? [] : [keyOf(key), isCount(due) ? due : 0]
-
-export function messageOfRow(n: number, time: number, [, bytes, , key = 0, due = 0]: readonly number[]): Message {
-  return { n, bytes: bytes!, time, key, due }
+export function rowTailOf(fields: Data): number[] {
+  const [{ key, due }, priority] = [fields, priorityOf(fields)]
+  if (key === undefined && due === undefined && priority === 0) return []
+  return [keyOf(key), isCount(due) ? due : 0, ...(priority > 0 ? [priority] : [])]
 }
 
-/** How many numbers a message has in a state file. */
+export function messageOfRow(n: number, time: number, row: readonly number[]): Message {
+  const [, bytes, , key = 0, due = 0, priority = 0] = row
+  return withPriority({ n, bytes: bytes!, time, key, due }, key === 0 ? Math.min(priority, LIMITS.priority) : 0)
+}
+
+/** How many numbers a message has in a state file. snapshot.ts puts a job's priority beside its place. */
 export const MESSAGE_NUMBERS = 5
 
 /** All jobs are written in one step, and a loop over the fields' names takes several times as long. */

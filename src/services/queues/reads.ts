@@ -38,16 +38,6 @@ export const listQueues = readService({
 /** A page that has looked at so many jobs ends early, with `next`. */
 const MOST_LOOKS = 25_000
 
-function indexAfter(numbers: readonly number[], after: number): number {
-  let [low, high] = [0, numbers.length]
-  while (low < high) {
-    const middle = (low + high) >> 1
-    if (numbers[middle]! <= after) low = middle + 1
-    else high = middle
-  }
-  return low
-}
-
 export const listJobs = readService({
   name: 'queue.jobs',
   summary: 'The open jobs of a queue, oldest first, in pages. The far end of a long backlog is not listed.',
@@ -63,15 +53,15 @@ export const listJobs = readService({
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
     const jobs: OpenJob[] = []
-    const { numbers } = queue
-    const first = indexAfter(numbers, request.after ?? 0)
-    for (let at = first; at < numbers.length; at++) {
-      const job = queue.jobs.get(numbers[at]!)
+    let [looks, last] = [0, 0]
+    for (const n of queue.jobs.numbersAfter(request.after ?? 0)) {
+      const job = queue.jobs.get(n)
       const seen = job && viewJob(queue, job, now)
       const isWanted = seen !== undefined && (request.state == null || seen.state === request.state)
-      if (at - first === MOST_LOOKS || (isWanted && jobs.length === pageSize(request.limit)))
-        return { data: { jobs, next: numbers[at - 1] as number | null } }
+      if (looks++ === MOST_LOOKS || (isWanted && jobs.length === pageSize(request.limit)))
+        return { data: { jobs, next: last as number | null } }
       if (isWanted) jobs.push(seen)
+      last = n
     }
     return { data: { jobs, next: null } }
   },

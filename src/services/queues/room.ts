@@ -49,7 +49,7 @@ export const fullAt = (state: MemoryState): number =>
   state.queues.entries >= othersFullAt(state) ? othersFullAt(state) : delayedFullAt(state)
 
 /** The jobs that count as ready. In a serial queue nearly all are behind another one, so all count. */
-export const stockOf = (queue: Queue): number => (queue.settings.serial ? queue.jobs.size : queue.ready.size)
+export const stockOf = (queue: Queue): number => (queue.settings.serial ? queue.jobs.loaded.size : queue.ready.size)
 
 /** Ready jobs can as well wait in the files. So a queue keeps fewer as memory fills, and they alone never fill it. */
 export function mostStock(state: MemoryState): number {
@@ -63,7 +63,7 @@ export function mostStock(state: MemoryState): number {
 export function placesFor(state: MemoryState, queue: Queue): number {
   const { sizes, entries } = state.queues
   const short = hasSmallLimits(state) && entries >= sizes.entries + SPARE ? SHORTEST : sizes.load
-  return Math.max(sizes.entries - entries, short - queue.jobs.size)
+  return Math.max(sizes.entries - entries, short - queue.jobs.loaded.size)
 }
 
 export const hasRoom = (state: MemoryState, queue: Queue): boolean =>
@@ -73,6 +73,9 @@ export function mostTail(state: MemoryState): number {
   const { sizes, channels } = state.queues
   return hasSmallLimits(state) ? Math.min(sizes.tail, Math.ceil(TAILS / channels.size)) : sizes.tail
 }
+
+/** Whether a job with a priority fits. It stays in memory, however long the backlog before it is. */
+export const hasRoomAhead = (state: MemoryState): boolean => state.queues.entries < othersFullAt(state)
 
 /** @returns which kind of job cannot be added to these queues now, or null if this one can */
 export function lackOfRoom(

@@ -10,14 +10,17 @@ import type { Occasion, Prepared, Service } from '../../protocol/service.ts'
 import { followsDefault, type Keeps, mayExpire, policyOf, STORAGE_LIMITS } from '../../protocol/storage.ts'
 import { CLOSED, isClosed } from '../closed.ts'
 import { orderedService } from '../define.ts'
+import { untilLevel } from '../levels.ts'
 import { markOf } from '../look-alikes.ts'
-import { name, omissible, optional, shown } from '../schema.ts'
-import { findQueue, flag, queueField } from './fields.ts'
+import { name, omissible, optional, shown, whole } from '../schema.ts'
+import { findQueue, flag, mapOf, queueField } from './fields.ts'
 import { addQueue, isWaiting, letWait } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
 import type { Queue, QueueEvent, QueueState, Settings } from './types.ts'
 
 const DEFAULTS: Settings = { lease_ms: 30_000, attempts: 15, backoff_ms: 1000, serial: false, limit: 0, paused: false }
+
+const OPTIONAL = ['timeout_ms', 'rate', 'concurrency'] as const
 
 const schema = z.object({
   queue: queueField,
@@ -29,7 +32,7 @@ const schema = z.object({
     .nullish()
     .describe('for a new queue: the position after which it begins, or "last"; 0 by default'),
   lease_ms: optional(LIMITS.leaseMs.least, LIMITS.leaseMs.most, 'how long a worker may keep a job without a word, ms'),
-  attempts: optional(1, 1_000_000, 'after how many attempts a job is dead'),
+  attempts: optional(0, 1_000_000, 'after how many attempts a job is dead; 0 for no limit'),
   backoff_ms: optional(0, 3_600_000, 'the pause after the first failure, ms; it doubles each time'),
   serial: flag('whether all jobs run one after the other, in order'),
   limit: optional(0, Number.MAX_SAFE_INTEGER, 'with so many open jobs, further ones are refused; 0 for no limit'),
@@ -39,14 +42,35 @@ const schema = z.object({
     STORAGE_LIMITS.mostMs,
     'for a channel that this request creates: how long it keeps its messages, ms; by default there is no rule',
   ),
+  timeout_ms: omissible(
+    whole(0, LIMITS.timeoutMs.most, 'an attempt fails this long after its take, ms; 0 for no limit').refine(
+      (ms) => ms === 0 || ms >= LIMITS.timeoutMs.least,
+      `must be 0 or at least ${LIMITS.timeoutMs.least}`,
+    ),
+  ),
+  rate: omissible(
+    mapOf({
+      max: whole(0, Number.MAX_SAFE_INTEGER, 'the most jobs; 0 for no limit'),
+      per_ms: optional(1, LIMITS.ratePerMs, 'the time, ms'),
+    })
+      .refine(({ max, per_ms }) => max === 0 || per_ms != null, 'needs per_ms')
+      .describe('at most so many jobs are handed out in any such time, to all workers together'),
+  ),
+  concurrency: optional(0, Number.MAX_SAFE_INTEGER, 'at most so many jobs are leased at once; 0 for no limit'),
 })
 
 type Request = z.output<typeof schema>
 
 /** The settings that a request names. Others stay as they are, so a program's start does not undo a pause. */
 function settingsOf(request: Data): Partial<Settings> {
-  const given = Object.keys(DEFAULTS).filter((setting) => request[setting] != null)
+  const given = [...Object.keys(DEFAULTS), ...OPTIONAL].filter((setting) => request[setting] != null)
   return Object.fromEntries(given.map((setting) => [setting, request[setting]]))
+}
+
+function merged(old: Settings, given: Partial<Settings>): Settings {
+  const settings = { ...old, ...given }
+  for (const name of OPTIONAL) if ((name === 'rate' ? settings.rate?.max : settings[name]) === 0) delete settings[name]
+  return settings
 }
 
 function describe(code: ErrorCode, { queue, channel, from, keep_ms }: Request): string {
@@ -94,6 +118,9 @@ export const setQueue = orderedService({
   needs: (request, state: QueueState) => ({ manage: [request.queue, channelOf(request, state)] }),
   implied: (request, state: QueueState) => ({ channel: channelOf(request, state) }),
   prepare(request, state: QueueState, { id, now }) {
+    const newer = request.attempts === 0 ? 'attempts: 0' : OPTIONAL.find((name) => request[name] != null)
+    const early = newer === undefined ? null : untilLevel(state, LEVELS.fullJobs, newer)
+    if (early !== null) return early
     const queue = request.queue.normalize()
     const existing = findQueue(state, queue)
     const channel = channelOf(request, state)
@@ -162,29 +189,24 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
     if (state.level >= LEVELS.safeDeletion) return 'unavailable'
     storage.pending = null
   }
-  return addQueue(
-    state.queues,
-    request.queue,
-    watched,
-    { ...DEFAULTS, ...settingsOf(request) },
-    {
-      since: n,
-      loaded,
-      unloaded: 0,
-      done: 0,
-      failed: 0,
-      dropped: 0,
-      appetite: 1,
-      stirredAt: n,
-      stirredBy: rank,
-      loadedBy: rank,
-    },
-  )
+  return addQueue(state.queues, request.queue, watched, merged(DEFAULTS, settingsOf(request)), {
+    since: n,
+    loaded,
+    unloaded: 0,
+    done: 0,
+    failed: 0,
+    dropped: 0,
+    appetite: 1,
+    stirredAt: n,
+    stirredBy: rank,
+    loadedBy: rank,
+  })
 }
 
 function change(queue: Queue, settings: Partial<Settings>, now: number): Queue {
   const { serial } = queue.settings
-  Object.assign(queue.settings, settings)
+  queue.settings = merged(queue.settings, settings)
+  if (queue.settings.rate === undefined) queue.handed = []
   if (queue.settings.serial === serial) return queue
   for (const job of queue.jobs.values()) if (job.key !== 0 && isWaiting(job)) letWait(queue, job, job.due, now)
   return queue

@@ -1,4 +1,7 @@
-/** The state of all queues as bytes. Equal states have equal bytes, however their heaps are arranged. */
+/**
+ * The state of all queues as bytes. Equal states have equal bytes, however their heaps are arranged. What level 9 has
+ * added takes no bytes until it is used, so a state without it has those of earlier releases (Q17).
+ */
 
 import { LIMITS } from '../../protocol/limits.ts'
 import { Dedupe } from './dedupe.ts'
@@ -19,12 +22,15 @@ type Head = {
     settings: Settings
     counts: Counts
     workers: [string, number][]
-    leases: [n: number, until: number, worker: string][]
+    leases: [n: number, until: number, worker: string, deadline?: number][]
     jobs: number
+    handed?: Queue['handed']
   }[]
 }
 
 const JOB_NUMBERS = MESSAGE_NUMBERS + 5
+/** One number has a job's place, and its priority times this. */
+const PLACES = 8
 
 export function createQueues(sizes: Sizes = SIZES): Queues {
   const all: Queues = {
@@ -54,15 +60,19 @@ function headOf({ sizes, channels, byName }: Queues): Head {
       settings: queue.settings,
       counts: countsOf(queue),
       workers: [...queue.workers],
-      leases: [...queue.leases.values()].map(({ n, until, worker }) => [n, until, worker]),
+      leases: [...queue.leases.values()].map(({ n, until, worker, deadline }) =>
+        Number.isFinite(deadline) ? [n, until, worker, deadline] : [n, until, worker],
+      ),
       jobs: queue.jobs.size,
+      ...(queue.handed.length > 0 && { handed: queue.handed }),
     })),
   }
 }
 
 function countsOf(queue: Queue): Counts {
   const { since, loaded, unloaded, done, failed, dropped, appetite, stirredAt, stirredBy, loadedBy } = queue
-  return { since, loaded, unloaded, done, failed, dropped, appetite, stirredAt, stirredBy, loadedBy }
+  const counts = { since, loaded, unloaded, done, failed, dropped, appetite, stirredAt, stirredBy, loadedBy }
+  return queue.urgentAt === undefined ? counts : { ...counts, urgentAt: queue.urgentAt }
 }
 
 function jobsOf({ byName, entries }: Queues): Float64Array {
@@ -72,7 +82,7 @@ function jobsOf({ byName, entries }: Queues): Float64Array {
     for (const job of jobs.values()) {
       putMessage(numbers, at, job)
       at += MESSAGE_NUMBERS
-      numbers[at++] = job.place
+      numbers[at++] = job.place + PLACES * job.priority
       numbers[at++] = job.attempt
       numbers[at++] = job.lease
       numbers[at++] = job.failedAt
@@ -102,9 +112,10 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
   }
   const all = createQueues(head.sizes)
   const channels = new Map(head.channels.map((one): [string, Channel] => [one.name, { ...one, queues: [], skip: 0 }]))
-  for (const { name, channel, settings, counts, workers, leases, jobs } of head.queues) {
+  for (const { name, channel, settings, counts, workers, leases, jobs, handed = [] } of head.queues) {
     const queue = addQueue(all, name, channels.get(channel)!, settings, counts)
     queue.workers = new Map(workers)
+    queue.handed = handed
     for (const lease of leases) addLease(queue, ...lease)
     for (let left = jobs; left > 0; left--) readJob(all, queue, next)
   }
@@ -115,7 +126,9 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
 
 function readJob(all: Queues, queue: Queue, next: () => number): void {
   const job: Job = addJob(all, queue, readMessage(next))
-  const place = next()
+  const both = next()
+  const place = both % PLACES
+  job.priority = (both - place) / PLACES
   Object.assign(job, { attempt: next(), lease: next(), failedAt: next(), namedAt: next() })
   move(queue, job, place)
 }

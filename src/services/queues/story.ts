@@ -14,6 +14,8 @@ export type JobStory = Omit<OpenJob, 'state' | 'timestamp'> & {
   state: OpenState | 'done' | 'dropped'
   channel: string
   result?: unknown
+  /** The newest that a worker has reported. */
+  progress?: unknown
   history: JobEvent[]
 }
 
@@ -28,6 +30,11 @@ export const errorIn = (line: Data, n: number): string | undefined =>
 
 /** Adds a line to a job's story. A lease that ran out has no line, but leaves a gap in the numbers of the attempts. */
 export function tell(story: JobStory, line: Data): void {
+  if (line.op === 'extend') {
+    story.progress = entryOf(line.progress, story.n)?.value
+    return
+  }
+  const isDropped = line.op === 'drop' || line.op === 'purge'
   const timestamp = line.now as number
   const worker = line.worker as string | undefined
   const done = entryOf(line.done, story.n)
@@ -41,13 +48,16 @@ export function tell(story: JobStory, line: Data): void {
       Object.assign(story, { state: 'done', attempt, result: done.result, worker })
     }
   } else if (line.op === 'finish') add(story, { event: 'released', timestamp, worker })
-  else add(story, { event: line.op === 'drop' ? 'dropped' : 'retried', timestamp })
-  if (line.op === 'drop') Object.assign(story, { state: 'dropped', attempt: attemptsIn(story) })
+  else add(story, { event: isDropped ? 'dropped' : 'retried', timestamp })
+  if (isDropped) Object.assign(story, { state: 'dropped', attempt: attemptsIn(story) })
 }
+
+export const isClosedIn = ({ history }: JobStory): boolean =>
+  history.some(({ event }) => event === 'done' || event === 'dropped')
 
 /** Completes a story when all lines are told. @returns false if the job is not open, and no line has closed it */
 export function endStory(story: JobStory, isOpen: boolean): boolean {
-  const isClosed = story.history.some(({ event }) => event === 'done' || event === 'dropped')
+  const isClosed = isClosedIn(story)
   if (isClosed || !isOpen) return isClosed
   tellExpired(story, story.state === 'leased' ? story.attempt - 1 : story.attempt)
   const error = sinceRetry(story).findLast((one) => one.error !== undefined)?.error

@@ -2,17 +2,18 @@
 
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
-import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import type { ErrorCode } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Item } from '../../protocol/service.ts'
 import { orderedService } from '../define.ts'
 import { optional, optionalText } from '../schema.ts'
-import { findQueue, flag, lacksQueue, leaseField, noQueue, queueField, waitField } from './fields.ts'
-import { addLease, backoffOf, hasAttempts, heldBy, isWaiting, letWait, move, noteWorker } from './jobs.ts'
+import { findQueue, flag, lacksQueue, noQueue, queueField, waitField } from './fields.ts'
+import { addLease, backoffOf, hasAttempts, heldBy, isWaiting, letWait, mostAttempts, move, noteWorker } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { overdueLeases, PROBE_MS } from './outages.ts'
+import { allowance, nextAllowed, noteHanded } from './pace.ts'
 import {
   DEAD,
   EXPIRED,
@@ -39,6 +40,8 @@ export type TakenJob = Item & {
   user: string
   message: string
   key?: string
+  priority?: number
+  meta?: Data
   payload?: unknown
 }
 export type Taken = {
@@ -49,6 +52,8 @@ export type Taken = {
   serial: boolean
   /** Whether the job is a suspect. Without jobs: whether a suspect is next, which a busy worker does not get. */
   alone?: boolean
+  /** With a time limit: when the attempts fail, however often the lease is extended. */
+  deadline?: number
   jobs: TakenJob[]
 }
 
@@ -66,11 +71,11 @@ const nothingFrom = (queue: Queue | undefined, { level }: QueueState, alone = fa
  * Q7: a *suspect* is in its last attempt, and its previous worker has vanished. It may have crashed that worker, or
  * have run beside the job that did.
  */
-const isSuspect = ({ settings }: Queue, { failedAt, attempt, place }: Job): boolean =>
-  failedAt === EXPIRED && attempt + (place === LEASED ? 0 : 1) >= settings.attempts
+const isSuspect = (queue: Queue, { failedAt, attempt, place }: Job): boolean =>
+  failedAt === EXPIRED && attempt + (place === LEASED ? 0 : 1) >= mostAttempts(queue)
 
 function isSuspectNext(queue: Queue): boolean {
-  const next = queue.settings.serial ? queue.jobs.values().next().value : queue.ready.first
+  const next = queue.settings.serial ? queue.jobs.first : queue.ready.first
   return next !== undefined && isWaiting(next) && isSuspect(queue, next)
 }
 
@@ -103,11 +108,11 @@ export const take = orderedService({
       max: request.max ?? 1,
       worker: request.worker ?? undefined,
     }
-    const { runOut, spared } = overdueLeases(queue, now)
     // At earlier levels, the event would end the spared leases too.
-    if (state.level < LEVELS.fairAttempts) return spared.length > 0 ? nothing() : { body }
-    if (runOut.length > 0) body.ends = runOut.sort((a, b) => a - b).slice(0, MOST_ENDED)
-    else if (request.busy && isSuspectNext(queue)) return { data: nothingFrom(queue, state, true) }
+    if (state.level < LEVELS.fairAttempts) return overdueLeases(queue, now).spared.length > 0 ? nothing() : { body }
+    body.ends = leasesToEnd(queue, now)
+    if (body.ends === undefined && request.busy && isSuspectNext(queue))
+      return { data: nothingFrom(queue, state, true) }
     if (request.busy) body.busy = true
     return { body }
   },
@@ -120,7 +125,9 @@ export const take = orderedService({
     if (lease === undefined) return nothingFrom(queue, state, request.busy === true && isSuspectNext(queue))
     const held = heldBy(lease)
     const jobs = held.map(({ n, attempt }) => ({ n, attempt }) as TakenJob)
-    return { ...nothingFrom(queue, state, isSuspect(queue, held[0]!)), lease: n, until: lease.until, jobs }
+    const { until, deadline } = lease
+    const taken = { ...nothingFrom(queue, state, isSuspect(queue, held[0]!)), lease: n, until, jobs }
+    return Number.isFinite(deadline) ? { ...taken, deadline } : taken
   },
 })
 
@@ -130,9 +137,24 @@ export function nextChange(queue: Queue, now: number): number {
   if (queue.settings.paused) return never
   let deadline = queue.deadlines.first?.until ?? never
   if (deadline <= now && overdueLeases(queue, now).runOut.length === 0) deadline = now + PROBE_MS
-  if (!queue.settings.serial) return queue.ready.size > 0 ? 0 : Math.min(deadline, queue.timers.first?.due ?? never)
-  const first = queue.jobs.values().next().value
-  return queue.leased === 0 && first !== undefined && isWaiting(first) ? Math.min(deadline, first.due) : deadline
+  return Math.min(deadline, Math.max(nextFree(queue), nextAllowed(queue, now)))
+}
+
+function nextFree({ settings, ready, timers, jobs, leased }: Queue): number {
+  const never = Number.POSITIVE_INFINITY
+  if (!settings.serial) return ready.size > 0 ? 0 : (timers.first?.due ?? never)
+  const { first } = jobs
+  return leased === 0 && first !== undefined && isWaiting(first) ? first.due : never
+}
+
+/** The field `ends` of an event: the leases that have run out. */
+export function leasesToEnd(queue: Queue, now: number): number[] | undefined {
+  const { runOut } = overdueLeases(queue, now)
+  return runOut.length === 0 ? undefined : runOut.sort((a, b) => a - b).slice(0, MOST_ENDED)
+}
+
+export function endLeases(queue: Queue, ends: unknown, now: number): void {
+  if (Array.isArray(ends)) for (const lease of ends) endLease(queue, queue.leases.get(lease), now)
 }
 
 export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
@@ -142,21 +164,27 @@ export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queue
   queue.appetite = max
   noteWorker(queue, worker, now)
   if (level < LEVELS.fairAttempts) while (endLease(queue, queue.deadlines.first, now));
-  else if (Array.isArray(ends)) for (const lease of ends) endLease(queue, queue.leases.get(lease), now)
+  else endLeases(queue, ends, now)
+  const { serial, lease_ms: leaseMs, timeout_ms: timeoutMs } = queue.settings
+  // The jobs of a serial lease run one after the other, so they could not each have their time.
+  const most = Math.min(serial && timeoutMs !== undefined ? 1 : max, allowance(queue, now))
+  if (most <= 0) return null
+  const deadline = now + (timeoutMs ?? Number.POSITIVE_INFINITY)
   let bytes = 0
   let count = 0
-  for (const job of queue.settings.serial ? freeRun(queue, now) : freeJobs(all, queue, now)) {
+  for (const job of serial ? freeRun(queue, now) : freeJobs(all, queue, now)) {
     // Q7: a job's last attempt has a lease to itself.
-    const isAlone = job.attempt + 1 >= queue.settings.attempts
+    const isAlone = job.attempt + 1 >= mostAttempts(queue)
     bytes += HEAD_BYTES + job.bytes
     if (count > 0 && (isAlone || bytes > LIMITS.leaseBytes)) break
     if (busy === true && isSuspect(queue, job)) break
-    if (count === 0) addLease(queue, n, now + queue.settings.lease_ms, worker)
+    if (count === 0) addLease(queue, n, Math.min(now + leaseMs, deadline), worker, deadline)
     job.lease = n
     job.attempt++
     move(queue, job, LEASED)
-    if (++count === max || isAlone) break
+    if (++count === most || isAlone) break
   }
+  noteHanded(queue, now, count)
   // An older job may have become ready when a newer one made room for it.
   queue.leases.get(n)?.jobs.sort((a, b) => a.n - b.n)
   return null
@@ -177,12 +205,19 @@ function endLease(queue: Queue, lease: Lease | undefined, now: number): boolean 
   return true
 }
 
-/** The oldest jobs that are due and first of their key. The caller moves each away before it asks for the next. */
+/**
+ * The jobs that are due and first of their key, by priority and then by age. The caller moves each away before it asks
+ * for the next.
+ */
 function* freeJobs({ sizes }: Queues, queue: Queue, now: number): Generator<Job> {
   const { ready, timers } = queue
-  // A million jobs may come due at once, so only some become ready at a time.
+  // A million jobs may come due at once, so only some become ready at a time, unless an urgent one may be among them.
   const promote = (): void => {
-    for (let left = sizes.load; left > 0 && timers.first !== undefined && timers.first.due <= now; left--)
+    for (
+      let left = sizes.load;
+      (left > 0 || queue.urgentTimers > 0) && timers.first !== undefined && timers.first.due <= now;
+      left--
+    )
       move(queue, timers.first, READY)
   }
   for (promote(); ; ) {
@@ -198,42 +233,8 @@ function* freeJobs({ sizes }: Queues, queue: Queue, now: number): Generator<Job>
 /** The first jobs of a serial queue, up to one that is not free. It has one lease at a time. */
 function* freeRun(queue: Queue, now: number): Generator<Job> {
   if (queue.leased > 0) return
-  for (const job of queue.jobs.values()) {
+  for (const job of queue.jobs.loaded.values()) {
     if (!isWaiting(job) || job.due > now) return
     yield job
   }
-}
-
-const lost = ({ queue, lease }: { queue: string; lease: number }): string =>
-  `lease ${lease} of queue ${quote(queue)} has ended`
-
-export const extend = orderedService({
-  name: 'queue.extend',
-  summary: 'Lets a lease begin anew, for a worker that needs more time.',
-  schema: z.object({ queue: queueField, lease: leaseField }),
-  log: QUEUES_LOG,
-  needs: ({ queue }) => ({ work: [queue] }),
-  prepare(request, state: QueueState, { now }) {
-    const queue = findQueue(state, request.queue)
-    if (queue === undefined) return lacksQueue(request.queue)
-    if (!queue.leases.has(request.lease)) return { refusal: refuse('lease_lost', lost(request)) }
-    return { body: { op: 'extend', queue: queue.name, now, lease: request.lease } }
-  },
-  reasons: { not_found: 'unknown_queue' },
-  describe: (code, request) => (code === 'not_found' ? noQueue(request.queue) : lost(request)),
-  successAt(_, request, state) {
-    const queue = findQueue(state, request.queue)
-    const until = queue?.leases.get(request.lease)?.until ?? null
-    return { status: 'OK' as const, until, lease_ms: queue?.settings.lease_ms ?? null }
-  },
-})
-
-export function applyExtend({ now, body }: QueueEvent, queue: Queue): ErrorCode | null {
-  const lease = queue.leases.get(body.lease as number)
-  if (lease === undefined) return 'lease_lost'
-  queue.deadlines.remove(lease)
-  lease.until = now + queue.settings.lease_ms
-  queue.deadlines.add(lease)
-  noteWorker(queue, lease.worker, now)
-  return null
 }

@@ -6,6 +6,7 @@ import type { SpeltNames } from '../look-alikes.ts'
 import type { Dedupe } from './dedupe.ts'
 import type { Heap } from './heap.ts'
 import type { Message } from './message.ts'
+import type { OpenJobs } from './open-jobs.ts'
 
 /** Where an open job is: among the ready ones, waiting for its time, or behind an earlier one of its key. */
 export const READY = 0
@@ -19,6 +20,7 @@ export const CLOSED = 5
 export const EXPIRED = -1
 
 export type Job = Message & {
+  priority: number
   place: number
   /** How often it was handed out. */
   attempt: number
@@ -34,10 +36,21 @@ export type Job = Message & {
   at: number
 }
 
-/** `n` is the position of its `take`. Its jobs are in their order, and `held` counts those that it still holds. */
-export type Lease = { n: number; until: number; worker: string; jobs: Job[]; held: number; at: number }
+/**
+ * `n` is the position of its `take`. Its jobs are in their order, and `held` counts those that it still holds. No
+ * extension reaches beyond `deadline`, which is the time limit of its attempts.
+ */
+export type Lease = {
+  n: number
+  until: number
+  deadline: number
+  worker: string
+  jobs: Job[]
+  held: number
+  at: number
+}
 
-/** A `limit` of 0 is none. */
+/** For `attempts` and `limit`, 0 means no limit. The optional ones are missing instead, as in earlier releases. */
 export type Settings = {
   lease_ms: number
   attempts: number
@@ -45,6 +58,9 @@ export type Settings = {
   serial: boolean
   limit: number
   paused: boolean
+  timeout_ms?: number
+  rate?: { max: number; per_ms: number }
+  concurrency?: number
 }
 
 /** The numbers of a queue that a snapshot stores as they are. */
@@ -53,7 +69,9 @@ export type Counts = {
   since: number
   /** All messages of the channel up to this position are jobs, or were, or came before its beginning. */
   loaded: number
-  /** How many messages after `since` are not loaded yet. Erased ones count until the queue reaches the tail. */
+  /** The position of the last message that became a job at once, because of its priority. */
+  urgentAt?: number
+  /** How many other messages after `since` are not loaded yet. Erased ones count until the queue reaches the tail. */
   unloaded: number
   done: number
   failed: number
@@ -84,14 +102,16 @@ export type Queue = Counts & {
   uptime: Uptime
   channel: Channel
   settings: Settings
-  /** The open jobs up to `loaded`, in the order of their numbers. */
-  jobs: Map<number, Job>
-  /** Their numbers, for pages. Some of them are closed already. */
-  numbers: number[]
+  /** @internal The open jobs up to `loaded`, and the later ones with a priority. */
+  jobs: OpenJobs<Job>
   /** @internal */
   ready: Heap<Job>
   /** @internal */
   timers: Heap<Job>
+  /** How many of the timers' jobs have a priority. */
+  urgentTimers: number
+  /** The recent takes, for the rate (pace.ts). */
+  handed: [time: number, jobs: number][]
   /** The last open job of each key. */
   lastOfKey: Map<number, Job>
   leases: Map<number, Lease>

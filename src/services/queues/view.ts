@@ -2,7 +2,7 @@
 import { openJobs } from './feed.ts'
 import { backoffOf, hasAttempts, heldBy, isWaiting } from './jobs.ts'
 import { hasRunOut } from './outages.ts'
-import { BLOCKED, DEAD, EXPIRED, type Job, LEASED, type Queue, type Settings, TIMED } from './types.ts'
+import { BLOCKED, DEAD, EXPIRED, type Job, LEASED, type Queue, READY, type Settings, TIMED } from './types.ts'
 
 export const OPEN_STATES = ['waiting', 'delayed', 'leased', 'dead'] as const
 export type OpenState = (typeof OPEN_STATES)[number]
@@ -17,6 +17,7 @@ export type OpenJob = {
   state: OpenState
   attempt: number
   timestamp: number
+  priority?: number
   due?: number
   until?: number
   worker?: string
@@ -32,6 +33,7 @@ export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
   const lease = place === LEASED ? queue.leases.get(job.lease) : undefined
   const isOver = lease !== undefined && hasRunOut(queue, lease, now)
   const seen: OpenJob = { n, state: 'waiting', attempt, timestamp }
+  if (job.priority > 0) seen.priority = job.priority
   if (isOver || job.failedAt === EXPIRED) seen.error = LEASE_RAN_OUT
   if (lease !== undefined && !isOver)
     return { ...seen, state: 'leased', until: lease.until, ...(lease.worker !== '' && { worker: lease.worker }) }
@@ -39,7 +41,7 @@ export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
   if (place === BLOCKED) return { ...seen, behind: job.before!.n }
   const due = isOver ? lease.until + backoffOf(queue, job) : job.due
   if (due > now && (isOver || place === TIMED)) return { ...seen, state: 'delayed', due }
-  const first = queue.settings.serial ? queue.jobs.values().next().value! : job
+  const first = queue.settings.serial ? (queue.jobs.first ?? job) : job
   return first === job || (isWaiting(first) && first.due <= now) ? seen : { ...seen, behind: first.n }
 }
 
@@ -54,12 +56,12 @@ const MOST_LOOKS = 10_000
 function findHoldUp(queue: Queue, now: number): [dead: Job, next: Job] | null {
   const { settings, jobs, ready, timers, leased, dead } = queue
   if (settings.serial) {
-    const [first, second] = jobs.values()
+    const [first, second] = jobs.loaded.values()
     return second !== undefined && isDead(queue, first!, now) ? [first!, second] : null
   }
   if (jobs.size === ready.size + timers.size + leased + dead) return null
   let looks = 0
-  for (const job of jobs.values()) {
+  for (const job of jobs.loaded.values()) {
     if (job.after !== null && isDead(queue, job, now)) return [job, job.after]
     if (++looks === MOST_LOOKS) break
   }
@@ -120,7 +122,9 @@ function makeView(queue: Queue, now: number): QueueView {
 }
 
 function freeSince({ settings, jobs, ready, timers, deadlines }: Queue): number {
-  const next = settings.serial ? [jobs.values().next().value] : [ready.first, timers.first]
+  const next = settings.serial ? [jobs.first] : [ready.first, timers.first]
+  // Urgent jobs may keep overtaking the oldest one.
+  if (jobs.first?.place === READY) next.push(jobs.first)
   const times = next.flatMap((job) => (job !== undefined && isWaiting(job) ? [Math.max(job.time, job.due)] : []))
   return Math.min(...times, deadlines.first?.until ?? Number.POSITIVE_INFINITY)
 }

@@ -2,6 +2,7 @@
 
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Park, Wakes } from '../../protocol/park.ts'
+import { allowance } from './pace.ts'
 import { stockOf } from './room.ts'
 import { nextChange } from './take.ts'
 import type { Queue, Queues } from './types.ts'
@@ -31,13 +32,14 @@ export type Waking = {
 }
 
 /** When this server has last parked a `take` of a queue, and the readers of each job. */
-type Parked = { takeAt: number; jobs: Map<number, number>; ended: number }
+type Parked = { takeAt: number; jobs: Map<number, { at: number; wasOpen: boolean }>; ended: number }
 
 const endedIn = ({ done, failed, dropped, dead }: Queue): number => done + failed + dropped + dead
 
-function hasEnded(queue: Queue, n: number, now: number): boolean {
+/** @param wasOpen whether the job has been in memory */
+function hasEnded(queue: Queue, n: number, wasOpen: boolean, now: number): boolean {
   const job = queue.jobs.get(n)
-  return job === undefined ? n <= queue.loaded : isDead(queue, job, now)
+  return job === undefined ? wasOpen || n <= queue.loaded : isDead(queue, job, now)
 }
 
 export function createWaking(rank: number): Waking {
@@ -54,8 +56,8 @@ export function createWaking(rank: number): Waking {
     wakes[key] = count
   }
   const wakeReaders = (queue: Queue, { jobs }: Parked, now: number, isGone = false): void =>
-    jobs.forEach((at, n) => {
-      if (isGone || hasEnded(queue, n, now)) wake(keyOfJob(queue, n), ALL)
+    jobs.forEach(({ at, wasOpen }, n) => {
+      if (isGone || hasEnded(queue, n, wasOpen, now)) wake(keyOfJob(queue, n), ALL)
       else if (now - at < LIMITS.waitMs) return
       jobs.delete(n)
     })
@@ -71,7 +73,8 @@ export function createWaking(rank: number): Waking {
     parkJob(queue, n, waitMs, now) {
       const { jobs } = parkedOn(queue)
       jobs.delete(n)
-      if (jobs.set(n, now).size > MAX_AWAITED) jobs.delete(jobs.keys().next().value!)
+      if (jobs.set(n, { at: now, wasOpen: queue.jobs.has(n) }).size > MAX_AWAITED)
+        jobs.delete(jobs.keys().next().value!)
       return { key: keyOfJob(queue, n), waitMs, againMs: null }
     },
     wakes(all, now) {
@@ -81,7 +84,7 @@ export function createWaking(rank: number): Waking {
         if (queue.stirredAt <= before) continue
         stirredAt = Math.max(stirredAt, queue.stirredAt)
         // Only the maker of the last event wakes workers, or each job would wake one for every server.
-        if (queue.stirredBy === rank && isNews(queue, now)) wake(keyOfTake(queue), workersFor(queue))
+        if (queue.stirredBy === rank && isNews(queue, now)) wake(keyOfTake(queue), workersFor(queue, now))
         const waiting = parked.get(queue)
         if (waiting === undefined || waiting.ended === endedIn(queue)) continue
         waiting.ended = endedIn(queue)
@@ -115,6 +118,8 @@ function isNews(queue: Queue, now: number): boolean {
 }
 
 /** A worker that gets jobs wakes further ones if some are left, so too few are better than too many. */
-function workersFor(queue: Queue): number {
-  return queue.settings.serial ? 1 : Math.max(1, Math.ceil(stockOf(queue) / queue.appetite))
+function workersFor(queue: Queue, now: number): number {
+  return queue.settings.serial
+    ? 1
+    : Math.max(1, Math.ceil(Math.min(stockOf(queue), allowance(queue, now)) / queue.appetite))
 }

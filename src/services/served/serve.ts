@@ -1,9 +1,10 @@
 import { z } from 'zod'
-import { type Data, isDeeper, isMap } from '../../protocol/envelope.ts'
+import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { checkJson } from '../../protocol/json-values.ts'
 import { isServedName, RECORDED, SERVE, SERVED_LIMITS, SERVED_NAME_FORM } from '../../protocol/served.ts'
 import { NOTHING, orderedService } from '../define.ts'
-import { ANY_TYPE, checked, optional, optionalText } from '../schema.ts'
+import { ANY_TYPE, checked, optional, optionalText, refusing } from '../schema.ts'
 import { findServed, type ServedState } from './state.ts'
 
 const { names, schemaBytes, schemaDepth, summaryLength, waitMs } = SERVED_LIMITS
@@ -16,16 +17,7 @@ const checkServedName = (name: unknown): Refusal | null =>
 function checkSchema(schema: unknown): Refusal | null {
   if (schema == null) return null
   if (!isMap(schema)) return refuse('bad_request', `schema must be a map with a JSON Schema, got ${quote(schema)}`)
-  if (isDeeper(schema, schemaDepth)) return refuse('too_large', `schema must be nested at most ${schemaDepth} deep`)
-  if (!isJsonValue(schema)) return refuse('bad_request', 'schema must have only values that JSON has')
-  const bytes = Buffer.byteLength(JSON.stringify(schema))
-  if (bytes <= schemaBytes) return null
-  return refuse('too_large', `schema must have at most ${schemaBytes} bytes as JSON, got ${bytes}`)
-}
-
-function isJsonValue(value: unknown): boolean {
-  if (Array.isArray(value) || isMap(value)) return Object.values(value).every(isJsonValue)
-  return value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)
+  return checkJson('schema', schema, { bytes: schemaBytes, depth: schemaDepth })
 }
 
 /** JSON with sorted keys, because some languages write a map in another order each time. */
@@ -34,14 +26,7 @@ const canonical = (value: unknown): string =>
     isMap(one) ? Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1))) : one,
   )
 
-const schema = z
-  .unknown()
-  .check(({ value, issues }) => {
-    const refusal = checkSchema(value)
-    if (refusal !== null)
-      issues.push({ code: 'custom', input: value, message: refusal.description, params: { code: refusal.code } })
-  })
-  .optional()
+const schema = z.unknown().check(refusing(checkSchema)).optional()
 
 /** A field that the broker checks. */
 const anything = (description: string, type: string[]) => z.unknown().optional().meta({ description, type })

@@ -6,7 +6,7 @@ import { restorePayloads } from '../../protocol/payload/text.ts'
 
 /** The payloads that the log declares are exact, as `Payload`. */
 export function readItem(line: string, log: LogDeclaration): Data {
-  // Only a key can look like this, because quotes in texts are escaped. Nothing before a message's payload is nested.
+  // Only a key can look like this, because quotes in texts are escaped. A `meta` escapes such a key of its own.
   const key = log.messages && log.payloads ? line.indexOf(`,"${log.payloads.name}":`) : -1
   if (key !== -1) return readMessage(line, key, log)
   const { n, clock, origin, seq, id, time, ...body } = JSON.parse(line) as Data

@@ -31,6 +31,7 @@ const REQUESTS: Record<string, Data> = {
   'queue.set': { queue: 'mine' },
   'queue.retry': { queue: 'mine', jobs: [1] },
   'queue.drop': { queue: 'mine', jobs: [1] },
+  'queue.purge': { queue: 'mine' },
   'queue.delete': { queue: 'mine-too' },
 }
 const FOR_ALL = ['channels', 'queues', 'services', 'serve', 'sum', 'mean', 'search', 'info', 'catalog', 'key:rights']

@@ -32,6 +32,7 @@ function fakeCluster(fail: (service: string, count: number) => CallError | null)
     'playlist.add': () => ({ status: 'sucesso' }),
   }
   const client: Client = {
+    queue: () => assert.fail(),
     serve: () => assert.fail('a bot serves nothing'),
     call: (async (service: string, data: Data) => {
       await new Promise((resolve) => setImmediate(resolve))

@@ -5,7 +5,7 @@ import { Attempt } from '../../../src/client/queues/job.ts'
 
 test('a follow-up whose time would be ignored is refused', () => {
   for (const options of [{ dueAt: new Date() }, new Date()]) {
-    const job = new Attempt({ n: 1 }, 2)
+    const job = new Attempt({ n: 1 }, 2, { report() {} })
     job.send('later', 1, options as object)
     assert.throws(() => job.done(1), { final: true, message: /delayMs, due or key/ })
   }

@@ -44,7 +44,7 @@ export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
         : service.prepare(checked.request, state, { id: `id-${r.position + 1}`, now: bench.now })
     if ('refusal' in made) return made.refusal
     if (service.ack === 'read' || !('body' in made)) return 'data' in made ? made.data : made
-    const code = apply(service.log, made.body)
+    const code = apply((made.service ?? service).log, made.body)
     if (code !== null) return { code }
     const reply = service.successAt?.(r.position, checked.request, state) ?? service.success
     for (const { log, body } of made.followUps ?? []) apply(log, body)

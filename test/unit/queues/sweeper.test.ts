@@ -37,7 +37,7 @@ function setUp() {
     disk.has.add(n)
     return n
   }
-  const open = (): number[] => [...state.queues.byName.get('q')!.jobs.keys()]
+  const open = (): number[] => [...state.queues.byName.get('q')!.jobs.values()].map(({ n }) => n)
   const until = (isDone: () => boolean) =>
     waitFor(() => {
       sweeper.look()

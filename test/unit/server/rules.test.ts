@@ -23,6 +23,7 @@ const KNOWN: Record<number, object> = {
   6: { effects: '51dd030515c06833', erasures: 'b3930fb3b7726bd1' },
   7: { effects: '51dd030515c06833', erasures: 'bf4df7eb60a3f6d6' },
   8: { effects: '4d9a3f1458b94e86', erasures: 'd7dc42a1e808853d' },
+  9: { effects: 'ba5ffe40ecd51c83', erasures: '1d7e975bacbb2f82' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
@@ -39,7 +40,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '232d1666eb931821',
+      requests: 'ae16b4d39055be32',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
@@ -106,6 +107,7 @@ function effects(level: number): unknown {
   logs.add('queues').add('cuts').add('_rules')
   outcomes.push(queues(level))
   if (level >= LEVELS.fairAttempts) outcomes.push(suspects(level), jobsInMemory(level))
+  if (level >= LEVELS.fullJobs) outcomes.push(priorities(level))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
@@ -137,6 +139,23 @@ function queues(level: number): unknown {
   // What a view says of a queue that is held back is no rule.
   for (const view of list.queues) if (view.held_by) Object.assign(view, { held_by: undefined, oldest_ms: 0 })
   return [SIZES, LIMITS.leaseBytes, taken, list]
+}
+
+/** Which jobs each `take` gets with priorities, a rate, a concurrency and a time limit, and after a purge. */
+function priorities(level: number): unknown {
+  const bench = createBench({ ready: 4, load: 2, tail: 100 }, level)
+  const queue = 'a'
+  bench.call('queue.set', { queue, attempts: 0, timeout_ms: 2000, concurrency: 5, rate: { max: 7, per_ms: 1500 } })
+  return Array.from({ length: 60 }, (_, i) => {
+    const jobs = [0, i % 5, 0].map((priority, index) => ({ payload: i, priority, delay_ms: (i + index) % 4 ? 0 : 900 }))
+    bench.call('enqueue', { channel: queue, jobs })
+    const { lease, jobs: taken } = bench.call('queue.take', { queue, max: 1 + (i % 4) })
+    if (taken.length > 0 && i % 7 > 0)
+      bench.call('queue.finish', { queue, lease, done: taken.map(({ n }: { n: number }) => ({ n })) })
+    if (i === 40) bench.call('queue.purge', { queue })
+    bench.now += i % 3 ? 5 : 700
+    return taken
+  })
 }
 
 /** Which jobs a busy worker gets after leases have run out. */

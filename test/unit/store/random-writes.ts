@@ -63,7 +63,11 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
     attempts: random.between(1, 3),
     serial: random.chance(0.2),
   }),
-  enqueue: (random) => ({ ...job(random), dedupe: random.pick([null, `d-${random.between(1, 12)}`]) }),
+  enqueue(random) {
+    const { channel, ...one } = { ...job(random), dedupe: random.pick([null, `d-${random.between(1, 12)}`]) } as Data
+    const urgent = { ...one, key: null, priority: 2, meta: { a: 1, payload: random.text() } }
+    return { channel, ...random.pick([one, one, urgent, { jobs: [one, urgent] }]) }
+  },
   'queue.take': (random) => ({ queue: queue(random), max: random.between(1, 3), worker: random.pick(NAMES) }),
   'queue.finish'(random, state) {
     const { queue, n, lease } = openJob(random, state)
@@ -73,6 +77,7 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
   'queue.extend': (random, state) => openJob(random, state),
   'queue.retry': someJobs,
   'queue.drop': someJobs,
+  'queue.purge': (random) => ({ queue: random.chance(0.1) ? queue(random) : 'none' }),
   'queue.delete': (random) => ({ queue: random.chance(0.1) ? queue(random) : 'none' }),
   '(keep)': (random) => ({ channel: random.pick(NAMES), ms: random.between(1, 9) * 3_600_000 }),
   '(erase)': (random, state) =>

@@ -1,12 +1,14 @@
 /** `compasso enqueue`: adds a job, or one for each JSON value on standard input. */
+
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
+import { type Data, isMap, parseJson } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Payload } from '../../../protocol/payload/payload.ts'
 import { readTime } from '../../../protocol/time.ts'
-import { secondsBetween } from '../../cluster/numbers.ts'
+import { secondsBetween, wholeBetween } from '../../cluster/numbers.ts'
 import { DEADLINE_OPTION, ID_OPTION, inMs, newId, undecided } from '../../cluster/repeat.ts'
 import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
@@ -20,6 +22,8 @@ type Options = {
   delay?: number
   due?: Date
   dedupe?: string
+  priority?: number
+  meta?: Data
   wait?: true
   id?: string
   deadline?: number
@@ -51,6 +55,8 @@ export function addEnqueue(program: Command): void {
     )
     .option('--due <time>', 'the same as a time, such as 2027-01-31T09:00 (local, unless it has a zone)', readDue)
     .option('--dedupe <name>', 'refuse the job if the channel has one with this name')
+    .option('--priority <0-255>', 'a job with a higher one is handed out first', wholeBetween(0, LIMITS.priority))
+    .option('--meta <json>', 'a JSON object to store beside the payload', readMeta)
     .option('--wait', 'wait until the job is done, and print its result')
     .option(...ID_OPTION)
     .option(...DEADLINE_OPTION)
@@ -67,8 +73,14 @@ function readDue(text: string): Date {
   )
 }
 
+function readMeta(text: string): Data {
+  const meta = parseJson(text)
+  if (isMap(meta)) return meta
+  throw new InvalidArgumentError(`it must be a JSON object, such as '{"trace": "4bf9"}'.`)
+}
+
 async function enqueue(channel: string, typed: string | undefined, options: Options): Promise<void> {
-  const { key, delay, due, dedupe, wait, id = newId(), deadline, json } = options
+  const { key, delay, due, dedupe, priority, meta, wait, id = newId(), deadline, json } = options
   const isTyped = typed !== undefined && typed !== '-'
   const none = misuse('there is no payload — give one, or JSON on standard input')
   if (!isTyped && process.stdin.isTTY) throw none
@@ -78,7 +90,7 @@ async function enqueue(channel: string, typed: string | undefined, options: Opti
     const numbers: number[] = []
     try {
       for await (const payload of payloads) {
-        const data = { channel, payload, key, delay_ms: asMs(delay), due, dedupe }
+        const data = { channel, payload, key, delay_ms: asMs(delay), due, dedupe, priority, meta }
         const call = { id: numbers.length === 0 ? id : `${id}#${numbers.length + 1}`, deadlineMs: inMs(deadline) }
         const { n } = await client.call('enqueue', data, call)
         numbers.push(n)

@@ -46,7 +46,7 @@ export function addJob(program: Command): void {
 }
 
 function printStory(
-  { n, state, attempt, due, since, until, worker, behind, result, history }: JobStory,
+  { n, state, attempt, due, since, until, worker, behind, result, progress, history }: JobStory,
   item: Data | undefined,
   isSerial: boolean,
 ): void {
@@ -60,6 +60,9 @@ function printStory(
   print(`job ${n} is ${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`)
   if (item !== undefined) print(`payload: ${stringify('payload' in item ? item.payload : item.message)}`)
   else print('payload: it has left the history by a rule; a worker still gets it while the job is open')
+  if (item?.priority !== undefined) print(`priority: ${item.priority}`)
+  if (item?.meta !== undefined) print(`meta: ${stringify(item.meta)}`)
+  if (progress !== undefined) print(`progress: ${stringify(progress)}`)
   if (result !== undefined) print(`result: ${stringify(result)}`)
   if (history.length === 0) return
   print('')

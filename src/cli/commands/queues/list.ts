@@ -64,6 +64,9 @@ function rowOf(view: QueueView): (string | number)[] {
     view.held_by !== undefined && `held back by dead job ${view.held_by}`,
     channel !== queue && `channel ${channel}`,
     view.limit > 0 && `limit ${view.limit}`,
+    view.rate !== undefined && `rate ${view.rate.max}/${view.rate.per_ms / 1000}s`,
+    view.concurrency !== undefined && `concurrency ${view.concurrency}`,
+    view.timeout_ms !== undefined && `timeout ${view.timeout_ms / 1000}s`,
     !view.counted && 'more may wait',
   ]
   const age = oldest === 0 ? '' : spanOf(oldest)

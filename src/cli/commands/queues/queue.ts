@@ -10,7 +10,7 @@ import type { OpenJob, OpenState } from '../../../services/queues/view.ts'
 import { wholeBetween } from '../../cluster/numbers.ts'
 import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
-import { print, printJson, printTable, say } from '../../terminal/output.ts'
+import { JSON_OPTION, print, printJson, printTable, say } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { countOpen, dropAll } from './empty.ts'
@@ -24,13 +24,14 @@ const examples = (...lines: string[]): string =>
 export function addQueue(program: Command): void {
   const queue = program
     .command('queue')
-    .description('Make, change, empty or delete a queue; list, retry or drop its jobs.')
+    .description('Make, change, empty, purge or delete a queue; list, retry or drop its jobs.')
     .addHelpText('after', examples('set emails', 'jobs emails --state dead', 'retry emails --dead', 'delete emails'))
   addSet(queue)
   addJobs(queue)
   addForJobs(queue, 'retry', 'Run open jobs at once, with all their attempts.', 'will run again')
   addForJobs(queue, 'drop', 'Close open jobs without running them.', 'will not run')
   addEmpty(queue)
+  addPurge(queue)
   addDelete(queue)
 }
 
@@ -130,6 +131,24 @@ function addEmpty(queue: Command): void {
         const dropped = await dropAll(client, name)
         if (json === true) printJson({ dropped })
         else print(`${dropped} job${dropped === 1 ? '' : 's'} will not run`)
+      }),
+    )
+}
+
+function addPurge(queue: Command): void {
+  queue
+    .command('purge')
+    .description('Drop all jobs of a queue that are not running, in one step.')
+    .argument('<queue>')
+    .option('-y, --yes', 'do not ask; required without a terminal')
+    .option(...JSON_OPTION)
+    .addHelpText('after', examples('purge emails', 'purge emails --yes'))
+    .action((name: string, { yes, json }: { yes?: true; json?: true }) =>
+      withClient(async (client) => {
+        if (yes !== true) await confirmIfOpen(client, name, 'Drop those that are not running?', 'dropped')
+        const reply = await client.call('queue.purge', { queue: name })
+        if (json === true) printJson(reply)
+        else print(`queue ${escapeControls(name)} has been purged`)
       }),
     )
 }

@@ -7,6 +7,8 @@ import { request } from '../../cluster/session.ts'
 import { JSON_OPTION, print, printJson } from '../../terminal/output.ts'
 import { readAge } from '../storage/amounts.ts'
 
+type Rate = { max: number; per_ms?: number }
+
 type Options = {
   channel?: string
   from?: number | 'last'
@@ -17,6 +19,9 @@ type Options = {
   limit?: number
   paused?: boolean
   keep?: string
+  timeout?: number
+  rate?: Rate
+  concurrency?: number
   json?: true
 }
 
@@ -26,6 +31,7 @@ It makes the channel too, and is safe to repeat. Settings that you leave out sta
 Examples:
   ./compasso queue set emails
   ./compasso queue set emails --attempts 5 --lease 120
+  ./compasso queue set emails --timeout 5m --rate 10/1s --concurrency 4
   ./compasso queue set emails --paused
   ./compasso queue set thumbnails --keep 7d
   ./compasso queue set archive --channel sensors --serial
@@ -46,13 +52,28 @@ export function addSet(queue: Command): void {
       'after this silence a worker loses its jobs (at first: 30)',
       secondsBetween(least / 1000, most / 1000),
     )
-    .option('--attempts <number>', 'after so many attempts a job is dead (at first: 15)', wholeBetween(1, 1_000_000))
+    .option(
+      '--attempts <number>',
+      'after so many attempts a job is dead; 0 for no limit (at first: 15)',
+      wholeBetween(0, 1_000_000),
+    )
     .option(
       '--backoff <seconds>',
       'the pause after a failure, doubled each time (at first: 1)',
       secondsBetween(0, 3600),
     )
     .option('--limit <jobs>', 'refuse further jobs while so many are open; 0 for no limit', wholeBetween(0, 1e15 - 1))
+    .option(
+      '--timeout <seconds>',
+      'an attempt fails after this time; 0 for no limit',
+      secondsBetween(0, LIMITS.timeoutMs.most / 1000),
+    )
+    .option(
+      '--rate <jobs/time>',
+      'hand out at most so many jobs in that time, such as 10/1s or 500/1h; 0 for no limit',
+      readRate,
+    )
+    .option('--concurrency <jobs>', 'lease at most so many jobs at once; 0 for no limit', wholeBetween(0, 1e15 - 1))
     .option('--serial', 'run all jobs one after the other, in order')
     .option('--no-serial', 'run jobs with different keys at the same time')
     .option('--paused', 'give workers no jobs')
@@ -60,12 +81,13 @@ export function addSet(queue: Command): void {
     .option('--keep <age>', 'how long a channel that this command makes keeps its messages, such as 7d')
     .option(...JSON_OPTION)
     .addHelpText('after', HELP)
-    .action(async (name: string, { lease, backoff, keep, json, ...settings }: Options) => {
+    .action(async (name: string, { lease, backoff, timeout, keep, json, ...settings }: Options) => {
       const reply = await request('queue.set', {
         queue: name,
         ...settings,
         lease_ms: asMs(lease),
         backoff_ms: asMs(backoff),
+        timeout_ms: asMs(timeout),
         keep_ms: keep === undefined ? undefined : readAge(keep),
       })
       if (json === true) printJson(reply)
@@ -77,4 +99,12 @@ function readFrom(text: string): number | 'last' {
   if (text === 'last') return text
   if (/^\d{1,15}$/.test(text)) return Number(text)
   throw new InvalidArgumentError('it must be a position or "last".')
+}
+
+function readRate(text: string): Rate {
+  if (text === '0') return { max: 0 }
+  const [, max, time] = /^(\d{1,15})\/(.+)$/.exec(text) ?? []
+  if (time === undefined) throw new InvalidArgumentError('it must be a number of jobs and a time, such as 10/1s, or 0.')
+  const seconds = secondsBetween(0.001, LIMITS.ratePerMs / 1000)(/^[a-z]/.test(time) ? `1${time}` : time)
+  return { max: Number(max), per_ms: asMs(seconds)! }
 }

@@ -44,7 +44,7 @@ function Settings({ queue }: { queue: QueueView }) {
   const facts: Fact[] = [
     [t('channel', 'canal'), <a href={linkTo('messages', 'channel', channel)}>#{channel}</a>],
     [t('lease', 'reserva'), ageOf(queue.lease_ms)],
-    [t('attempts', 'tentativas'), number(queue.attempts)],
+    [t('attempts', 'tentativas'), queue.attempts === 0 ? t('no limit', 'sem limite') : number(queue.attempts)],
     [t('limit', 'limite'), limit > 0 ? number(limit) : null],
     [t('order', 'ordem'), queue.serial ? t('serial', 'em série') : null],
     [t('done', 'concluídas'), number(queue.done)],

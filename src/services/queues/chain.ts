@@ -1,0 +1,20 @@
+/** No message between servers ends inside a chain (C3 of core/writes/chains.ts), so its size has a limit. */
+import type { Data } from '../../protocol/envelope.ts'
+import { type Refusal, refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { stringify } from '../../protocol/payload/text.ts'
+import type { FollowUp } from '../../protocol/service.ts'
+
+/** The size of a follow-up's line before its body. */
+const HEAD_BYTES = 128
+/** What a client's id and a position may add to the first line. */
+const ID_BYTES = 256
+
+/** @param what begins the description */
+export function checkChain(what: string, first: Data, followUps: readonly FollowUp[]): Refusal | null {
+  let bytes = ID_BYTES
+  for (const body of [first, ...followUps.map((one) => one.body)])
+    bytes += HEAD_BYTES + Buffer.byteLength(stringify(body))
+  if (bytes <= LIMITS.chainBytes) return null
+  return refuse('too_large', `${what} take ${bytes} bytes in the files, at most ${LIMITS.chainBytes} are allowed`)
+}

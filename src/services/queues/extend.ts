@@ -1,0 +1,62 @@
+/** Extends a lease, and stores the progress of its jobs. Only the line has that; story.ts reads it. */
+import { z } from 'zod'
+import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { checkJson } from '../../protocol/json-values.ts'
+import { LEVELS } from '../../protocol/levels.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { orderedService } from '../define.ts'
+import { ANY_TYPE, omissible, refusing } from '../schema.ts'
+import { awaitsSweep } from './erased.ts'
+import { findQueue, jobField, lacksQueue, leaseField, listOf, mapOf, noQueue, queueField } from './fields.ts'
+import { noteWorker } from './jobs.ts'
+import { QUEUES_LOG } from './logs.ts'
+import type { Queue, QueueEvent, QueueState } from './types.ts'
+
+const value = z
+  .unknown()
+  .check(refusing((given) => checkJson('the value', given, LIMITS.progress)))
+  .meta({ description: 'any JSON value', type: ANY_TYPE })
+
+const progress = listOf(mapOf({ n: jobField, value }), 'how far some jobs of the lease are', LIMITS.progressJobs)
+
+const lost = ({ queue, lease }: { queue: string; lease: number }): string =>
+  `lease ${lease} of queue ${quote(queue)} has ended`
+
+export const extend = orderedService({
+  name: 'queue.extend',
+  summary: 'Lets a lease begin anew, for a worker that needs more time.',
+  schema: z.object({ queue: queueField, lease: leaseField, progress: omissible(progress) }),
+  log: QUEUES_LOG,
+  needs: ({ queue }) => ({ work: [queue] }),
+  prepare(request, state: QueueState, { now }) {
+    const queue = findQueue(state, request.queue)
+    if (queue === undefined) return lacksQueue(request.queue)
+    const { lease } = request
+    if (!queue.leases.has(lease)) return { refusal: refuse('lease_lost', lost(request)) }
+    // Progress is left out where it cannot be stored, because a refusal would cost the lease.
+    const mayReport = state.level >= LEVELS.fullJobs && !awaitsSweep(state, lease)
+    const reports = mayReport ? (request.progress ?? []).filter(({ n }) => queue.jobs.get(n)?.lease === lease) : []
+    return { body: { op: 'extend', queue: queue.name, now, lease, progress: reports.length > 0 ? reports : undefined } }
+  },
+  reasons: { not_found: 'unknown_queue' },
+  describe: (code, request) => (code === 'not_found' ? noQueue(request.queue) : lost(request)),
+  successAt(_, request, state) {
+    const queue = findQueue(state, request.queue)
+    const until = queue?.leases.get(request.lease)?.until ?? null
+    return { status: 'OK' as const, until, lease_ms: queue?.settings.lease_ms ?? null }
+  },
+})
+
+export function applyExtend({ n, now, body }: QueueEvent, queue: Queue): ErrorCode | null {
+  const lease = queue.leases.get(body.lease as number)
+  if (lease === undefined || now >= lease.deadline) return 'lease_lost'
+  queue.deadlines.remove(lease)
+  lease.until = Math.min(now + queue.settings.lease_ms, lease.deadline)
+  queue.deadlines.add(lease)
+  noteWorker(queue, lease.worker, now)
+  for (const report of Array.isArray(body.progress) ? body.progress : []) {
+    const job = queue.jobs.get(report?.n)
+    if (job !== undefined) job.namedAt = n
+  }
+  return null
+}

@@ -1,0 +1,38 @@
+/** A job's `meta`: a map of plain JSON that stands in its line directly before the payload. */
+import { z } from 'zod'
+import { type Data, isMap } from '../../protocol/envelope.ts'
+import { refuse } from '../../protocol/errors.ts'
+import { checkJson } from '../../protocol/json-values.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { Payload } from '../../protocol/payload/payload.ts'
+import { stringify } from '../../protocol/payload/text.ts'
+import { refusing, shown } from '../schema.ts'
+
+export const metaField = z
+  .unknown()
+  .check(
+    refusing((meta) => {
+      if (meta == null) return null
+      return isMap(meta)
+        ? checkJson('meta', meta, LIMITS.meta)
+        : refuse('bad_request', `must be a map, got ${shown(meta)}`)
+    }),
+  )
+  .optional()
+  .meta({
+    description: 'a map of JSON values beside the payload, such as a trace id',
+    type: ['object', 'null'],
+  }) as unknown as z.ZodOptional<z.ZodType<Data | null, Data | null>>
+
+/** Only a key can look like this, because quotes in texts are escaped. */
+const SOUGHT_KEY = /(?<=[{,]")[pmr](?=(?:ayload|essage|esult)":)/g
+
+/**
+ * Readers find the end of a line's head by the first key `payload` or `message`, without following the nesting
+ * (core/records/head.ts). So the first letter of such a key is written as an escape, which JSON reads alike.
+ */
+export function metaInLine(meta: Data): Data | Payload {
+  const text = stringify(meta)
+  const hidden = text.replace(SOUGHT_KEY, (letter) => `\\u00${letter.charCodeAt(0).toString(16)}`)
+  return hidden === text ? meta : new Payload(hidden)
+}

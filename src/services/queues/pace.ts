@@ -1,0 +1,49 @@
+/**
+ * Q15: how many jobs a queue's `rate` and `concurrency` let out. A queue remembers when it has handed out how many.
+ * Takes that are close together share the time of the last one, so the list stays short, and errs towards waiting.
+ */
+import type { Queue } from './types.ts'
+
+/** The parts of a window that the list tells apart. */
+const SLOTS = 100
+
+/** A clock that is a little behind must not open a window again. One that was far ahead must not stop the queue. */
+function inWindow({ handed }: Queue, perMs: number, now: number): { time: number; takes: Queue['handed'] } {
+  const last = handed.at(-1)?.[0] ?? now
+  if (last - now >= perMs) return { time: now, takes: [] }
+  const time = Math.max(now, last)
+  return { time, takes: handed.filter(([at]) => at > time - perMs) }
+}
+
+const countOf = (takes: Queue['handed']): number => takes.reduce((sum, [, count]) => sum + count, 0)
+
+/** How many jobs a `take` may get now. It may be negative after a setting was lowered. */
+export function allowance(queue: Queue, now: number): number {
+  const { rate, concurrency = Number.POSITIVE_INFINITY } = queue.settings
+  const places = concurrency - queue.leased
+  return rate === undefined ? places : Math.min(places, rate.max - countOf(inWindow(queue, rate.per_ms, now).takes))
+}
+
+/** From when on a `take` may get a job, unless a lease ends before; 0 for now. */
+export function nextAllowed(queue: Queue, now: number): number {
+  const { rate, concurrency = Number.POSITIVE_INFINITY } = queue.settings
+  if (queue.leased >= concurrency) return Number.POSITIVE_INFINITY
+  if (rate === undefined) return 0
+  const { takes } = inWindow(queue, rate.per_ms, now)
+  let [left, from] = [countOf(takes), 0]
+  for (const [at, count] of takes) {
+    if (left < rate.max) break
+    left -= count
+    from = at + rate.per_ms
+  }
+  return from
+}
+
+export function noteHanded(queue: Queue, now: number, count: number): void {
+  const { rate } = queue.settings
+  if (rate === undefined || count === 0) return
+  const { time, takes } = inWindow(queue, rate.per_ms, now)
+  const slotOf = (at: number): number => Math.floor((at * SLOTS) / rate.per_ms)
+  const shared = takes.length > 0 && slotOf(takes.at(-1)![0]) === slotOf(time) ? takes.pop()![1] : 0
+  queue.handed = [...takes, [time, shared + count]]
+}

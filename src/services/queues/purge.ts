@@ -1,0 +1,37 @@
+/** Closes all jobs of a queue that no worker has, also those that are only in the files, with one event. */
+import { z } from 'zod'
+import { LEVELS } from '../../protocol/levels.ts'
+import { orderedService } from '../define.ts'
+import { setLoaded } from './feed.ts'
+import { findQueue, lacksQueue, noQueue, queueField } from './fields.ts'
+import { closeJob } from './jobs.ts'
+import { QUEUES_LOG } from './logs.ts'
+import { endLeases, leasesToEnd } from './take.ts'
+import { LEASED, type Queue, type QueueEvent, type QueueState, type Queues } from './types.ts'
+
+export const purge = orderedService({
+  name: 'queue.purge',
+  summary: 'Drops all jobs of a queue that are not leased, however many they are.',
+  since: LEVELS.fullJobs,
+  schema: z.object({ queue: queueField }),
+  log: QUEUES_LOG,
+  needs: ({ queue }) => ({ manage: [queue] }),
+  prepare(request, state: QueueState, { now }) {
+    const queue = findQueue(state, request.queue)
+    if (queue === undefined) return lacksQueue(request.queue)
+    return { body: { op: 'purge', queue: queue.name, now, ends: leasesToEnd(queue, now) } }
+  },
+  reasons: { not_found: 'unknown_queue' },
+  describe: (_, { queue }) => noQueue(queue),
+})
+
+export function applyPurge({ n, now, body }: QueueEvent, queue: Queue, all: Queues): null {
+  endLeases(queue, body.ends, now)
+  // From the last, so that no job becomes ready because the one before it with its key is closed.
+  const jobs = [...queue.jobs.values()].filter(({ place }) => place !== LEASED).reverse()
+  for (const job of jobs) closeJob(all, queue, job, now)
+  queue.dropped += jobs.length + queue.unloaded
+  queue.unloaded = 0
+  setLoaded(queue, n)
+  return null
+}

@@ -1,0 +1,246 @@
+/** `client.queue`, with batches, priorities, limits and progress, on each engine. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { after, type TestContext, test } from 'node:test'
+import {
+  type Client,
+  connect,
+  isQueueError,
+  type Job,
+  type Queue,
+  type QueueSettings,
+} from '../../../src/client/client.ts'
+import { type Cluster, waitFor } from '../../support/cluster.ts'
+import { compasso, startCommand } from '../../support/command.ts'
+import { onEachEngine } from '../../support/engines.ts'
+import { untilErased, useTool, variablesOf } from '../../support/operator.ts'
+import { leftToSoak } from '../../support/soak.ts'
+import { tracesIn } from '../../support/storage.ts'
+
+let cluster: Cluster
+let client: Client
+
+async function prepare(started: Cluster): Promise<void> {
+  cluster = started
+  client = connect({ broker: cluster.config.brokerUrls, proxy: cluster.config.proxyOutUrls })
+  await client.call('channels', {}, { deadlineMs: 60_000 })
+}
+
+async function made<Payload, Result = unknown>(
+  name: string,
+  settings?: QueueSettings,
+): Promise<Queue<Payload, Result>> {
+  const queue = client.queue<Payload, Result>(name)
+  await queue.set(settings)
+  return queue
+}
+
+function work<Payload, Result>(
+  t: TestContext,
+  queue: Queue<Payload, Result>,
+  handler: (job: Job<Payload>) => Result | Promise<Result>,
+  concurrency = 1,
+) {
+  const worker = queue.work({ concurrency, onError() {} }, handler)
+  t.after(() => worker.stop(0))
+}
+
+const story = (queue: string, n: number) => client.call('queue.job', { queue, n })
+const view = async (name: string) => (await client.call('queues', {})).queues.find(({ queue }) => queue === name)!
+const command = (...words: string[]) => compasso(words, variablesOf(cluster))
+
+onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
+  after(() => client.close(0))
+
+  test('one declaration types sender, worker, follow-up and result', async (t) => {
+    const emails = await made<{ to: string }, string>('emails')
+    const bills = await made<number>('bills')
+    const heard = client.subscribe('emails')
+    await heard.ready
+    work(t, emails, (job) => {
+      job.sendTo(bills, job.n, { dedupe: 'the only bill' })
+      // @ts-expect-error
+      void (() => job.sendTo(bills, 'text'))
+      return `${job.payload.to} ${job.priority} ${JSON.stringify(job.meta)}`
+    })
+    const meta = { trace: 'é', payload: { message: 1 } }
+    const job = await emails.add({ to: 'ana' }, { priority: 3, meta, dedupe: 'welcome' })
+    const result: string = await job.result()
+    assert.deepEqual([result, job.existed], [`ana 3 ${JSON.stringify(meta)}`, false])
+    for await (const publication of heard) {
+      assert.deepEqual([publication.meta, publication.payload], [meta, { to: 'ana' }])
+      break
+    }
+    const again = await emails.add({ to: 'rui' }, { dedupe: 'welcome' })
+    assert.deepEqual([again.n, again.existed], [job.n, true])
+    assert.equal(await (await emails.add({ to: 'eva' })).result(), 'eva 0 undefined')
+    assert.deepEqual((await client.call('history', { channel: 'emails' })).items[0]!.meta, meta)
+    assert.equal((await client.call('history', { channel: 'bills' })).items.length, 1)
+    // @ts-expect-error
+    void (() => emails.add({ too: 'ana' }))
+    // @ts-expect-error
+    await assert.rejects(emails.add({ to: 'ana' }, { delay: 5 }), /no option "delay"/)
+    // @ts-expect-error
+    await assert.rejects(emails.set({ rate: { max: 1, per_ms: 1 } }), /no option "per_ms"/)
+    const error = await client
+      .queue('missing')
+      .add(1)
+      .catch((thrown: unknown) => thrown)
+    assert.ok(isQueueError(error))
+    // @ts-expect-error
+    assert.ok(error.code !== 'not_fond' && error.code === 'not_found')
+  })
+
+  test('the jobs of concurrent batches get their own numbers, in order, also when a request is repeated', async () => {
+    await made('batches')
+    const batch = (name: string) => ({
+      channel: 'batches',
+      jobs: Array.from({ length: 300 }, (_, i) => ({
+        payload: `${name} ${i}`,
+        dedupe: i % 100 === 7 ? `shared ${i}` : null,
+      })),
+    })
+    const names = ['a', 'b', 'c', 'd']
+    const send = (id: string) =>
+      client.call('enqueue', batch(id), { id: `batch-${id}`, alone: true, deadlineMs: 60_000 })
+    const replies = await Promise.all(names.map(send))
+    const items = []
+    for (let after: number | null = 0; after !== null; ) {
+      const page: { items: { n: number; payload?: unknown }[]; next: number | null } = await client.call('history', {
+        channel: 'batches',
+        after,
+        limit: 1000,
+      })
+      items.push(...page.items)
+      after = page.next
+    }
+    const payloads = new Map(items.map(({ n, payload }) => [n, String(payload)]))
+    assert.equal(payloads.size, 4 * 297 + 3)
+    for (const [index, { ns, existed }] of replies.entries()) {
+      const own = ns!.filter((_, i) => !existed!.includes(i))
+      assert.deepEqual(
+        own,
+        own.toSorted((a, b) => a - b),
+      )
+      for (const [i, n] of ns!.entries())
+        assert.match(payloads.get(n)!, new RegExp(`^${existed!.includes(i) ? '.' : names[index]} ${i}$`))
+      const again = await send(names[index]!)
+      assert.deepEqual([again.ns, again.existed], [ns, existed])
+    }
+  })
+
+  test('addMany splits a long list, and says how far it came', async () => {
+    const queue = await made<unknown>('parts', { limit: 1500 })
+    const large = await queue.addMany(Array(6).fill({ payload: Array(30_000).fill(false) }))
+    assert.equal(new Set(large.map(({ n }) => n)).size, 6)
+    assert.deepEqual(await queue.addMany([]), [])
+    const error = await queue.addMany(Array(2000).fill({ payload: 1 })).catch((thrown) => thrown)
+    assert.match(error.message, /^full: the first 1000 jobs were added/)
+    assert.deepEqual([error.added.length, (await view('parts')).waiting], [1000, 1006])
+  })
+
+  test('an urgent job overtakes a backlog in the files, and a purge ends that backlog', async (t) => {
+    const queue = await made<string, string>('long')
+    const backlog = await queue.addMany(Array(14_000).fill({ payload: 'usual' }))
+    const urgent = await queue.add('urgent', { priority: 1 })
+    const result = urgent.result()
+    const { lease, jobs } = await client.call('queue.take', { queue: 'long', wait_ms: 30_000 })
+    assert.equal(jobs[0]!.n, urgent.n)
+    await client.call('queue.finish', { queue: 'long', lease: lease!, done: [{ n: urgent.n, result: 'first' }] })
+    assert.deepEqual([await result, await urgent.result()], ['first', 'first'])
+
+    const waiting = backlog
+      .at(-1)!
+      .result()
+      .catch(({ code }) => code)
+    assert.match(
+      (await command('queue', 'purge', 'long')).errors,
+      /has 14000 open jobs, so nothing was dropped — add --yes/,
+    )
+    assert.equal((await command('queue', 'purge', 'long', '--yes')).code, 0)
+    assert.equal(await waiting, 'job_dropped')
+    assert.deepEqual(
+      [(await story('long', backlog[0]!.n)).state, (await story('long', urgent.n)).state],
+      ['dropped', 'done'],
+    )
+    await assert.rejects(story('long', lease!), { code: 'not_found' })
+    work(t, queue, ({ payload }) => payload)
+    assert.equal(await (await queue.add('next')).result(), 'next')
+    const { done, dropped, waiting: left } = await view('long')
+    assert.deepEqual([done, dropped, left], [2, 14_000, 0])
+  })
+
+  test('a hung handler fails at the time limit, and its place is free for the next job', async (t) => {
+    const queue = await made<string>('hung', { timeoutMs: 1000, attempts: 1 })
+    let aborted: unknown
+    work(t, queue, ({ payload, signal }) => {
+      if (payload === 'quick') return 'done'
+      signal.addEventListener('abort', () => (aborted = signal.reason.code))
+      return new Promise(() => {})
+    })
+    const [hung, quick] = await queue.addMany([{ payload: 'hang' }, { payload: 'quick' }])
+    await assert.rejects(hung!.result(), { code: 'job_dead' })
+    await waitFor(async () => /time limit/.test(String((await story('hung', hung!.n)).error)), 'the error')
+    await queue.set({ timeoutMs: 0 })
+    if ((await quick!.result().catch(() => null)) === null)
+      await client.call('queue.retry', { queue: 'hung', jobs: [quick!.n] })
+    assert.deepEqual([await quick!.result(), aborted], ['done', 'timeout'])
+  })
+
+  test('the commands set these limits, and work kills a command at the time limit', async (t) => {
+    await command('queue', 'set', 'shell', '--timeout', '1', '--attempts', '1', '--rate', '10/m', '--concurrency', '2')
+    assert.match((await command('queues')).out, /shell .* rate 10\/60s, concurrency 2, timeout 1s\n/)
+    const n = (await command('enqueue', 'shell', '1', '--priority', '4', '--meta', '{"trace": "4bf9"}')).out.trim()
+    const worker = startCommand(['work', 'shell', '--', 'sleep', '600'], variablesOf(cluster))
+    t.after(() => worker.child.kill('SIGKILL'))
+    await worker.printed(/has failed in attempt 1: .*time limit/)
+    assert.match((await command('job', 'shell', n)).out, /is dead\npayload: 1\npriority: 4\nmeta: {"trace":"4bf9"}\n/)
+    worker.child.kill('SIGTERM')
+    await worker.ended
+    assert.match((await command('queue', 'set', 'shell', '--rate', '10')).errors, /such as 10\/1s/)
+  })
+
+  test('the concurrency holds over several workers, and those that a rate holds back are woken', async (t) => {
+    const queue = await made<number>('paced', { concurrency: 2, rate: { max: 4, perMs: 300 } })
+    let [running, most] = [0, 0]
+    for (const _ of [1, 2, 3])
+      work(
+        t,
+        queue,
+        async () => {
+          most = Math.max(most, ++running)
+          await new Promise((resolve) => setTimeout(resolve, 20))
+          running--
+        },
+        4,
+      )
+    const jobs = await queue.addMany(Array(12).fill({ payload: 1 }))
+    await Promise.all(jobs.map((job) => job.result()))
+    assert.ok(most <= 2, `${most} jobs ran at once`)
+  })
+
+  test('queue.job shows the newest progress, and an erasure removes it with the job', async (t) => {
+    const queue = await made<string>('slow')
+    const release = new AbortController()
+    work(t, queue, async (job) => {
+      assert.throws(() => job.progress('x'.repeat(1023)), /at most 1024 bytes/)
+      job.progress('secret 0')
+      await waitFor(async () => (await story('slow', job.n)).progress === 'secret 0', 'the first value')
+      for (let step = 1; step <= 100; step++) job.progress({ step: `secret ${step}` })
+      await once(release.signal, 'abort')
+    })
+    const job = await queue.add('secret payload', { meta: { note: 'secret meta' } })
+    await waitFor(
+      async () => /progress: {"step":"secret 100"}/.test((await command('job', 'slow', String(job.n))).out),
+      'the last value',
+    )
+    release.abort()
+    await job.result()
+    const { history, progress } = await story('slow', job.n)
+    assert.deepEqual([history.map(({ event }) => event), progress], [['done'], { step: 'secret 100' }])
+    assert.notDeepEqual(tracesIn(cluster.dataDir, ['secret 0', 'secret 100', 'secret meta']), [])
+    const { erasure } = await useTool(cluster, 'erase', { kind: 'message', message: job.n, files_only: true })
+    await untilErased(cluster, erasure)
+    assert.deepEqual(tracesIn(cluster.dataDir, ['secret 0', 'secret 100', 'secret meta']), [])
+  })
+})
