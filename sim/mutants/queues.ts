@@ -202,4 +202,26 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     replace: '',
     ...URGENT,
   },
+  {
+    name: 'queues: every server that tries fires a schedule',
+    file: 'services/queues/schedules/fire.js',
+    find: " || schedule.n !== body.follows)\n        return 'already_exists';",
+    replace: ")\n        return 'already_exists';\n    if (schedule.n !== body.follows) return null;",
+    profile: 'pauses, queues, priorities',
+    seeds: 100,
+  },
+  {
+    name: 'queues: one clock is enough for a schedule',
+    file: 'services/queues/schedules/fire.js',
+    find: 'ranks.length >> 1',
+    replace: '0',
+    ...URGENT,
+  },
+  {
+    name: 'queues: setting a schedule again begins it anew',
+    file: 'services/queues/schedules/set.js',
+    find: 'const goesOn = old !== undefined &&',
+    replace: 'const goesOn = false &&',
+    ...URGENT,
+  },
 ]

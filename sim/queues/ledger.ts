@@ -37,7 +37,7 @@ export class Ledger {
   readonly #judge: Judge
   readonly #since: number
   readonly #pace: Pace = {}
-  /** When each job was handed out under the rate, by a clock that steps back only by more than a window. */
+  /** When each job was handed out under the rate, by a clock that steps back only by ten seconds or more. */
   #handedAt: number[] = []
 
   constructor(name: string, channel: string, since: number, judge: Judge) {
@@ -129,7 +129,7 @@ export class Ledger {
     if (leased === concurrency) this.#judge.count('concurrency reached')
     if (leased > (concurrency ?? leased)) this.#fail(`Q15: ${leased} jobs are leased`)
     if (rate === undefined) return
-    if ((this.#handedAt.at(-1) ?? now) - now >= rate.per_ms) this.#handedAt = []
+    if ((this.#handedAt.at(-1) ?? now) - now >= 10_000) this.#handedAt = []
     const time = Math.max(now, ...this.#handedAt.slice(-1))
     this.#handedAt.push(...Array<number>(count).fill(time))
     const recent = this.#handedAt.filter((at) => at > time - rate.per_ms).length

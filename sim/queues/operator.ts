@@ -4,7 +4,7 @@ import { DEAD, type Job, LEASED, type Queue, type Queues } from '../../src/servi
 import { CLOCKS_PROFILE } from '../cluster/timekeeping.ts'
 import type { Cluster } from '../cluster/types.ts'
 import type { Caller } from './callers.ts'
-import { CHAT, FIRST, PACED, SECOND, SERIAL } from './plan.ts'
+import { CHAT, FIRST, PACED, SCHEDULE, SECOND, SERIAL } from './plan.ts'
 
 const LOOK_MS = 200
 /** No delay, back-off or lease of the workload is so long. Only a wrong clock can have set such a time, ms. */
@@ -46,7 +46,7 @@ export function startOperator(
     return [random.pick(['queue.retry', 'queue.drop']), { ...named, jobs: [random.pick([...queue.jobs.values()]).n] }]
   }
   const decide = (): Order | null => {
-    const [{ byName }, position] = seen()
+    const [{ byName, schedules }, position] = seen()
     const wanted = [SECOND, FIRST, CHAT, ...(schedule.now >= serialAt ? [SERIAL] : [])]
     const missing = wanted.find(({ queue }) => !byName.has(queue))
     if (missing === CHAT) return ['queue.set', { ...CHAT, from: random.pick([0, 'last', position >> 1]) }]
@@ -55,6 +55,9 @@ export function startOperator(
       !(Object.keys(settings)[0]! in byName.get(queue as string)!.settings)
     const paced = world.raging && hasPriorities() ? PACED.find(isUnset) : undefined
     if (paced !== undefined) return ['queue.set', paced]
+    const hasSchedule = schedules.byName.size > 0
+    if (world.raging && hasPriorities() && (!hasSchedule || random.chance(0.05))) return ['schedule.set', SCHEDULE]
+    if (!world.raging && hasSchedule) return ['schedule.delete', { schedule: SCHEDULE.schedule }]
     const queues = [...byName.values()]
     return world.raging ? meddle(random.pick(queues)) : (queues.map(repair).find((order) => order !== null) ?? null)
   }

@@ -10,6 +10,7 @@ import type { Cluster } from '../cluster/types.ts'
 import { countFault } from '../world.ts'
 import type { Call } from './callers.ts'
 import { type Handed, type Judge, Ledger } from './ledger.ts'
+import { ScheduleLedger } from './schedules.ts'
 import { createWitness, type Witness } from './witness.ts'
 
 export class Oracle {
@@ -21,6 +22,8 @@ export class Oracle {
   readonly messages: ParsedLine[] = []
   /** For each `finish` or `enqueue` of many jobs that had an effect, the follow-ups that have not come yet. */
   readonly owed = new Map<string, Data[]>()
+  readonly schedule: ScheduleLedger
+  readonly #leastQuorum: number
   readonly #dedupes: string[] = []
   readonly #witness: Witness
   readonly #judge: Judge
@@ -40,6 +43,9 @@ export class Oracle {
       fail: (what) => check.fail(`${what} (at ${this.position})`),
       count: (kind) => countFault(world, kind),
     }
+    this.schedule = new ScheduleLedger(this.#judge)
+    // Servers may be taken away, down to one.
+    this.#leastQuorum = world.weather.scaling > 0 ? 1 : 2
     this.#lines = check.lines
     this.#calls = calls
   }
@@ -105,6 +111,7 @@ export class Oracle {
       return
     }
     if (body.with !== undefined) return count(skipped === DUPLICATE ? 'follow-up doubled' : 'follow-up orphaned')
+    if (body.op === 'fire') return count('fire outrun')
     if (body.op === 'load') return count('load outrun')
     const call = this.#calls.get(id)
     if (call === undefined) return
@@ -129,6 +136,8 @@ export class Oracle {
   #changed(line: ParsedLine): void {
     const { id, n, body } = line
     const { op } = body
+    if (op !== 'add' && body.queue === undefined)
+      return void this.owed.set(id, this.schedule.follow(line, this.#leastQuorum))
     if (op === 'add') {
       const more = body.count as number
       if (more > 0 && this.#isFull(body.channel, more)) this.#judge.fail(`${id} exceeds the limit of a queue`)

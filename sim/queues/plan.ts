@@ -42,8 +42,11 @@ export const PACED = [
   { queue: SECOND.queue, timeout_ms: LEASE_MS, rate: { max: 5, per_ms: 300 } },
 ]
 
+export const SCHEDULE = { schedule: 'tick', channel: SECOND.channel, every_ms: 1000, payload: { of: 'the schedule' } }
+
 /** What must happen in a thousand seeds with priorities. */
 export const PRIORITY_CASES: readonly string[] = [
   ...['jobs added together', 'job of a batch existed', 'job ahead of the backlog', 'job overtaken', 'queue purged'],
   ...['rate reached', 'concurrency reached', 'time limit reached', 'progress'],
+  ...['schedule set again', 'schedule fired', 'schedule missed times', 'fire outrun'],
 ]

@@ -2,6 +2,7 @@
 
 import { floorIn } from '../../src/compaction/manifest.ts'
 import type { ClientRequest, Outcome } from '../../src/core/types.ts'
+import { followUpPrefix } from '../../src/core/writes/chains.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { refuse } from '../../src/protocol/errors.ts'
 import { type Park, type Wakes, writeWakes } from '../../src/protocol/park.ts'
@@ -11,6 +12,7 @@ import { findQueue, lacksQueue } from '../../src/services/queues/fields.ts'
 import { QUEUES_LOG } from '../../src/services/queues/logs.ts'
 import { PROBE_MS, watchForOutages } from '../../src/services/queues/outages.ts'
 import { isGuess, readJob } from '../../src/services/queues/reads.ts'
+import { createFiring } from '../../src/services/queues/schedules/fire.ts'
 import { endStory, type JobStory, tell } from '../../src/services/queues/story.ts'
 import { nextChange, type Taken, take, unusedId } from '../../src/services/queues/take.ts'
 import type { Queue, QueueState } from '../../src/services/queues/types.ts'
@@ -60,10 +62,23 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
       cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: agreed() })
     },
   })
+  let asked = 0
+  const lookAtSchedules = createFiring({
+    rank: server.rank,
+    schedules: () => state.queues.schedules,
+    ranks: () => replica.known!.ranks ?? replica.known!.members.map(({ rank }) => rank),
+    ask(service, data, then) {
+      const id = `firing-${replica.instance}-${++asked}`
+      for (const one of [id, `${followUpPrefix(id)}0`]) check.asked(one)
+      const requests = [{ replyTo: () => later(then), service, id, data, clock: 0, stamp: 0 }]
+      later(() => cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: agreed() }))
+    },
+  })
   const tick = (): void => {
     later(tick, PROBE_MS)
     wake(waking.review(state.queues, agreed()))
     lookForOutage()
+    if (replica.active && !replica.requests.draining) lookAtSchedules(agreed(), schedule.now)
   }
   later(tick, PROBE_MS)
 

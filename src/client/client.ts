@@ -46,7 +46,10 @@ export type {
   Queue,
   QueueSettings,
   ResultOptions,
+  ScheduleOptions,
+  ScheduleTimes,
   SendOptions,
+  StepOptions,
   Worker,
   WorkOptions,
 } from './queues/types.ts'

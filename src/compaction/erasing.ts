@@ -75,7 +75,8 @@ export class Erasing {
   find(file: string, line: Line, owner: string): Erasure | undefined {
     const { n, log, fields } = line
     const isOfJobs = log === this.#catalog.jobs.log
-    const names = isOfJobs ? { users: [], channel: owner } : namedIn(this.#catalog.of(log), fields)
+    const declared = namedIn(this.#catalog.of(log), fields)
+    const names = isOfJobs ? { users: [], channel: owner, key: declared.key } : declared
     const named = this.#matches(file, n, names)
     if (named !== undefined) {
       if (named.kind === 'message') this.#ids.set(idOf(file, line), named)

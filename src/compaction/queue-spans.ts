@@ -34,6 +34,8 @@ export class QueueSpans {
 
   /** The channel of a queue's line, also if it was skipped; empty if there has never been such a queue. */
   channelOf({ n, fields }: Line): string {
+    const own = this.#lines.ownChannel(fields)
+    if (own !== null) return own
     const span = this.#byQueue.get(fields[this.#lines.queue])?.findLast(([, , since]) => since <= n)
     const isInside = span !== undefined && (span[3] === 0 || n <= span[3])
     return (isInside ? null : this.#lines.channelOfNew(fields)) ?? span?.[1] ?? ''

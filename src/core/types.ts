@@ -110,5 +110,7 @@ export type Effect =
   | { type: 'complain'; text: string; fields: Data }
   | LogEffect
 
-/** The answer to a chain whose follow-ups may not be ordered yet. `later` gives its data once they are, and null before. */
+/**
+ * The answer to a chain whose follow-ups may not be ordered yet. `later` gives its data once they are, and null before.
+ */
 export type Unfinished = { refusal: Refusal; later(): Data | null }

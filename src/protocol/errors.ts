@@ -46,6 +46,7 @@ export const REASONS = [
   'uncertain',
   /** With `full`: the servers hold too many jobs. Without a reason, `full` means that a queue is at its `limit`. */
   'no_memory',
+  'lines_too_large',
   'unknown_queue',
   /** The channel has no queue, and the queue with its name reads another channel. */
   'other_channel',

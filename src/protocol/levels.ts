@@ -13,7 +13,7 @@ export const LEVELS = {
   safeDeletion: 7,
   /** Q7, Q10 and Q13 of services/queues/README.md. */
   fairAttempts: 8,
-  /** Q14 to Q16 there, with `meta`, time limits, progress and `queue.purge`. */
+  /** Q14 to Q18 there, with `meta`, time limits, progress and `queue.purge`. */
   fullJobs: 9,
 } as const
 

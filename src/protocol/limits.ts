@@ -38,6 +38,10 @@ export const LIMITS = {
   progress: { bytes: 1024, depth: 6 },
   /** Most jobs whose progress one `queue.extend` reports. */
   progressJobs: 250,
+  /** Most schedules of a cluster, the length of all their payloads as JSON, and the period of one. */
+  schedules: 10_000,
+  scheduleBytes: 8 << 20,
+  everyMs: { least: 1000, most: 400 * 86_400_000 },
   /** Longest delay of a job. */
   delayMs: 400 * 86_400_000,
   /** A job's error is cut to so many UTF-16 code units. */

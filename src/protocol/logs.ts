@@ -40,6 +40,8 @@ export type JobLines = {
   queue: string
   /** @returns the channel, if the line makes its queue unless that exists; otherwise null */
   channelOfNew(fields: Data): string | null
+  /** @returns the channel, if the line belongs to that and to none of its queues; otherwise null */
+  ownChannel(fields: Data): string | null
   deletesQueue(fields: Data): boolean
   /** Whether the line may have results or errors, which may quote their jobs. */
   hasResults(fields: Data): boolean

@@ -52,7 +52,10 @@ export function connectOutcomes(
   {
     files,
     ...engine
-  }: { files: Parameters<typeof createVisibleFiles>[0] } & Pick<QueueRepliesOptions, 'canWrite' | 'onRequests'>,
+  }: { files: Parameters<typeof createVisibleFiles>[0] } & Pick<
+    QueueRepliesOptions,
+    'canWrite' | 'ranks' | 'onRequests'
+  >,
 ): EngineOutcomes {
   const state = core.state as State
   const visibleFiles = createVisibleFiles(files, state, app)

@@ -181,7 +181,11 @@ export function withInternal(app: Application<State>): Application<State> {
 
 /** Why a group is off, or null. */
 function clashOf(group: Group, ofPlugins: readonly Service<State>[]): string | null {
-  const service = ofPlugins.find((one) => group.services.some(({ name }) => name === one.name))
+  // A plug-in may be older than a service of the queues. It then replaces only that one.
+  const needed = group.services.filter(
+    (one) => group !== QUEUES || one.ack === 'stateless' || sinceOf(one) === LEVELS.first,
+  )
+  const service = ofPlugins.find((one) => needed.some(({ name }) => name === one.name))
   const log = logsOf(ofPlugins).find((one) => logsOf(group.services).includes(one))
   if (service === undefined && log === undefined) return null
   const taken = service === undefined ? `the file ${log}.jsonl` : `the service ${service.name}`

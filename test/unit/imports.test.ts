@@ -39,7 +39,7 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   protocol: ['@msgpack/msgpack', 'msgpackr', 'node:buffer', 'node:util/types'],
   core: ['node:buffer', 'node:zlib'],
   compaction: ['node:buffer', 'node:zlib'],
-  services: ['zod', 'unhomoglyph'],
+  services: ['zod', 'unhomoglyph', 'croner'],
   rpc: ['zod'],
 }
 /** Things that make code depend on when and where it runs; the core gets all of them as arguments. */

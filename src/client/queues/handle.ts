@@ -45,11 +45,7 @@ export function createQueue<Payload, Result>(client: Calls, name: string): Queue
       const older = new Set(existed)
       added.push(...ns.map((n, index) => jobOf(n, older.has(index))))
     } catch (error) {
-      if (
-        !(error instanceof CallError && error.code === 'too_large' && error.description.startsWith('the jobs take')) ||
-        jobs.length === 1
-      )
-        throw error
+      if (!(error instanceof CallError && error.reason === 'lines_too_large') || jobs.length === 1) throw error
       await addPart(jobs.slice(0, jobs.length >> 1), added)
       await addPart(jobs.slice(jobs.length >> 1), added)
     }
@@ -83,6 +79,22 @@ export function createQueue<Payload, Result>(client: Calls, name: string): Queue
     work: (options: WorkOptions | Handler<Payload, Result>, handler?: Handler<Payload, Result>) =>
       typeof options === 'function' ? client.work(name, options) : client.work(name, options, handler!),
     result: (n, options) => client.result<Result>(name, n, options),
+    async schedule(schedule, times, payload, options = {}) {
+      checkOptions(times, ['cron', 'timezone', 'everyMs'])
+      checkOptions(options, ['key', 'priority', 'paused'])
+      const { everyMs, ...cron } = times as { everyMs?: number }
+      await call('schedule.set', {
+        schedule,
+        channel: name,
+        ...cron,
+        every_ms: everyMs,
+        ...options,
+        payload: payload ?? null,
+      })
+    },
+    async unschedule(schedule) {
+      await call('schedule.delete', { schedule, channel: name })
+    },
     async purge() {
       await call('queue.purge', { queue: name })
     },

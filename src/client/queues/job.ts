@@ -2,13 +2,14 @@
 
 import { types } from 'node:util'
 import { capture } from '../../protocol/capture.ts'
-import type { Data } from '../../protocol/envelope.ts'
+import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { encodeExactly } from '../../protocol/msgpack/codec.ts'
 import { CallError } from '../error.ts'
 import { textOf } from '../error-text.ts'
-import { JOB_OPTIONS, jobFieldsOf } from './options.ts'
+import { checkOptions, JOB_OPTIONS, jobFieldsOf } from './options.ts'
+import type { Step } from './steps.ts'
 import type { Job, SendOptions } from './types.ts'
 
 export type JobErrorOptions = {
@@ -55,7 +56,10 @@ const ENTRY_BYTES = 32
 const LINE_BYTES = 256
 const NONE: readonly Data[] = []
 
-type Reporter = { report(n: number, value: unknown): void }
+export type AttemptHost = {
+  report(n: number, value: unknown): void
+  step(parent: Job, step: Step): Promise<unknown>
+}
 
 /** Signal and follow-ups are made when a handler asks for them, because they cost more than all the rest. */
 export class Attempt implements Job {
@@ -76,11 +80,12 @@ export class Attempt implements Job {
   /** Why a follow-up cannot be stored. The handler is not interrupted for that, because it will not run again. */
   #unsendable: Unstorable | null = null
   #hasEnded = false
-  readonly #reporter: Reporter
+  readonly #host: AttemptHost
+  #steps: Set<string> | null = null
 
   /** @param item one of the jobs in the reply to a take */
-  constructor(item: Data, lease: number, reporter: Reporter) {
-    this.#reporter = reporter
+  constructor(item: Data, lease: number, host: AttemptHost) {
+    this.#host = host
     this.n = item.n as number
     this.id = item.id as string
     this.attempt = item.attempt as number
@@ -100,24 +105,41 @@ export class Attempt implements Job {
     return this.#controller.signal
   }
 
+  /** It ignores the options that it cannot use, because programs pass wider objects to it. */
   get send(): Job['send'] {
-    return (channel, payload, options) => {
-      if (this.#hasEnded) throw new TypeError(`job ${this.n} cannot send anything after its handler has ended`)
-      this.#send ??= []
-      try {
-        this.#send.push(followUpOf(channel, payload, options ?? {}))
-      } catch (error) {
-        this.#unsendable ??= new Unstorable('a follow-up', error as Error)
-      }
-    }
+    return (channel, payload, options) => this.#add(() => followUpOf(channel, payload, usable(options ?? {})))
   }
 
   get sendTo(): Job['sendTo'] {
-    return (queue, payload, options) => this.send(queue.name, payload, options)
+    return (queue, payload, options = {}) =>
+      this.#add(() => {
+        checkOptions(options, JOB_OPTIONS)
+        return followUpOf(queue.name, payload, options)
+      })
+  }
+
+  #add(makeFollowUp: () => Data): void {
+    if (this.#hasEnded) throw new TypeError(`job ${this.n} cannot send anything after its handler has ended`)
+    this.#send ??= []
+    try {
+      this.#send.push(makeFollowUp())
+    } catch (error) {
+      this.#unsendable ??= new Unstorable('a follow-up', error as Error)
+    }
+  }
+
+  get step(): Job['step'] {
+    return async (name, queue, payload, options = {}) => {
+      this.#steps ??= new Set()
+      if (this.#steps.has(name))
+        throw new TypeError(`job ${this.n} has two steps ${quote(name)}; each needs its own name`)
+      this.#steps.add(name)
+      return (await this.#host.step(this, { name, queue: queue?.name, payload, options })) as never
+    }
   }
 
   get progress(): Job['progress'] {
-    return (value) => void (this.#hasEnded || this.#reporter.report(this.n, value))
+    return (value) => void (this.#hasEnded || this.#host.report(this.n, value))
   }
 
   abort(reason: unknown): void {
@@ -157,7 +179,10 @@ export class Attempt implements Job {
   }
 }
 
-function followUpOf(channel: string, payload: unknown, options: SendOptions): Data {
+const followUpOf = (channel: string, payload: unknown, options: SendOptions): Data =>
+  capture({ channel, ...jobFieldsOf(options), payload }) as Data
+
+function usable(options: SendOptions): SendOptions {
   if (typeof options !== 'object') throw new TypeError(`its options must be an object, got ${quote(options)}`)
   if (types.isDate(options)) throw new TypeError('its options must be an object with delayMs, due or key, got a Date')
   const isMisspelt = (name: string): boolean =>
@@ -165,5 +190,14 @@ function followUpOf(channel: string, payload: unknown, options: SendOptions): Da
   const unknown = Object.entries(options).find(([name, value]) => isMisspelt(name) && value != null)
   if (unknown !== undefined)
     throw new TypeError(`there is no option ${quote(unknown[0])}; use dedupe, delayMs, due or key`)
-  return capture({ channel, ...jobFieldsOf(options), payload }) as Data
+  const { key, delayMs, due, dedupe, priority = 0, meta } = options
+  const isPriority = key == null && Number.isInteger(priority) && priority >= 0 && priority <= LIMITS.priority
+  return {
+    key,
+    delayMs,
+    due,
+    dedupe,
+    priority: isPriority ? priority : undefined,
+    meta: isMap(meta) ? meta : undefined,
+  }
 }

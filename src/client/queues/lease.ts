@@ -10,7 +10,7 @@ import { CallError } from '../error.ts'
 import { LONGEST_TIMER_MS } from '../waits.ts'
 import { Extender } from './extender.ts'
 import { countFitting, type Finishing, finishAll } from './finish.ts'
-import { Attempt, JobError, type Outcome } from './job.ts'
+import { Attempt, type AttemptHost, JobError, type Outcome } from './job.ts'
 import { Progress } from './progress.ts'
 import { betweenHandlers, openLeases, watchPromises } from './turns.ts'
 import type { Handler } from './types.ts'
@@ -29,6 +29,7 @@ export type Taken = {
 /** What a lease needs of its worker. */
 export type Holder = {
   handler: Handler
+  step: AttemptHost['step']
   /** Makes a request about the queue, and repeats it until it is answered or the signal is aborted. */
   ask(service: string, fields: Data, signal: AbortSignal): Promise<Data>
   /** Aborted when the worker no longer waits for the cluster. */
@@ -63,7 +64,10 @@ export class Lease {
   #progress: Progress | null = null
   #timeLimit: NodeJS.Timeout | undefined
 
-  constructor({ lease, lease_ms: leaseMs, until, timestamp, jobs, serial = false, deadline }: Taken, holder: Holder) {
+  constructor(
+    { lease, lease_ms: leaseMs, until, timestamp, jobs, serial = false, deadline = Number.POSITIVE_INFINITY }: Taken,
+    holder: Holder,
+  ) {
     this.busy = jobs.length
     this.held = jobs.length
     this.#holder = holder
@@ -72,19 +76,25 @@ export class Lease {
       isSerial: serial,
       onRefused: holder.onError,
     }
-    const reporter = {
+    const host: AttemptHost = {
+      step: holder.step,
       report: (n: number, value: unknown): void => {
         this.#progress ??= new Progress((progress) => holder.ask('queue.extend', { lease, progress }, holder.givenUp))
         this.#progress.report(n, value)
       },
     }
-    this.#unstarted = jobs.map((item) => new Attempt(item, lease, reporter)).reverse()
+    this.#unstarted = jobs.map((item) => new Attempt(item, lease, host)).reverse()
+    const endAtDeadline = (reply: Data): Data => {
+      if ((reply.until as number) >= deadline) this.#extender.stop()
+      return reply
+    }
     this.#extender = new Extender(leaseMs, until - timestamp, {
-      extend: (signal) => holder.ask('queue.extend', { lease }, signal),
+      extend: (signal) => holder.ask('queue.extend', { lease }, signal).then(endAtDeadline),
       onOverdue: holder.onOverdue,
       onRefused: (refusal) => this.#lose(refusal),
     })
-    if (deadline !== undefined) this.#limitTo(deadline - timestamp)
+    endAtDeadline({ until })
+    if (Number.isFinite(deadline)) this.#limitTo(deadline - timestamp)
     openLeases.add(this)
   }
 

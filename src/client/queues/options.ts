@@ -16,6 +16,8 @@ export function checkOptions(options: unknown, known: readonly string[]): void {
 export function jobFieldsOf({ key, delayMs, due, dedupe, priority, meta }: SendOptions): Data {
   const delay = typeof delayMs === 'number' ? Math.max(0, Math.ceil(delayMs)) : delayMs
   // An older server refuses a follow-up that has a field which it does not know, even if that is nil.
-  const newer = Object.entries({ dedupe, priority, meta }).filter(([, value]) => value != null)
+  const newer = Object.entries({ dedupe, priority: priority === 0 ? null : priority, meta }).filter(
+    ([, value]) => value != null,
+  )
   return { key, delay_ms: delay, due, ...Object.fromEntries(newer) }
 }

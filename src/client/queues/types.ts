@@ -28,6 +28,8 @@ export type SendOptions = {
   meta?: Record<string, unknown> | undefined
 }
 
+export type StepOptions = Omit<SendOptions, 'dedupe'>
+
 /** A message of the queue's channel, for one attempt. */
 export type Job<Payload = unknown> = {
   /** The job's number: its position in the order of all events. */
@@ -50,7 +52,10 @@ export type Job<Payload = unknown> = {
   /** The text of such a message, otherwise empty. */
   readonly message: string
   readonly user: string
-  /** Aborted when the worker learns that it has lost the lease, at the queue's time limit, or when the time for its stop is over. */
+  /**
+   * Aborted when the worker learns that it has lost the lease, at the queue's time limit, or when the time for its stop
+   * is over.
+   */
   readonly signal: AbortSignal
   /**
    * Adds a follow-up. It is sent together with the result, exactly once, and only if this attempt is the one that
@@ -64,7 +69,19 @@ export type Job<Payload = unknown> = {
     options?: SendOptions,
   ) => void
   /**
-   * Says how far the job is, with up to 1 KiB of JSON. `queue.job` shows the newest value; one a second is stored.
+   * Adds a job to another queue, and waits for its result. A later attempt that asks for a step of the same name gets
+   * the same job, so a finished step does not run again.
+   * @throws {CallError} `job_dead`, `job_dropped`, or `expired` if the step's result is gone
+   */
+  readonly step: <Next, Result>(
+    name: string,
+    queue: Queue<Next, Result>,
+    payload: NoInfer<Next>,
+    options?: StepOptions,
+  ) => Promise<Result>
+  /**
+   * Says how far the job is, with up to 1 KiB of JSON. `queue.job` shows the newest value while the attempt lasts; one
+   * a second is stored.
    * @throws {TypeError} if the value is too large, or not JSON
    */
   readonly progress: (value: unknown) => void
@@ -109,7 +126,7 @@ export type QueueSettings = {
   limit?: number | undefined
   paused?: boolean | undefined
   /** All workers together get at most `max` jobs in any `perMs`. */
-  rate?: { max: number; perMs?: number | undefined } | undefined
+  rate?: { max: number; perMs: number } | { max: 0; perMs?: undefined } | undefined
   /** Whether all jobs run one after the other, in order. */
   serial?: boolean | undefined
   /** An attempt fails after this time. */
@@ -117,6 +134,12 @@ export type QueueSettings = {
 }
 
 export type NewJob<Payload> = SendOptions & { payload: Payload }
+
+/** A cron expression, in UTC or in an IANA time zone; or a period, whose times are its multiples since 1970. */
+export type ScheduleTimes = { cron: string; timezone?: string | undefined } | { everyMs: number }
+
+/** With a `key`, the jobs of a schedule do not overlap. Without `paused`, a pause stays as it is. */
+export type ScheduleOptions = Pick<SendOptions, 'key' | 'priority'> & { paused?: boolean | undefined }
 
 export type AddedJob<Result> = {
   readonly n: number
@@ -142,6 +165,13 @@ export type Queue<Payload = unknown, Result = unknown> = {
   work(options: WorkOptions, handler: Handler<Payload, Result>): Worker
   /** See `Client.result`. */
   result(n: number, options?: ResultOptions): Promise<Result>
+  /**
+   * Adds a job at each of these times, exactly once. It is safe to call at every start.
+   * @param name it is one name for the whole cluster
+   */
+  schedule(name: string, times: ScheduleTimes, payload: Payload, options?: ScheduleOptions): Promise<void>
+  /** Deletes a schedule of this queue. @throws {CallError} `not_found` */
+  unschedule(name: string): Promise<void>
   /** Drops all jobs that no worker has. */
   purge(): Promise<void>
 }

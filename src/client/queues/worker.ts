@@ -5,6 +5,7 @@
  * is free when it ends, so the next take travels together with the finish. But the worker holds fewer than twice
  * `concurrency` jobs, which makes exactly one with a concurrency of 1.
  */
+
 import { hostname } from 'node:os'
 import { onAbort, pause } from '../../platform/base/waiting.ts'
 import { quote } from '../../protocol/errors.ts'
@@ -17,6 +18,7 @@ import type { Warn } from '../warnings.ts'
 import type { Contact } from './contact.ts'
 import { type Holder, Lease, type Taken } from './lease.ts'
 import { BUSY_MS, insist, isEarly, isRetriable, nextId, pauseAfter } from './polling.ts'
+import { runStep } from './steps.ts'
 import { Suspects } from './suspects.ts'
 import type { Handler, Worker, WorkOptions } from './types.ts'
 
@@ -61,6 +63,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   const onRetry = ({ description }: CallError): void => contact.failed(description)
   const holder: Holder = {
     handler,
+    step: (parent, step) => runStep(requests.call, queue, parent, step),
     async ask(service, fields, signal) {
       const reply = await insist(requests.call, service, { queue, ...fields }, { signal, onRetry })
       contact.answered()

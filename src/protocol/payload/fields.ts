@@ -23,12 +23,14 @@ export const RESULTS = each('done', RESULT)
 export const IN_REQUESTS: PayloadFields = {
   enqueue: [PAYLOAD, each('jobs', PAYLOAD)],
   publish: [PAYLOAD],
+  'schedule.set': [PAYLOAD],
   'queue.finish': [RESULTS, each('send', PAYLOAD)],
 }
 
 export const IN_REPLIES: PayloadFields = {
   'queue.take': [each('jobs', PAYLOAD)],
   'queue.job': [RESULT],
+  schedules: [each('schedules', PAYLOAD)],
   history: [each('items', PAYLOAD)],
   publications: [each('items', PAYLOAD)],
   get_history: [each('messages', PAYLOAD)],

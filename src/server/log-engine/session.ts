@@ -64,6 +64,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   const outcomes = connectOutcomes(context, parts, follower, {
     files,
     canWrite: () => isFollowing() && !space.isFull,
+    ranks: () => options.ranks().ranks,
     onRequests: (requests) => steps.request(requests),
   })
   const guard = disk.guard?.(files, snapshots.archive)

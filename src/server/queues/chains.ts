@@ -1,4 +1,7 @@
-/** Answers an `enqueue` of many jobs when the last of them is ordered. That is nearly always in the step of its first event. */
+/**
+ * Answers an `enqueue` of many jobs when the last of them is ordered. That is nearly always in the step of its first
+ * event.
+ */
 import type { Unfinished } from '../../core/types.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
 

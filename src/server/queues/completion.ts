@@ -1,6 +1,6 @@
 /** Completes the answers of the queues' services with what only the files have. */
 
-import type { Manifest } from '../../compaction/manifest.ts'
+import { floorIn, type Manifest } from '../../compaction/manifest.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { hiddenBy } from '../../protocol/erasure.ts'
 import type { JobQuery, Query } from '../../protocol/service.ts'
@@ -90,6 +90,10 @@ export function createCompletion(files: Files, state: QueueState): Completion {
     const isErased = judged()
     return jobs.filter((n, index) => isErased(n, items[index]!))
   }
+  /** Whether the line that has closed a job may be gone. */
+  const mayLackLines = ({ channel }: Queue, n: number): boolean =>
+    n <= floorIn(files.manifest(), QUEUES_LOG, channel.name) ||
+    [...state.storage.open, ...state.storage.receipts].some((erasure) => erasure.n > n)
   const numbersOf = (jobs: readonly { n: number }[]): number[] => jobs.map(({ n }) => n)
   return {
     async take(taken, position, onErased) {
@@ -151,10 +155,10 @@ export function createCompletion(files: Files, state: QueueState): Completion {
       }
       const isOpen = is === 'new' || is === 'named'
       // The line of a purge names no jobs.
-      if (!isOpen && !isClosedIn(story) && (await findMessage()) !== undefined) {
+      if (!isOpen && !isClosedIn(story) && !mayLackLines(queue, n) && (await findMessage()) !== undefined) {
         const anyOf = [{ op: 'purge', queue: queue.name }]
         const { items } = await pageOf({ log: QUEUES_LOG, anyOf, limit: 1, after: lastLine, before: null }, position)
-        for (const line of items) tell(story, line)
+        for (const line of items) if (n > (line.after as number)) tell(story, line)
       }
       return endStory(story, isOpen) ? story : null
     },

@@ -31,6 +31,7 @@ import { ask, NO_CAUSE, Refused } from '../own-request.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import { createChainReplies } from './chains.ts'
 import { createCompletion, type Files, floorOf, type KnownJob, MissingLines } from './completion.ts'
+import { startFiring } from './firing.ts'
 import { createLoader, type QueueHost } from './loader.ts'
 import { measureQueues } from './metrics.ts'
 import { probe } from './probe.ts'
@@ -53,6 +54,8 @@ export type QueueRepliesOptions = {
   position(): number
   /** Whether this server can make events now. */
   canWrite(): boolean
+  /** The ranks that count for a majority. */
+  ranks(): readonly number[]
   onRequests(requests: readonly ClientRequest[]): void
 }
 
@@ -89,6 +92,7 @@ export function createQueueReplies(
   const host: QueueHost = { ...options, ask: (service, data) => ask(options, NO_CAUSE, service, data), onError }
   const loader = createLoader({ ...host, rank, files })
   const sweeper = createSweeper({ ...host, erasedAmong: (jobs) => completion.erasedAmong(jobs, position()) })
+  const firing = startFiring({ ...host, rank, ranks: options.ranks, now: () => time.agreed() })
   const chains = createChainReplies()
   const hasWaited = new WeakSet<ReplyTo>()
   const lookForOutage = watchForOutages({
@@ -220,6 +224,7 @@ export function createQueueReplies(
     },
     stepDone() {
       chains.look()
+      firing.stepDone()
       // A snapshot installation replaces the queues.
       state.queues.accepted = jobsInMemory
       keepHeapSmall(state.queues.entries > MANY_JOBS)
@@ -231,7 +236,10 @@ export function createQueueReplies(
       wake(waking.wakes(state.queues, time.agreed()))
       loader.look()
     },
-    stop,
+    stop() {
+      stop()
+      firing.stop()
+    },
   }
 }
 

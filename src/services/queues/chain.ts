@@ -16,5 +16,9 @@ export function checkChain(what: string, first: Data, followUps: readonly Follow
   for (const body of [first, ...followUps.map((one) => one.body)])
     bytes += HEAD_BYTES + Buffer.byteLength(stringify(body))
   if (bytes <= LIMITS.chainBytes) return null
-  return refuse('too_large', `${what} take ${bytes} bytes in the files, at most ${LIMITS.chainBytes} are allowed`)
+  return refuse(
+    'too_large',
+    `${what} take ${bytes} bytes in the files, at most ${LIMITS.chainBytes} are allowed`,
+    'lines_too_large',
+  )
 }

@@ -16,7 +16,7 @@ import { listOf, mapOf } from './fields.ts'
 import { describeFull } from './full.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { channelField, job, keyOf, type LineFields, lineFieldsOf, type Sent, type SentJob } from './message.ts'
-import { hasRoomAhead, lackOfRoom } from './room.ts'
+import { hasRoomAhead, lackOfRoom, type MemoryState } from './room.ts'
 import type { Channel, QueueEvent, QueueState, Queues } from './types.ts'
 
 const user = omissible(name('user', 'the user who sends it'))
@@ -67,7 +67,7 @@ function noQueueOn(channel: string, queues: Queues): Refusal {
   return refuse('not_found', `channel ${quote(channel)} has no queue; ${advice}`, reason)
 }
 
-function refuseForRoom(state: QueueState, { queues }: Channel, line: LineFields, now: number): Refusal | null {
+function refuseForRoom(state: MemoryState, { queues }: Channel, line: LineFields, now: number): Refusal | null {
   const isDelayed = line.due !== undefined && line.due > now
   const isUrgentWithoutRoom = line.priority !== undefined && !hasRoomAhead(state)
   const lack = isUrgentWithoutRoom ? 'a job with a priority' : lackOfRoom(state, queues, isDelayed, keyOf(line.key))
@@ -147,6 +147,9 @@ function prepareMany(request: z.output<typeof many>, state: QueueState, { id, no
   const channel = findChannel(state, request.channel)
   if (channel === undefined) return { refusal: noQueueOn(request.channel, state.queues) }
   const followUps: FollowUp[] = []
+  const names = new Set<string>()
+  /** With the jobs of this request that will stay in memory. */
+  const memory = { level: state.level, queues: { ...state.queues } }
   let count = 0
   for (const [index, sent] of request.jobs.entries()) {
     const line = lineFieldsOf(sent, state, now, `jobs.${index}.`)
@@ -154,20 +157,22 @@ function prepareMany(request: z.output<typeof many>, state: QueueState, { id, no
     const { meta, ...flat } = line
     const head = { user: request.user ?? undefined, channel: channel.name, ...flat, with: id, index }
     followUps.push({ log: PUBLICATIONS, body: { ...head, meta, payload: sent.payload }, service: enqueue })
-    if (line.dedupe !== undefined && findDedupe(state.queues, channel.name, line.dedupe) !== 0) continue
+    const { dedupe, due = 0, priority } = line
+    if (dedupe !== undefined && (names.has(dedupe) || findDedupe(state.queues, channel.name, dedupe) !== 0)) continue
+    if (dedupe !== undefined) names.add(dedupe)
     count++
-    const refusal = refuseForRoom(state, channel, line, now)
+    const refusal = refuseForRoom(memory, channel, line, now)
+    if (due > now || priority !== undefined) memory.queues.entries += channel.queues.length
     if (refusal !== null) return { refusal }
   }
   if (count > 0 && lacksRoomFor(channel, count)) return { refusal: refuse('full', describe('full', request)) }
-  // Like every line of this log, it names a queue.
-  const body = { op: 'add', queue: channel.queues[0]!.name, channel: channel.name, now, count }
+  const body = { op: 'add', channel: channel.name, now, count }
   const refusal = checkChain('the jobs', body, followUps)
   return refusal === null ? { body, followUps, service: firstOfMany } : { refusal }
 }
 
-export function applyAdd({ body: { channel: name, count } }: QueueEvent, all: Queues): ErrorCode | null {
-  const channel = all.channels.get(name as string)
+export function applyAdd({ body: { channel: name, count } }: QueueEvent, { queues }: QueueState): ErrorCode | null {
+  const channel = queues.channels.get(name as string)
   if (channel === undefined) return 'not_found'
   if (!isCount(count)) return 'bad_request'
   return count > 0 && lacksRoomFor(channel, count) ? 'full' : null

@@ -37,7 +37,10 @@ export const watch: Watch<QueueState> = {
   apply: (line, state) => takeMessage(state, line),
 }
 
-/** Only `enqueue` and follow-ups write `dedupe` and `limited`. Other messages may have been answered `OK`, so they all count. */
+/**
+ * Only `enqueue` and follow-ups write `dedupe` and `limited`. Other messages may have been answered `OK`, so they all
+ * count.
+ */
 function takeMessage(state: MemoryState, { n, rank, time, bytes, fields }: WatchedLine): ErrorCode | null {
   const all = state.queues
   const channel = all.channels.get(fields.channel as string)
@@ -49,7 +52,10 @@ function takeMessage(state: MemoryState, { n, rank, time, bytes, fields }: Watch
     all.dedupe ??= new Dedupe(all.sizes.dedupe)
     all.dedupe.add(hashOf(`${channel.name}\n${dedupe}`), n)
   }
+  const schedule = fields.schedule === undefined ? undefined : all.schedules.byName.get(fields.schedule as string)
+  if (schedule !== undefined) schedule.job = n
   const message = messageOfLine(n, bytes, time, fields)
+  // The jobs of one `enqueue` are follow-ups too, but have an index, and were checked as single ones are.
   const isFollowUp = fields.with !== undefined && fields.index === undefined
   channel.tail.push(message)
   for (const queue of channel.queues) {

@@ -5,6 +5,7 @@ import { forgetDedupes, recount, refill } from './feed.ts'
 import { closeJob } from './jobs.ts'
 import { applyDelete } from './manage.ts'
 import type { Message } from './message.ts'
+import { forgetSchedules } from './schedules/state.ts'
 import type { Channel, Job, Queue, QueueState } from './types.ts'
 
 export function forgetMessage(state: QueueState, n: number, now: number): void {
@@ -21,6 +22,7 @@ export function forgetKey(state: QueueState, name: string, key: string, now: num
     for (let job = lastOfKey.get(hash) ?? null; job !== null; job = job.before) jobs.push(job)
     return jobs
   }
+  forgetSchedules(state.queues.schedules, name, key)
   if (channel !== undefined) remove(state, channel, (message) => message.key === hash, jobsIn, now)
 }
 
@@ -29,6 +31,7 @@ export function forgetChannel({ queues: all, channels }: QueueState, name: strin
   const queues = [...(all.channels.get(name)?.queues ?? [])]
   if (queues.length > 0 || channels.has(name)) forgetDedupes(all, name)
   for (const queue of queues) applyDelete(queue, all)
+  forgetSchedules(all.schedules, name)
 }
 
 function remove(

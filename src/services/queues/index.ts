@@ -1,4 +1,5 @@
 /** The services of queues, and the one `apply` for all events of `queues.jsonl`. */
+
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { isCount, readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
@@ -11,6 +12,8 @@ import { applyLoad, load } from './load.ts'
 import { applyDelete, applyDrop, applyRetry, deleteQueue, drop, retry } from './manage.ts'
 import { applyPurge, purge } from './purge.ts'
 import { listJobs, listQueues, readJob } from './reads.ts'
+import { applyClock, applyFire, fire, readClock } from './schedules/fire.ts'
+import { applySchedule, applyUnschedule, deleteSchedule, listSchedules, setSchedule } from './schedules/set.ts'
 import { applySet, setQueue } from './set.ts'
 import { strict } from './strict.ts'
 import { applyTake, take } from './take.ts'
@@ -29,10 +32,13 @@ export const QUEUE_SERVICES = [
   drop,
   purge,
   deleteQueue,
+  strict(setSchedule),
+  deleteSchedule,
+  listSchedules,
 ] as const
 
 /** @internal */
-export const QUEUES = { name: 'queues', services: [...QUEUE_SERVICES, { ...load, apply }], watch }
+export const QUEUES = { name: 'queues', services: [...QUEUE_SERVICES, readClock, fire, { ...load, apply }], watch }
 
 const CHANGES = new Map<unknown, (event: QueueEvent, queue: Queue, all: Queues, level: number) => ErrorCode | null>([
   ['take', applyTake],
@@ -44,12 +50,22 @@ const CHANGES = new Map<unknown, (event: QueueEvent, queue: Queue, all: Queues, 
   ['purge', applyPurge],
 ])
 
+/** These events name no queue. */
+const OF_CHANNELS = new Map<unknown, (event: QueueEvent, state: QueueState) => ErrorCode | null>([
+  ['add', applyAdd],
+  ['schedule', applySchedule],
+  ['unschedule', applyUnschedule],
+  ['clock', applyClock],
+  ['fire', applyFire],
+])
+
 function apply({ n, origin, body }: AppliedEvent, state: QueueState): ErrorCode | null {
   const { now, op } = body
   if (!isCount(now)) return 'bad_request'
   const event: QueueEvent = { n, rank: readOrigin(origin)!.rank, now, body }
   const all = state.queues
-  if (op === 'add') return applyAdd(event, all)
+  const ofChannel = OF_CHANNELS.get(op)
+  if (ofChannel !== undefined) return ofChannel(event, state)
   const queue = op === 'set' ? applySet(event, state) : (all.byName.get(body.queue as string) ?? 'not_found')
   if (typeof queue === 'string') return queue
   if (op === 'delete') return applyDelete(queue, all)

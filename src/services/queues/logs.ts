@@ -7,10 +7,11 @@ export const JOB_LINES: JobLines = {
   lists: ['done', 'failed', 'released', 'jobs', 'progress'],
   queue: 'queue',
   channelOfNew: ({ op, queue, channel }) => (op === 'set' ? String(channel ?? queue) : null),
+  ownChannel: ({ queue, channel }) => (queue === undefined && typeof channel === 'string' ? channel : null),
   deletesQueue: ({ op }) => op === 'delete',
   hasResults: ({ op, progress }) => op === 'finish' || progress !== undefined,
 }
 
 export const QUEUE_LOGS: Record<string, LogDeclaration> = {
-  [QUEUES_LOG]: { authors: [], channel: 'channel', indexed: ['queue'], payloads: RESULTS, jobs: JOB_LINES },
+  [QUEUES_LOG]: { authors: [], channel: 'channel', key: 'key', indexed: ['queue'], payloads: RESULTS, jobs: JOB_LINES },
 }

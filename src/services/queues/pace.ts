@@ -6,11 +6,13 @@ import type { Queue } from './types.ts'
 
 /** The parts of a window that the list tells apart. */
 const SLOTS = 100
+/** The times of takes may differ this much without a wrong clock, ms. */
+const LAG_MS = 10_000
 
 /** A clock that is a little behind must not open a window again. One that was far ahead must not stop the queue. */
 function inWindow({ handed }: Queue, perMs: number, now: number): { time: number; takes: Queue['handed'] } {
   const last = handed.at(-1)?.[0] ?? now
-  if (last - now >= perMs) return { time: now, takes: [] }
+  if (last - now >= Math.max(perMs, LAG_MS)) return { time: now, takes: [] }
   const time = Math.max(now, last)
   return { time, takes: handed.filter(([at]) => at > time - perMs) }
 }

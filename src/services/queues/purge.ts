@@ -19,7 +19,9 @@ export const purge = orderedService({
   prepare(request, state: QueueState, { now }) {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
-    return { body: { op: 'purge', queue: queue.name, now, ends: leasesToEnd(queue, now) } }
+    // No job up to `after` is open. Only readers use that, to tell which jobs the purge may have closed.
+    const after = (queue.jobs.first?.n ?? queue.loaded + 1) - 1
+    return { body: { op: 'purge', queue: queue.name, now, after, ends: leasesToEnd(queue, now) } }
   },
   reasons: { not_found: 'unknown_queue' },
   describe: (_, { queue }) => noQueue(queue),

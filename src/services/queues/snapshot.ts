@@ -8,6 +8,7 @@ import { Dedupe } from './dedupe.ts'
 import { addJob, addLease, addQueue, move } from './jobs.ts'
 import { MESSAGE_NUMBERS, putMessage, readMessage } from './message.ts'
 import { createUptime } from './outages.ts'
+import { createSchedules, restoreSchedules, type StoredSchedules, storeSchedules } from './schedules/state.ts'
 import type { Channel, Counts, Job, Queue, Queues, Settings, Sizes } from './types.ts'
 
 export const SIZES: Sizes = { ready: 10_000, tail: 2000, load: 1000, entries: 2_000_000, dedupe: 1_000_000 }
@@ -26,6 +27,7 @@ type Head = {
     jobs: number
     handed?: Queue['handed']
   }[]
+  schedules?: StoredSchedules | undefined
 }
 
 const JOB_NUMBERS = MESSAGE_NUMBERS + 5
@@ -38,6 +40,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     byName: new Map(),
     channels: new Map(),
     entries: 0,
+    schedules: createSchedules(),
     dedupe: null,
     swept: 0,
     accepted: LIMITS.jobsInMemory,
@@ -48,7 +51,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
   return Object.defineProperty(all, 'toJSON', { value: toJSON })
 }
 
-function headOf({ sizes, channels, byName }: Queues): Head {
+function headOf({ sizes, channels, byName, schedules }: Queues): Head {
   return {
     sizes,
     channels: [...channels.values()]
@@ -66,6 +69,7 @@ function headOf({ sizes, channels, byName }: Queues): Head {
       jobs: queue.jobs.size,
       ...(queue.handed.length > 0 && { handed: queue.handed }),
     })),
+    schedules: storeSchedules(schedules),
   }
 }
 
@@ -111,6 +115,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     return (number | 0) === number ? number | 0 : number
   }
   const all = createQueues(head.sizes)
+  if (head.schedules !== undefined) all.schedules = restoreSchedules(head.schedules)
   const channels = new Map(head.channels.map((one): [string, Channel] => [one.name, { ...one, queues: [], skip: 0 }]))
   for (const { name, channel, settings, counts, workers, leases, jobs, handed = [] } of head.queues) {
     const queue = addQueue(all, name, channels.get(channel)!, settings, counts)

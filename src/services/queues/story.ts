@@ -14,7 +14,7 @@ export type JobStory = Omit<OpenJob, 'state' | 'timestamp'> & {
   state: OpenState | 'done' | 'dropped'
   channel: string
   result?: unknown
-  /** The newest that a worker has reported. */
+  /** The newest that a worker has reported since the last outcome. */
   progress?: unknown
   history: JobEvent[]
 }
@@ -34,6 +34,7 @@ export function tell(story: JobStory, line: Data): void {
     story.progress = entryOf(line.progress, story.n)?.value
     return
   }
+  delete story.progress
   const isDropped = line.op === 'drop' || line.op === 'purge'
   const timestamp = line.now as number
   const worker = line.worker as string | undefined

@@ -7,6 +7,7 @@ import type { Dedupe } from './dedupe.ts'
 import type { Heap } from './heap.ts'
 import type { Message } from './message.ts'
 import type { OpenJobs } from './open-jobs.ts'
+import type { Schedules } from './schedules/state.ts'
 
 /** Where an open job is: among the ready ones, waiting for its time, or behind an earlier one of its key. */
 export const READY = 0
@@ -151,6 +152,8 @@ export type Queues = {
   byName: Map<string, Queue>
   channels: Map<string, Channel>
   entries: number
+  /** @internal */
+  schedules: Schedules
   /** @internal */
   dedupe: Dedupe | null
   /** The last erasure for which this server has dropped the leased jobs (erased.ts). No event or snapshot has it. */

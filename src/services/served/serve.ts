@@ -17,7 +17,7 @@ const checkServedName = (name: unknown): Refusal | null =>
 function checkSchema(schema: unknown): Refusal | null {
   if (schema == null) return null
   if (!isMap(schema)) return refuse('bad_request', `schema must be a map with a JSON Schema, got ${quote(schema)}`)
-  return checkJson('schema', schema, { bytes: schemaBytes, depth: schemaDepth })
+  return checkJson('schema', schema, { bytes: schemaBytes, depth: schemaDepth }, JSON.stringify)
 }
 
 /** JSON with sorted keys, because some languages write a map in another order each time. */

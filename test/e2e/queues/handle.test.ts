@@ -1,19 +1,23 @@
 /** `client.queue`, with batches, priorities, limits and progress, on each engine. */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import {
   type Client,
   connect,
   isQueueError,
   type Job,
+  JobError,
   type Queue,
   type QueueSettings,
 } from '../../../src/client/client.ts'
 import { type Cluster, waitFor } from '../../support/cluster.ts'
 import { compasso, startCommand } from '../../support/command.ts'
 import { onEachEngine } from '../../support/engines.ts'
-import { untilErased, useTool, variablesOf } from '../../support/operator.ts'
+import { SERVERS, untilErased, useTool, variablesOf } from '../../support/operator.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { tracesIn } from '../../support/storage.ts'
 
@@ -170,6 +174,64 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     assert.deepEqual([done, dropped, left], [2, 14_000, 0])
   })
 
+  test('a purge is not blamed for jobs that it has not closed', async () => {
+    await client.call('channel', { channel: 'late' })
+    await client.call('publish', { channel: 'late', payload: 'before the queue' })
+    const [before] = await waitFor(async () => {
+      const { items } = await client.call('history', { channel: 'late' })
+      return items.length > 0 && items
+    }, 'the message')
+    const queue = await made<number>('late', { from: 'last' })
+    const [open, erased, done] = await queue.addMany([{ payload: 0, delayMs: 1e6 }, { payload: 1 }, { payload: 2 }])
+    const { lease } = await client.call('queue.take', { queue: 'late', max: 2, wait_ms: 30_000 })
+    await client.call('queue.finish', { queue: 'late', lease: lease!, done: [{ n: erased!.n }, { n: done!.n }] })
+    await queue.purge()
+    assert.equal((await story('late', open!.n)).state, 'dropped')
+    await assert.rejects(story('late', before!.n), { code: 'not_found' })
+    await untilErased(
+      cluster,
+      (await useTool(cluster, 'erase', { kind: 'message', message: erased!.n, files_only: true })).erasure,
+    )
+    await assert.rejects(done!.result(), { code: 'not_found' })
+  })
+
+  test('the finished steps of a workflow do not run again in its next attempt', async (t) => {
+    const [double, sums] = [
+      await made<number, number>('double'),
+      await made<number[], number>('sums', { backoffMs: 0 }),
+    ]
+    const ran: number[] = []
+    work(
+      t,
+      double,
+      ({ payload }) => {
+        if (payload < 0) throw new JobError('negative', { final: true })
+        ran.push(payload)
+        return 2 * payload
+      },
+      4,
+    )
+    work(t, sums, async (job) => {
+      const parts = await Promise.all(
+        job.payload.map((value, i) => job.step(`${'long '.repeat(i * 20)}${i}`, double, value)),
+      )
+      if (job.attempt === 1) throw new Error('crash')
+      await assert.rejects(job.step('0', double, 1), /two steps "0"/)
+      await assert.rejects(job.step('own', sums, []), /needs another queue/)
+      await assert.rejects(job.step('dead', double, -1), { code: 'job_dead' })
+      return job.step('join', double, parts[0]! + parts[1]! + parts[2]!)
+    })
+    const jobs = await sums.addMany([{ payload: [1, 2, 3] }, { payload: [1, 2, 4] }])
+    assert.deepEqual(
+      await Promise.all(jobs.map((job) => job.result({ signal: AbortSignal.timeout(60_000) }))),
+      [24, 28],
+    )
+    assert.deepEqual(
+      ran.sort((a, b) => a - b),
+      [1, 1, 2, 2, 3, 4, 12, 14],
+    )
+  })
+
   test('a hung handler fails at the time limit, and its place is free for the next job', async (t) => {
     const queue = await made<string>('hung', { timeoutMs: 1000, attempts: 1 })
     let aborted: unknown
@@ -181,6 +243,7 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     const [hung, quick] = await queue.addMany([{ payload: 'hang' }, { payload: 'quick' }])
     await assert.rejects(hung!.result(), { code: 'job_dead' })
     await waitFor(async () => /time limit/.test(String((await story('hung', hung!.n)).error)), 'the error')
+    assert.doesNotMatch(String(readFileSync(join(cluster.dataDir, 'server-1/queues.jsonl'))), /"extend","queue":"hung"/)
     await queue.set({ timeoutMs: 0 })
     if ((await quick!.result().catch(() => null)) === null)
       await client.call('queue.retry', { queue: 'hung', jobs: [quick!.n] })
@@ -237,10 +300,60 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     release.abort()
     await job.result()
     const { history, progress } = await story('slow', job.n)
-    assert.deepEqual([history.map(({ event }) => event), progress], [['done'], { step: 'secret 100' }])
+    assert.deepEqual([history.map(({ event }) => event), progress], [['done'], undefined])
     assert.notDeepEqual(tracesIn(cluster.dataDir, ['secret 0', 'secret 100', 'secret meta']), [])
     const { erasure } = await useTool(cluster, 'erase', { kind: 'message', message: job.n, files_only: true })
     await untilErased(cluster, erasure)
     assert.deepEqual(tracesIn(cluster.dataDir, ['secret 0', 'secret 100', 'secret meta']), [])
+  })
+
+  test('a schedule fires each time once while servers are killed, and goes with its erased key', async () => {
+    const queue = await made<unknown>('nightly')
+    const set = () =>
+      queue.schedule('tick', { everyMs: 1000 }, { note: 'secret plan', pdf: Buffer.of(1) }, { key: 'one' })
+    const jobs = async () =>
+      (await client.call('history', { channel: 'nightly', after: 0, limit: 1000 }, { deadlineMs: 60_000 }))
+        .items as unknown as { payload: { pdf: Uint8Array }; meta: { due: number; missed: number } }[]
+    const more = async (count: number) => {
+      const { length } = await jobs()
+      await waitFor(async () => (await jobs()).length >= length + count, 'further jobs', 90_000)
+    }
+    await set()
+    await more(2)
+    await set()
+    const starts = SERVERS.map((name) => cluster.starts(name))
+    for (const name of SERVERS) cluster.kill(name)
+    await Promise.all(SERVERS.map((name, index) => cluster.back(name, starts[index]!)))
+    await more(2)
+    const all = await jobs()
+    assert.deepEqual([...all[0]!.payload.pdf], [1])
+    for (const [index, { meta }] of all.slice(1).entries())
+      assert.equal(meta.due, all[index]!.meta.due + (all[index]!.meta.missed + 1) * 1000)
+    assert.match((await command('schedules')).out, /\ntick +nightly +every 1 s +\S.* \d+\n/)
+
+    const { erasure } = await useTool(cluster, 'erase', {
+      kind: 'key',
+      channel: 'nightly',
+      key: 'one',
+      files_only: true,
+    })
+    await untilErased(cluster, erasure)
+    assert.deepEqual(
+      [tracesIn(cluster.dataDir, ['secret plan']), (await client.call('schedules', {})).schedules],
+      [[], []],
+    )
+  })
+
+  test('the commands set, list and delete a schedule, and say what is wrong with one', async () => {
+    await made('digests')
+    const set = (...words: string[]) => command('schedule', 'set', 'digest', 'digests', '{"size": 21.0}', ...words)
+    assert.match((await set('--cron', '0 0 31 2 *')).errors, /"0 0 31 2 \*" matches no time in the future/)
+    assert.match((await set()).errors, /give either --cron or --every/)
+    assert.equal((await set('--cron', '0 7 29 2 *', '--timezone', 'America/Sao_Paulo')).code, 0)
+    const next = await waitFor(async () => (await client.call('schedules', {})).schedules[0]?.next, 'its next time')
+    assert.match(new Date(next).toISOString(), /-02-29T10:00:00.000Z$/)
+    assert.match((await command('schedules', '--json')).out, /"size": ?21\.0/)
+    assert.equal((await command('schedule', 'delete', 'digest')).code, 0)
+    await assert.rejects(client.queue('digests').unschedule('digest'), { code: 'not_found' })
   })
 })

@@ -31,10 +31,24 @@ const REQUESTS: Record<string, Data> = {
   'queue.set': { queue: 'mine' },
   'queue.retry': { queue: 'mine', jobs: [1] },
   'queue.drop': { queue: 'mine', jobs: [1] },
+  'schedule.set': { schedule: 'mine', channel: 'mine', payload: 1, every_ms: 86_400_000, paused: true },
+  'schedule.delete': { schedule: 'mine' },
   'queue.purge': { queue: 'mine' },
   'queue.delete': { queue: 'mine-too' },
 }
-const FOR_ALL = ['channels', 'queues', 'services', 'serve', 'sum', 'mean', 'search', 'info', 'catalog', 'key:rights']
+const FOR_ALL = [
+  'channels',
+  'queues',
+  'schedules',
+  'services',
+  'serve',
+  'sum',
+  'mean',
+  'search',
+  'info',
+  'catalog',
+  'key:rights',
+]
 const FOR_FULL_KEYS = [
   ...['login', 'account', 'account.erase', 'erasure', 'users', 'online', 'message', 'private_history', 'publications'],
   ...['playlist.create', 'playlist.delete', 'playlist.add', 'playlist.remove', 'playlist.list', 'playlist.get'],

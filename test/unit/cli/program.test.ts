@@ -32,6 +32,7 @@ const NO_JSON = new Set([
   'serve',
   'work',
   'queue',
+  'schedule',
   'queue delete',
   'completion',
   'logs',

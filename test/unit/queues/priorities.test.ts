@@ -89,6 +89,20 @@ test('without memory, an urgent job is refused, and an urgent follow-up waits li
   assert.doesNotMatch(bench.lines.at(-1)!, /priority/)
 })
 
+test('a batch counts its own jobs towards the memory, and a repeated dedupe once', () => {
+  const { bench } = withQueue({ limit: 60 }, { entries: 50 })
+  const send = (length: number, job: object) =>
+    bench.call('enqueue', { channel: queue, jobs: Array(length).fill({ payload: 1, ...job }) })
+  assert.deepEqual([send(51, { priority: 1 }).reason, send(100, { dedupe: 'same' }).status], ['no_memory', 'OK'])
+})
+
+test('servers whose times differ by more than a short window do not open it again', () => {
+  const { bench, addSome, take } = withQueue({ rate: { max: 1, per_ms: 100 } })
+  addSome(6)
+  const taken = [100, 0, 100, 0].map((ms) => Object.assign(bench, { now: START + ms }) && take().numbers.length)
+  assert.deepEqual(taken, [1, 0, 0, 0])
+})
+
 test('no window has more jobs than the rate allows, and the queue knows when the next may go', () => {
   const { bench, addSome, take, reload, state } = withQueue({ rate: { max: 3, per_ms: 1000 } })
   addSome(20)
@@ -197,6 +211,7 @@ test('each limit is refused just above it, with the field that is wrong', () => 
     ['queue.set', { queue, rate: { max: 1 } }, /rate: needs per_ms/],
     ['queue.set', { queue, rate: { max: 1, perMs: 1 } }, /unknown field "perMs"/],
     ['queue.extend', extend({ n: 1, value: 'x'.repeat(1023) }), /^too_large progress.0.value: .* 1024 bytes/],
+    ['queue.extend', extend({ n: 1, value: '\x7f'.repeat(200) }), /^too_large progress.0.value: .* got 1202/],
     ['queue.extend', extend(...Array(251).fill({ n: 1, value: 1 })), /^too_large progress: must have at most 250/],
   ]
   const lines = bench.lines.length

@@ -23,7 +23,7 @@ const KNOWN: Record<number, object> = {
   6: { effects: '51dd030515c06833', erasures: 'b3930fb3b7726bd1' },
   7: { effects: '51dd030515c06833', erasures: 'bf4df7eb60a3f6d6' },
   8: { effects: '4d9a3f1458b94e86', erasures: 'd7dc42a1e808853d' },
-  9: { effects: 'ba5ffe40ecd51c83', erasures: '1d7e975bacbb2f82' },
+  9: { effects: '8c2da87220fdcad1', erasures: '1d7e975bacbb2f82' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
@@ -40,7 +40,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: 'ae16b4d39055be32',
+      requests: 'a7e31746ee9db851',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
@@ -107,7 +107,7 @@ function effects(level: number): unknown {
   logs.add('queues').add('cuts').add('_rules')
   outcomes.push(queues(level))
   if (level >= LEVELS.fairAttempts) outcomes.push(suspects(level), jobsInMemory(level))
-  if (level >= LEVELS.fullJobs) outcomes.push(priorities(level))
+  if (level >= LEVELS.fullJobs) outcomes.push(priorities(level), schedules(level))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
@@ -155,6 +155,20 @@ function priorities(level: number): unknown {
     if (i === 40) bench.call('queue.purge', { queue })
     bench.now += i % 3 ? 5 : 700
     return taken
+  })
+}
+
+/** Which events of schedules count, and what they leave. */
+function schedules(level: number): unknown {
+  const bench = createBench({}, level)
+  bench.call('queue.set', { queue: 'a' })
+  return Array.from({ length: 30 }, (_, i) => {
+    const changes = { payload: i >> 2, every_ms: i < 20 ? 1000 : 3000, paused: i % 9 === 4 }
+    if (i % 2 === 0) bench.call('schedule.set', { schedule: 's', channel: 'a', ...changes })
+    bench.call('(read clock)', { channel: 'a' })
+    bench.call('(fire)', { schedule: 's', ranks: [1] })
+    bench.now += 400 * (i % 7)
+    return bench.call('schedules', {})
   })
 }
 

@@ -1,0 +1,129 @@
+/** `compasso schedule …` and `compasso schedules`. */
+import type { Command } from 'commander'
+import type { Client } from '../../../client/client.ts'
+import { commandName } from '../../../platform/base/installation.ts'
+import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import type { ScheduleView } from '../../../services/queues/schedules/set.ts'
+import { secondsBetween, wholeBetween } from '../../cluster/numbers.ts'
+import { whyEmpty } from '../../cluster/rights.ts'
+import { request, withClient } from '../../cluster/session.ts'
+import { misuse } from '../../failure.ts'
+import { JSON_OPTION, print, printJson, printTable, say } from '../../terminal/output.ts'
+import { readPayload } from '../../terminal/payloads.ts'
+import { timeOf } from '../../terminal/reply.ts'
+import { asMs } from './set.ts'
+
+type Options = { json?: true }
+type SetOptions = Options & {
+  cron?: string
+  every?: number
+  timezone?: string
+  key?: string
+  priority?: number
+  paused?: boolean
+}
+
+const EXAMPLES = `
+Examples:
+  ./compasso schedule set digest emails '{"to": "all"}' --cron '0 7 * * *' --timezone America/Sao_Paulo
+  ./compasso schedule set ping checks --every 30s --key ping
+`
+
+const SET_HELP = `
+It is safe to repeat: the same times keep the next one, and a pause stays. All else is replaced.
+${EXAMPLES}`
+
+export function addSchedules(program: Command): void {
+  const schedule = program
+    .command('schedule')
+    .description('Make, change or delete a schedule, which adds jobs at fixed times.')
+    .addHelpText('after', EXAMPLES)
+  const { least, most } = LIMITS.everyMs
+  schedule
+    .command('set')
+    .description('Make or change a schedule.')
+    .argument('<schedule>')
+    .argument('<channel>', 'a channel that has a queue')
+    .argument('[payload]', 'a JSON value (default: null)')
+    .option('--cron <expression>', "its times, such as '0 7 * * *'; a sixth field in front has the seconds")
+    .option('--timezone <name>', "the expression's time zone (default: UTC)")
+    .option(
+      '--every <seconds>',
+      'instead of --cron: its period, such as 30 or 5m',
+      secondsBetween(least / 1000, most / 1000),
+    )
+    .option('--key <key>', "its jobs' key, so that they run one at a time")
+    .option('--priority <0-255>', "its jobs' priority", wholeBetween(0, LIMITS.priority))
+    .option('--paused', 'add no jobs')
+    .option('--no-paused', 'add jobs again')
+    .option(...JSON_OPTION)
+    .addHelpText('after', SET_HELP)
+    .action(set)
+  schedule
+    .command('delete')
+    .description('Delete a schedule. Its jobs stay.')
+    .argument('<schedule>')
+    .option(...JSON_OPTION)
+    .addHelpText('after', '\nExamples:\n  ./compasso schedule delete digest\n')
+    .action(async (name: string, { json }: Options) => {
+      const reply = await request('schedule.delete', { schedule: name })
+      if (json === true) printJson(reply)
+      else print(`schedule ${escapeControls(name)} has been deleted`)
+    })
+  program
+    .command('schedules')
+    .description('List the schedules, with their next times.')
+    .option('--json', 'print JSON: {"schedules": […]}, with their payloads')
+    .addHelpText('after', '\nExamples:\n  ./compasso schedules\n')
+    .action((options: Options) => withClient((client) => list(client, options)))
+}
+
+async function set(
+  schedule: string,
+  channel: string,
+  typed: string | undefined,
+  { every, json, ...options }: SetOptions,
+): Promise<void> {
+  if ((every === undefined) === (options.cron === undefined)) throw misuse('give either --cron or --every')
+  const payload = readPayload(typed ?? 'null')
+  const reply = await request('schedule.set', { schedule, channel, payload, every_ms: asMs(every), ...options })
+  if (json === true) printJson(reply)
+  else print(`schedule ${escapeControls(schedule)} is set`)
+}
+
+async function list(client: Client, { json }: Options): Promise<void> {
+  const schedules: ScheduleView[] = []
+  for (let after: string | null = null; ; ) {
+    const page: { schedules: ScheduleView[]; next: string | null } = await client.call('schedules', { after })
+    schedules.push(...page.schedules)
+    after = page.next
+    if (after === null) break
+  }
+  if (json === true) return printJson({ schedules })
+  const none = `there are no schedules — ${commandName()} schedule set makes one`
+  if (schedules.length === 0) return say(await whyEmpty(client, 'schedules', none))
+  printTable(['schedule', 'channel', 'times', 'next', 'last', 'job'], schedules.map(rowOf))
+}
+
+function rowOf({
+  schedule,
+  channel,
+  cron,
+  timezone,
+  every_ms: everyMs,
+  paused,
+  next,
+  last,
+  job,
+}: ScheduleView): string[] {
+  const times = everyMs === undefined ? `${cron} (${timezone})` : `every ${everyMs / 1000} s`
+  return [
+    schedule,
+    channel,
+    times,
+    paused ? 'paused' : timeOf(next ?? undefined),
+    timeOf(last ?? undefined),
+    String(job ?? ''),
+  ]
+}
