@@ -121,7 +121,7 @@ export class History {
   }
 
   #channelOf({ log, skipped, body: { op, queue, channel } }: ParsedLine): string | null {
-    if (log !== 'queues') return typeof channel === 'string' ? channel : null
+    if (log !== 'queues' || queue === undefined) return typeof channel === 'string' ? channel : null
     if (op !== 'set' || this.state.queues.byName.has(queue as string)) return this.#channels.get(queue) ?? null
     if (skipped === null) this.#channels.set(queue, String(channel ?? queue))
     return String(channel ?? queue)

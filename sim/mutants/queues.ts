@@ -213,7 +213,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: one clock is enough for a schedule',
     file: 'services/queues/schedules/fire.js',
-    find: 'ranks.length >> 1',
+    find: '(ranks.length >> 1)',
     replace: '0',
     ...URGENT,
   },

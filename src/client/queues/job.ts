@@ -81,7 +81,8 @@ export class Attempt implements Job {
   #unsendable: Unstorable | null = null
   #hasEnded = false
   readonly #host: AttemptHost
-  #steps: Set<string> | null = null
+  /** `ended` stops the waits for their results. */
+  #steps: { names: Set<string>; ended: AbortController } | null = null
 
   /** @param item one of the jobs in the reply to a take */
   constructor(item: Data, lease: number, host: AttemptHost) {
@@ -129,13 +130,28 @@ export class Attempt implements Job {
   }
 
   get step(): Job['step'] {
-    return async (name, queue, payload, options = {}) => {
-      this.#steps ??= new Set()
-      if (this.#steps.has(name))
-        throw new TypeError(`job ${this.n} has two steps ${quote(name)}; each needs its own name`)
-      this.#steps.add(name)
-      return (await this.#host.step(this, { name, queue: queue?.name, payload, options })) as never
+    return (name, queue, payload, options = {}) => {
+      const result = this.#step({ name, queue: queue?.name, payload, options })
+      // The end of the attempt rejects all steps at once, also those that the handler does not await yet.
+      result.catch(() => {})
+      return result as Promise<never>
     }
+  }
+
+  async #step(step: Omit<Step, 'signal'>): Promise<unknown> {
+    this.#controller?.signal.throwIfAborted()
+    if (this.#hasEnded) throw new TypeError(`job ${this.n} cannot begin a step after its handler has ended`)
+    this.#steps ??= { names: new Set(), ended: new AbortController() }
+    const { names, ended } = this.#steps
+    if (names.has(step.name))
+      throw new TypeError(`job ${this.n} has two steps ${quote(step.name)}; each needs its own name`)
+    names.add(step.name)
+    return this.#host.step(this, { ...step, signal: ended.signal })
+  }
+
+  #end(): void {
+    this.#hasEnded = true
+    this.#steps?.ended.abort(new CallError('timeout', `the attempt at job ${this.n} has ended`, false))
   }
 
   get progress(): Job['progress'] {
@@ -145,11 +161,12 @@ export class Attempt implements Job {
   abort(reason: unknown): void {
     this.#controller ??= new AbortController()
     this.#controller.abort(reason)
+    this.#steps?.ended.abort(reason)
   }
 
   /** @throws {Unstorable} if the result or a follow-up cannot be encoded */
   done(returned: unknown): Outcome {
-    this.#hasEnded = true
+    this.#end()
     if (this.#unsendable !== null) throw this.#unsendable
     const send = this.#send ?? NONE
     try {
@@ -163,7 +180,7 @@ export class Attempt implements Job {
   }
 
   failed(thrown: unknown): Outcome {
-    this.#hasEnded = true
+    this.#end()
     const error = thrown instanceof Unstorable ? textOf(thrown.description) : textOf(thrown)
     const outcome = { job: this, bytes: ENTRY_BYTES + Buffer.byteLength(error), kind: 'failed', error } as const
     if (thrown instanceof Unstorable) return { ...outcome, final: true }

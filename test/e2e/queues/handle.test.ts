@@ -232,6 +232,30 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     )
   })
 
+  test('two queues of one channel have steps of their own', async (t) => {
+    const mail = await made<string, string>('mail')
+    const [orders, audit] = [await made<null, string>('orders'), client.queue<null, string>('audit')]
+    await client.call('queue.set', { queue: 'audit', channel: 'orders' })
+    work(t, mail, ({ payload }) => payload)
+    for (const queue of [orders, audit]) work(t, queue, (job) => job.step('notify', mail, queue.name))
+    const { n } = await orders.add(null)
+    assert.deepEqual([await orders.result(n), await audit.result(n)], ['orders', 'audit'])
+  })
+
+  test('the end of an attempt ends the waits of its steps, and lets no further one begin', async (t) => {
+    const [idle, parents] = [await made<number>('idle'), await made<null>('parents', { attempts: 1 })]
+    const steps: Promise<unknown>[] = []
+    let parent: Job | undefined
+    work(t, parents, (job) => {
+      parent = job
+      steps.push(job.step('a', idle, 1), job.step('b', idle, 2))
+      throw new Error('early')
+    })
+    await assert.rejects((await parents.add(null)).result(), { code: 'job_dead' })
+    for (const step of steps) await assert.rejects(step, /has ended/)
+    await assert.rejects(parent!.step('c', idle, 3), /after its handler has ended/)
+  })
+
   test('a hung handler fails at the time limit, and its place is free for the next job', async (t) => {
     const queue = await made<string>('hung', { timeoutMs: 1000, attempts: 1 })
     let aborted: unknown
@@ -352,7 +376,8 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     assert.equal((await set('--cron', '0 7 29 2 *', '--timezone', 'America/Sao_Paulo')).code, 0)
     const next = await waitFor(async () => (await client.call('schedules', {})).schedules[0]?.next, 'its next time')
     assert.match(new Date(next).toISOString(), /-02-29T10:00:00.000Z$/)
-    assert.match((await command('schedules', '--json')).out, /"size": ?21\.0/)
+    assert.equal((await command('schedule', 'pause', 'digest')).code, 0)
+    assert.match((await command('schedules', '--json')).out, /"paused": ?true.*"size": ?21\.0/s)
     assert.equal((await command('schedule', 'delete', 'digest')).code, 0)
     await assert.rejects(client.queue('digests').unschedule('digest'), { code: 'not_found' })
   })

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { createApplication, NO_HOST } from '../../../src/services/index.ts'
 import type { Kit } from '../../../src/services/kit.ts'
-import { applyClock } from '../../../src/services/queues/schedules/fire.ts'
+import { applyClock, createFiring } from '../../../src/services/queues/schedules/fire.ts'
 import { nextTime, timesAfter, whyNoTimes } from '../../../src/services/queues/schedules/times.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench, START } from './harness.ts'
@@ -132,6 +132,39 @@ test('setting a schedule again keeps its next time and its pause, and a pause gi
   assert.deepEqual([fire(10_000, 10_000), next()], [undefined, START + 11_000])
 })
 
+test('a time that has fired does not come again when a server that is behind changes the schedule', () => {
+  const { set, fire, next } = withSchedule()
+  fire(1000, 1000)
+  set({ every_ms: null, cron: '* * * * * *' })
+  fire(1500, 1500)
+  assert.equal(next(), START + 2000)
+})
+
+test('a schedule whose queue is gone can be paused, and names no older job as its last', () => {
+  const { bench, set, fire } = withSchedule()
+  fire(1000, 1000)
+  bench.call('queue.delete', { queue: 'q' })
+  fire(2000, 2000)
+  assert.deepEqual([set({ paused: true }).status, bench.call('schedules', {}).schedules[0].job], ['OK', null])
+})
+
+test('a server fires only when those before it have fired nothing for their turns', () => {
+  const { bench } = withSchedule()
+  const { schedules } = bench.state.queues
+  for (const rank of [2, 1]) applyClock({ n: 100 - rank, rank, now: START + 1000, body: {} }, bench.state)
+  const firing = new Set<number>()
+  const looks = [1, 2, 3].map((rank) =>
+    createFiring({ rank, schedules: () => schedules, ranks: () => [1, 2, 3], ask: () => firing.add(rank) }),
+  )
+  const at = (ms: number) => {
+    for (const look of looks) look(START + 1000, ms)
+    return [...firing]
+  }
+  assert.deepEqual(at(0), [2])
+  schedules.fired.set(2, 1)
+  assert.deepEqual([at(600), at(1200), at(1300), at(2000)], [[2], [2], [2, 1], [2, 1, 3]])
+})
+
 test('a fire that was made before a change, or before another fire, has no effect', () => {
   const { bench, set, fire } = withSchedule()
   fire(1000, 1000)
@@ -153,7 +186,7 @@ test('wrong schedules, and one too many, are refused', () => {
     [{ every: 5 }, /unknown field "every"/],
     [{ key: 'k', priority: 1 }, /cannot have a priority/],
     [{ channel: 'other' }, /exists for another channel/],
-    [{ channel: 'none' }, /has no queue/],
+    [{ schedule: 'new', channel: 'none' }, /has no queue/],
   ]
   for (const [more, why] of cases) assert.match(set(more).description, why)
   assert.equal(bench.call('schedule.delete', { schedule: 's', channel: 'other' }).code, 'not_found')

@@ -1,14 +1,16 @@
 /** `compasso schedule …` and `compasso schedules`. */
+
 import type { Command } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { ScheduleView } from '../../../services/queues/schedules/set.ts'
 import { secondsBetween, wholeBetween } from '../../cluster/numbers.ts'
 import { whyEmpty } from '../../cluster/rights.ts'
 import { request, withClient } from '../../cluster/session.ts'
-import { misuse } from '../../failure.ts'
+import { Failure, misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, printTable, say } from '../../terminal/output.ts'
 import { readPayload } from '../../terminal/payloads.ts'
 import { timeOf } from '../../terminal/reply.ts'
@@ -37,7 +39,7 @@ ${EXAMPLES}`
 export function addSchedules(program: Command): void {
   const schedule = program
     .command('schedule')
-    .description('Make, change or delete a schedule, which adds jobs at fixed times.')
+    .description('Make, change, pause or delete a schedule, which adds jobs at fixed times.')
     .addHelpText('after', EXAMPLES)
   const { least, most } = LIMITS.everyMs
   schedule
@@ -60,6 +62,17 @@ export function addSchedules(program: Command): void {
     .option(...JSON_OPTION)
     .addHelpText('after', SET_HELP)
     .action(set)
+  for (const [verb, paused] of [
+    ['pause', true],
+    ['resume', false],
+  ] as const)
+    schedule
+      .command(verb)
+      .description(paused ? 'Let a schedule add no jobs.' : 'Let a schedule add jobs again, from its next time on.')
+      .argument('<schedule>')
+      .option(...JSON_OPTION)
+      .addHelpText('after', `\nExamples:\n  ./compasso schedule ${verb} digest\n`)
+      .action((name: string, options: Options) => withClient((client) => setPaused(client, name, paused, options)))
   schedule
     .command('delete')
     .description('Delete a schedule. Its jobs stay.')
@@ -85,21 +98,36 @@ async function set(
   typed: string | undefined,
   { every, json, ...options }: SetOptions,
 ): Promise<void> {
-  if ((every === undefined) === (options.cron === undefined)) throw misuse('give either --cron or --every')
+  if ((every === undefined) === (options.cron === undefined))
+    throw misuse('give either --cron or --every; schedule pause and schedule resume need neither')
   const payload = readPayload(typed ?? 'null')
   const reply = await request('schedule.set', { schedule, channel, payload, every_ms: asMs(every), ...options })
   if (json === true) printJson(reply)
   else print(`schedule ${escapeControls(schedule)} is set`)
 }
 
-async function list(client: Client, { json }: Options): Promise<void> {
+async function setPaused(client: Client, name: string, paused: boolean, { json }: Options): Promise<void> {
+  const found = (await readSchedules(client)).find(({ schedule }) => schedule === name.normalize())
+  if (found === undefined)
+    throw new Failure(`there is no schedule ${quote(name)} — ${commandName()} schedules lists them`)
+  const { next: _, last: __, job: ___, ...settings } = found
+  const reply = await client.call('schedule.set', { ...settings, paused })
+  if (json === true) printJson(reply)
+  else print(`schedule ${escapeControls(name)} is ${paused ? 'paused' : 'running'}`)
+}
+
+async function readSchedules(client: Client): Promise<ScheduleView[]> {
   const schedules: ScheduleView[] = []
   for (let after: string | null = null; ; ) {
     const page: { schedules: ScheduleView[]; next: string | null } = await client.call('schedules', { after })
     schedules.push(...page.schedules)
     after = page.next
-    if (after === null) break
+    if (after === null) return schedules
   }
+}
+
+async function list(client: Client, { json }: Options): Promise<void> {
+  const schedules = await readSchedules(client)
   if (json === true) return printJson({ schedules })
   const none = `there are no schedules — ${commandName()} schedule set makes one`
   if (schedules.length === 0) return say(await whyEmpty(client, 'schedules', none))

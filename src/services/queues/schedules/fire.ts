@@ -32,8 +32,11 @@ function majorityFor(
   ranks: readonly number[],
 ): { time: number; first: number } | null {
   const found = [...readings].filter(([rank, reading]) => ranks.includes(rank) && isFor(schedule, reading))
-  const time = found.map(([, reading]) => reading.time).sort((a, b) => b - a)[ranks.length >> 1]
-  return time === undefined ? null : { time, first: found.sort(([, a], [, b]) => a.n - b.n)[0]![0] }
+  const majority = (ranks.length >> 1) + 1
+  if (found.length < majority) return null
+  const latestFirst = found.map(([, { time }]) => time).sort((a, b) => b - a)
+  const [first] = found.reduce((one, other) => (other[1].n < one[1].n ? other : one))
+  return { time: latestFirst[majority - 1]!, first }
 }
 
 /** The line names a channel so that it expires with that. */
@@ -65,7 +68,8 @@ export const fire = orderedService({
     const { channel, key, timing, json, n: follows, next: due } = schedule
     const head = { op: 'fire', now, schedule: name, channel, follows, due }
     // The server that has set it may have had a wrong clock. One that was behind gives one job too early.
-    if (due === UNPLACED) return { body: { ...head, next: nextTime(timing, Math.min(schedule.setAt, majority.time)) } }
+    const from = Math.max(schedule.last ?? 0, Math.min(schedule.setAt, majority.time))
+    if (due === UNPLACED) return { body: { ...head, next: nextTime(timing, from) } }
     const { missed, next } = timesAfter(timing, due!, majority.time)
     const priority = schedule.priority && hasRoomAhead(state) ? schedule.priority : undefined
     const meta = { schedule: name, due, missed }
@@ -74,20 +78,24 @@ export const fire = orderedService({
   },
 })
 
-export function applyFire({ n, body }: QueueEvent, { queues: { schedules } }: QueueState): ErrorCode | null {
+export function applyFire({ n, rank, body }: QueueEvent, { queues: { schedules } }: QueueState): ErrorCode | null {
   const schedule = schedules.byName.get(body.schedule as string)
   if (schedule === undefined || schedule.n !== body.follows) return 'already_exists'
-  const { next: due, last } = schedule
+  const { next: due } = schedule
   const { next } = body
   if (due === null || !(next === null || (isCount(next) && next > due))) return 'bad_request'
-  putSchedule(schedules, { ...schedule, n, next, last: due === UNPLACED ? last : due })
+  putSchedule(schedules, { ...schedule, n, next, ...(due !== UNPLACED && { last: due, job: null }) })
+  schedules.fired.set(rank, (schedules.fired.get(rank) ?? 0) + 1)
   return null
 }
 
-/** How long the other servers leave a `fire` to the first one, ms. */
+/** Each server leaves a `fire` to those before it, until they have fired nothing for this long each, ms. */
 const TURN_MS = 700
+const LONGEST_TURN_MS = 30_000
 /** The most schedules that one server fires at a time. */
 const AT_ONCE = 200
+/** Counting the times that an expression has missed takes long, so a schedule that is this late counts as many. */
+const LATE = { ms: 10_000, weight: 50 }
 
 export type FiringHost = {
   rank: number
@@ -105,27 +113,46 @@ export type FiringHost = {
 export function createFiring({ rank, schedules, ranks, ask }: FiringHost): (now: number, monotonic: number) => void {
   let isReading = false
   const firing = new Set<string>()
+  let weight = 0
   /** When this server first saw a majority for a schedule. Each change makes a new object. */
   const seenAt = new WeakMap<Schedule, number>()
+  /** When each rank's number of fires was last seen to change. */
+  const activity = new Map<number, { count: number; at: number }>()
+
+  const isOwnTurn = (schedule: Schedule, order: readonly number[], monotonic: number): boolean => {
+    if (!seenAt.has(schedule)) seenAt.set(schedule, monotonic)
+    const [since, before] = [seenAt.get(schedule)!, order.slice(0, order.indexOf(rank))]
+    const quietSince = Math.max(since, ...before.map((other) => activity.get(other)?.at ?? since))
+    return monotonic - quietSince >= TURN_MS * before.length || monotonic - since >= LONGEST_TURN_MS
+  }
+  const readOwnClock = ({ channel }: Schedule): void => {
+    isReading = true
+    ask(readClock.name, { channel }, () => {
+      isReading = false
+    })
+  }
+  const fireOne = ({ name, timing, next }: Schedule, counted: readonly number[], now: number): void => {
+    const own = 'cron' in timing && next !== UNPLACED && now - next! > LATE.ms ? LATE.weight : 1
+    firing.add(name)
+    weight += own
+    ask(fire.name, { schedule: name, ranks: counted }, () => {
+      firing.delete(name)
+      weight -= own
+    })
+  }
   return (now, monotonic) => {
     const all = schedules()
     if ((all.coming.first?.next ?? Number.POSITIVE_INFINITY) > now) return
+    for (const [other, count] of all.fired)
+      if (activity.get(other)?.count !== count) activity.set(other, { count, at: monotonic })
     const counted = ranks()
     all.coming.upTo(now, (schedule) => {
-      if (firing.size >= AT_ONCE || firing.has(schedule.name)) return
+      if (weight >= AT_ONCE || firing.has(schedule.name)) return
       const majority = majorityFor(all, schedule, counted)
       if (majority === null) {
-        if (isReading || isFor(schedule, all.readings.get(rank))) return
-        isReading = true
-        ask(readClock.name, { channel: schedule.channel }, () => {
-          isReading = false
-        })
-        return
-      }
-      if (!seenAt.has(schedule)) seenAt.set(schedule, monotonic)
-      if (majority.first !== rank && monotonic - seenAt.get(schedule)! < TURN_MS) return
-      firing.add(schedule.name)
-      ask(fire.name, { schedule: schedule.name, ranks: counted }, () => firing.delete(schedule.name))
+        if (!isReading && !isFor(schedule, all.readings.get(rank))) readOwnClock(schedule)
+      } else if (isOwnTurn(schedule, [...new Set([majority.first, ...counted, rank])], monotonic))
+        fireOne(schedule, counted, now)
     })
   }
 }

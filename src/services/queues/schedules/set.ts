@@ -13,8 +13,8 @@ import { checkChain } from '../chain.ts'
 import { flag } from '../fields.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { channelField, job } from '../message.ts'
-import type { QueueEvent, QueueState } from '../types.ts'
-import { type Plan, putSchedule, removeSchedule, type Schedule, type Schedules, UNPLACED } from './state.ts'
+import type { QueueEvent, QueueState, Queues } from '../types.ts'
+import { type Plan, putSchedule, removeSchedule, type Schedule, UNPLACED } from './state.ts'
 import { whyNoTimes } from './times.ts'
 
 const { schedules: MOST, scheduleBytes, everyMs } = LIMITS
@@ -60,11 +60,12 @@ function planOf(line: z.output<typeof lineSchema>, old: Schedule | undefined): P
 const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b)
 
 function check(
-  { byName, size }: Schedules,
+  { channels, schedules: { byName, size } }: Queues,
   name: string,
   { channel, json }: Pick<Plan, 'channel' | 'json'>,
 ): ErrorCode | null {
   const old = byName.get(name)
+  if (old === undefined && !channels.has(channel)) return 'not_found'
   if (old !== undefined && old.channel !== channel) return 'already_exists'
   const isTooMuch =
     (old === undefined && byName.size >= MOST) || size - (old?.json.length ?? 0) + json.length > scheduleBytes
@@ -96,9 +97,7 @@ export const setSchedule = orderedService({
     const why = request.cron == null ? null : whyNoTimes(request.cron, request.timezone ?? 'UTC', now)
     if (why !== null) return { refusal: refuse('bad_request', why) }
     const json = payload.text
-    const code = state.queues.channels.has(channel)
-      ? check(state.queues.schedules, schedule, { channel, json })
-      : 'not_found'
+    const code = check(state.queues, schedule, { channel, json })
     if (code !== null)
       return { refusal: refuse(code, describe(code, request), code === 'not_found' ? 'unknown_queue' : undefined) }
     const named = Object.entries(given).filter(([, value]) => value != null)
@@ -117,7 +116,7 @@ export function applySchedule({ n, now, body }: QueueEvent, { queues }: QueueSta
   const { schedules } = queues
   const old = schedules.byName.get(line.schedule)
   const plan = planOf(line, old)
-  const code = queues.channels.has(plan.channel) ? check(schedules, line.schedule, plan) : 'not_found'
+  const code = check(queues, line.schedule, plan)
   if (code !== null) return code
   const goesOn = old !== undefined && isSame(old.timing, plan.timing) && old.paused === plan.paused
   const isUnchanged = goesOn && old.json === plan.json && old.key === plan.key && old.priority === plan.priority

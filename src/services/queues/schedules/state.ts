@@ -32,6 +32,8 @@ export type Schedules = {
   size: number
   /** The last of each rank. */
   readings: Map<number, Reading>
+  /** How often each rank has fired since this state was loaded. No event or snapshot has it. */
+  fired: Map<number, number>
 }
 
 export const createSchedules = (): Schedules => ({
@@ -39,6 +41,7 @@ export const createSchedules = (): Schedules => ({
   coming: new Heap((schedule: Schedule) => schedule.next!),
   size: 0,
   readings: new Map(),
+  fired: new Map(),
 })
 
 const isComing = ({ paused, next }: Schedule): boolean => !paused && next !== null
