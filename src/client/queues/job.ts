@@ -44,7 +44,10 @@ export class Unstorable extends CallError {
   }
 }
 
-/** `bytes` estimates what the outcome adds to the lines of a `queue.finish`. */
+/**
+ * `bytes` estimates what the outcome adds to the lines of a `queue.finish`.
+ * @internal
+ */
 export type Outcome = { job: Attempt; bytes: number } & (
   | { kind: 'done'; result: unknown; send: readonly Data[] }
   | { kind: 'failed'; error: string; final?: true | undefined; delayMs?: number | undefined }
@@ -56,12 +59,16 @@ const ENTRY_BYTES = 32
 const LINE_BYTES = 256
 const NONE: readonly Data[] = []
 
+/** @internal */
 export type AttemptHost = {
   report(n: number, value: unknown): void
   step(parent: Job, step: Step): Promise<unknown>
 }
 
-/** Signal and follow-ups are made when a handler asks for them, because they cost more than all the rest. */
+/**
+ * Signal and follow-ups are made when a handler asks for them, because they cost more than all the rest.
+ * @internal
+ */
 export class Attempt implements Job {
   readonly n: number
   readonly id: string

@@ -109,7 +109,10 @@ export const setSchedule = orderedService({
   describe,
 })
 
-/** Only other times, or the end of a pause, begin anew. So a program can set its schedules at every start. */
+/**
+ * Only other times, or the end of a pause, begin anew. So a program can set its schedules at every start.
+ * @internal
+ */
 export function applySchedule({ n, now, body }: QueueEvent, { queues }: QueueState): ErrorCode | null {
   const { data: line } = lineSchema.safeParse(body)
   if (line === undefined) return 'bad_request'
@@ -162,6 +165,7 @@ function channelToDelete(
   return channel == null ? (findSchedule(state, schedule)?.channel ?? schedule) : channelOf(state, channel)
 }
 
+/** @internal */
 export function applyUnschedule({ body }: QueueEvent, { queues: { schedules } }: QueueState): ErrorCode | null {
   const found = schedules.byName.get(body.schedule as string)
   if (found === undefined || found.channel !== body.channel) return 'not_found'
