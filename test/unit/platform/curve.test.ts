@@ -229,7 +229,8 @@ test('a subscriber whose key was refused reports it, and tries again', async (t)
   client.subscribe('samba')
   socket.receiveTimeout = 30_000
   while (!String(await socket.receive()).endsWith('samba')) {}
-  assert.equal(warnings[0], 'a proxy refused the key')
+  // The client first asks whether its key is limited, and no broker answers here.
+  await waitFor(() => warnings.includes('a proxy refused the key'), 'the warning')
 })
 
 test('a gate whose check fails stays closed', async (t) => {
