@@ -1,4 +1,5 @@
 /** Servers whose direct links are cut go on through the proxy. */
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,6 +13,7 @@ import { between, type Direction } from '../../support/hostile/network.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { startTrial } from '../../support/hostile/trial.ts'
 import { ask } from '../../support/keys.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 type Heard = { topic: string; body: Buffer }
 
@@ -48,7 +50,9 @@ const DIRECT = '||'
 const ALL_ROUTED = '2,3|1,3|1,2'
 const isRouted = ({ topic }: Heard): boolean => topic.startsWith('replica/to/')
 
-test('servers go on through the proxy while their links are cut', { skip: isMissing('proc') }, async (t) => {
+test('servers go on through the proxy while their links are cut', {
+  skip: leftToSoak || isMissing('proc'),
+}, async (t) => {
   const { hostile, load, finish } = await startTrial(t, { network: true })
   const { cluster, network, servers } = hostile
   const views = (): number => cluster.records().filter(({ msg }) => msg === 'new view').length

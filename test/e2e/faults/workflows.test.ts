@@ -11,13 +11,13 @@ import { isMissing } from '../../support/hostile/tools.ts'
 import { SERVERS } from '../../support/operator.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
-const FAULTS_MS = leftToSoak ? 12_000 : 300_000
-const WORKFLOWS = leftToSoak ? 100 : 1000
+const FAULTS_MS = 300_000
+const WORKFLOWS = 1000
 const PATIENT = { deadlineMs: 120_000 }
 const HOUR_S = 3600
 
 test('each time of a schedule is one job or is missed, through kills and wrong clocks', {
-  skip: isMissing('faketime'),
+  skip: leftToSoak || isMissing('faketime'),
 }, async (t) => {
   const hostile = await startHostile({ clocks: true })
   t.after(() => hostile.stop())
@@ -59,7 +59,9 @@ test('each time of a schedule is one job or is missed, through kills and wrong c
   )
 })
 
-test('workflows end with the right results while their workers are killed, and each step is one job', async (t) => {
+test('workflows end with the right results while their workers are killed, and each step is one job', {
+  skip: leftToSoak,
+}, async (t) => {
   const cluster = await startCluster()
   t.after(() => cluster.stop())
   await cluster.ready

@@ -3,8 +3,9 @@ import { test } from 'node:test'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { runOnHosts } from '../../support/hosts.ts'
 import { lacksCommit, RELEASE } from '../../support/old-build.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
-const skip = isMissing('namespaces', 'disks') || lacksCommit(RELEASE)
+const skip = leftToSoak || isMissing('namespaces', 'disks') || lacksCommit(RELEASE)
 
 test('a change of keys reaches all hosts, and no older release grants more than a key has', { skip }, (t) =>
   runOnHosts(t, 'key-hosts-main.js'),
