@@ -17,6 +17,17 @@ function plant(folder: string, files: readonly string[]): void {
   }
 }
 
+/** A running process may write a file into a folder that has just been emptied. Then the deletion must begin again. */
+function isDeleted(folder: string): boolean {
+  try {
+    rmSync(folder, { recursive: true })
+    return true
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOTEMPTY') return false
+    throw error
+  }
+}
+
 test('reset on the data of a cluster', async (t) => {
   const dataDir = temporaryFolder(t)
   const env = { DATA_DIR: dataDir }
@@ -89,7 +100,7 @@ test('reset on the data of a cluster', async (t) => {
   })
 
   await t.test('ref reports that the folder was deleted while the cluster runs', async () => {
-    rmSync(dataDir, { recursive: true, maxRetries: 5 })
+    await waitFor(() => isDeleted(dataDir), 'the folder to be deleted')
     await waitFor(() => cluster.log().includes('the data folder was deleted: stop the cluster'), 'the sentence')
     await cluster.killAll()
   })
