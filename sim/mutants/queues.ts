@@ -203,6 +203,13 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     ...URGENT,
   },
   {
+    name: 'queues: a lease without a time limit stores one',
+    file: 'services/queues/snapshot.js',
+    find: 'Number.isFinite(deadline) ? [n, until, worker, deadline]',
+    replace: 'true ? [n, until, worker, Math.min(deadline, Number.MAX_VALUE)]',
+    ...CALM,
+  },
+  {
     name: 'queues: every server that tries fires a schedule',
     file: 'services/queues/schedules/fire.js',
     find: " || schedule.n !== body.follows)\n        return 'already_exists';",

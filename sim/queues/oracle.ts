@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { DUPLICATE, type ParsedLine, REFUSALS } from '../../src/core/records/lines.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
+import { LEVELS } from '../../src/protocol/levels.ts'
 import { hasErased } from '../../src/services/queues/erased.ts'
 import { heldBy } from '../../src/services/queues/jobs.ts'
 import { DEAD, type Queue, type Queues } from '../../src/services/queues/types.ts'
@@ -10,8 +11,12 @@ import type { Cluster } from '../cluster/types.ts'
 import { countFault } from '../world.ts'
 import type { Call } from './callers.ts'
 import { type Handed, type Judge, Ledger } from './ledger.ts'
+import { findUnreleased } from './released.ts'
 import { ScheduleLedger } from './schedules.ts'
 import { createWitness, type Witness } from './witness.ts'
+
+/** The state's bytes are checked at every so many positions. */
+const BYTES_EVERY = 13
 
 export class Oracle {
   position = 0
@@ -24,6 +29,7 @@ export class Oracle {
   readonly owed = new Map<string, Data[]>()
   readonly schedule: ScheduleLedger
   readonly #leastQuorum: number
+  readonly #hasPriorities: boolean
   readonly #dedupes: string[] = []
   readonly #witness: Witness
   readonly #judge: Judge
@@ -46,6 +52,7 @@ export class Oracle {
     this.schedule = new ScheduleLedger(this.#judge)
     // Servers may be taken away, down to one.
     this.#leastQuorum = world.weather.scaling > 0 ? 1 : 2
+    this.#hasPriorities = world.weather.priorities
     this.#lines = check.lines
     this.#calls = calls
   }
@@ -69,7 +76,15 @@ export class Oracle {
       if (line.skipped !== null) this.#skipped(line)
       else if (line.log === 'publications') this.#published(line)
       else if (line.log === 'queues') this.#changed(line)
+      if (line.n % BYTES_EVERY === 0) this.#checkBytes()
     }
+  }
+
+  /** Only weather with priorities has events that earlier releases do not know, and only from their level on. */
+  #checkBytes(): void {
+    if (this.#hasPriorities && this.level >= LEVELS.fullJobs) return
+    const part = findUnreleased(this.queues)
+    if (part !== null) this.#judge.fail(`Q17: earlier releases would write ${part} otherwise`)
   }
 
   #ledgersOf(channel: unknown): Ledger[] {
