@@ -35,7 +35,8 @@ export async function readAudit(config: Config): Promise<AuditCounts | null> {
 
 /** One line, or none if nothing has happened. */
 export function describeAudit(counts: AuditCounts | null): string[] {
-  if (counts === null) return ['security events: unknown, because the console gave no counts in time']
+  if (counts === null)
+    return ['security events: unknown; the console gave no counts in time, or needs ACCESS=keys here']
   const parts = EVENTS.filter((event) => counts[event] > 0).map((event) => `${WORDS[event]} ${counts[event]}`)
   return parts.length === 0 ? [] : [`security: ${parts.join(', ')}`]
 }
