@@ -26,7 +26,7 @@ export function allowance(queue: Queue, now: number): number {
   return rate === undefined ? places : Math.min(places, rate.max - countOf(inWindow(queue, rate.per_ms, now).takes))
 }
 
-/** From when on a `take` may get a job, unless a lease ends before; 0 for now. */
+/** The earliest time at which a `take` may get a job: 0 if it may now, and infinity if a lease must end first. */
 export function nextAllowed(queue: Queue, now: number): number {
   const { rate, concurrency = Number.POSITIVE_INFINITY } = queue.settings
   if (queue.leased >= concurrency) return Number.POSITIVE_INFINITY

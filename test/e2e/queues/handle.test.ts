@@ -63,7 +63,7 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     await heard.ready
     work(t, emails, (job) => {
       job.sendTo(bills, job.n, { dedupe: 'the only bill' })
-      // @ts-expect-error
+      // @ts-expect-error: the payload has the wrong type
       void (() => job.sendTo(bills, 'text'))
       return `${job.payload.to} ${job.priority} ${JSON.stringify(job.meta)}`
     })
@@ -80,18 +80,18 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     assert.equal(await (await emails.add({ to: 'eva' })).result(), 'eva 0 undefined')
     assert.deepEqual((await client.call('history', { channel: 'emails' })).items[0]!.meta, meta)
     assert.equal((await client.call('history', { channel: 'bills' })).items.length, 1)
-    // @ts-expect-error
+    // @ts-expect-error: the payload has a misspelt field
     void (() => emails.add({ too: 'ana' }))
-    // @ts-expect-error
+    // @ts-expect-error: the option is delayMs
     await assert.rejects(emails.add({ to: 'ana' }, { delay: 5 }), /no option "delay"/)
-    // @ts-expect-error
+    // @ts-expect-error: the option is perMs
     await assert.rejects(emails.set({ rate: { max: 1, per_ms: 1 } }), /no option "per_ms"/)
     const error = await client
       .queue('missing')
       .add(1)
       .catch((thrown: unknown) => thrown)
     assert.ok(isQueueError(error))
-    // @ts-expect-error
+    // @ts-expect-error: the code is misspelt
     assert.ok(error.code !== 'not_fond' && error.code === 'not_found')
   })
 
