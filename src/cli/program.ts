@@ -84,7 +84,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
   ],
   'Queues:': [
     {
-      names: ['queues', 'queue', 'enqueue', 'work', 'job', 'schedules', 'schedule'],
+      names: ['queues', 'queue', 'enqueue', 'work', 'progress', 'step', 'job', 'schedules', 'schedule'],
       load: async () => (await import('./commands/queues/queues.ts')).addQueues,
     },
   ],

@@ -24,7 +24,12 @@ function dedupeOf(parent: number, queue: string, name: string): string {
 }
 
 /** @param ownQueue that of the parent */
-export async function runStep(call: Requests['call'], ownQueue: string, parent: Job, step: Step): Promise<unknown> {
+export async function runStep(
+  call: Requests['call'],
+  ownQueue: string,
+  parent: Pick<Job, 'n' | 'channel'>,
+  step: Step,
+): Promise<unknown> {
   const { name, queue, payload, options, signal } = step
   if (typeof name !== 'string' || typeof queue !== 'string')
     throw new TypeError("step needs a name and a queue, as in job.step('resize', client.queue('photos'), payload)")

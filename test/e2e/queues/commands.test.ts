@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso, startCommand } from '../../support/command.ts'
+import { compasso, PROGRAM, startCommand } from '../../support/command.ts'
 import { untilDoctorFinds } from '../../support/operator.ts'
 
 let cluster: Cluster
@@ -79,6 +79,36 @@ test('a command does not run again because its output cannot be stored', async (
   assert.doesNotMatch(worker.errors(), /attempt 2/)
 })
 
+test('--together adds all jobs or none', async () => {
+  await done('queue set whole --limit 3')
+  const inputs = { '1\n2\nthree\n': /line 3/, '1\n2\n3\n4\n': /full/, ['1\n'.repeat(1001)]: /at most 1000/ }
+  for (const [input, cause] of Object.entries(inputs)) {
+    const { out, errors } = await compasso(['enqueue', 'whole', '--together'], env, input)
+    assert.deepEqual([out, cause.test(errors)], ['', true], errors)
+  }
+  const numbers = (await done('enqueue whole --together', '\ufeff21.0\r\n"b"\r\n')).split('\n')
+  const listed = await done('history whole --json')
+  assert.deepEqual(
+    JSON.parse(listed).items.map(({ n }: { n: number }) => String(n)),
+    numbers,
+  )
+  assert.match(listed, /"payload": ?21\.0/)
+})
+
+test("a command gets its job's meta, reports progress, and does not repeat a step in its next attempt", async (t) => {
+  for (const queue of ['parents', 'children']) await done(`queue set ${queue} --backoff 0`)
+  const script = `got=$("$@" step first children -) || exit 65
+    [ $COMPASSO_ATTEMPT != 1 ] || exit 1
+    "$@" progress '{"of": 2}' && "$@" job parents $COMPASSO_JOB >&2 && echo "[$got,$COMPASSO_META]"`
+  const parent = startCommand(['work', 'parents', '--', 'sh', '-c', script, 'sh', process.execPath, PROGRAM], env)
+  const child = startCommand(['work', 'children', '--', 'cat'], env)
+  for (const worker of [parent, child]) t.after(() => worker.child.kill('SIGKILL'))
+  assert.equal(await done('enqueue parents 21.0 --meta {"trace":"4bf9"} --wait'), '[21.0,{"trace":"4bf9"}]')
+  await parent.printed('progress: {"of":2}')
+  assert.match(parent.errors(), /attempt 2/)
+  assert.equal(JSON.parse(await done('history children --json')).items.length, 1)
+})
+
 test('a mistake is explained', async () => {
   const cases: [string, number, RegExp][] = [
     ['work nothing -- cat', 1, /no queue "nothing".* queue set NAME/],
@@ -87,6 +117,7 @@ test('a mistake is explained', async () => {
     ['enqueue emails 1 --due tomorrow', 2, /must be a time such as/],
     ['queue retry emails', 2, /either the numbers of jobs or --dead/],
     ['enqueue chatty 1', 1, /reads channel "talk"/],
+    ['progress 40', 2, /only in a command that .* work runs/],
     ['job emails 1', 1, /has no job 1/],
   ]
   for (const [words, code, cause] of cases) {

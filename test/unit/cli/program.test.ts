@@ -31,6 +31,8 @@ const NO_JSON = new Set([
   'menu',
   'serve',
   'work',
+  'progress',
+  'step',
   'queue',
   'schedule',
   'queue delete',

@@ -1,6 +1,6 @@
 /** `compasso enqueue`: adds a job, or one for each JSON value on standard input. */
 
-import { type Command, InvalidArgumentError } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
 import { type Data, isMap, parseJson } from '../../../protocol/envelope.ts'
@@ -24,6 +24,7 @@ type Options = {
   dedupe?: string
   priority?: number
   meta?: Data
+  together?: true
   wait?: true
   id?: string
   deadline?: number
@@ -39,6 +40,7 @@ Examples:
   ./compasso enqueue emails '"hello"' --wait
   ./compasso enqueue emails '{"to": "rui"}' --key customer-42 --delay 60 --dedupe receipt-1001
   ./compasso enqueue emails < jobs.jsonl
+  ./compasso enqueue transfers --together < jobs.jsonl
 `
 
 export function addEnqueue(program: Command): void {
@@ -57,6 +59,7 @@ export function addEnqueue(program: Command): void {
     .option('--dedupe <name>', 'refuse the job if the channel has one with this name')
     .option('--priority <0-255>', 'a job with a higher one is handed out first', wholeBetween(0, LIMITS.priority))
     .option('--meta <json>', 'a JSON object to store beside the payload', readMeta)
+    .addOption(new Option('--together', `add all jobs or none; at most ${LIMITS.leaseJobs}`).conflicts('dedupe'))
     .option('--wait', 'wait until the job is done, and print its result')
     .option(...ID_OPTION)
     .option(...DEADLINE_OPTION)
@@ -80,7 +83,7 @@ function readMeta(text: string): Data {
 }
 
 async function enqueue(channel: string, typed: string | undefined, options: Options): Promise<void> {
-  const { key, delay, due, dedupe, priority, meta, wait, id = newId(), deadline, json } = options
+  const { key, delay, due, dedupe, priority, meta, together, wait, id = newId(), deadline, json } = options
   const isTyped = typed !== undefined && typed !== '-'
   const none = misuse('there is no payload — give one, or JSON on standard input')
   if (!isTyped && process.stdin.isTTY) throw none
@@ -88,14 +91,23 @@ async function enqueue(channel: string, typed: string | undefined, options: Opti
   await withClient(async (client) => {
     const queue = wait === true ? await queueOf(client, channel) : ''
     const numbers: number[] = []
-    try {
-      for await (const payload of payloads) {
-        const data = { channel, payload, key, delay_ms: asMs(delay), due, dedupe, priority, meta }
-        const call = { id: numbers.length === 0 ? id : `${id}#${numbers.length + 1}`, deadlineMs: inMs(deadline) }
-        const { n } = await client.call('enqueue', data, call)
+    const send = async (data: Data): Promise<void> => {
+      const call = { id: numbers.length === 0 ? id : `${id}#${numbers.length + 1}`, deadlineMs: inMs(deadline) }
+      const reply = await client.call('enqueue', { channel, ...data }, call)
+      for (const n of reply.ns ?? [reply.n]) {
         numbers.push(n)
         if (wait !== true) print(json === true ? JSON.stringify({ n }) : String(n))
       }
+    }
+    try {
+      const jobs: Data[] = []
+      for await (const payload of payloads) {
+        const job = { payload, key, delay_ms: asMs(delay), due, dedupe, priority, meta }
+        if (!together) await send(job)
+        else if (jobs.push(job) > LIMITS.leaseJobs)
+          throw misuse(`--together takes at most ${LIMITS.leaseJobs} jobs, so none was added`)
+      }
+      if (jobs.length > 0) await send({ jobs })
     } catch (error) {
       if (numbers.length > 0) say(`stopped at job ${numbers.length + 1} of the input; those before it are in the queue`)
       throw error instanceof CallError && error.retriable ? undecided(error, 'the job may still appear', id) : error

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { addEnqueue } from './enqueue.ts'
+import { addInJob } from './in-job.ts'
 import { addJob } from './job.ts'
 import { addList } from './list.ts'
 import { addQueue } from './queue.ts'
@@ -9,5 +10,5 @@ import { addSchedules } from './schedule.ts'
 import { addWork } from './work.ts'
 
 export function addQueues(program: Command): void {
-  for (const add of [addList, addQueue, addEnqueue, addWork, addJob, addSchedules]) add(program)
+  for (const add of [addList, addQueue, addEnqueue, addWork, addInJob, addJob, addSchedules]) add(program)
 }

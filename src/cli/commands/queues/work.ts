@@ -15,6 +15,7 @@ import { wholeBetween } from '../../cluster/numbers.ts'
 import { mayRead, ownRights } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { say } from '../../terminal/output.ts'
+import { environmentOf } from './in-job.ts'
 
 type Options = { concurrency: number; name?: string; send?: string }
 
@@ -22,10 +23,11 @@ type Options = { concurrency: number; name?: string; send?: string }
 const FINAL = 65
 
 const HELP = `
-The command gets the job's payload as one line of JSON on its standard input, and COMPASSO_JOB, COMPASSO_ATTEMPT,
-COMPASSO_ID, COMPASSO_KEY and COMPASSO_LEASE in its environment. Its standard output is stored as the result.
+The command gets the job's payload as one line of JSON on its standard input, and COMPASSO_QUEUE, COMPASSO_CHANNEL,
+COMPASSO_JOB, COMPASSO_ATTEMPT, COMPASSO_ID, COMPASSO_KEY, COMPASSO_LEASE and COMPASSO_META in its environment.
+Its standard output is stored as the result. It may use the commands "progress" and "step".
 If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once.
-It may take as long as it needs, but is ended if the worker dies or loses the job.
+It is ended at the queue's time limit, and if the worker dies or loses the job.
 After Ctrl-C, running jobs are finished; a second Ctrl-C gives them back.
 Start it several times, on any machine, to share the load. See docs/queues.md.
 
@@ -59,7 +61,7 @@ async function work(queue: string, command: string[], { concurrency, name, send 
     if (rights !== null) await checkRightToSend(client, queue, send)
   })
   const handle = async (job: Job): Promise<unknown> => {
-    const result = await run(runner, job)
+    const result = await run(runner, queue, job)
     if (send !== undefined && result !== undefined) job.send(send, result, { key: job.key })
     say(`job ${job.n} has ended well`)
     return result
@@ -86,17 +88,9 @@ async function checkRightToSend(client: Client, queue: string, channel: string):
   })
 }
 
-async function run(
-  runner: Runner,
-  { n, id, attempt, key = '', lease, payload, message, signal }: Job,
-): Promise<unknown> {
-  const env = {
-    COMPASSO_JOB: String(n),
-    COMPASSO_ATTEMPT: String(attempt),
-    COMPASSO_ID: id,
-    COMPASSO_KEY: key,
-    COMPASSO_LEASE: String(lease),
-  }
+async function run(runner: Runner, queue: string, job: Job): Promise<unknown> {
+  const { n, attempt, payload, message, signal } = job
+  const env = environmentOf(queue, job)
   const onStart = (): void => say(`job ${n} begins${attempt > 1 ? `, attempt ${attempt}` : ''}`)
   const warn = (text: string): void => say(`job ${n}: ${text}`)
   try {
