@@ -18,6 +18,8 @@ import type { Outlet } from './traffic.ts'
 import { Turns } from './turns.ts'
 
 export type BackEnd = Outlet & {
+  /** The address with the actual port. */
+  readonly endpoint: string
   /** Removes given-up requests from the queue. */
   forgetDone(): void
   /** The numbers of the workers that stand still (stall.ts). None while there is a queue: nobody could take over. */
@@ -118,7 +120,7 @@ export async function createBackEnd({
     while (taken < waiting.length && (waiting[taken]!.done || give(waiting[taken]!))) taken++
     if (taken > 0) waiting = waiting.slice(taken)
   }
-  const { close } = await listen(url, {
+  const { endpoint, close } = await listen(url, {
     kind: 'DEALER',
     gate,
     log,
@@ -161,6 +163,7 @@ export async function createBackEnd({
   }, GIVE_UP_MS)
   return {
     name,
+    endpoint,
     get workers() {
       return workers.length
     },

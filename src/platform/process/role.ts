@@ -48,7 +48,7 @@ export type RoleContext = {
  * Runs a role until SIGTERM, SIGINT or the end of the process that started it, then exits with code 0. An error ends
  * the process with one line in the log output and exit code 1.
  */
-export function runRole(role: Role, start: (context: RoleContext) => Promise<void>): void {
+export function runRole(role: Role, start: (context: RoleContext) => Promise<unknown>): void {
   tuneV8()
   let config: Config
   try {

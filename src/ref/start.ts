@@ -1,0 +1,90 @@
+/**
+ * Starts ref, which assigns ranks, receives heartbeats and issues views. Its state is on disk before anybody is told
+ * what follows from it.
+ */
+
+import { join } from 'node:path'
+import { pauseOf } from '../core/ref/ref.ts'
+import { createRefState } from '../core/ref/state.ts'
+import { createTicker } from '../platform/base/ticker.ts'
+import { measure } from '../platform/metrics/measure.ts'
+import { clusterGate } from '../platform/net/gates.ts'
+import { createFront } from '../platform/net/zmtp/front.ts'
+import { createPortLog } from '../platform/net/zmtp/port-log.ts'
+import { isLoopback } from '../platform/process/open-ports.ts'
+import type { RoleContext } from '../platform/process/role.ts'
+import { applyDataMode } from '../store/directory/data-mode.ts'
+import { serversIn } from '../store/files/folder.ts'
+import { takeDirectory } from './directory.ts'
+import { Ref } from './ref.ts'
+import { loadState, saveState, stateFile } from './state-file.ts'
+
+/** The time allowed for sending the last answers. */
+const LINGER_MS = 500
+
+/** @returns the endpoint that it has bound */
+export async function startRef(context: RoleContext): Promise<string> {
+  const { config, logger, clusterKey, audit, onStop, setHealth, setClock } = context
+  const directory = join(config.dataDir, 'ref')
+  const lock = await takeDirectory(directory, logger)
+  onStop(() => lock.release())
+  // ref includes the servers' directories, because some may belong to servers that no longer run.
+  for (const name of ['ref', ...(await serversIn(config.dataDir))])
+    applyDataMode(join(config.dataDir, name), config, logger)
+  const path = stateFile(directory)
+  const persisted = loadState(path)
+  const state = createRefState(persisted, config.replicas, performance.now())
+  const ref = new Ref({
+    state,
+    logger,
+    audit,
+    keysDir: isLoopback(config.bindHost) ? config.keysDir : null,
+    persist: (now) => saveState(path, now),
+    send: (frames) => front.send(frames),
+  })
+  setClock(() => ref.clock)
+  measure(() => ({
+    view: state.view?.number,
+    view_members: state.view?.members.length,
+    quorum: state.view?.quorum,
+    member: Object.fromEntries(
+      state.ranks.map((rank) => [`server-${rank}`, state.view?.members.some((member) => member.rank === rank) ? 1 : 0]),
+    ),
+  }))
+  const ticker = createTicker(
+    () => pauseOf(state),
+    () => {
+      ref.tick(performance.now())
+      setHealth(true, { view: state.view?.number ?? null, servers: state.servers.size })
+      ticker.update()
+    },
+  )
+  let isAnswering = false
+  const front = await createFront({
+    url: `tcp://${config.bindHost}:${config.refPort}`,
+    // Course servers (◆) have no key. requests.ts limits what they can ask.
+    gate: { ...clusterGate({ clusterKey, audit }, 'ref'), hasGuests: config.access !== 'keys' },
+    log: createPortLog(logger, 'the port of ref'),
+    onMessage(frames, hasKey) {
+      ref.receive(frames, performance.now(), hasKey)
+      if (isAnswering) return
+      isAnswering = true
+      setImmediate(() => {
+        isAnswering = false
+        ref.flush()
+        ticker.update()
+      })
+    },
+    // A dropped answer needs no action: the servers ask again every second.
+    onDrop() {},
+  })
+  logger.tell('info', 'taking heartbeats', { endpoint: front.endpoint, state: path, view: state.view?.number ?? 0 })
+  ticker.update()
+  setHealth(true)
+  onStop(() => {
+    ticker.stop()
+    ref.flush()
+    return front.close(LINGER_MS)
+  })
+  return front.endpoint
+}
