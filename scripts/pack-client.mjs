@@ -48,7 +48,7 @@ function manifestFor(imports) {
     license,
     type,
     engines,
-    exports,
+    exports: { '.': exports['.'], './package.json': exports['./package.json'] },
     dependencies: Object.fromEntries(imported.map((name) => [name, dependencies[name]])),
     peerDependencies: OPTIONAL_PEERS,
     peerDependenciesMeta: Object.fromEntries(Object.keys(OPTIONAL_PEERS).map((name) => [name, { optional: true }])),

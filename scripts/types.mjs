@@ -1,6 +1,6 @@
 /**
- * Writes the type declarations of a package: those of the client, and all that they refer to. As a program, it writes
- * them into this checkout, which is part of `npm pack`.
+ * Writes the type declarations of a package: those of its entries, and all that they refer to. As a program, it writes
+ * those of `compasso-cluster` into this checkout, which is part of `npm pack`.
  */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -8,8 +8,9 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { filesBelow, root } from './setup.mjs'
 
-/** The library's module, without an ending. */
-const ENTRY = 'src/client/client'
+/** The modules that users import, without an ending. Only `compasso-cluster` has the second. */
+const LIBRARY = 'src/client/client'
+const TESTING = 'src/testing/testing'
 /** A module in `from '…'`, `import '…'` or `import('…')`. */
 const IMPORT = /(\bfrom\s*|\bimport\s*\(?\s*)(['"])([\w@./-]+)\2/g
 const ENDING = /\.[jt]s$/
@@ -18,22 +19,24 @@ const SOURCE_MAP = /^\/\/# sourceMappingURL=.*/m
 
 /**
  * @param {string} folder the folder of the package
+ * @param {string[]} entries
  * @returns {string[]} what the declarations import from other packages
  */
-export function writeDeclarations(folder) {
+export function writeDeclarations(folder, entries = [LIBRARY]) {
   // Below the checkout, where the compiler finds node_modules.
   const made = mkdtempSync(join(root, 'dist', '.types-'))
   process.once('exit', () => rmSync(made, { recursive: true, force: true }))
-  declare(made)
+  declare(made, entries)
   for (const old of filesBelow(join(folder, 'dist', 'src'), '.d.ts')) rmSync(old)
-  return copyLibrary(made, join(folder, 'dist'), '.d.ts')
+  return copyLibrary(made, join(folder, 'dist'), '.d.ts', entries)
 }
 
 /**
- * Generates declarations for the entry file and everything that it imports, needed or not.
+ * Generates declarations for the entries and everything that they import, needed or not.
  * @param {string} folder
+ * @param {string[]} entries
  */
-function declare(folder) {
+function declare(folder, entries) {
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
   const project = join(folder, 'tsconfig.json')
   const compilerOptions = {
@@ -47,22 +50,23 @@ function declare(folder) {
     rootDir: root,
     outDir: folder,
   }
-  const files = [join(root, `${ENTRY}.ts`)]
+  const files = entries.map((entry) => join(root, `${entry}.ts`))
   writeFileSync(project, JSON.stringify({ extends: join(root, 'tsconfig.json'), compilerOptions, files, include: [] }))
   const done = spawnSync(process.execPath, [compiler, '-p', project], { cwd: root, stdio: ['ignore', 2, 2] })
   if (done.status !== 0) process.exit(1)
 }
 
 /**
- * Copies the entry file and all files that it reaches. Imports are renamed to .js, which every version of TypeScript
+ * Copies the entries and all files that they reach. Imports are renamed to .js, which every version of TypeScript
  * resolves.
  * @param {string} source the compiler's output folder
  * @param {string} target
  * @param {'.js' | '.d.ts'} ending
+ * @param {string[]} entries
  * @returns {string[]} what the files import from other packages
  */
-export function copyLibrary(source, target, ending) {
-  const reached = new Set([join(ENTRY)])
+export function copyLibrary(source, target, ending, entries = [LIBRARY]) {
+  const reached = new Set(entries.map((entry) => join(entry)))
   const foreign = []
   for (const module of reached) {
     const text = readFileSync(join(source, module + ending), 'utf8').replace(IMPORT, (whole, lead, quote, name) => {
@@ -79,4 +83,4 @@ export function copyLibrary(source, target, ending) {
   return foreign
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) writeDeclarations(root)
+if (process.argv[1] === fileURLToPath(import.meta.url)) writeDeclarations(root, [LIBRARY, TESTING])

@@ -1,12 +1,12 @@
 /** Runs one process of the cluster: starts it, restarts it when it dies, and stops it. */
-import { type ChildProcess, spawn } from 'node:child_process'
-import { join } from 'node:path'
+import type { ChildProcess } from 'node:child_process'
 import { isDoneWithin } from '../platform/base/done-within.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import type { Readiness } from '../platform/process/role.ts'
 import type { LabNotice, LabRequest, ServerFaults } from '../protocol/faults.ts'
 import type { LogFields } from '../protocol/log-messages.ts'
-import { type Output, parseRecord, readLines } from './output.ts'
+import { follow, launch } from './launch.ts'
+import type { Output } from './output.ts'
 import type { ProcessPlan } from './plan.ts'
 
 export type Child = {
@@ -42,14 +42,6 @@ const FIRST_DELAY_MS = 100
 const LONGEST_DELAY_MS = 10_000
 const SETTLED_MS = 10_000
 
-/**
- * With these flags, a server needs 60 MB less under load, and is not slower: young objects get 8 MiB instead of 32, and V8
- * collects garbage when the heap has doubled, not quadrupled. The Dockerfile and deploy/run repeat them.
- */
-export const V8_FLAGS = ['--max-semi-space-size=4', '--heap-growing-percent=100']
-
-const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
-
 export function createChild(plan: ProcessPlan, events: ChildEvents): Child {
   let current: ChildProcess | null = null
   let timer: NodeJS.Timeout | null = null
@@ -61,7 +53,7 @@ export function createChild(plan: ProcessPlan, events: ChildEvents): Child {
   const start = (): void => {
     timer = null
     const startedAt = Date.now()
-    const child = launch(plan)
+    const child = launch(plan.role, plan.name, { env: plan.env })
     current = child
     events.logger.info({ child: plan.name, child_pid: child.pid }, 'started')
     child.on('message', (message: Readiness | LabRequest) => {
@@ -110,46 +102,6 @@ export function createChild(plan: ProcessPlan, events: ChildEvents): Child {
     // The callback ignores errors: the process may have died a moment ago.
     send: (message) => current?.send(message, () => {}),
   }
-}
-
-/**
- * Starts the process in a session of its own, so that Ctrl-C reaches only the launcher. If the launcher dies, the process
- * notices that its IPC channel closes.
- */
-function launch(plan: ProcessPlan): ChildProcess {
-  const program = join(import.meta.dirname, '..', plan.role, `main.${extension}`)
-  // The program ignores the name, which tells the servers apart in `ps`.
-  return spawn(process.execPath, [...V8_FLAGS, program, plan.name], {
-    env: plan.env,
-    detached: true,
-    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-  })
-}
-
-/** Passes on the output of a process. @returns a function to call when it has ended: why it could not start, or null */
-function follow(name: string, child: ChildProcess, output: Output): () => string | null {
-  let reason: string | null = null
-  let records = 0
-  const texts: string[] = []
-  const read = (line: string): void => {
-    const record = parseRecord(line)
-    if (record === null) {
-      if (texts.length < 2) texts.push(line)
-      output.text(name, line)
-      return
-    }
-    records++
-    // Not printed here, because onStartFailure reports it.
-    if (record.startError === true) reason = String(record.msg)
-    else output.record(name, line)
-  }
-  readLines(child.stdout!, read)
-  readLines(child.stderr!, read)
-  child.on('error', (error) => {
-    reason = error.message
-  })
-  // With an invalid configuration, a process prints a single line and ends before it has a logger.
-  return () => reason ?? (records === 0 && texts.length === 1 ? texts[0]! : null)
 }
 
 async function end(name: string, child: ChildProcess, limitMs: number, logger: Logger): Promise<boolean> {

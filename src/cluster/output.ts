@@ -1,12 +1,9 @@
 /** Prints the log output of all processes, each line with the coloured name of its process. */
 
-import { createInterface } from 'node:readline'
-import type { Readable } from 'node:stream'
 import type { Config } from '../platform/config/config.ts'
 import { createLogStream, type LogStream } from '../platform/logger/logger.ts'
 import { escapeControls } from '../platform/logger/phrases.ts'
 import { COLOURS, coloured } from '../platform/text/colours.ts'
-import { parseJson } from '../protocol/envelope.ts'
 
 export type Output = {
   /** Prints a log record, which is one line of JSON. */
@@ -31,15 +28,4 @@ export function createOutput(config: Pick<Config, 'logLevel' | 'logFormat'>, nam
     record,
     text: (name, line) => record(name, JSON.stringify({ level: 40, time: Date.now(), msg: escapeControls(line) })),
   }
-}
-
-/** Calls `onLine` for every line of a stream. */
-export function readLines(stream: Readable, onLine: (line: string) => void): void {
-  createInterface({ input: stream, crlfDelay: Number.POSITIVE_INFINITY }).on('line', onLine)
-}
-
-/** Parses a log record; null if the line is not one. */
-export function parseRecord(line: string): Record<string, unknown> | null {
-  if (!line.startsWith('{"level":')) return null
-  return (parseJson(line) as Record<string, unknown> | undefined) ?? null
 }

@@ -14,7 +14,7 @@ import {
 import { escapeControls } from '../platform/logger/phrases.ts'
 import { pluginWarnings } from '../platform/process/plugin-sources.ts'
 
-type Options = { servers?: string; bots?: string }
+type Options = { servers?: string; bots?: string; temporary?: true }
 
 /** The exit codes of all commands: docs/cli.md. */
 const FAILED = 1
@@ -27,9 +27,13 @@ Environment variables, or the file .env, set these options and others (.env.exam
   PORT_OFFSET=100 npm start         all ports 100 higher, for a second cluster on this machine
   LOG_FORMAT=json npm start         log output as JSON
 
+--temporary ignores all of them. It starts one server without console and bots, and prints {"broker":…,"proxy":…} when
+that is ready. It removes its data at Ctrl-C, at SIGTERM, and when the program that started it ends.
+
 Examples:
   npm start
   npm start -- --servers 5 --bots 3
+  npm start -- --temporary
 `
 
 /** Adds options, help and action to a command, which then runs a cluster. */
@@ -38,15 +42,16 @@ export function addStart(command: Command): Command {
     .description('Run a whole cluster on this machine until Ctrl-C: ref, broker, proxy, servers and bots.')
     .option('--servers <number>', 'number of servers, 1 to 99 (default: REPLICAS, or 3)')
     .option('--bots <number>', 'number of bots, 0 to 99 (default: BOTS, or 2)')
+    .option('--temporary', 'a cluster for tests, on free ports and in a temporary folder')
     .addHelpText('after', HELP)
     .allowExcessArguments()
     .action(async (options: Options, { args }: Command) => {
       // `npm start --servers 5` leaves only the 5, because npm keeps the option for itself.
-      const isKept = process.env.npm_config_servers !== undefined || process.env.npm_config_bots !== undefined
+      const isKept = ['servers', 'bots', 'temporary'].some((name) => process.env[`npm_config_${name}`] !== undefined)
       if (command.parent !== null && args.length > 0)
         fail(`start takes only options: ${commandName()} start --servers 5`, INVALID)
       if (args.length > 0 || isKept) fail('put -- before the options: npm start -- --servers 5', INVALID)
-      await start(options)
+      await (options.temporary ? startTemporary(options) : start(options))
       process.exit(0)
     })
 }
@@ -76,6 +81,14 @@ async function start(options: Options): Promise<void> {
     if (error instanceof StartError) fail(error.message, FAILED)
     throw error
   }
+}
+
+async function startTemporary({ servers, bots }: Options): Promise<void> {
+  if (servers !== undefined && servers !== '1') fail('--temporary starts one server, so leave out --servers', INVALID)
+  if (bots !== undefined && bots !== '0') fail('--temporary starts no bots, so leave out --bots', INVALID)
+  const { runTemporary } = await import('./temporary/command.ts')
+  const failure = await runTemporary()
+  if (failure !== null) fail(failure, FAILED)
 }
 
 /** Options take precedence over variables. They are checked by the same rules, and errors name the option. */

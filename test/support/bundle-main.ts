@@ -33,7 +33,7 @@ const asScript: Plugin = {
     build.onLoad({ filter: /\.js$/ }, ({ path }) => {
       if (!path.startsWith(SOURCE)) return undefined
       // A module finds its files where they are. Only the launcher looks for its programs among the bundles.
-      const place = path === join(SOURCE, 'cluster', 'child.js') ? join(BUNDLES, 'cluster', 'main.js') : path
+      const place = path === join(SOURCE, 'cluster', 'launch.js') ? join(BUNDLES, 'cluster', 'main.js') : path
       const contents = readFileSync(path, 'utf8')
         .replaceAll('import.meta.dirname', JSON.stringify(dirname(place)))
         .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(place).href))

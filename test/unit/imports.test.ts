@@ -28,6 +28,7 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   console: [...SHARED, ...STORAGE, 'client', 'rpc', 'services', 'gateway'],
   amqp: [...SHARED, 'client', 'rpc', 'services'],
   cluster: [...SHARED, 'core'],
+  testing: [...SHARED, 'cluster', 'ref', 'broker', 'proxy', 'server'],
   conformance: SHARED,
   'new-log': [...SHARED, ...STORAGE, 'server', 'ref'],
   cli: [...SHARED, ...STORAGE, 'client', 'services', 'cluster', 'conformance', 'new-log'],

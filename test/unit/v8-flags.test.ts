@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { V8_FLAGS } from '../../src/cluster/child.ts'
+import { V8_FLAGS } from '../../src/cluster/launch.ts'
 
 for (const [file, start] of [
   ['Dockerfile', /^ENTRYPOINT \["node".*/m],

@@ -148,7 +148,7 @@ test('the package contains only the files that it needs', () => {
   assert.ok(declarations.length < 40, `${declarations.length} declarations`)
   assert.deepEqual(
     declarations.filter((path) => !/^dist\/src\/(client|protocol|services)\//.test(path)),
-    [],
+    ['dist/src/testing/testing.d.ts'],
   )
 })
 
@@ -219,13 +219,31 @@ test('a program that is bundled as CommonJS calls and subscribes', async () => {
   assert.equal(stdout, 'true\n')
 })
 
-test('both packages have the same declarations, so they need to be compiled only once', () => {
+test('both packages have the same declarations of the library, so these need to be compiled only once', () => {
   const declarationsOf = (name: string): string[][] => {
     const folder = join(project, 'node_modules', name)
     const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((path) => path.endsWith('.d.ts'))
     return paths.sort().map((path) => [path, readFileSync(join(folder, path), 'utf8')])
   }
-  assert.deepEqual(declarationsOf('compasso-cluster'), declarationsOf('compasso-client'))
+  const ofLibrary = declarationsOf('compasso-cluster').filter(([path]) => !path!.startsWith('dist/src/testing/'))
+  assert.deepEqual(ofLibrary, declarationsOf('compasso-client'))
+})
+
+test("only the cluster's package has startCluster, with strict types, and also for require", async () => {
+  const program = `import { connect } from 'compasso-cluster'
+    import { startCluster, type TemporaryCluster } from 'compasso-cluster/testing'
+    const cluster: TemporaryCluster = await startCluster()
+    connect(cluster)
+    // @ts-expect-error an endpoint is a text
+    const port: number = cluster.broker`
+  writeFileSync(join(project, 'temporary.ts'), program)
+  assert.equal(await compile(project), '')
+  const code = `try { console.log(typeof require('compasso-cluster/testing').startCluster) }
+    catch (error) { console.log(error.message) }`
+  const { stdout } = await run(process.execPath, ['--input-type=commonjs', '-e', code], { cwd: project })
+  assert.match(stdout, /^function\n$|use await import\('compasso-cluster\/testing'\)/)
+  const { exports } = readJson(light, 'node_modules/compasso-client/package.json')
+  assert.deepEqual(Object.keys(exports), ['.', './package.json'])
 })
 
 test('every example in docs/client.md runs, ends by itself, and prints what the page shows', async () => {

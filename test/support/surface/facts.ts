@@ -17,6 +17,7 @@ export async function readSurface(): Promise<Surface> {
   const http = await readHttp(root)
   return {
     library: types.library,
+    testing: types.testing,
     kit: types.kit,
     services: [...http.services, ...types.services],
     errors: http.errors,

@@ -14,7 +14,7 @@ import {
   type Symbol as TypeSymbol,
 } from 'typescript/unstable/sync'
 
-export type TypeFacts = { library: string[]; kit: string[]; services: string[] }
+export type TypeFacts = { library: string[]; testing: string[]; kit: string[]; services: string[] }
 
 export function readTypes(root: string): TypeFacts {
   const folder = join(root, 'test', 'support', 'surface')
@@ -38,18 +38,22 @@ function describeEntry(checker: Checker, entry: TypeSymbol): TypeFacts {
         .map((one) => [one.name, one.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(one) : one]),
     )
   const parts = exportsOf(entry)
-  const exported = exportsOf(parts.get('library')!)
-  const describe = createDescriber(checker, new Map([...exported].map(([name, { id }]) => [id, name])))
+  const library = exportsOf(parts.get('library')!)
+  const testing = exportsOf(parts.get('testing')!)
+  const describe = createDescriber(checker, new Map([...library, ...testing].map(([name, { id }]) => [id, name])))
   const declared = (name: string): Type => checker.getDeclaredTypeOfSymbol(parts.get(name)!)
-  return {
-    library: [...exported].flatMap(([name, symbol]) => [
+  const describeExports = (exported: ReadonlyMap<string, TypeSymbol>): string[] =>
+    [...exported].flatMap(([name, symbol]) => [
       ...(symbol.flags & SymbolFlags.Value
         ? [`export ${name}`, ...describe(name, checker.getTypeOfSymbol(symbol)!)]
         : []),
       ...(symbol.flags & SymbolFlags.Type
         ? [`export type ${name}`, ...describe(name, checker.getDeclaredTypeOfSymbol(symbol))]
         : []),
-    ]),
+    ])
+  return {
+    library: describeExports(library),
+    testing: describeExports(testing),
     kit: describe('kit', declared('Kit')),
     services: checker
       .getPropertiesOfType(declared('Services'))

@@ -1,0 +1,70 @@
+/** Starts a program of the cluster as a child process, and reads its output. */
+import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
+import { parseJson } from '../protocol/envelope.ts'
+import type { Output } from './output.ts'
+
+/**
+ * With these flags, a server needs 60 MB less under load, and is not slower: young objects get 8 MiB instead of 32, and
+ * V8 collects garbage when the heap has doubled, not quadrupled. The Dockerfile and deploy/run repeat them.
+ */
+export const V8_FLAGS = ['--max-semi-space-size=4', '--heap-growing-percent=100']
+
+const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
+
+/**
+ * Starts the process in a session of its own, so that Ctrl-C reaches only the launcher. If the launcher dies, the
+ * process notices that its IPC channel closes.
+ * @param folder the folder of src that has the main program
+ */
+export function launch(folder: string, name: string, options: Pick<SpawnOptions, 'env' | 'cwd'>): ChildProcess {
+  const program = join(import.meta.dirname, '..', folder, `main.${extension}`)
+  // The program ignores the name, which tells the servers apart in `ps`.
+  return spawn(process.execPath, [...V8_FLAGS, program, name], {
+    ...options,
+    detached: true,
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+  })
+}
+
+/**
+ * Passes on the output of a process.
+ * @returns a function to call when it has ended: why it could not start, or null
+ */
+export function follow(name: string, child: ChildProcess, output: Output): () => string | null {
+  let reason: string | null = null
+  let records = 0
+  const texts: string[] = []
+  const read = (line: string): void => {
+    const record = parseRecord(line)
+    if (record === null) {
+      if (texts.length < 2) texts.push(line)
+      output.text(name, line)
+      return
+    }
+    records++
+    // Not printed here, because onStartFailure reports it.
+    if (record.startError === true) reason = String(record.msg)
+    else output.record(name, line)
+  }
+  // A process that could not be started for lack of file descriptors has no streams.
+  for (const stream of [child.stdout, child.stderr]) if (stream) readLines(stream, read)
+  child.on('error', (error) => {
+    reason = error.message
+  })
+  // With an invalid configuration, a process prints a single line and ends before it has a logger.
+  return () => reason ?? (records === 0 && texts.length === 1 ? texts[0]! : null)
+}
+
+/** Calls `onLine` for every line of a stream. */
+export function readLines(stream: Readable, onLine: (line: string) => void): void {
+  createInterface({ input: stream, crlfDelay: Number.POSITIVE_INFINITY }).on('line', onLine)
+}
+
+/** Parses a log record; null if the line is not one. */
+function parseRecord(line: string): Record<string, unknown> | null {
+  if (!line.startsWith('{"level":')) return null
+  return (parseJson(line) as Record<string, unknown> | undefined) ?? null
+}

@@ -1,0 +1,40 @@
+/**
+ * `compasso-cluster/testing`: a real cluster for a test.
+ *
+ *     const cluster = await startCluster()
+ *     const client = connect(cluster)
+ */
+import { launchTemporary } from '../cluster/temporary/cluster.ts'
+
+export type TemporaryCluster = {
+  /** The endpoint for requests. */
+  readonly broker: string
+  /** The endpoint for subscriptions. */
+  readonly proxy: string
+  /** Ends the cluster and removes its folder. It may be called any number of times. */
+  stop(): Promise<void>
+}
+
+/**
+ * Starts a cluster with one server, on free ports and in a temporary folder, whatever the environment and `.env` say.
+ * It does not keep this process alive, and it ends with it.
+ * @returns the cluster, once it is ready for all requests and subscriptions
+ * @throws {Error} that says why the cluster could not start
+ */
+export async function startCluster(): Promise<TemporaryCluster> {
+  const cluster = launchTemporary()
+  const addresses = await cluster.ready
+  if (addresses === null) throw new Error((await cluster.ended)!)
+  cluster.unref()
+  // Without this, the tests would show only that their calls time out.
+  const ended = cluster.ended.then((failure) => {
+    if (failure !== null) process.stderr.write(`compasso: ${failure}\n`)
+  })
+  return {
+    ...addresses,
+    stop() {
+      cluster.stop()
+      return ended
+    },
+  }
+}
