@@ -22,6 +22,7 @@ const STEPS: readonly Part[][] = [
   [bench('jobs', '--peers --work jobs,jobs-1,publish-queue,pipeline --rounds 3 --seconds 1 --warm-up 3')],
   [bench('retention', '--work retention --history 10 --rounds 2')],
   [bench('failover', '--peers --work failover --rounds 2'), bench('idle', '--work idle --rounds 1')],
+  [bench('schedules', '--work idle-schedules --rounds 1')],
   [bench('catch-up', '--history 1 --work catch-up --rounds 1')],
   [bench('backlog', `--work backlog --history 1 --rounds 2 ${SHORT}`)],
   [bench('engines', `--engines --work publish,publish-1 --rounds 2 ${SHORT}`)],

@@ -69,9 +69,11 @@ export function withBase(row: Row, name: string, samples: readonly Sample[]): Ro
   return { ...row, base: { name, value, multiple } }
 }
 
-/** With queues, memory and seconds are compared by their difference, because most of them is the same in any cluster. */
+/** With queues, these are compared by their difference, because most of the figure is the same in any cluster. */
+const SUBTRACTED: readonly Unit[] = ['MB', 's', '% of a core']
+
 export function againstBase({ work, value, unit, base }: Row): string {
-  if (forgets(work) || (unit !== 'MB' && unit !== 's')) return `× ${base!.multiple.median.toFixed(2)}`
+  if (forgets(work) || !SUBTRACTED.includes(unit)) return `× ${base!.multiple.median.toFixed(2)}`
   const more = value.median - base!.value.median
   return `${figure(Math.abs(more), unit)} ${unit} ${more < 0 ? 'less' : 'more'}`
 }

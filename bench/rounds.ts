@@ -60,7 +60,7 @@ export async function measureWork(
 }
 
 async function startMeter(work: Work, system: System, bytes: number, options: RoundOptions): Promise<Meter> {
-  if ('figure' in work) throw new Error(`${work.title} is not measured in turns`)
+  if ('figure' in work || 'measureAlone' in work) throw new Error(`${work.title} is not measured in turns`)
   if (!('operation' in work)) {
     const measure = async (round: number): Promise<Sample> => {
       if ('measure' in work) return { value: await work.measure(system as Cluster, round, options.seconds) }

@@ -9,9 +9,9 @@ import { plantQuiet } from './quiet-page.ts'
 import { describeSample, type Row, rowsOf, type Setting } from './report.ts'
 import { measureRetention } from './retention/run.ts'
 import { buildRevision, root } from './revision.ts'
-import { measureWork, unitOf } from './rounds.ts'
+import { measureWork, type Sample, unitOf } from './rounds.ts'
 import type { System } from './system.ts'
-import { BACKLOG_WORKS, forgets, ownBytesOf, usesQueues, WORKS } from './works.ts'
+import { BACKLOG_WORKS, forgets, isLone, type LoneWork, ownBytesOf, usesQueues, WORKS } from './works.ts'
 
 export type Listener = {
   /** Takes messages about progress. */
@@ -50,7 +50,8 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
       say(`could not be measured: ${outcome.failed.at(-1)}`)
     }
   }
-  const plainWorks = options.works.filter((key) => !usesQueues(key) && !forgets(key))
+  for (const key of options.works.filter(isLone)) await attempt(key, () => measureLone(key, options, say))
+  const plainWorks = options.works.filter((key) => !usesQueues(key) && !forgets(key) && !isLone(key))
   const measureAll = async (setting: Setting, clusters: readonly Cluster[]): Promise<void> => {
     for (const key of plainWorks) {
       // A work with its own length is measured only once.
@@ -93,6 +94,16 @@ const settingsOf = (options: Options): Setting[] =>
   options.servers.flatMap((servers) =>
     options.history.flatMap((history) => options.bytes.map((bytes) => ({ servers, history, bytes }))),
   )
+
+async function measureLone(key: string, { rounds, bytes }: Options, say: Listener['say']): Promise<Row[]> {
+  const work = WORKS[key] as LoneWork
+  const samples: Sample[] = []
+  for (let round = 1; round <= rounds; round++) {
+    samples.push({ value: await work.measureAlone() })
+    say(`${key}, round ${round} of ${rounds}: ${describeSample(samples.at(-1)!, work.unit)}`)
+  }
+  return rowsOf(key, work, { servers: 1, history: 0, bytes: bytes[0]! }, ['this'], [samples])
+}
 
 /** @returns one row for each system that supports the work; none if there are too few servers */
 async function measureOne(

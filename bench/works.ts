@@ -3,8 +3,10 @@ import type { Cluster } from './cluster.ts'
 import type { Operation } from './driver.ts'
 import { viewsUnderLoad } from './failover.ts'
 import { catchUp, idleCpu, memory, recover, startUp } from './life.ts'
+import { idleSchedules } from './queues/schedules.ts'
 import { quietPage } from './quiet-page.ts'
 import type { Fault } from './system.ts'
+import { startTemporary } from './temporary.ts'
 
 export type Unit = 'per second' | 'ms' | 's' | 'MB' | '% of a core' | 'views'
 
@@ -33,7 +35,10 @@ export type LifeWork = {
   /** @param round counts from 1  @param seconds the length of a round of load */
   measure(cluster: Cluster, round: number, seconds: number): Promise<number>
   leastServers?: number
-}
+} & Pick<LoadWork, 'queues' | 'base'>
+
+/** A measurement that starts what it needs by itself, and so has no setting and no other system. */
+export type LoneWork = { title: string; unit: Unit; measureAlone(): Promise<number> }
 
 /** The time from a fault until a new write is confirmed. For Compasso, the write is a `login`. */
 export type FailoverWork = { title: string; unit: 'ms'; fault: Fault; leastServers: number }
@@ -42,7 +47,7 @@ export type FailoverWork = { title: string; unit: 'ms'; fault: Fault; leastServe
 export type BacklogWork = {
   title: string
   unit: Unit
-  figure: 'memory' | 'start' | 'recover' | 'drain'
+  figure: 'memory' | 'start' | 'recover' | 'drain' | 'urgent'
   base: string
   queues: true
 }
@@ -56,7 +61,7 @@ export type RetentionWork = {
   forgets: true
 }
 
-export type Work = LoadWork | LifeWork | FailoverWork | BacklogWork | RetentionWork
+export type Work = LoadWork | LifeWork | LoneWork | FailoverWork | BacklogWork | RetentionWork
 
 const failover = (what: string, signal: Fault['signal'], withRef: boolean): FailoverWork => ({
   title: `${what}, until a write is confirmed`,
@@ -130,6 +135,7 @@ export const WORKS: Readonly<Record<string, Work>> = {
     leastServers: 3,
   },
   start: { title: 'start of the cluster, until it is ready', unit: 's', measure: startUp },
+  'start-temporary': { title: 'startCluster(), until it is ready', unit: 'ms', measureAlone: startTemporary },
   kill: failover('kill -9 of a server', 'SIGKILL', false),
   pause: failover('pause of a server', 'SIGSTOP', false),
   'kill-ref': failover('kill -9 of ref and a server', 'SIGKILL', true),
@@ -158,10 +164,18 @@ export const WORKS: Readonly<Record<string, Work>> = {
     base: 'publish',
   },
   pipeline: { title: 'jobs through two steps, 1,000 in flight', operation: 'pipeline', inFlight: 1000, queues: true },
+  'idle-schedules': {
+    title: 'idle cluster with 10,000 schedules, all processes',
+    unit: '% of a core',
+    measure: idleSchedules,
+    queues: true,
+    base: 'idle',
+  },
   'backlog-memory': backlog('memory', 'memory of a server', 'MB'),
   'backlog-start': backlog('start', 'start of the cluster', 's'),
   'backlog-recover': backlog('recover', 'kill -9 of a server, until it is a member again', 's'),
   'backlog-drain': backlog('drain', 'jobs taken and finished', 'per second', 'a short queue'),
+  'backlog-urgent': backlog('urgent', 'from enqueue of an urgent job to its handler, p50', 'ms', 'an empty queue'),
   'retention-disk': retention('disk', 'largest directory in multiples 7 to 10', 'MB', 'multiples 3 to 6'),
   'retention-memory': retention('memory', 'most memory in multiples 7 to 10', 'MB', 'multiples 3 to 6'),
   'retention-publish': retention(
@@ -187,5 +201,7 @@ export const forgets = (key: string): boolean => 'forgets' in WORKS[key]!
 
 /** The works that `--work retention` stands for. */
 export const RETENTION_WORKS = Object.keys(WORKS).filter(forgets)
+
+export const isLone = (key: string): boolean => 'measureAlone' in WORKS[key]!
 
 export const usesQueues = (key: string): boolean => 'queues' in WORKS[key]!

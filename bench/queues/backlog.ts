@@ -13,15 +13,18 @@ import { figure } from '../report.ts'
 import type { RoundOptions } from '../rounds.ts'
 import { until } from '../until.ts'
 import type { BacklogWork } from '../works.ts'
+import { measureUrgent } from './urgent.ts'
 
 /** The values of each round: with the backlog, and for comparison. */
-export type BacklogFigures = Record<BacklogWork['figure'], [own: number[], base: number[]]>
+type Compared = [own: number[], base: number[]]
+export type BacklogFigures = Partial<Record<BacklogWork['figure'], Compared>>
 
 type Publish = (channel: string, count: number) => Promise<void>
 type Life = Record<'memory' | 'start' | 'recover', number[]>
 
 const BACKLOG = 'backlog'
 const SHORT = 'short'
+const EMPTY = 'empty'
 const LEAST_JOBS = 100_000
 /** The most jobs that a queue holds wholly in memory. Both queues are drained in portions of this size. */
 const PORTION = 10_000
@@ -33,10 +36,12 @@ const LOAD = 100_000
 /** The number of waiting jobs for a value of `--history`. */
 export const backlogOf = (history: number): number => Math.max(LEAST_JOBS, Math.round(history * MILLION))
 
+/** @returns at least the wanted figures */
 export async function measureBacklog(
   cluster: Cluster,
   jobs: number,
   bytes: number,
+  wanted: readonly BacklogWork['figure'][],
   options: RoundOptions,
   say: Say,
 ): Promise<BacklogFigures> {
@@ -52,6 +57,8 @@ export async function measureBacklog(
     await becomesWaiting(call, BACKLOG, jobs)
     const took = figure((performance.now() - begun) / 1000, 's')
     say(`backlog: that took ${took} s, and a server has ${figure(await memory(cluster), 'MB')} MB`)
+    const first = wanted.includes('urgent') ? { urgent: await compareUrgent(cluster, call, publish, options, say) } : {}
+    if (wanted.every((one) => one === 'urgent')) return first
     const load = () => publish(BACKLOG, Math.min(LOAD, Math.floor(jobs / 10)))
     const own = await measureLife(cluster, load, options.rounds, (text) => say(`backlog, with its queue, ${text}`))
     const drain = await measureDrain(call, publish, jobs, options, say)
@@ -60,6 +67,7 @@ export async function measureBacklog(
     await startUp(cluster)
     const base = await measureLife(cluster, load, options.rounds, (text) => say(`backlog, without a queue, ${text}`))
     return {
+      ...first,
       memory: [own.memory, base.memory],
       start: [own.start, base.start],
       recover: [own.recover, base.recover],
@@ -86,14 +94,55 @@ async function measureLife(cluster: Cluster, load: () => Promise<void>, rounds: 
   return life
 }
 
+/** Sends urgent jobs to the backlog and to an empty queue in turns. The jobs that the worker takes are replaced. */
+async function compareUrgent(
+  cluster: Cluster,
+  call: Call,
+  publish: Publish,
+  options: RoundOptions,
+  say: Say,
+): Promise<Compared> {
+  await call('queue.set', { queue: EMPTY })
+  const timeOf = async (queue: string, limitSeconds: number): Promise<number> => {
+    const { ms, others } = await measureUrgent(cluster.target.broker, queue, limitSeconds)
+    await publish(queue, others)
+    return ms
+  }
+  const times = await inTurns([BACKLOG, EMPTY], timeOf, options, (turn, ms) =>
+    say(`urgent jobs, ${turn}: ${figure(ms, 'ms')} ms`),
+  )
+  await call('queue.delete', { queue: EMPTY })
+  return times
+}
+
+/** Warms up on both queues, and then measures them in an order that changes with each round. */
+async function inTurns(
+  queues: readonly [own: string, base: string],
+  measure: (queue: string, seconds: number) => Promise<number>,
+  { rounds, seconds, warmUpSeconds }: RoundOptions,
+  progress: (turn: string, value: number) => void,
+): Promise<Compared> {
+  const values: Compared = [[], []]
+  for (const queue of queues) await measure(queue, warmUpSeconds)
+  for (let round = 1; round <= rounds; round++) {
+    for (const index of round % 2 === 1 ? [0, 1] : [1, 0]) {
+      const value = await measure(queues[index]!, seconds)
+      values[index]!.push(value)
+      progress(`${queues[index]}, round ${round} of ${rounds}`, value)
+    }
+  }
+  return values
+}
+
 /** Drains the backlog and a short queue in turns. The short one is filled again before each portion, off the clock. */
 async function measureDrain(
   call: Call,
   publish: Publish,
   jobs: number,
-  { rounds, seconds, warmUpSeconds }: RoundOptions,
+  options: RoundOptions,
   say: Say,
-): Promise<BacklogFigures['drain']> {
+): Promise<Compared> {
+  const { rounds } = options
   await call('queue.set', { queue: SHORT })
   // A small backlog must last for all rounds, and for the warm-up, which takes the jobs that were in memory already.
   const portions = Math.floor(jobs / PORTION / (rounds + 1))
@@ -113,17 +162,9 @@ async function measureDrain(
     } while (drained < portions && performance.now() < end)
     return (drained * PORTION * 1000) / ms
   }
-  const queues = [BACKLOG, SHORT]
-  const rates: BacklogFigures['drain'] = [[], []]
-  for (const queue of queues) await rateOf(queue, warmUpSeconds)
-  for (let round = 1; round <= rounds; round++) {
-    for (const index of round % 2 === 1 ? [0, 1] : [1, 0]) {
-      const rate = await rateOf(queues[index]!, seconds)
-      rates[index]!.push(rate)
-      say(`draining, ${queues[index]}, round ${round} of ${rounds}: ${figure(rate, 'per second')} per second`)
-    }
-  }
-  return rates
+  return inTurns([BACKLOG, SHORT], rateOf, options, (turn, rate) =>
+    say(`draining, ${turn}: ${figure(rate, 'per second')} per second`),
+  )
 }
 
 async function drainPortion(call: Call, queue: string): Promise<void> {

@@ -9,7 +9,7 @@ import type { Options } from '../options.ts'
 import { describeSample, type Row, rowsOf, type Setting, withBase } from '../report.ts'
 import { measureWork, type Turn, unitOf } from '../rounds.ts'
 import type { System } from '../system.ts'
-import { BACKLOG_WORKS, type BacklogWork, type LoadWork, WORKS } from '../works.ts'
+import { BACKLOG_WORKS, type BacklogWork, type LifeWork, type LoadWork, WORKS } from '../works.ts'
 import { backlogOf, measureBacklog } from './backlog.ts'
 
 /** @param versions those that have queues; the first is this one */
@@ -26,8 +26,10 @@ export const hasQueues = ({ root }: Version): boolean => existsSync(join(root, '
 
 /** The work's base runs in the same turns, on an equally new cluster that has no queue. */
 export async function measureQueueLoad(key: string, setting: Setting, bench: Bench): Promise<Measured> {
-  const { versions, peers, options, say } = bench
-  const work = WORKS[key] as LoadWork
+  const { peers, options, say } = bench
+  const work = WORKS[key] as LoadWork | LifeWork
+  // An older version may have queues, but no schedules.
+  const versions = 'measure' in work ? bench.versions.slice(0, 1) : bench.versions
   const own = await startClusters(versions, setting.servers, options.engines, say)
   const bases = work.base === undefined ? [] : [{ ...versions[0]!, name: work.base }]
   const plain = await startClusters(bases, setting.servers, false, say)
@@ -60,10 +62,12 @@ export async function measureBacklogWorks(setting: Setting, { versions, options,
   const { clusters, stop } = await startClusters(versions.slice(0, 1), setting.servers, false, say)
   const measured: Measured = { rows: [], filesAreEqual: true }
   try {
-    const figures = await measureBacklog(clusters[0]!, jobs, setting.bytes, options, say)
-    measured.rows = BACKLOG_WORKS.filter((key) => options.works.includes(key)).map((key) => {
+    const keys = BACKLOG_WORKS.filter((key) => options.works.includes(key))
+    const wanted = keys.map((key) => (WORKS[key] as BacklogWork).figure)
+    const figures = await measureBacklog(clusters[0]!, jobs, setting.bytes, wanted, options, say)
+    measured.rows = keys.map((key) => {
       const work = WORKS[key] as BacklogWork
-      const [own, base] = figures[work.figure].map((values) => values.map((value) => ({ value })))
+      const [own, base] = figures[work.figure]!.map((values) => values.map((value) => ({ value })))
       const [row] = rowsOf(key, work, { ...setting, history: jobs / MILLION }, [clusters[0]!.name], [own!])
       return withBase(row!, work.base, base!)
     })

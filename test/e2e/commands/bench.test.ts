@@ -58,3 +58,18 @@ test('the workloads with queues run without a failure, and have what they are co
     assert.equal(rounds[0]!.load!.failed, 0, rounds[0]!.load!.error)
   }
 })
+
+test('urgent jobs, idle schedules and the temporary cluster are measured', { skip: leftToSoak }, async () => {
+  const works = 'start-temporary,idle-schedules,backlog-urgent'
+  const args = [program, '--json', '--quick', '--seconds', '1', '--servers', '1', '--work', works]
+  const { stdout } = await promisify(execFile)(process.execPath, args, { maxBuffer: 1 << 24 })
+  const { rows } = JSON.parse(stdout) as { rows: Row[] }
+  assert.deepEqual(
+    rows.map(({ work, unit, base, value }) => [work, unit, base?.name, value.median > 0]),
+    [
+      ['start-temporary', 'ms', undefined, true],
+      ['idle-schedules', '% of a core', 'idle', true],
+      ['backlog-urgent', 'ms', 'an empty queue', true],
+    ],
+  )
+})
