@@ -28,7 +28,8 @@ const SUMMARY_MS = 5000
 const SERVERS_CONNECT_MS = 500
 
 /**
- * @param onPublishers called with the number of connected publishers after every change
+ * @param onPublishers gets the number of publishers after every change. It is for a caller that waits for the servers
+ *   before it lets anybody subscribe, so the proxy then confirms subscriptions from the start.
  * @returns the endpoints that it has bound
  */
 export async function startProxy(
@@ -71,7 +72,7 @@ export async function startProxy(
   const down = new SocketWriter(subscribers.socket)
   // No subscription may be dropped. The socket never blocks, so this queue empties at once.
   const up = new SocketWriter(publishers.socket, { maxQueued: Number.POSITIVE_INFINITY })
-  forward.rollCall.hold(SERVERS_CONNECT_MS)
+  if (onPublishers === undefined) forward.rollCall.hold(SERVERS_CONNECT_MS)
   measure(() => ({ connections, publications_total: forward.forwarded, topics: forward.topics }))
   const endpoints = { publishers: publishers.endpoint, subscribers: subscribers.endpoint }
   logger.tell('info', 'forwarding', endpoints)

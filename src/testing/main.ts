@@ -5,6 +5,7 @@
 import { removeFolder } from '../cluster/temporary/folder.ts'
 import { VARIABLE_NAMES } from '../platform/config/config.ts'
 import { runRole } from '../platform/process/role.ts'
+import { startRoles } from './roles.ts'
 
 const folder = process.env.DATA_DIR
 if (folder === undefined || process.send === undefined) throw new Error('only startCluster() may run this program')
@@ -23,7 +24,6 @@ Object.assign(process.env, {
 })
 
 runRole('server', async (context) => {
-  const { startRoles } = await import('./roles.ts')
   // Errors are ignored: if the parent is gone, this process ends anyway.
   process.send!(await startRoles(context), undefined, undefined, () => {})
 })

@@ -8,6 +8,7 @@ import type { Config } from '../platform/config/config.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import { startProxy } from '../proxy/start.ts'
 import { startRef } from '../ref/start.ts'
+import { startServer } from '../server/server.ts'
 
 const ANY_PORTS: Partial<Config> = { brokerPort: 0, brokerBackPort: 0, proxyInPort: 0, proxyOutPort: 0, refPort: 0 }
 
@@ -30,8 +31,6 @@ export async function startRoles(context: RoleContext): Promise<Addresses> {
   const proxy = await startProxy(role(ANY_PORTS), (count) => hasPublisher(count > 0))
   const broker = await startBroker(role(ANY_PORTS))
   const refUrl = await startRef(role(ANY_PORTS))
-  // A new proxy confirms no subscription for a while. That time passes while the server's modules load.
-  const { startServer } = await import('../server/server.ts')
   await startServer(
     role({
       refUrl,
