@@ -3,9 +3,23 @@
 from ._client import Client
 from ._codec import Data
 from ._errors import CallError, JobError
+from ._handle import NewJob
 from ._job import Job
+from ._queue import AddedJob, Queue
 from ._serving import Serving
 from ._subscription import Subscription
 from ._worker import Worker
 
-__all__ = ["CallError", "Client", "Data", "Job", "JobError", "Serving", "Subscription", "Worker"]
+__all__ = [
+    "AddedJob",
+    "CallError",
+    "Client",
+    "Data",
+    "Job",
+    "JobError",
+    "NewJob",
+    "Queue",
+    "Serving",
+    "Subscription",
+    "Worker",
+]

@@ -9,14 +9,16 @@ import weakref
 from collections.abc import Callable
 from functools import partial
 
-from ._codec import Data, Fields, decode, encode
+from ._codec import Data, Fields, decode, encode, encode_fields
 from ._connection import Connection, OnReply
 from ._errors import CallError
+from ._flag import Flag
 from ._loop import Timer
 from ._outage import Outage
 from ._threads import wait_for
 from ._wire import Wire, envelope, error_in
 
+DEADLINE_MS = 15_000
 FIRST_PAUSE_SECONDS = 0.02
 # For a round through all brokers.
 LONGEST_PAUSE_SECONDS = 1
@@ -28,6 +30,7 @@ REPEAT_SECONDS = 4
 SILENCE_SECONDS = 12
 # How long after the end of a call its other copies may still be answered.
 LATE_REPLY_SECONDS = 60
+GIVE_BACK_SECONDS = 15
 
 # The program may have seeded the shared generator.
 _jitter = random.SystemRandom()
@@ -75,11 +78,11 @@ def _close_all(connections: dict[str, Connection]) -> None:
 
 
 class Call:
-    """Any thread may make one and `wait` for it. The other methods belong to the loop.
+    """Any thread may make one, and use `submit`, `abandon` and `wait`. The other methods belong to the loop.
 
     A call that `insists` is one of the library's own: it warns of an outage, and is repeated without its `wait_ms`,
     so that the end of the outage shows at once. With `patience`, it also asks the next broker after so many seconds
-    of silence. It is not repeated while `is_held` says so.
+    of silence. It is not repeated while `is_held` says so, and ends with the error of `abort` when that is set.
     """
 
     def __init__(
@@ -92,6 +95,7 @@ class Call:
         insists: bool = False,
         patience: float | None = None,
         is_held: Callable[[], bool] = lambda: False,
+        abort: Flag | None = None,
     ) -> None:
         self._brokers = brokers
         self._loop = brokers.loop
@@ -101,6 +105,9 @@ class Call:
         self._insists = insists
         self._patience = patience
         self._is_held = is_held
+        self._abort = abort
+        self._has_own_id = id is None
+        self._reply: Data | CallError | None = None
         self._request = envelope(service, fields, self._id)
         wait_ms = decode(fields["wait_ms"]) if "wait_ms" in fields else 0
         self._wait = max(0, wait_ms / 1000) if isinstance(wait_ms, int | float) else 0
@@ -117,14 +124,28 @@ class Call:
         self._timer = Timer()
         self._limits: list[Timer] = []
 
-    def wait(self, seconds: float = math.inf) -> Data:
-        """Makes the call, and tries for `seconds` after its `wait_ms`. Raises CallError."""
+    def submit(self, on_end: OnReply, seconds: float) -> None:
+        """Makes the call, and tries for `seconds` after its `wait_ms`. The loop calls `on_end`."""
         if not self._loop.is_running:
             raise CallError("closed", "the client is closed")
+        self._loop.soon(partial(self.start, on_end, max(SHORTEST_DEADLINE_SECONDS, seconds + self._wait)))
+
+    def abandon(self) -> None:
+        """Ends a call whose reply nobody will read. A take gives its jobs back, unless its caller can repeat it."""
+
+        def end() -> None:
+            self.give_up()
+            if self._service == "queue.take" and self._has_own_id and self._reply is not None:
+                self.give_back(self._reply)
+                self.hear_late(self.give_back)
+
+        self._loop.soon(end)
+
+    def wait(self, seconds: float = math.inf) -> Data:
+        """Like `submit`, but returns the reply's data. Raises CallError."""
         # The garbage collector runs finalizers in any thread.
-        if threading.current_thread() is self._loop.thread:
+        if threading.current_thread() is self._loop.thread and self._loop.is_running:
             raise RuntimeError("a finalizer cannot make a call here, in the thread that would have to send it")
-        seconds = max(SHORTEST_DEADLINE_SECONDS, seconds + self._wait)
         ended = threading.Event()
         replies: list[Data | CallError] = []
 
@@ -133,10 +154,10 @@ class Call:
             ended.set()
 
         try:
-            self._loop.soon(partial(self.start, on_end, seconds))
+            self.submit(on_end, seconds)
             wait_for(ended)
         except BaseException:
-            self._loop.soon(self.give_up)
+            self.abandon()
             raise
         if isinstance(replies[0], CallError):
             raise replies[0]
@@ -147,6 +168,11 @@ class Call:
         if self._brokers.is_closed or self._is_given_up:
             self._loop.soon(partial(on_end, CallError("closed", "the client is closed")))
             return
+        if self._abort is not None:
+            if self._abort.is_set:
+                self._loop.soon(partial(on_end, self._abort.error()))
+                return
+            self._abort.listen(self.abandon)
         self._on_end = on_end
         self._brokers.calls.add(self)
         self._send()
@@ -169,9 +195,18 @@ class Call:
             connection.waiting[frame] = on_reply
             self._loop.after(LATE_REPLY_SECONDS, partial(connection.waiting.pop, frame, None))
 
+    def give_back(self, reply: Data | CallError) -> None:
+        """Releases the jobs of a reply to this take. If that fails, they come back when the lease ends."""
+        if not isinstance(reply, CallError) and reply.get("jobs"):
+            fields = encode_fields({"lease": reply["lease"], "released": [job["n"] for job in reply["jobs"]]})
+            finish = Call(self._brokers, "queue.finish", {"queue": self._fields["queue"], **fields})
+            finish.start(lambda _: None, GIVE_BACK_SECONDS)
+
     def give_up(self) -> None:
         self._is_given_up = True
         self.hurry()
+        if self._abort is not None and self._abort.is_set:
+            self._error = self._abort.error()
         self._end(self._error or self._no_reply(f"{self._broker} has not answered"), is_answered=False)
 
     def _send(self) -> None:
@@ -248,6 +283,9 @@ class Call:
         on_end, self._on_end = self._on_end, None
         if on_end is None:
             return
+        self._reply = reply
+        if self._abort is not None:
+            self._abort.forget(self.abandon)
         self._unanswered = [(connection, frame) for connection, frame in self._copies if frame in connection.waiting]
         self._forget_copies()
         for limit in self._limits:

@@ -2,9 +2,10 @@
 
 import logging
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from itertools import islice
+from typing import Any
 
 log = logging.getLogger("compasso")
 
@@ -19,6 +20,9 @@ class CallError(Exception):
     If `retriable` is true, the request may have taken effect. Only a retry with the same id settles that.
     `reason` tells apart causes that have the same code. Most errors have none.
     """
+
+    added: Sequence[Any] = ()
+    """If `add_many` fails, the jobs that it has added before."""
 
     def __init__(self, code: str, description: str, retriable: bool = False, reason: str | None = None) -> None:
         super().__init__(code, description, retriable)

@@ -7,17 +7,17 @@ from collections.abc import Generator
 
 from ._codec import Fields, join_list
 from ._errors import CallError
-from ._job import Job, Outcome, released, unstorable
+from ._job import BaseJob, Outcome, released, unstorable
 
 # It yields the fields of each request, is sent the refusal or None, and returns whether all was accepted as it is.
-Plan = Generator[Fields, CallError | None, bool]
-Refusals = list[tuple[CallError, Job]]
+Finishing = Generator[Fields, CallError | None, bool]
+Refusals = list[tuple[CallError, BaseJob]]
 
 # These refusals are not about any one job.
 OF_ALL = ("not_found", "key_refused", "unauthorised", "closed")
 
 
-def finish(outcomes: list[Outcome], is_serial: bool, refusals: Refusals) -> Plan:
+def finish(outcomes: list[Outcome], is_serial: bool, refusals: Refusals) -> Finishing:
     """Adds each outcome that does not count to `refusals`."""
     refusal = yield _fields(outcomes)
     if refusal is None:

@@ -4,67 +4,134 @@ import inspect
 import math
 import os
 import threading
+import unicodedata
 from collections.abc import Callable, Sequence
-from datetime import datetime, timedelta
-from typing import Any, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, cast
 
+from ._calls import Brokers
 from ._codec import Data, encode
-from ._errors import CallError, JobError, forked, in_ms, text_of
-from ._threads import run_handler
+from ._errors import CallError, JobError, forked, text_of
+from ._flag import Flag
+from ._generics import Next, NextResult, Payload, PayloadOf
+from ._handle import BaseQueue
+from ._options import JobOptions, StepOptions, job_fields
+from ._plans import Invoke, Plan, follow
+from ._progress import Progress
+from ._steps import dedupe_of, run_step
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
 
 LONGEST_DELAY_MS = 400 * 86_400_000
 
 
-class Job:
-    """A message of the queue's channel, for one attempt."""
+class Origin(NamedTuple):
+    """What the jobs of a lease share."""
 
-    def __init__(self, item: Data, lease: int, signal: threading.Event) -> None:
+    brokers: Brokers
+    queue: str
+    lease: int
+    signal: threading.Event
+    progress: Progress
+
+
+class BaseJob(Generic[Payload]):
+    """What the jobs for threads and for asyncio share."""
+
+    def __init__(self, item: Data, origin: Origin) -> None:
         self.n: int = item["n"]
         """The job's number: its position in the order of all events."""
         self.id: str = item["id"]
         """The same in every attempt, so it can be an idempotency key for other systems."""
         self.attempt: int = item["attempt"]
-        self.lease = lease
+        self.lease = origin.lease
         """It only rises, so it can fence writes to your own database."""
         self.timestamp: int = item["timestamp"]
         self.channel: str = item["channel"]
         self.key: str | None = item.get("key")
-        self.payload: Any = item.get("payload")
+        self.priority: int = item.get("priority") or 0
+        self.meta: Data | None = item.get("meta")
+        self.payload: Payload = cast(Any, item.get("payload"))
         self.message: str = item.get("message", "")
         self.user: str = item.get("user", "")
-        self.signal = signal
-        """Set when the worker learns that it has lost the lease, or when the time for its stop is over."""
+        self._origin = origin
+        self._over = Flag()
+        """Set when the attempt ends or is aborted."""
+        self._steps: dict[str, object] = {}
         self._send: list[bytes] = []
         self._unsendable: CallError | None = None
         self._has_ended = False
         self._pid = os.getpid()
 
-    def send(
-        self,
-        channel: str,
-        payload: Any,
-        *,
-        key: str | None = None,
-        delay_ms: float | timedelta | None = None,
-        due: float | str | datetime | None = None,
-    ) -> None:
-        """Adds a follow-up. It is sent with the result, exactly once, and only if this attempt is the one that counts.
+    def send(self, channel: str, payload: Any, **options: "Unpack[JobOptions]") -> None:
+        """Adds a follow-up, with the options of `Queue.add`.
 
-        A number for `due` is in milliseconds since 1970, and a datetime without a zone is in this machine's.
+        It is sent with the result, exactly once, and only if this attempt is the one that counts.
         """
-        if self._has_ended:
-            raise RuntimeError(f"job {self.n} cannot send anything after its handler has ended")
-        if self._pid != os.getpid():
-            raise forked(f"job {self.n}")
-        if isinstance(due, datetime) and due.utcoffset() is None:
-            due = due.astimezone()
-        options = _given(key=key, delay_ms=_rounded(in_ms(delay_ms)), due=due)
+        self._check_running("send anything")
+        follow_up = {"channel": channel, **job_fields(payload, options)}
         try:
-            self._send.append(encode({"channel": channel, **options, "payload": payload}, "a follow-up"))
+            self._send.append(encode(follow_up, "a follow-up"))
         except CallError as error:
             self._unsendable = self._unsendable or error
 
+    def send_to(self, queue: BaseQueue[Next, Any], payload: PayloadOf[Next], **options: "Unpack[JobOptions]") -> None:
+        """Like `send`, to a queue whose type checks the payload."""
+        if not isinstance(queue, BaseQueue):
+            raise TypeError(f'send_to needs a queue such as client.queue("bills"), got {queue!r}')
+        self.send(queue.name, payload, **options)
 
+    def progress(self, value: Any) -> None:
+        """Says how far the job is, with up to 1 KiB of JSON. It does not wait; the newest value is sent once a second.
+
+        Raises CallError if the value is too large, or not JSON.
+        """
+        if self._pid != os.getpid():
+            raise forked(f"job {self.n}")
+        if not self._over.is_set:
+            self._origin.progress.report(self.n, value)
+
+    def _step(self, name: str, queue: BaseQueue[Any, Any], payload: Any, options: StepOptions) -> Plan[Any]:
+        self._check_running("begin a step")
+        if not (isinstance(name, str) and isinstance(queue, BaseQueue)):
+            raise TypeError('step needs a name and a queue, as in job.step("resize", client.queue("photos"), payload)')
+        own = [unicodedata.normalize("NFC", one) for one in (self._origin.queue, self.channel)]
+        if unicodedata.normalize("NFC", queue.name) in own:
+            raise ValueError(f"step {name!r} needs another queue: parents that wait could take all places of their own")
+        job = {"dedupe": dedupe_of(self.n, self._origin.queue, name), **job_fields(payload, options, StepOptions)}
+        # One operation, because several threads may begin steps at once.
+        if self._steps.setdefault(name, claim := object()) is not claim:
+            raise ValueError(f"job {self.n} has two steps {name!r}; each needs its own name")
+        return run_step(self._origin.brokers, name, queue.name, job, self._over)
+
+    def _check_running(self, action: str) -> None:
+        if self._has_ended:
+            raise RuntimeError(f"job {self.n} cannot {action} after its handler has ended")
+        if self._pid != os.getpid():
+            raise forked(f"job {self.n}")
+
+
+class Job(BaseJob[Payload]):
+    """A message of the queue's channel, for one attempt."""
+
+    def __init__(self, item: Data, origin: Origin) -> None:
+        super().__init__(item, origin)
+        self.signal = origin.signal
+        """Set at the queue's time limit, when the lease turns out to be lost, or when the time for a stop is over."""
+
+    def step(
+        self, name: str, queue: BaseQueue[Next, NextResult], payload: PayloadOf[Next], **options: "Unpack[StepOptions]"
+    ) -> NextResult:
+        """Adds a job to another queue, and waits for its result. Several threads may run steps at once.
+
+        A later attempt that asks for a step of the same name gets the same job, so a finished step does not run again.
+        Raises CallError: `job_dead`, `job_dropped`, `expired` if the result is gone, or the reason for `signal`.
+        """
+        result: NextResult = follow(self._step(name, queue, payload, options))
+        return result
+
+
+MakeJob = Callable[[Data, Origin], BaseJob]
 Handler = Callable[[Job], Any]
 OnError = Callable[[BaseException, Job], None]
 
@@ -72,26 +139,27 @@ OnError = Callable[[BaseException, Job], None]
 class Outcome(NamedTuple):
     """`entry` belongs into the list `kind` of a `queue.finish`."""
 
-    job: Job
+    job: BaseJob
     kind: Literal["done", "failed", "released"]
     entry: bytes
     send: Sequence[bytes] = ()
 
 
-def attempt(handler: Handler, job: Job) -> tuple[Outcome, BaseException | None]:
+def attempt(handler: Callable[[Any], Any], job: BaseJob) -> Plan[tuple[Outcome, BaseException | None]]:
     """Runs the handler. Returns the outcome, and the error if that is a failure.
 
-    Raises TypeError if the handler turns out to be async, as behind a decorator. That is not the job's fault.
+    Raises TypeError if the result is a coroutine, as behind a decorator. That is not the job's fault.
     """
     try:
-        result = run_handler(handler, job)
-    except BaseException as error:
-        return failed(job, error), error
+        result, error = yield Invoke(handler, job, job._over)
     finally:
         job._has_ended = True
+        job._over.set("timeout", f"the attempt at job {job.n} has ended")
+    if error is not None:
+        return failed(job, error), error
     if inspect.iscoroutine(result):
         result.close()
-        raise TypeError("the handler has returned a coroutine; run that with asyncio.run in the handler")
+        raise TypeError("the handler has returned a coroutine; await it with compasso.aio, or use asyncio.run")
     try:
         if job._unsendable is not None:
             raise job._unsendable
@@ -100,33 +168,25 @@ def attempt(handler: Handler, job: Job) -> tuple[Outcome, BaseException | None]:
         return unstorable(job, refusal)
 
 
-def unstorable(job: Job, refusal: CallError) -> tuple[Outcome, CallError]:
+def unstorable(job: BaseJob, refusal: CallError) -> tuple[Outcome, CallError]:
     """The failure is final, because another attempt would repeat the handler's effects and end in the same way."""
     error = CallError(refusal.code, f"the handler has run, but its outcome cannot be stored: {refusal.description}")
     return failed(job, JobError(str(error), final=True)), error
 
 
-def failed(job: Job, error: BaseException) -> Outcome:
+def failed(job: BaseJob, error: BaseException) -> Outcome:
     entry = {"n": job.n, "error": text_of(error)}
     if isinstance(error, JobError):
         entry |= _given(final=bool(error.final) or None, delay_ms=_clamped(error.delay_ms))
     return Outcome(job, "failed", encode(entry))
 
 
-def released(job: Job) -> Outcome:
+def released(job: BaseJob) -> Outcome:
     return Outcome(job, "released", encode(job.n))
 
 
 def _given(**fields: Any) -> Data:
     return {name: value for name, value in fields.items() if value is not None}
-
-
-def _rounded(delay_ms: Any) -> Any:
-    """Leaves what is not a finite number to the servers, which say what is wrong with it."""
-    try:
-        return math.ceil(max(delay_ms, 0))
-    except (TypeError, ValueError, ArithmeticError):
-        return delay_ms
 
 
 def _clamped(delay_ms: Any) -> int | None:

@@ -1,31 +1,46 @@
-"""The jobs of one take. One thread runs them in order, while the loop extends their lease. Each gets one outcome."""
+"""The jobs of one take. A thread or task runs them in order, while the loop extends their lease."""
 
 import math
 import threading
 import time
 from collections.abc import Callable
 from functools import partial
+from typing import Any
 
 from ._calls import Brokers, Call
 from ._codec import Data, encode_fields
-from ._errors import CallError
-from ._finish import Plan, Refusals, finish
-from ._job import Handler, Job, OnError, Outcome, attempt, released
+from ._errors import CallError, JobError
+from ._finish import Finishing, Refusals, finish
+from ._flag import Flag
+from ._job import BaseJob, MakeJob, Origin, Outcome, attempt, failed, released
+from ._loop import Timer
+from ._plans import Plan, give_way
+from ._progress import Progress
 from ._threads import Task
 
 # A lease is extended after this part of its time, so that an extension may be late.
 EXTEND_AFTER = 1 / 3
 # An extension without an answer is overdue after this part of the lease's time, or after a second.
 OVERDUE_AFTER = 1 / 6
+# The jobs of a batch share their time limit. After this part of it, those that have not begun are given back.
+BEGIN_WITHIN = 1 / 10
 
 
 class Lease:
     """All methods but `run` belong to the loop."""
 
     def __init__(
-        self, brokers: Brokers, queue: str, taken: Data, on_overdue: Task, on_settled: Callable[["Lease"], None]
+        self,
+        brokers: Brokers,
+        queue: str,
+        taken: Data,
+        make_job: MakeJob,
+        on_overdue: Task,
+        on_settled: Callable[["Lease"], None],
     ) -> None:
         self.refusals: Refusals = []
+        self.has_timed_out = False
+        """Whether the time limit has ended an attempt, whose handler may go on."""
         self._brokers = brokers
         self._loop = brokers.loop
         self._queue = queue
@@ -34,9 +49,14 @@ class Lease:
         self._on_overdue = on_overdue
         self._on_settled = on_settled
         self._signal = threading.Event()
-        self._jobs = [Job(item, taken["lease"], self._signal) for item in taken["jobs"]]
+        self._settling = Flag()
+        origin = Origin(brokers, queue, taken["lease"], self._signal, Progress(brokers, self._names, self._settling))
+        self._jobs = [make_job(item, origin) for item in taken["jobs"]]
+        self._begun = 0
+        self._loss: CallError | None = None
+        self._lost: BaseJob | None = None
+        """The job that has failed because the lease was lost. It gets no outcome, so its history names that cause."""
         self._outcomes: list[Outcome] = []
-        self._is_settling = False
         self._is_settled = False
         self._extension: Call | None = None
         self._finish: Call | None = None
@@ -44,30 +64,70 @@ class Lease:
         self._seconds: float = taken["lease_ms"] / 1000
         # The reply to a repeated take tells of a lease that has begun earlier.
         age = max(0, self._seconds - (taken["until"] - taken["timestamp"]) / 1000)
-        self._plan_extension(time.monotonic() - age)
+        self._deadline: float = taken.get("deadline", math.inf)
+        self._timer = Timer()
+        self._plan_extension(time.monotonic() - age, taken["until"])
+        left = (self._deadline - taken["timestamp"]) / 1000
+        self._time_limit = Timer() if left == math.inf else self._loop.after(left, self._time_out)
+        self._begin_until = time.monotonic() + left * BEGIN_WITHIN
 
-    def run(self, handler: Handler, on_error: OnError, stopping: threading.Event) -> None:
+    def run(
+        self,
+        handler: Callable[[Any], Any],
+        report: Callable[[BaseException, BaseJob], Plan[None]],
+        stopping: threading.Event,
+    ) -> Plan[None]:
         for job in self._jobs:
-            self._loop.give_way()
+            yield from give_way(self._loop)
             if stopping.is_set() or self._signal.is_set() or not self._loop.is_running:
                 return
-            outcome, error = attempt(handler, job)
+            if self._begun and time.monotonic() > self._begin_until:
+                return
+            self._begun += 1
+            outcome, error = yield from attempt(handler, job)
+            if self._settling.is_set:
+                return
+            if self._loss is not None and isinstance(error, CallError) and error.code == self._loss.code:
+                self._lost = job
             self._outcomes.append(outcome)
             if error is not None:
-                on_error(error, job)
+                yield from report(error, job)
                 if self._is_serial:
                     return
 
     def settle(self) -> None:
         """Sends the outcomes so far, and gives back the other jobs. Only the first call counts."""
-        if self._is_settling:
-            return
-        self._is_settling = True
+        self._settle(self._outcomes[:], CallError("closed", "the worker has stopped"))
+
+    def _time_out(self) -> None:
+        """The running job fails, whatever its handler returns later."""
+        error = CallError("timeout", "the attempt has reached the queue's time limit")
         outcomes = self._outcomes[:]
+        if self._begun > len(outcomes):
+            self.has_timed_out = True
+            job = self._jobs[len(outcomes)]
+            outcomes.append(failed(job, JobError(error.description)))
+            self.refusals.append((error, job))
+        self._settle(outcomes, error)
+
+    def _settle(self, outcomes: list[Outcome], reason: CallError) -> None:
+        if self._settling.is_set:
+            return
+        self._settling.set()
+        self._time_limit.cancel()
         rest = self._jobs[len(outcomes) :]
-        if rest:
-            self._signal.set()
-        self._follow(finish([*outcomes, *map(released, rest)], self._is_serial, self.refusals), None)
+        if rest or self.has_timed_out:
+            self._abort(reason)
+        outcomes = [outcome for outcome in outcomes if outcome.job is not self._lost] + list(map(released, rest))
+        if outcomes:
+            self._follow(finish(outcomes, self._is_serial, self.refusals), None)
+        else:
+            self._loop.soon(self._end)
+
+    def _abort(self, reason: CallError) -> None:
+        self._signal.set()
+        for job in self._jobs:
+            job._over.set(reason.code, reason.description)
 
     def limit(self, seconds: float) -> None:
         """From now on, a request with outcomes is given up after this time."""
@@ -75,23 +135,29 @@ class Lease:
         if self._finish is not None:
             self._finish.limit(seconds)
 
-    def _follow(self, plan: Plan, reply: Data | CallError | None) -> None:
+    def _follow(self, plan: Finishing, reply: Data | CallError | None) -> None:
         try:
             fields = plan.send(reply if isinstance(reply, CallError) else None)
             self._finish = Call(self._brokers, "queue.finish", {**self._names, **fields}, insists=True)
         except CallError as refusal:
             self._loop.soon(partial(self._follow, plan, refusal))
         except StopIteration:
-            self._is_settled = True
-            self.overdue_at = math.inf
-            self._timer.cancel()
-            if self._extension is not None:
-                self._extension.give_up()
-            self._on_settled(self)
+            self._end()
         else:
             self._finish.start(partial(self._follow, plan), self._finish_seconds)
 
-    def _plan_extension(self, begun_at: float) -> None:
+    def _end(self) -> None:
+        self._is_settled = True
+        self.overdue_at = math.inf
+        self._timer.cancel()
+        if self._extension is not None:
+            self._extension.give_up()
+        self._on_settled(self)
+
+    def _plan_extension(self, begun_at: float, until: float | None) -> None:
+        if until is not None and until >= self._deadline:
+            self.overdue_at = math.inf
+            return
         due_at = begun_at + self._seconds * EXTEND_AFTER
         self._patience = min(1, self._seconds * OVERDUE_AFTER)
         self.overdue_at = due_at + self._patience
@@ -108,13 +174,14 @@ class Lease:
             return
         if not isinstance(reply, CallError):
             self._seconds = (reply["lease_ms"] or 0) / 1000 or self._seconds
-            self._plan_extension(sent_at)
+            self._plan_extension(sent_at, reply.get("until"))
         elif reply.code == "internal":
             self._timer = self._loop.after(self._patience, self._extend)
         else:
             self.overdue_at = math.inf
             # A result is still offered: it counts if nobody else has taken the job meanwhile.
-            if not self._is_settling:
-                self._signal.set()
+            if not self._settling.is_set:
+                self._loss = reply
+                self._abort(reply)
                 text = "the worker of queue %r has lost the lease of job %d: %s"
                 self._loop.warn(text, self._queue, self._jobs[0].n, reply)

@@ -33,7 +33,7 @@ class Timer:
 
 
 class Loop:
-    """Other threads may use only `context`, `thread`, `is_running`, `soon` and `give_way`."""
+    """Other threads may use only `context`, `thread`, `is_running`, `is_late` and `soon`."""
 
     def __init__(self) -> None:
         self.context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
@@ -85,11 +85,6 @@ class Loop:
 
     def warn(self, text: str, *values: object) -> None:
         self.notices.run(partial(log.warning, text, *values))
-
-    def give_way(self) -> None:
-        """Waits while the loop is late. Handlers that block the interpreter in turn would otherwise starve it."""
-        while self.is_late and self.is_running:
-            time.sleep(LATE_SECONDS / 2)
 
     def _run(self) -> None:
         while True:

@@ -1,54 +1,44 @@
-"""What both kinds of workers share: threads for the handlers, and an orderly stop."""
+"""What both kinds of workers share: a place for the handlers, and an orderly stop."""
 
-import inspect
 import math
 import threading
 from collections.abc import Sequence
 from functools import partial
 
 from ._errors import forked, text_of
+from ._flag import Flag
 from ._loop import Loop, Timer
+from ._plans import Pause, Plan, Until, follow
+from ._runner import Runner
 from ._signals import catching
-from ._threads import Pool, Task, wait_for
+from ._threads import Task
 
 
 class Running:
     """A worker, whose state belongs to the loop."""
 
-    def __init__(self, loop: Loop, title: str, handler: object, concurrency: int) -> None:
-        deferring = (inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction)
-        if not callable(handler) or any(is_kind(handler) for is_kind in deferring):
-            raise TypeError(f"the handler must be a function that is not async and does not yield, got {handler!r}")
+    def __init__(self, loop: Loop, title: str, handler: object, runner: Runner) -> None:
+        runner.check(handler)
         self._loop = loop
         self._title = title
-        self._pool = Pool(concurrency)
-        self._in_threads = 0
+        self._runner = runner
+        self._started = 0
         self._stopping = threading.Event()
         self._is_over = False
-        self._ended = threading.Event()
+        self._ended = Flag()
         self._timers: list[Timer] = []
         self._failure: BaseException | None = None
 
-    def wait(self) -> None:
-        """Returns when the worker has stopped. Raises CallError if it cannot go on; an outage is no such reason.
-
-        In the main thread, SIGTERM and Ctrl-C stop the worker meanwhile. A second signal ends the grace.
-        """
-        wait_for_all([self])
-
-    def stop(self, grace_ms: float | None = None) -> None:
-        """Takes no more work, and waits for the running handlers: without limit, or for `grace_ms`.
-
-        In one of the worker's own handlers, it does not wait.
-        """
+    def _stop_and_wait(self, grace_ms: float | None) -> Plan[None]:
         if self._loop.is_running:
             self._stopping.set()
             self._begin_stop(grace_ms)
-            if not self._needs_this_thread():
-                wait_for(self._ended)
+            if not self._needs_caller():
+                yield Until(self._ended)
 
-    def _needs_this_thread(self) -> bool:
-        return threading.current_thread() in (*self._pool.threads, *self._loop.notices.threads, self._loop.thread)
+    def _needs_caller(self) -> bool:
+        own = (*self._loop.notices.threads, self._loop.thread)
+        return self._runner.is_current() or threading.current_thread() in own
 
     def _begin_stop(self, grace_ms: float | None) -> None:
         """Any thread may call this, and so may the handler of a signal."""
@@ -62,26 +52,24 @@ class Running:
             self._timers.append(self._loop.after(grace, self._cut))
         self._wind_down()
 
-    def _in_thread(self, task: Task, then: Task) -> None:
-        """The loop runs `then` in any case. An error of the task ends the worker."""
+    def _start(self, plan: Plan[None], then: Task) -> None:
+        """Gives a plan to the runner. The loop runs `then` in any case. An error of the plan ends the worker."""
 
-        def run() -> None:
-            try:
-                task()
-            except BaseException as error:
-                self._loop.soon(partial(self._fail, error))
-            self._loop.soon(end)
+        def on_end(error: BaseException | None) -> None:
+            self._loop.soon(partial(end, error))
 
-        def end() -> None:
-            self._in_threads -= 1
+        def end(error: BaseException | None) -> None:
+            if error is not None:
+                self._fail(error)
+            self._started -= 1
             then()
 
-        self._in_threads += 1
+        self._started += 1
         try:
-            self._pool.run(run)
+            self._runner.run(plan, on_end)
         except RuntimeError as error:
             self._fail(error)
-            self._loop.soon(end)
+            on_end(None)
 
     def _fail(self, error: BaseException) -> None:
         if self._failure is None:
@@ -95,7 +83,7 @@ class Running:
         self._is_over = True
         for timer in self._timers:
             timer.cancel()
-        self._pool.close()
+        self._runner.close()
         # The program may exit then, so the warnings come first.
         self._loop.notices.run(self._ended.set)
 
@@ -108,13 +96,31 @@ class Running:
         raise NotImplementedError
 
 
+class Blocking(Running):
+    """The methods of a worker whose handlers run in threads."""
+
+    def wait(self) -> None:
+        """Returns when the worker has stopped. Raises CallError if it cannot go on; an outage is no such reason.
+
+        In the main thread, SIGTERM and Ctrl-C stop the worker meanwhile. A second signal ends the grace.
+        """
+        follow(wait_for_all([self]))
+
+    def stop(self, grace_ms: float | None = None) -> None:
+        """Takes no more work, and waits for the running handlers: without limit, or for `grace_ms`.
+
+        In one of the worker's own handlers, it does not wait.
+        """
+        follow(self._stop_and_wait(grace_ms))
+
+
 def check_count(name: str, value: object, most: float = math.inf) -> None:
     if not isinstance(value, int) or not 1 <= value <= most:
         limit = "on" if most == math.inf else f"to {most}"
         raise ValueError(f"{name} must be a whole number from 1 {limit}, got {value!r}")
 
 
-def wait_for_all(workers: Sequence[Running]) -> None:
+def wait_for_all(workers: Sequence[Running]) -> Plan[None]:
     """Waits until all have stopped, also those that are added meanwhile. A signal, or a failure, stops them all."""
     if not workers:
         return
@@ -132,16 +138,19 @@ def wait_for_all(workers: Sequence[Running]) -> None:
             worker._begin_stop(None if is_first else 0)
 
     def announce() -> None:
-        if any(worker._in_threads for worker in workers):
+        if any(worker._started for worker in workers):
             loop.warn("stopping when the running handlers have ended; a second signal stops at once")
 
-    with catching(on_signal):
+    with catching(on_signal) as seconds_left:
         for awaited in workers:
-            while not awaited._ended.wait(0.25):
+            while not awaited._ended.is_set:
+                yield Until(awaited._ended, 0.25)
                 if is_signalled or any(worker._failure for worker in workers):
                     for worker in workers:
                         if not worker._stopping.is_set():
                             worker._begin_stop(None)
+        # An idle worker stops at once, and a copy of its signal would then end the program.
+        yield Pause(seconds_left())
     for worker in workers:
         if worker._failure is not None:
             raise worker._failure

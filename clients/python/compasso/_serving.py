@@ -1,7 +1,7 @@
 """A worker by name. It has a connection of its own to every broker, and asks each for as many calls as it can run."""
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
@@ -9,9 +9,11 @@ from ._calls import Brokers
 from ._codec import Data, Fields, encode, encode_fields
 from ._connection import Connection
 from ._errors import CallError, cut, log, text_of
+from ._flag import Flag
 from ._outage import Outage
-from ._running import Running, check_count
-from ._threads import run_handler
+from ._plans import Invoke, Plan, give_way
+from ._runner import Runner
+from ._running import Blocking, Running, check_count
 from ._wire import WAIT_MS, envelope, error_in
 
 ServeHandler = Callable[[Data], Any]
@@ -23,20 +25,30 @@ NEXT = encode_fields({"wait_ms": WAIT_MS})
 LAST = encode_fields({"last": True})
 
 
-class Serving(Running):
-    """What `Client.serve` returns."""
-
-    def __init__(self, brokers: Brokers, name: str, handler: ServeHandler, about: Data, concurrency: int) -> None:
+class BaseServing(Running):
+    def __init__(
+        self,
+        brokers: Brokers,
+        name: str,
+        handler: ServeHandler,
+        summary: str | None,
+        schema: Mapping[str, Any] | None,
+        concurrency: int,
+        make_runner: Callable[[int], Runner],
+    ) -> None:
         check_count("concurrency", concurrency, MOST_CALLS)
         if brokers.is_closed:
             raise CallError("closed", "the client is closed")
-        super().__init__(brokers.loop, f"the worker of {name}", handler, concurrency)
-        self.ready = threading.Event()
-        """Set when a broker has accepted the worker."""
+        super().__init__(brokers.loop, f"the worker of {name}", handler, make_runner(concurrency))
+        self._ready = Flag()
+        self._closed = Flag()
         self._wire = brokers.wire
         self._name = name
         self._handler = handler
         self._concurrency = concurrency
+        about: Data = {} if summary is None else {"summary": summary}
+        if schema is not None:
+            about["schema"] = dict(schema)
         self._greeting = envelope("serve", encode_fields({"name": name, **about}))
         self._connections: dict[str, Connection] = {}
         self._accepted: set[Connection] = set()
@@ -60,7 +72,7 @@ class Serving(Running):
             return
         self._accepted.add(connection)
         self._outages[connection.broker].remove(self, is_answered=True)
-        self.ready.set()
+        self._ready.set()
         self._hear(connection, {}, reply)
         for _ in range(self._concurrency - 1):
             self._ask(connection, {})
@@ -76,7 +88,7 @@ class Serving(Running):
             self._refusing.add(broker)
         is_final = self._refusing.issuperset(self._outages) if error.code == "key_refused" else not error.retriable
         # A worker that has once been accepted goes on trying, because the operator may be changing something.
-        if is_final and not self.ready.is_set():
+        if is_final and not self._ready.is_set:
             self._fail(error)
         else:
             self._outages[broker].add(self, error.description)
@@ -96,8 +108,7 @@ class Serving(Running):
         elif (refusal := error_in(reply)) is None:
             if "call" in reply:
                 answer = {"call": encode(reply["call"])}
-                run = partial(self._run, connection, reply["request"], answer)
-                self._in_thread(run, partial(self._answer, connection, answer))
+                self._start(self._run(connection, reply["request"], answer), partial(self._answer, connection, answer))
             elif not self._stopping.is_set():
                 self._ask(connection, {})
         elif answer and refusal.code in ("bad_request", "too_large"):
@@ -109,18 +120,23 @@ class Serving(Running):
             self._loop.after(PAUSE_SECONDS, partial(self._ask, connection, answer))
         self._end_if_drained()
 
-    def _run(self, connection: Connection, request: Data, answer: Fields) -> None:
-        """Runs in a thread, and completes `answer`."""
-        self._loop.give_way()
+    def _run(self, connection: Connection, request: Data, answer: Fields) -> Plan[None]:
+        """Completes `answer`."""
+        yield from give_way(self._loop)
         # The broker has given the calls of a lost connection to other workers.
         if connection.ended_by is not None:
             return
-        try:
-            answer["reply"] = _encode_reply(run_handler(self._handler, request))
-        except CallError as error:
+        reply, error = yield Invoke(self._handler, request, self._closed)
+        if error is None:
+            try:
+                answer["reply"] = encode(reply)
+                return
+            except CallError as refusal:
+                error = _unsent(refusal)
+        if isinstance(error, CallError):
             log.warning("the handler of %s has failed: %r", self._name, text_of(error))
             answer["error"] = _encode_error(str(error.code), str(error.description))
-        except BaseException as error:
+        else:
             log.warning("the handler of %s has failed", self._name, exc_info=error)
             answer["error"] = _encode_error("internal", text_of(error))
 
@@ -143,7 +159,7 @@ class Serving(Running):
         self._end_if_drained()
 
     def _end_if_drained(self) -> None:
-        if self._stopping.is_set() and not self._in_threads and not any(one.waiting for one in self._accepted):
+        if self._stopping.is_set() and not self._started and not any(one.waiting for one in self._accepted):
             self._cut()
 
     def _cut(self) -> None:
@@ -152,14 +168,18 @@ class Serving(Running):
             connection.close()
         for outage in self._outages.values():
             outage.remove(self, is_answered=False)
+        self._closed.set("closed", "the worker has stopped")
         self._end()
 
 
-def _encode_reply(reply: Any) -> bytes:
-    try:
-        return encode(reply)
-    except CallError as refusal:
-        raise _unsent(refusal) from None
+class Serving(BaseServing, Blocking):
+    """What `Client.serve` returns."""
+
+    def __init__(self, *arguments: Any) -> None:
+        self.ready = threading.Event()
+        """Set when a broker has accepted the worker."""
+        super().__init__(*arguments)
+        self._ready.listen(self.ready.set)
 
 
 def _unsent(refusal: CallError) -> CallError:

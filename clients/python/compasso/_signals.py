@@ -14,16 +14,21 @@ NUMBERS = (signal.SIGINT, signal.SIGTERM)
 SAME_SIGNAL_SECONDS = 0.5
 
 _earlier: dict[int, Any] = {}
+# In an event loop, several waits may be under way.
+_catchers: list[Callable[[], None]] = []
 # The signal masks of the threads that are forking.
 _masks: dict[int, set[Any]] = {}
 
 
 @contextmanager
-def catching(on_signal: Callable[[bool], None]) -> Iterator[None]:
-    """`on_signal` is told whether the signal is the first. Outside the main thread, nothing is caught."""
+def catching(on_signal: Callable[[bool], None]) -> Iterator[Callable[[], float]]:
+    """`on_signal` is told whether the signal is the first. Outside the main thread, nothing is caught.
+
+    It gives a function that says for how many more seconds a copy of the first signal may come.
+    """
     first_at = math.inf
 
-    def handle(*_: object) -> None:
+    def catch() -> None:
         nonlocal first_at
         if first_at == math.inf:
             first_at = time.monotonic()
@@ -31,21 +36,31 @@ def catching(on_signal: Callable[[bool], None]) -> Iterator[None]:
         elif time.monotonic() - first_at > SAME_SIGNAL_SECONDS:
             on_signal(False)
 
-    if threading.current_thread() is not threading.main_thread() or _earlier:
-        yield
+    def seconds_left() -> float:
+        return 0 if first_at == math.inf else max(0, first_at + SAME_SIGNAL_SECONDS - time.monotonic())
+
+    if threading.current_thread() is not threading.main_thread():
+        yield seconds_left
         return
+    _catchers.append(catch)
     try:
         # A server that embeds Python may allow no handlers.
         with suppress(ValueError):
-            for number in NUMBERS:
+            for number in () if _earlier else NUMBERS:
                 _earlier[number] = signal.getsignal(number) or signal.SIG_DFL
-                signal.signal(number, handle)
-        yield
-        # An idle worker stops at once, and a copy of its signal would then end the program.
-        if first_at < math.inf:
-            time.sleep(max(0, first_at + SAME_SIGNAL_SECONDS - time.monotonic()))
+                signal.signal(number, _handle)
+        yield seconds_left
     finally:
-        _restore()
+        # The child of a fork has none.
+        with suppress(ValueError):
+            _catchers.remove(catch)
+        if not _catchers:
+            _restore()
+
+
+def _handle(*_: object) -> None:
+    for catch in _catchers[:]:
+        catch()
 
 
 def _restore() -> None:
@@ -66,6 +81,7 @@ def _unblock() -> None:
 
 
 def _begin_child() -> None:
+    _catchers.clear()
     _restore()
     _unblock()
 

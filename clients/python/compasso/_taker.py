@@ -14,11 +14,11 @@ from functools import partial
 from ._calls import Brokers, Call, Pace
 from ._codec import Data, encode, encode_fields
 from ._errors import CallError
+from ._job import MakeJob
 from ._lease import Lease
 from ._loop import Loop, Timer
 
 MOST_TAKES = 32
-GIVE_BACK_SECONDS = 15
 OVERDUE_PAUSE_SECONDS = 0.1
 SUSPECT_PAUSE_SECONDS = 1
 # A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue.
@@ -36,6 +36,7 @@ class Taker:
         concurrency: int,
         *,
         on_lease: Callable[[Lease], None],
+        make_job: MakeJob,
         on_settled: Callable[[Lease], None],
         on_refusal: Callable[[CallError], None],
         on_drained: Callable[[], None],
@@ -46,6 +47,7 @@ class Taker:
         self._fields = encode_fields(request)
         self._concurrency = concurrency
         self._on_lease = on_lease
+        self._make_job = make_job
         self._on_settled = on_settled
         self._on_refusal = on_refusal
         self._on_drained = on_drained
@@ -112,7 +114,8 @@ class Taker:
         if not isinstance(reply, CallError):
             self._knows_busy = "alone" in reply
             if not reply["jobs"]:
-                take.hear_late(self._give_back)
+                # An answer without jobs is not recorded, so a late copy of that take may lease some.
+                take.hear_late(take.give_back)
             if reply["jobs"]:
                 self._begin(reply)
             elif reply.get("alone"):
@@ -128,20 +131,12 @@ class Taker:
             self._on_refusal(reply)
         self.go_on()
 
-    def _give_back(self, reply: Data | CallError) -> None:
-        """An answer without jobs is not recorded, so a late copy of that take may lease some."""
-        if not isinstance(reply, CallError) and reply.get("jobs"):
-            numbers = [job["n"] for job in reply["jobs"]]
-            fields = encode_fields({"queue": self._queue, "lease": reply["lease"], "released": numbers})
-            # If this fails, the jobs come back when the lease ends.
-            Call(self._brokers, "queue.finish", fields).start(lambda _: None, GIVE_BACK_SECONDS)
-
     def _begin(self, taken: Data) -> None:
         if taken.get("alone"):
             may_run = not (self.leases or self._suspects) or self._has_waited_enough()
         else:
             may_run = self._suspects.isdisjoint(self.leases)
-        lease = Lease(self._brokers, self._queue, taken, self._hurry, self._on_settled)
+        lease = Lease(self._brokers, self._queue, taken, self._make_job, self._hurry, self._on_settled)
         self.leases.add(lease)
         if self._last_seconds is not None:
             lease.limit(self._last_seconds)

@@ -77,21 +77,25 @@ class Pool:
 
     def __init__(self, size: int) -> None:
         self.threads: list[threading.Thread] = []
-        self._size = size
+        self.size = size
         # gevent replaces `queue.Queue` with one that does not work between real threads.
         self._tasks: deque[Task] = deque()
         self._wakes = threading.Semaphore(0)
-        self._idle = threading.Semaphore(0)
+        self._ends = threading.Semaphore(0)
+        self._open = 0
 
     def run(self, task: Task) -> None:
         """Raises RuntimeError if the system allows no further thread."""
-        if len(self.threads) < self._size and not self._idle.acquire(blocking=False):
+        while self._ends.acquire(blocking=False):
+            self._open -= 1
+        if len(self.threads) < min(self.size, self._open + 1):
             thread = threading.Thread(target=self._work, name="compasso", daemon=True)
             try:
                 thread.start()
             except RuntimeError as error:
-                raise RuntimeError(f"the system allows only {len(self.threads)} of {self._size} threads") from error
+                raise RuntimeError(f"the system allows only {len(self.threads)} of {self.size} threads") from error
             self.threads.append(thread)
+        self._open += 1
         self._tasks.append(task)
         self._wakes.release()
 
@@ -104,4 +108,4 @@ class Pool:
         with suppress(IndexError):
             while self._wakes.acquire():
                 run_guarded(self._tasks.popleft())
-                self._idle.release()
+                self._ends.release()

@@ -1,15 +1,19 @@
-"""A worker for a queue. It gives each lease to a thread, reports failures, and stops in an orderly way."""
+"""A worker for a queue. It gives each lease to its runner, reports failures, and stops in an orderly way."""
 
 import os
 import re
 import socket
+from collections.abc import Callable
 from functools import partial
+from typing import Any
 
 from ._calls import Brokers
 from ._errors import CallError, JobError, log, text_of
-from ._job import Handler, Job, OnError
+from ._job import BaseJob, MakeJob
 from ._lease import Lease
-from ._running import Running, check_count
+from ._plans import Invoke, Plan
+from ._runner import Runner
+from ._running import Blocking, Running, check_count
 from ._taker import Taker
 from ._wire import WAIT_MS
 
@@ -19,22 +23,22 @@ LAST_OUTCOMES_SECONDS = 15
 LAST_RELEASES_SECONDS = 2
 
 
-class Worker(Running):
-    """What `Client.work` returns."""
-
+class BaseWorker(Running):
     def __init__(
         self,
         brokers: Brokers,
         queue: str,
-        handler: Handler,
+        handler: Callable[[Any], Any],
         concurrency: int,
         batch: int,
         name: str | None,
-        on_error: OnError | None,
+        on_error: Callable[[BaseException, Any], object] | None,
+        make_runner: Callable[[int], Runner],
+        make_job: MakeJob,
     ) -> None:
         check_count("concurrency", concurrency)
         check_count("batch", batch, LEASE_JOBS)
-        super().__init__(brokers.loop, f"the worker of queue {queue!r}", handler, concurrency)
+        super().__init__(brokers.loop, f"the worker of queue {queue!r}", handler, make_runner(concurrency))
         self._queue = queue
         self._handler = handler
         self._on_error = on_error or self._log_error
@@ -43,22 +47,30 @@ class Worker(Running):
             {"queue": queue, "max": batch, "wait_ms": WAIT_MS, "worker": name or _default_name()},
             concurrency,
             on_lease=self._run,
-            on_settled=self._report,
+            make_job=make_job,
+            on_settled=self._free,
             on_refusal=self._fail,
             on_drained=self._end,
         )
         self._loop.soon(self._taker.go_on)
 
     def _run(self, lease: Lease) -> None:
-        self._in_thread(partial(lease.run, self._handler, self._on_error, self._stopping), lease.settle)
+        self._start(lease.run(self._handler, self._report, self._stopping), lease.settle)
 
-    def _report(self, lease: Lease) -> None:
-        def report() -> None:
+    def _report(self, error: BaseException, job: BaseJob) -> Plan[None]:
+        _, failure = yield Invoke(partial(self._on_error, error), job)
+        if failure is not None:
+            raise failure
+
+    def _free(self, lease: Lease) -> None:
+        def report() -> Plan[None]:
             for refusal, job in lease.refusals:
-                self._on_error(refusal, job)
+                yield from self._report(refusal, job)
 
+        if lease.has_timed_out:
+            self._runner.widen()
         if lease.refusals:
-            self._in_thread(report, partial(self._taker.free, lease))
+            self._start(report(), partial(self._taker.free, lease))
         else:
             self._taker.free(lease)
 
@@ -71,17 +83,21 @@ class Worker(Running):
         for lease in self._taker.leases:
             lease.limit(LAST_RELEASES_SECONDS)
             lease.settle()
-        # A report may be waiting for a thread whose handler never ends.
+        # A report may be waiting for a place whose handler never ends.
         self._timers.append(self._loop.after(LAST_RELEASES_SECONDS + 0.5, self._abandon))
 
     def _abandon(self) -> None:
         for lease in list(self._taker.leases):
             self._taker.free(lease)
 
-    def _log_error(self, error: BaseException, job: Job) -> None:
+    def _log_error(self, error: BaseException, job: BaseJob) -> None:
         trace = None if isinstance(error, CallError | JobError) else error
         text = "attempt %d at job %d of queue %r has failed: %r"
         log.warning(text, job.attempt, job.n, self._queue, text_of(error), exc_info=trace)
+
+
+class Worker(BaseWorker, Blocking):
+    """What `Client.work` returns."""
 
 
 def _default_name() -> str:

@@ -17,12 +17,13 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from compasso import CallError, Client, Data
+from compasso import CallError, Client, Data, Queue
 
 KEY = os.environ["KEY"]
 BROKER: str = json.loads(Path(KEY).read_text())["broker"][0]
 PROXY: str = json.loads(Path(KEY).read_text())["proxy"][0]
 LIMIT_SECONDS = 60
+LIMIT_MS = LIMIT_SECONDS * 1000
 
 PRELUDE = """
 import os, signal, sys, threading, time
@@ -151,6 +152,11 @@ class Case(unittest.TestCase):
     def workers(self, name: str) -> int:
         return sum(one["workers"] for one in self.client.call("services")["services"] if one["name"] == name)
 
+    def queue(self, suffix: str = "", **settings: Any) -> Queue:
+        queue = self.client.queue(self.name + suffix)
+        queue.set(**settings)
+        return queue
+
     def fill(self, *payloads: Any, **settings: Any) -> list[int]:
         self.client.call("queue.set", {"queue": self.name, **settings})
         return [self.client.call("enqueue", {"channel": self.name, "payload": one})["n"] for one in payloads]
@@ -159,7 +165,7 @@ class Case(unittest.TestCase):
         return self.client.call("queue.job", {"queue": self.name, "n": n})
 
     def result(self, n: int) -> Any:
-        return self.client.result(self.name, n, deadline_ms=LIMIT_SECONDS * 1000)
+        return self.client.result(self.name, n, deadline_ms=LIMIT_MS)
 
     def payloads(self, channel: str) -> list[Any]:
         return [item["payload"] for item in self.client.call("history", {"channel": channel})["items"]]

@@ -241,7 +241,7 @@ class Signals(Case):
             def interrupt():
                 while signal.getsignal(signal.SIGTERM) == signal.SIG_DFL: time.sleep(0.01)
                 os.kill(os.getpid(), signal.SIGTERM)
-                worker._ended.wait()
+                while not worker._ended.is_set: time.sleep(0.01)
                 time.sleep(0.1)
                 os.kill(os.getpid(), signal.SIGTERM)
             compasso._signals.SAME_SIGNAL_SECONDS = 2

@@ -1,0 +1,128 @@
+"""What the clients for threads and for asyncio share: endpoints, the key, and what each process has of its own."""
+
+import json
+import os
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Literal, TypeVar
+
+import zmq
+
+from ._calls import Brokers
+from ._errors import text_of
+from ._plans import Plan
+from ._process import Process, this_process
+from ._running import Running, wait_for_all
+from ._subscription import BaseSubscription
+from ._wire import Wire
+
+Kind = TypeVar("Kind", bound=BaseSubscription)
+Endpoints = str | Sequence[str]
+
+ENDPOINT = re.compile(r"tcp://[A-Za-z0-9\[:][\w.:%;*\[\]-]*:\d+|ipc://.+", re.ASCII)
+CURVE = {"serverkey": zmq.CURVE_SERVERKEY, "publickey": zmq.CURVE_PUBLICKEY, "secretkey": zmq.CURVE_SECRETKEY}
+
+
+class BaseClient:
+    def __init__(
+        self,
+        broker: Endpoints | None = None,
+        *,
+        proxy: Endpoints | None = None,
+        key: str | os.PathLike[str] | None = None,
+    ) -> None:
+        self._curve, brokers, proxies = ({}, [], []) if key is None else _read_key(key)
+        brokers = _endpoints(broker) or brokers
+        self._proxies = _endpoints(proxy) or proxies
+        if not brokers:
+            raise ValueError('a client needs a broker, as in Client("tcp://127.0.0.1:5555"), or a key')
+        self._processes: dict[Process, tuple[Brokers, list[Running]]] = {
+            this_process(): (Brokers(Wire(self._curve, 0), brokers), [])
+        }
+
+    def _own(self) -> tuple[Brokers, list[Running]]:
+        """The connections and the workers of this process. The child of a fork begins without any."""
+        if (own := self._processes.get(this_process())) is not None:
+            return own
+        parent, _ = list(self._processes.values())[-1]
+        brokers = Brokers(Wire(self._curve, parent.wire.clock), parent.endpoints)
+        brokers.is_closed = parent.is_closed
+        return self._processes.setdefault(this_process(), (brokers, []))
+
+    @property
+    def _brokers(self) -> Brokers:
+        return self._own()[0]
+
+    @property
+    def _workers(self) -> list[Running]:
+        return self._own()[1]
+
+    @property
+    def clock(self) -> int:
+        """The current value of the client's Lamport clock."""
+        return self._brokers.wire.clock
+
+    def _subscription(
+        self,
+        kind: type[Kind],
+        channel: str | None,
+        user: str | None,
+        token: str | None,
+        from_: int | Literal["last"] | None,
+    ) -> Kind:
+        if (channel is None) == (user is None):
+            raise ValueError("subscribe needs either a channel or a user")
+        # The proxy does not carry the texts for a user with a password, so they come from the history.
+        if from_ is None and user is not None and token is not None:
+            from_ = "last"
+        if from_ is None and not self._proxies:
+            raise ValueError("a subscription without from_ needs a client with a proxy")
+        of = {"channel": channel} if user is None else {"user": user, "token": token}
+        return kind(self._brokers, self._proxies, of, from_)
+
+    def _wait(self) -> Plan[None]:
+        # A child that has only its parent's workers is told so.
+        return wait_for_all(self._workers or [one for _, workers in self._processes.values() for one in workers])
+
+    def _close(self, grace_ms: float | None) -> Plan[None]:
+        brokers, workers = self._own()
+
+        def close_after_workers() -> None:
+            if (left := next((worker for worker in workers if not worker._ended.is_set), None)) is None:
+                brokers.close()
+            else:
+                left._begin_stop(None)
+                left._ended.listen(close_after_workers)
+
+        for worker in workers:
+            worker._begin_stop(grace_ms)
+        # This also ends the work of a caller that is interrupted, or cannot wait.
+        close_after_workers()
+        # If a handler closes the client, its own outcome still needs the connection.
+        if not any(worker._needs_caller() for worker in workers):
+            for worker in workers:
+                yield from worker._stop_and_wait(None)
+            brokers.close()
+
+
+def _endpoints(given: Endpoints | None) -> list[str]:
+    parts = given.split(",") if isinstance(given, str) else given or []
+    endpoints = list(dict.fromkeys(part.strip() for part in parts if part.strip()))
+    for endpoint in endpoints:
+        if not ENDPOINT.fullmatch(endpoint):
+            raise ValueError(f"{endpoint!r} is not an endpoint such as tcp://127.0.0.1:5555")
+    return endpoints
+
+
+def _read_key(path: str | os.PathLike[str]) -> tuple[dict[int, bytes], list[str], list[str]]:
+    """Returns the sockets' options, the brokers and the proxies."""
+    content = Path(path).read_bytes()
+    try:
+        key = json.loads(content)
+        curve = {int(option): bytes.fromhex(key[name]) for name, option in CURVE.items()}
+        if any(len(value) != 32 for value in curve.values()):
+            raise ValueError("a key has 32 bytes")
+        return curve, _endpoints(key.get("broker")), _endpoints(key.get("proxy"))
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
+        raise ValueError(f"{os.fspath(path)} is not a key file from `compasso keys add`: {text_of(error)}") from None

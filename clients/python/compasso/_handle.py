@@ -1,0 +1,114 @@
+"""What the handles of a queue for threads and for asyncio share. A handle only makes calls."""
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from ._calls import DEADLINE_MS, Brokers, Call
+from ._codec import Data, Fields, encode, encode_fields, join_list
+from ._errors import CallError
+from ._generics import Payload, Result
+from ._options import JobOptions, ScheduleOptions, Settings, fields_of, job_fields, setting_fields
+from ._plans import Ask, Plan
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+Added = TypeVar("Added")
+
+PART_JOBS = 1000
+# The limit of 512 KiB is for JSON, which is longer than MessagePack. A part that is refused all the same is halved.
+PART_BYTES = 300 * 1024
+# What a job's line has besides its fields.
+LINE_BYTES = 200
+
+
+class NewJob(Generic[Payload]):
+    """A job for `add_many`, with the arguments of `add`."""
+
+    def __init__(self, payload: Payload, **options: "Unpack[JobOptions]") -> None:
+        self._fields = job_fields(payload, options)
+
+
+class BaseQueue(Generic[Payload, Result]):
+    def __init__(self, name: str, brokers: Callable[[], Brokers]) -> None:
+        if not isinstance(name, str):
+            raise TypeError(f'queue needs a name, as in queue("emails"), got {name!r}')
+        self.name = name
+        self._brokers = brokers
+
+    def __repr__(self) -> str:
+        return f"<Queue {self.name!r}>"
+
+    def _call(self, service: str, data: Data, encoded: Fields | None = None) -> Plan[Data]:
+        call = Call(self._brokers(), service, {**encode_fields(data), **(encoded or {})})
+        reply: Data = yield Ask(call, DEADLINE_MS / 1000)
+        return reply
+
+    def _set(self, settings: Settings) -> Plan[Data]:
+        return self._call("queue.set", {"queue": self.name, **setting_fields(settings)})
+
+    def _add(self, job: NewJob[Payload], make: Callable[[int, bool], Added]) -> Plan[Added]:
+        # Only the form for many jobs says which job has the name.
+        if "dedupe" in job._fields:
+            return (yield from self._add_many([job], make))[0]
+        reply = yield from self._call("enqueue", {"channel": self.name, **job._fields})
+        return make(reply["n"], False)
+
+    def _add_many(self, jobs: Iterable[NewJob[Payload]], make: Callable[[int, bool], Added]) -> Plan[list[Added]]:
+        # Nothing is sent if any job cannot be encoded.
+        encoded = [_encode_job(job, index) for index, job in enumerate(jobs)]
+        added: list[Added] = []
+        try:
+            for part in _parts_of(encoded):
+                yield from self._add_part(part, lambda n, existed: added.append(make(n, existed)))
+        except CallError as error:
+            if not added:
+                raise
+            description = f"the first {len(added)} jobs were added; among the next ones: {error.description}"
+            partly = CallError(error.code, description, error.retriable, error.reason)
+            partly.added = added
+            raise partly from None
+        return added
+
+    def _add_part(self, jobs: list[bytes], on_added: Callable[[int, bool], None]) -> Plan[None]:
+        try:
+            reply = yield from self._call("enqueue", {"channel": self.name}, {"jobs": join_list(jobs)})
+        except CallError as error:
+            if error.reason != "lines_too_large" or len(jobs) == 1:
+                raise
+        else:
+            older = set(reply["existed"])
+            for index, n in enumerate(reply["ns"]):
+                on_added(n, index in older)
+            return
+        yield from self._add_part(jobs[: len(jobs) // 2], on_added)
+        yield from self._add_part(jobs[len(jobs) // 2 :], on_added)
+
+    def _schedule(self, name: str, payload: Payload, options: ScheduleOptions) -> Plan[Data]:
+        fields = fields_of(options, ScheduleOptions.__annotations__)
+        return self._call("schedule.set", {"schedule": name, "channel": self.name, **fields, "payload": payload})
+
+    def _unschedule(self, name: str) -> Plan[Data]:
+        return self._call("schedule.delete", {"schedule": name, "channel": self.name})
+
+    def _purge(self) -> Plan[Data]:
+        return self._call("queue.purge", {"queue": self.name})
+
+
+def _encode_job(job: NewJob[Any], index: int) -> bytes:
+    if not isinstance(job, NewJob):
+        raise TypeError(f"add_many needs jobs such as NewJob(payload), got a {type(job).__name__} at index {index}")
+    return encode(job._fields, f"the job at index {index}")
+
+
+def _parts_of(jobs: list[bytes]) -> Iterator[list[bytes]]:
+    part: list[bytes] = []
+    size = 0
+    for job in jobs:
+        if part and (size + LINE_BYTES + len(job) > PART_BYTES or len(part) == PART_JOBS):
+            yield part
+            part, size = [], 0
+        part.append(job)
+        size += LINE_BYTES + len(job)
+    if part:
+        yield part

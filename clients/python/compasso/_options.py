@@ -1,0 +1,107 @@
+"""The options of jobs, queues and schedules, in the library's spelling and in the protocol's."""
+
+import math
+from collections.abc import Collection, Mapping
+from datetime import datetime, timedelta
+from typing import Any, Literal, TypedDict
+
+from ._codec import Data
+from ._errors import in_ms
+
+Duration = float | timedelta
+
+
+class StepOptions(TypedDict, total=False):
+    key: str | None
+    """Jobs with the same key run one at a time, in order."""
+    delay_ms: Duration | None
+    due: float | str | datetime | None
+    """A number is in milliseconds since 1970, and a datetime without a zone is in this machine's."""
+    priority: int | None
+    """0 to 255; a job with a higher one is handed out first. It cannot be combined with `key`."""
+    meta: Mapping[str, Any] | None
+    """Up to 16 KiB of JSON values beside the payload, such as a trace id."""
+
+
+class JobOptions(StepOptions, total=False):
+    dedupe: str | None
+    """A name for the job. Its channel takes no second one with this name."""
+
+
+class Rate(TypedDict, total=False):
+    max: int
+    per_ms: Duration
+
+
+class Settings(TypedDict, total=False):
+    """Those that are left out stay as they are. For the limits, 0 means none."""
+
+    attempts: int | None
+    backoff_ms: Duration | None
+    concurrency: int | None
+    """How many jobs all workers together may have at once."""
+    from_: int | Literal["last"] | None
+    """For a new queue: the position after which it begins."""
+    keep_ms: Duration | None
+    """For a new channel: how long it keeps its messages."""
+    lease_ms: Duration | None
+    limit: int | None
+    """With so many open jobs, further ones are refused with `full`."""
+    paused: bool | None
+    rate: Rate | None
+    """All workers together get at most `max` jobs in any `per_ms`."""
+    serial: bool | None
+    timeout_ms: Duration | None
+    """An attempt fails after this time."""
+
+
+class ScheduleOptions(TypedDict, total=False):
+    cron: str | None
+    timezone: str | None
+    """An IANA name for `cron`; UTC by default."""
+    every_ms: Duration | None
+    """Instead of `cron`: a period, whose times are its multiples since 1970."""
+    key: str | None
+    """With a key, the jobs of a schedule do not overlap."""
+    priority: int | None
+    paused: bool | None
+    """Without it, a pause stays as it is."""
+
+
+def fields_of(options: Mapping[str, Any], known: Collection[str]) -> Data:
+    """Raises TypeError for an unknown option, because that would silently change what happens to a job."""
+    fields = {}
+    for name, value in options.items():
+        if name not in known:
+            raise TypeError(f"there is no option {name!r}; there are {', '.join(known)}")
+        # An older server refuses a field that it does not know, even if that is nil.
+        if value is not None:
+            fields[name.removesuffix("_")] = _rounded(value) if name.endswith("_ms") else value
+    return fields
+
+
+def job_fields(payload: Any, options: Mapping[str, Any], kind: type = JobOptions) -> Data:
+    fields = fields_of(options, kind.__annotations__)
+    if isinstance(delay_ms := fields.get("delay_ms"), int | float) and delay_ms < 0:
+        fields["delay_ms"] = 0
+    if isinstance(due := fields.get("due"), datetime) and due.utcoffset() is None:
+        fields["due"] = due.astimezone()
+    if fields.get("priority") == 0:
+        del fields["priority"]
+    return {**fields, "payload": payload}
+
+
+def setting_fields(settings: Settings) -> Data:
+    fields = fields_of(settings, Settings.__annotations__)
+    if isinstance(fields.get("rate"), Mapping):
+        fields["rate"] = fields_of(fields["rate"], Rate.__annotations__)
+    return fields
+
+
+def _rounded(duration: Any) -> Any:
+    """Leaves what is not a finite number to the servers, which say what is wrong with it."""
+    milliseconds: Any = in_ms(duration)
+    try:
+        return math.ceil(milliseconds)
+    except (TypeError, ValueError, ArithmeticError):
+        return duration

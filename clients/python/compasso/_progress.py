@@ -1,0 +1,62 @@
+"""Sends the progress of a lease's running job: the newest value, at most once a second."""
+
+import json
+import math
+from collections import deque
+from typing import Any
+
+from ._calls import Brokers, Call
+from ._codec import Data, Fields, decode, encode
+from ._errors import CallError
+from ._flag import Flag
+
+PAUSE_SECONDS = 1
+MOST_BYTES = 1024
+DEEPEST = 6
+
+
+class Progress:
+    """Any thread may `report`. The rest belongs to the loop."""
+
+    def __init__(self, brokers: Brokers, lease: Fields, ended: Flag) -> None:
+        self._brokers = brokers
+        self._lease = lease
+        self._ended = ended
+        self._newest: deque[bytes] = deque(maxlen=1)
+        self._is_idle = True
+
+    def report(self, n: int, value: Any) -> None:
+        """Raises CallError if the servers would refuse the value."""
+        plain = decode(encode(value, "the progress"))
+        _check(plain, DEEPEST)
+        if (size := len(json.dumps(plain, ensure_ascii=False, separators=(",", ":")).encode())) > MOST_BYTES:
+            raise CallError("too_large", f"the progress must have at most {MOST_BYTES} bytes as JSON, got {size}")
+        self._newest.append(encode([{"n": n, "value": plain}]))
+        if self._is_idle:
+            self._brokers.loop.soon(self._send)
+
+    def _send(self) -> None:
+        if self._is_idle and self._newest and not self._ended.is_set:
+            self._is_idle = False
+            fields = {**self._lease, "progress": self._newest.pop()}
+            Call(self._brokers, "queue.extend", fields, abort=self._ended).start(self._hear)
+
+    def _hear(self, reply: Data | CallError) -> None:
+        # The lease's own extensions find out about all other refusals.
+        if isinstance(reply, CallError) and reply.code in ("bad_request", "too_large"):
+            self._brokers.loop.warn("the progress of a job was refused: %s", reply)
+        self._brokers.loop.after(PAUSE_SECONDS, self._wake)
+
+    def _wake(self) -> None:
+        self._is_idle = True
+        self._send()
+
+
+def _check(value: Any, depth: int) -> None:
+    if isinstance(value, list) or (isinstance(value, dict) and all(isinstance(key, str) for key in value)):
+        if depth == 0:
+            raise CallError("too_large", f"the progress must be nested at most {DEEPEST} deep")
+        for inner in value.values() if isinstance(value, dict) else value:
+            _check(inner, depth - 1)
+    elif not (value is None or isinstance(value, str) or (isinstance(value, int | float) and math.isfinite(value))):
+        raise CallError("bad_request", f"the progress must have only values that JSON has, got {value!r:.80}")

@@ -1,0 +1,86 @@
+"""The handle of a queue, for threads."""
+
+import math
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Any, Generic
+
+from ._generics import Payload, Result
+from ._handle import BaseQueue, NewJob
+from ._job import Job
+from ._options import JobOptions, ScheduleOptions, Settings
+from ._plans import follow
+from ._worker import Worker
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from ._client import Client
+
+
+class Queue(BaseQueue[Payload, Result]):
+    """What `Client.queue` returns: a queue, and the channel of the same name."""
+
+    def __init__(self, client: "Client", name: str) -> None:
+        super().__init__(name, lambda: client._brokers)
+        self._client = client
+
+    def set(self, **settings: "Unpack[Settings]") -> None:
+        """Makes the queue, or changes the settings that are given. It is safe to call at every start."""
+        follow(self._set(settings))
+
+    def add(self, payload: Payload, **options: "Unpack[JobOptions]") -> "AddedJob[Result]":
+        """Adds a job. If its `dedupe` is in use, it adds nothing, and returns the job that has it."""
+        return follow(self._add(NewJob(payload, **options), partial(AddedJob, self)))
+
+    def add_many(self, jobs: Iterable[NewJob[Payload]]) -> "list[AddedJob[Result]]":
+        """Adds jobs in their order. A long or large list is sent in parts, and only each part is all or nothing.
+
+        If a later part fails, the CallError's `added` has the jobs of the earlier ones.
+        """
+        return follow(self._add_many(jobs, partial(AddedJob, self)))
+
+    def work(
+        self,
+        handler: Callable[[Job[Payload]], Result],
+        *,
+        concurrency: int = 1,
+        batch: int = 1,
+        name: str | None = None,
+        on_error: Callable[[BaseException, Job[Payload]], None] | None = None,
+    ) -> Worker:
+        """See `Client.work`."""
+        return self._client.work(self.name, handler, concurrency=concurrency, batch=batch, name=name, on_error=on_error)
+
+    def result(self, n: int, *, deadline_ms: float = math.inf) -> Result:
+        """See `Client.result`."""
+        result: Result = self._client.result(self.name, n, deadline_ms=deadline_ms)
+        return result
+
+    def schedule(self, name: str, payload: Payload, **options: "Unpack[ScheduleOptions]") -> None:
+        """Adds a job at each time of `cron` or `every_ms`, exactly once. It is safe to call at every start.
+
+        The name is one for the whole cluster.
+        """
+        follow(self._schedule(name, payload, options))
+
+    def unschedule(self, name: str) -> None:
+        """Deletes a schedule of this queue. Raises CallError `not_found` if there is none."""
+        follow(self._unschedule(name))
+
+    def purge(self) -> None:
+        """Drops all jobs that no worker has."""
+        follow(self._purge())
+
+
+@dataclass(frozen=True)
+class AddedJob(Generic[Result]):
+    queue: "Queue[Any, Result]"
+    n: int
+    existed: bool
+    """Whether the `dedupe` was in use. Then nothing was added, and this is the job that has it."""
+
+    def result(self, *, deadline_ms: float = math.inf) -> Result:
+        """See `Client.result`."""
+        return self.queue.result(self.n, deadline_ms=deadline_ms)

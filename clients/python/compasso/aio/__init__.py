@@ -1,0 +1,24 @@
+"""The client for asyncio. It has the methods of `compasso.Client`, and those that wait are coroutines."""
+
+from .._codec import Data
+from .._errors import CallError, JobError
+from .._handle import NewJob
+from ._client import Client
+from ._job import Job
+from ._queue import AddedJob, Queue
+from ._subscription import Subscription
+from ._workers import Serving, Worker
+
+__all__ = [
+    "AddedJob",
+    "CallError",
+    "Client",
+    "Data",
+    "Job",
+    "JobError",
+    "NewJob",
+    "Queue",
+    "Serving",
+    "Subscription",
+    "Worker",
+]

@@ -1,0 +1,110 @@
+"""The client for asyncio."""
+
+import math
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any, Literal
+
+from .._base_client import BaseClient
+from .._calls import DEADLINE_MS, Call
+from .._codec import Data, encode_fields
+from .._errors import CallError
+from .._generics import Payload, Result
+from .._plans import Ask
+from .._result import result_of
+from ._job import Job
+from ._plans import follow, perform
+from ._queue import Queue
+from ._runner import Tasks
+from ._subscription import Subscription
+from ._workers import Serving, Worker
+
+
+class Client(BaseClient):
+    """Like `compasso.Client`, whose methods have the details. Any number of tasks may use it at once."""
+
+    def queue(self, name: str) -> Queue[Payload, Result]:
+        """Returns the handle of a queue, which an annotation types."""
+        return Queue(self, name)
+
+    async def call(
+        self,
+        service: str,
+        data: Mapping[str, Any] | None = None,
+        *,
+        id: str | None = None,
+        deadline_ms: float = DEADLINE_MS,
+    ) -> Data:
+        """Returns the reply's data. Raises CallError. A write that is cancelled may still take effect."""
+        call = Call(self._brokers, service, encode_fields(dict(data or {})), id=id)
+        reply: Data | CallError = await perform(Ask(call, deadline_ms / 1000))
+        if isinstance(reply, CallError):
+            raise reply
+        return reply
+
+    async def subscribe(
+        self,
+        channel: str | None = None,
+        *,
+        user: str | None = None,
+        token: str | None = None,
+        from_: int | Literal["last"] | None = None,
+    ) -> Subscription:
+        """Subscribes to a channel, or to the direct messages to `user`. Returns when the subscription is active."""
+        subscription = self._subscription(Subscription, channel, user, token, from_)
+        try:
+            if await anext(subscription, None) is None:
+                raise CallError("closed", "the client is closed")
+        except BaseException:
+            await subscription.close()
+            raise
+        return subscription
+
+    def work(
+        self,
+        queue: str,
+        handler: Callable[[Job], Awaitable[Any]],
+        *,
+        concurrency: int = 1,
+        batch: int = 1,
+        name: str | None = None,
+        on_error: Callable[[BaseException, Job], Awaitable[None] | None] | None = None,
+    ) -> Worker:
+        """Runs `handler` for the jobs of a queue, in up to `concurrency` tasks of the running event loop.
+
+        A task is cancelled at the queue's time limit, when its lease is lost, or when the time for a stop is over.
+        """
+        worker = Worker(self._brokers, queue, handler, concurrency, batch, name, on_error, Tasks, Job)
+        self._workers.append(worker)
+        return worker
+
+    def serve(
+        self,
+        name: str,
+        handler: Callable[[Data], Awaitable[Any]],
+        *,
+        summary: str | None = None,
+        schema: Mapping[str, Any] | None = None,
+        concurrency: int = 1,
+    ) -> Serving:
+        """Makes this program a worker of the service `name`, with up to `concurrency` tasks of the running loop."""
+        serving = Serving(self._brokers, name, handler, summary, schema, concurrency, Tasks)
+        self._workers.append(serving)
+        return serving
+
+    async def result(self, queue: str, n: int, *, deadline_ms: float = math.inf) -> Any:
+        """Waits until a job is done, through any outage, and returns its result. Raises CallError."""
+        return await follow(result_of(self._brokers, queue, n, deadline_ms))
+
+    async def wait(self) -> None:
+        """Like `Worker.wait`, for all workers of this client. If one cannot go on, the others are stopped too."""
+        await follow(self._wait())
+
+    async def close(self, grace_ms: float | None = 5000) -> None:
+        """Stops the workers, within `grace_ms`. Then it ends all calls and subscriptions."""
+        await follow(self._close(grace_ms))
+
+    async def __aenter__(self) -> "Client":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()

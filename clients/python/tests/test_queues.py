@@ -1,0 +1,219 @@
+"""The handle of a queue, with steps, progress and the time limit, for threads.
+
+Each `type: ignore` is a test too: `mypy --strict` fails if the line has no such error.
+"""
+
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
+from typing import Any, TypedDict
+
+from support import LIMIT_MS, LIMIT_SECONDS, Case
+
+from compasso import CallError, Job, JobError, NewJob, Queue
+
+
+class Email(TypedDict):
+    to: str
+
+
+class Handle(Case):
+    def test_one_declaration_types_sender_worker_follow_up_and_result(self) -> None:
+        emails: Queue[Email, str] = self.queue()
+        copies: Queue[Email, None] = self.queue("copies")
+
+        def send(job: Job[Email]) -> str:
+            job.send_to(copies, {"to": "boss"}, dedupe="only", priority=2, meta={"of": job.n})
+            return f"{job.payload['to']} {job.priority} {job.meta}"
+
+        def misspelt(job: Job[Email]) -> int:
+            emails.add({"too": "ana"})  # type: ignore[typeddict-item, typeddict-unknown-key]
+            emails.add_many([NewJob(1)])  # type: ignore[arg-type]
+            emails.work(misspelt)  # type: ignore[arg-type]
+            job.send_to(copies, "text")  # type: ignore[arg-type]
+            return job.step("a", emails, {"to": "ana"})  # type: ignore[return-value]
+
+        usual = emails.add({"to": "eva"})
+        urgent = emails.add({"to": "ana"}, priority=3, meta={"trace": "é"}, dedupe="welcome")
+        again = emails.add({"to": "rui"}, dedupe="welcome")
+        self.assertEqual([urgent.existed, again.existed, again.n], [False, True, urgent.n])
+        emails.work(send)
+        results: list[str] = [again.result(deadline_ms=LIMIT_MS), emails.result(usual.n, deadline_ms=LIMIT_MS)]
+        self.assertEqual(results, ["ana 3 {'trace': 'é'}", "eva 0 None"])
+        [copy] = self.client.call("queue.take", {"queue": copies.name, "max": 2, "wait_ms": 30_000})["jobs"]
+        self.assertEqual([copy["payload"], copy["priority"], copy["meta"]], [{"to": "boss"}, 2, {"of": urgent.n}])
+
+    def test_wrong_arguments_are_named(self) -> None:
+        queue = self.queue()
+        with self.assertRaisesRegex(TypeError, "no option 'delay'; there are .*delay_ms"):
+            queue.add(1, delay=5)  # type: ignore[call-arg]
+        with self.assertRaisesRegex(TypeError, "no option 'perMs'"):
+            queue.set(rate={"max": 1, "perMs": 1})  # type: ignore[arg-type]
+        with self.assertRaisesRegex(TypeError, "NewJob.* got a str at index 1"):
+            queue.add_many([NewJob(1), "text"])  # type: ignore[list-item]
+        with self.refused("bad_request", "the job at index 1500 cannot be encoded"):
+            queue.add_many([*[NewJob(1)] * 1500, NewJob({1})])
+        with self.refused("bad_request", "timeout_ms"):
+            queue.set(timeout_ms=-1)
+        with self.refused("bad_request", "cron"):
+            queue.schedule(self.name, 1)
+        self.assertEqual(self.payloads(self.name), [])
+
+    def test_settings_schedules_and_a_purge_reach_the_servers(self) -> None:
+        queue = self.queue(from_="last", timeout_ms=timedelta(minutes=1), rate={"max": 2, "per_ms": timedelta(hours=1)})
+        queue.set(attempts=3, timeout_ms=None)
+        [view] = [one for one in self.client.call("queues", {"limit": 100})["queues"] if one["queue"] == self.name]
+        self.assertEqual(
+            [view["attempts"], view["timeout_ms"], view["rate"]], [3, 60_000, {"max": 2, "per_ms": 3_600_000}]
+        )
+        job = queue.add(1, delay_ms=timedelta(days=1))
+        self.assertEqual(self.job(job.n)["state"], "delayed")
+        queue.purge()
+        with self.refused("job_dropped"):
+            job.result(deadline_ms=LIMIT_MS)
+        queue.schedule(self.name, "leap", cron="0 7 29 2 *", timezone="America/Sao_Paulo")
+        queue.schedule(self.name, "tick", every_ms=timedelta(seconds=1))
+        self.until(lambda: "tick" in self.payloads(self.name))
+        queue.unschedule(self.name)
+        with self.refused("not_found"):
+            queue.unschedule(self.name)
+
+    def test_add_many_splits_a_long_list_and_says_how_far_it_came(self) -> None:
+        queue = self.queue(limit=1500)
+        # These are five times as long in JSON, so the servers refuse the first part.
+        large = queue.add_many([NewJob([False] * 30_000, dedupe=str(index % 5)) for index in range(6)])
+        self.assertEqual([job.existed for job in large], [False] * 5 + [True])
+        self.assertEqual([job.n for job in large], [*sorted({job.n for job in large}), large[0].n])
+        self.assertEqual(queue.add_many([]), [])
+        with self.assertRaisesRegex(CallError, "^full: the first 1000 jobs were added") as caught:
+            queue.add_many(NewJob(index) for index in range(2000))
+        self.assertEqual(len(caught.exception.added), 1000)
+
+
+class Steps(Case):
+    def test_finished_steps_do_not_run_again_in_the_next_attempt(self) -> None:
+        double: Queue[int, int] = self.queue("double")
+        sums: Queue[list[int], int] = self.queue(backoff_ms=0, attempts=2)
+        ran: list[int] = []
+
+        def run_double(job: Job[int]) -> int:
+            ran.append(job.payload)
+            if job.payload < 0:
+                raise JobError("negative", final=True)
+            return 2 * job.payload
+
+        def run_sum(job: Job[list[int]]) -> int:
+            with ThreadPoolExecutor() as pool:
+                parts = list(pool.map(lambda value: job.step(f"part {value}", double, value), job.payload))
+            with self.refused("job_dead", "negative"):
+                job.step("dead", double, -1)
+            if job.attempt == 1:
+                raise RuntimeError("crash")
+            self.assertRaisesRegex(ValueError, "two steps 'part 1'", job.step, "part 1", double, 1)
+            self.assertRaisesRegex(ValueError, "needs another queue", job.step, "own", sums, [])
+            self.assertRaisesRegex(TypeError, "needs a name and a queue", job.step, "text", double.name, 1)
+            self.assertRaisesRegex(TypeError, "no option 'dedupe'", job.step, "named", double, 1, dedupe="a")
+            return job.step("join", double, sum(parts), priority=1)
+
+        double.work(run_double)
+        sums.work(run_sum)
+        self.assertEqual(sums.add([1, 2, 3]).result(deadline_ms=LIMIT_MS), 24)
+        self.assertEqual(sorted(ran), [-1, 1, 2, 3, 12])
+
+    def test_a_step_whose_result_is_gone_does_not_run_again(self) -> None:
+        child, parent = self.queue("child"), self.queue(backoff_ms=0, attempts=2)
+
+        def run(job: Job) -> None:
+            job.step("only", child, 1)
+            # The channel keeps the step's name, but the new queue knows nothing of its job.
+            worker.stop()
+            self.client.call("queue.delete", {"queue": child.name})
+            child.set(from_="last")
+            raise RuntimeError("crash")
+
+        worker = child.work(lambda _: 1)
+        parent.work(run)
+        with self.refused("job_dead", "not_found"):
+            parent.add(None).result(deadline_ms=LIMIT_MS)
+        self.assertEqual(self.payloads(child.name), [1])
+
+    def test_the_end_of_an_attempt_ends_the_waits_of_its_steps_and_lets_no_other_begin(self) -> None:
+        idle, parent = self.queue("idle"), self.queue()
+        pool = ThreadPoolExecutor()
+        self.addCleanup(pool.shutdown, wait=False)
+        left: list[Any] = []
+
+        def run(job: Job) -> None:
+            left.extend([job, pool.submit(job.step, "a", idle, 1)])
+            self.until(lambda: self.payloads(idle.name))
+
+        parent.work(run)
+        parent.add(None).result(deadline_ms=LIMIT_MS)
+        job, step = left
+        with self.refused("timeout", "has ended"):
+            step.result(LIMIT_SECONDS)
+        self.assertRaisesRegex(RuntimeError, "after its handler has ended", job.step, "b", idle, 2)
+
+
+class Attempts(Case):
+    def test_a_hung_handler_fails_at_the_time_limit_and_its_place_is_free(self) -> None:
+        queue = self.queue(timeout_ms=1000, attempts=1)
+        may_end = threading.Event()
+        self.addCleanup(may_end.set)
+        begun: list[Job] = []
+        errors: list[str] = []
+
+        def handle(job: Job) -> str:
+            if job.payload == "hang":
+                begun.append(job)
+                may_end.wait()
+            return "done"
+
+        hung = queue.add("hang")
+        worker = queue.work(handle, on_error=lambda error, _: errors.append(str(error)))
+        self.until(lambda: errors)
+        self.assertEqual(errors, ["timeout: the attempt has reached the queue's time limit"])
+        self.assertTrue(begun[0].signal.is_set())
+        queue.set(timeout_ms=0)
+        self.assertEqual(queue.add("quick").result(deadline_ms=LIMIT_MS), "done")
+        worker.stop()
+        with self.refused("job_dead", "time limit"):
+            hung.result(deadline_ms=LIMIT_MS)
+
+    def test_a_job_of_a_batch_does_not_begin_when_much_of_its_time_is_gone(self) -> None:
+        queue = self.queue(timeout_ms=3000, backoff_ms=0)
+        jobs = queue.add_many([NewJob(0.4), NewJob(0)])
+
+        def handle(job: Job[float]) -> int:
+            time.sleep(job.payload)
+            return job.lease
+
+        queue.work(handle, batch=2)
+        self.assertNotEqual(*[job.result(deadline_ms=LIMIT_MS) for job in jobs])
+
+    def test_the_newest_progress_is_shown_and_the_values_between_are_not_sent(self) -> None:
+        queue = self.queue(attempts=1)
+        shown = set()
+
+        def show(n: int) -> Any:
+            shown.add(progress := self.job(n).get("progress"))
+            return progress
+
+        def handle(job: Job) -> None:
+            with self.refused("too_large", "at most 1024 bytes"):
+                job.progress("x" * 1023)
+            with self.refused("too_large", "nested"):
+                job.progress([[[[[[[]]]]]]])
+            for value in (b"bytes", float("nan"), {1: 2}):
+                with self.refused("bad_request", "JSON"):
+                    job.progress(value)
+            job.progress("x" * 1022)
+            self.until(lambda: show(job.n))
+            for step in range(1, 101):
+                job.progress(step)
+            self.until(lambda: show(job.n) == 100)
+
+        queue.work(handle)
+        queue.add(None).result(deadline_ms=LIMIT_MS)
+        self.assertLess(len(shown), 10)
