@@ -129,7 +129,7 @@ class Calls(Case):
         async with aio.Client(key=worker_key("tasks")) as worker:
             serving = worker.serve("tasks", handle, concurrency=2)
             await serving.ready.wait()
-            hung = asyncio.ensure_future(client.call("tasks", {"a": 0}))
+            hung = asyncio.ensure_future(client.call("tasks", {"a": 0}, deadline_ms=LIMIT_MS))
             await hanging.begun.wait()
             self.assertEqual((await client.call("tasks", {"a": 3}))["half"], 1.5)
             with self.refused("bad_request", "a is missing"):

@@ -8,6 +8,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import Any, TypedDict
+from unittest.mock import patch
 
 from support import LIMIT_MS, LIMIT_SECONDS, Case
 
@@ -63,7 +64,9 @@ class Handle(Case):
     def test_settings_schedules_and_a_purge_reach_the_servers(self) -> None:
         queue = self.queue(from_="last", timeout_ms=timedelta(minutes=1), rate={"max": 2, "per_ms": timedelta(hours=1)})
         queue.set(attempts=3, timeout_ms=None)
-        [view] = [one for one in self.client.call("queues", {"limit": 100})["queues"] if one["queue"] == self.name]
+        page = self.client.call("queues")
+        while not (view := next((one for one in page["queues"] if one["queue"] == self.name), None)):
+            page = self.client.call("queues", {"after": page["queues"][-1]["queue"]})
         self.assertEqual(
             [view["attempts"], view["timeout_ms"], view["rate"]], [3, 60_000, {"max": 2, "per_ms": 3_600_000}]
         )
@@ -192,13 +195,8 @@ class Attempts(Case):
         queue.work(handle, batch=2)
         self.assertNotEqual(*[job.result(deadline_ms=LIMIT_MS) for job in jobs])
 
-    def test_the_newest_progress_is_shown_and_the_values_between_are_not_sent(self) -> None:
+    def test_the_newest_progress_is_shown(self) -> None:
         queue = self.queue(attempts=1)
-        shown = set()
-
-        def show(n: int) -> Any:
-            shown.add(progress := self.job(n).get("progress"))
-            return progress
 
         def handle(job: Job) -> None:
             with self.refused("too_large", "at most 1024 bytes"):
@@ -209,11 +207,22 @@ class Attempts(Case):
                 with self.refused("bad_request", "JSON"):
                     job.progress(value)
             job.progress("x" * 1022)
-            self.until(lambda: show(job.n))
+            self.until(lambda: self.job(job.n).get("progress"))
             for step in range(1, 101):
                 job.progress(step)
-            self.until(lambda: show(job.n) == 100)
+            self.until(lambda: self.job(job.n)["progress"] == 100)
 
         queue.work(handle)
         queue.add(None).result(deadline_ms=LIMIT_MS)
-        self.assertLess(len(shown), 10)
+
+    def test_no_progress_is_sent_during_the_pause_after_a_report(self) -> None:
+        def handle(job: Job) -> Any:
+            job.progress("first")
+            self.until(lambda: self.job(job.n).get("progress"))
+            job.progress("too soon")
+            time.sleep(0.3)
+            return self.job(job.n)["progress"]
+
+        with patch("compasso._progress.PAUSE_SECONDS", 3600):
+            self.client.work(self.queue().name, handle)
+            self.assertEqual(self.result(*self.fill(None)), "first")

@@ -10,6 +10,7 @@ import { compasso } from '../../support/command.ts'
 import { CHECKOUT, PYTHON, PYTHON_ENV, packageIsMissing } from '../../support/python-package.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { watch } from '../processes/broker-harness.ts'
+import { crossLanguages } from './python-workflow.ts'
 
 test('the Python package passes its tests', { skip: packageIsMissing(), concurrency: 2 }, async (t) => {
   const cluster = await startCluster({ servers: 1, env: { ACCESS: 'keys' } })
@@ -35,12 +36,15 @@ test('the Python package passes its tests', { skip: packageIsMissing(), concurre
       const { child, output } = watch(spawn(PYTHON, ['-m', 'unittest', '--verbose', file], options))
       const [code] = await once(child, 'close')
       assert.equal(code, 0, output())
-      assert.match(output(), /^Ran [1-9]\d* tests/m)
+      assert.match(output(), /^Ran [1-9]\d* tests?/m)
       for (const line of output().match(/^Ran .*|.* skipped .*/gm)!) t.diagnostic(line)
     })
-  await Promise.all(
-    readdirSync(cwd)
+  await Promise.all([
+    ...readdirSync(cwd)
       .filter((file) => /^test_.*\.py$/.test(file))
       .map(run),
-  )
+    t.test('Node, threads and asyncio take over a workflow from each other, and no step runs twice', (t) =>
+      crossLanguages(t, files.KEY),
+    ),
+  ])
 })
