@@ -53,7 +53,7 @@ class Lease:
         origin = Origin(brokers, queue, taken["lease"], self._signal, Progress(brokers, self._names, self._settling))
         self._jobs = [make_job(item, origin) for item in taken["jobs"]]
         self._begun = 0
-        self._loss: CallError | None = None
+        self._abort_code: str | None = None
         self._lost: BaseJob | None = None
         """The job that has failed because the lease was lost. It gets no outcome, so its history names that cause."""
         self._outcomes: list[Outcome] = []
@@ -85,9 +85,10 @@ class Lease:
                 return
             self._begun += 1
             outcome, error = yield from attempt(handler, job)
-            if self._settling.is_set:
+            is_aborted = isinstance(error, CallError) and error.code == self._abort_code
+            if self.has_timed_out or (is_aborted and self._settling.is_set):
                 return
-            if self._loss is not None and isinstance(error, CallError) and error.code == self._loss.code:
+            if is_aborted:
                 self._lost = job
             self._outcomes.append(outcome)
             if error is not None:
@@ -125,6 +126,7 @@ class Lease:
             self._loop.soon(self._end)
 
     def _abort(self, reason: CallError) -> None:
+        self._abort_code = reason.code
         self._signal.set()
         for job in self._jobs:
             job._over.set(reason.code, reason.description)
@@ -181,7 +183,6 @@ class Lease:
             self.overdue_at = math.inf
             # A result is still offered: it counts if nobody else has taken the job meanwhile.
             if not self._settling.is_set:
-                self._loss = reply
                 self._abort(reply)
                 text = "the worker of queue %r has lost the lease of job %d: %s"
                 self._loop.warn(text, self._queue, self._jobs[0].n, reply)
