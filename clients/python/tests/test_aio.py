@@ -124,12 +124,13 @@ class Calls(Case):
         async def handle(request: Data) -> Any:
             if "a" not in request:
                 raise CallError("bad_request", "a is missing")
-            return {"half": request["a"] / 2} if request["a"] else await hanging(request)
+            # The broker may still have the hung call of an earlier run.
+            return await hanging(request) if request["a"] == self.name else {"half": request["a"] / 2}
 
         async with aio.Client(key=worker_key("tasks")) as worker:
             serving = worker.serve("tasks", handle, concurrency=2)
             await serving.ready.wait()
-            hung = asyncio.ensure_future(client.call("tasks", {"a": 0}, deadline_ms=LIMIT_MS))
+            hung = asyncio.ensure_future(client.call("tasks", {"a": self.name}, deadline_ms=LIMIT_MS))
             await hanging.begun.wait()
             self.assertEqual((await client.call("tasks", {"a": 3}))["half"], 1.5)
             with self.refused("bad_request", "a is missing"):
