@@ -16,7 +16,7 @@ from ._generics import Next, NextResult, Payload, PayloadOf
 from ._handle import BaseQueue
 from ._options import JobOptions, StepOptions, job_fields
 from ._plans import Invoke, Plan, follow
-from ._progress import Progress
+from ._progress import Progress, plain_progress
 from ._steps import dedupe_of, run_step
 
 if TYPE_CHECKING:
@@ -26,25 +26,23 @@ LONGEST_DELAY_MS = 400 * 86_400_000
 
 
 class Origin(NamedTuple):
-    """What the jobs of a lease share."""
+    """What the jobs of a lease need of their worker. A job that a test has made has none."""
 
     brokers: Brokers
     queue: str
-    lease: int
-    signal: threading.Event
     progress: Progress
 
 
 class BaseJob(Generic[Payload]):
     """What the jobs for threads and for asyncio share."""
 
-    def __init__(self, item: Data, origin: Origin) -> None:
+    def __init__(self, item: Data, lease: int, origin: Origin | None = None) -> None:
         self.n: int = item["n"]
         """The job's number: its position in the order of all events."""
         self.id: str = item["id"]
         """The same in every attempt, so it can be an idempotency key for other systems."""
         self.attempt: int = item["attempt"]
-        self.lease = origin.lease
+        self.lease = lease
         """It only rises, so it can fence writes to your own database."""
         self.timestamp: int = item["timestamp"]
         self.channel: str = item["channel"]
@@ -89,10 +87,14 @@ class BaseJob(Generic[Payload]):
         if self._pid != os.getpid():
             raise forked(f"job {self.n}")
         if not self._over.is_set:
-            self._origin.progress.report(self.n, value)
+            plain = plain_progress(value)
+            if self._origin is not None:
+                self._origin.progress.report(self.n, plain)
 
     def _step(self, name: str, queue: BaseQueue[Any, Any], payload: Any, options: StepOptions) -> Plan[Any]:
         self._check_running("begin a step")
+        if self._origin is None:
+            raise RuntimeError(f"job {self.n} cannot begin a step, because no worker has taken it")
         if not (isinstance(name, str) and isinstance(queue, BaseQueue)):
             raise TypeError('step needs a name and a queue, as in job.step("resize", client.queue("photos"), payload)')
         own = [unicodedata.normalize("NFC", one) for one in (self._origin.queue, self.channel)]
@@ -114,9 +116,9 @@ class BaseJob(Generic[Payload]):
 class Job(BaseJob[Payload]):
     """A message of the queue's channel, for one attempt."""
 
-    def __init__(self, item: Data, origin: Origin) -> None:
-        super().__init__(item, origin)
-        self.signal = origin.signal
+    def __init__(self, item: Data, lease: int, signal: threading.Event, origin: Origin | None = None) -> None:
+        super().__init__(item, lease, origin)
+        self.signal = signal
         """Set at the queue's time limit, when the lease turns out to be lost, or when the time for a stop is over."""
 
     def step(
@@ -131,7 +133,7 @@ class Job(BaseJob[Payload]):
         return result
 
 
-MakeJob = Callable[[Data, Origin], BaseJob]
+MakeJob = Callable[[Data, int, threading.Event, Origin], BaseJob]
 Handler = Callable[[Job], Any]
 OnError = Callable[[BaseException, Job], None]
 

@@ -50,8 +50,8 @@ class Lease:
         self._on_settled = on_settled
         self._signal = threading.Event()
         self._settling = Flag()
-        origin = Origin(brokers, queue, taken["lease"], self._signal, Progress(brokers, self._names, self._settling))
-        self._jobs = [make_job(item, origin) for item in taken["jobs"]]
+        origin = Origin(brokers, queue, Progress(brokers, self._names, self._settling))
+        self._jobs = [make_job(item, taken["lease"], self._signal, origin) for item in taken["jobs"]]
         self._begun = 0
         self._abort_code: str | None = None
         self._lost: BaseJob | None = None

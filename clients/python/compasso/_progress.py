@@ -25,12 +25,7 @@ class Progress:
         self._newest: deque[bytes] = deque(maxlen=1)
         self._is_idle = True
 
-    def report(self, n: int, value: Any) -> None:
-        """Raises CallError if the servers would refuse the value."""
-        plain = decode(encode(value, "the progress"))
-        _check(plain, DEEPEST)
-        if (size := len(json.dumps(plain, ensure_ascii=False, separators=(",", ":")).encode())) > MOST_BYTES:
-            raise CallError("too_large", f"the progress must have at most {MOST_BYTES} bytes as JSON, got {size}")
+    def report(self, n: int, plain: Any) -> None:
         self._newest.append(encode([{"n": n, "value": plain}]))
         if self._is_idle:
             self._brokers.loop.soon(self._send)
@@ -50,6 +45,15 @@ class Progress:
     def _wake(self) -> None:
         self._is_idle = True
         self._send()
+
+
+def plain_progress(value: Any) -> Any:
+    """Returns the value as the servers will get it. Raises CallError if they would refuse it."""
+    plain = decode(encode(value, "the progress"))
+    _check(plain, DEEPEST)
+    if (size := len(json.dumps(plain, ensure_ascii=False, separators=(",", ":")).encode())) > MOST_BYTES:
+        raise CallError("too_large", f"the progress must have at most {MOST_BYTES} bytes as JSON, got {size}")
+    return plain
 
 
 def _check(value: Any, depth: int) -> None:

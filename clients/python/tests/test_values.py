@@ -2,6 +2,7 @@
 
 import copy
 import pickle
+import threading
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from subprocess import CalledProcessError
@@ -17,6 +18,17 @@ from compasso import Data, Job, JobError
 class Values(Case):
     def test_a_delay_may_be_a_timedelta(self) -> None:
         self.assertEqual(JobError("later", delay_ms=timedelta(minutes=1)).delay_ms, 60_000)
+
+    def test_a_test_of_a_handler_can_make_its_own_job(self) -> None:
+        item = {"n": 7, "id": "id", "attempt": 1, "timestamp": 0, "channel": "emails", "payload": "ana"}
+        signal = threading.Event()
+        for job in (Job(item, 9, signal), Job(item=item, lease=9, signal=signal)):
+            self.assertEqual([job.n, job.payload, job.lease, job.signal], [7, "ana", 9, signal])
+            job.send("bills", 1, key="ana", delay_ms=5, due=None)
+            job.progress(50)
+            with self.refused("bad_request", "JSON"):
+                job.progress(b"bytes")
+            self.assertRaisesRegex(RuntimeError, "no worker", job.step, "a", self.client.queue("bills"), 1)
 
     def test_results_and_follow_ups_are_what_they_were_at_the_call(self) -> None:
         numbers = self.fill("ana", "rui")
