@@ -260,7 +260,8 @@ class Call:
         self._forget_copies()
         self._error = error
         self._heard_at = time.monotonic()
-        if self._insists:
+        # A cluster that is too busy for this call does answer.
+        if self._insists and error.reason != "overloaded":
             self._brokers.outage.add(self, error.description)
         # Through another broker, the call of a slow RPC worker would run again.
         if error.reason != "call_running":

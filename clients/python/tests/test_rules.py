@@ -148,6 +148,14 @@ class Rules(Case):
             finish = self.broker.next("queue.finish")
             self.assertEqual([finish.data["lease"], finish.data["released"], self.begun], [1, [1], []])
 
+    def test_a_busy_cluster_is_no_outage(self) -> None:
+        with patch("compasso._outage.WARN_SECONDS", 0), patch("compasso._calls.REPEAT_SECONDS", 3600):
+            self.work(self.broker)
+            self.broker.answer(self.broker.next(), **UNAVAILABLE, reason="overloaded", description="busy")
+            self.broker.answer(self.broker.next(), **UNAVAILABLE, description="away")
+            self.until(lambda: self.log.count("still trying: away") or self.log.count("still trying: busy"))
+            self.assertEqual(self.log.count("still trying: busy"), 0)
+
     def test_timestamps_that_msgpack_refuses_stop_no_reader(self) -> None:
         forms = {
             "d7ffee6b280000000001": 2,
