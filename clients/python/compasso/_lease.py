@@ -3,7 +3,9 @@
 import math
 import threading
 import time
+from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -22,7 +24,8 @@ from ._threads import Task
 EXTEND_AFTER = 1 / 3
 # An extension without an answer is overdue after this part of the lease's time, or after a second.
 OVERDUE_AFTER = 1 / 6
-# The jobs of a batch share their time limit. After this part of it, those that have not begun are given back.
+# The jobs of a batch share their time limit. After this part of it, only the running one stays in the lease. At the
+# limit it would be too late for the others: the servers may by then have counted their attempts as failed.
 BEGIN_WITHIN = 1 / 10
 
 
@@ -52,11 +55,17 @@ class Lease:
         self._settling = Flag()
         origin = Origin(brokers, queue, Progress(brokers, self._names, self._settling))
         self._jobs = [make_job(item, taken["lease"], self._signal, origin) for item in taken["jobs"]]
+        self._later = deque(self._jobs[1:])
+        """Either `run` or the loop takes a job from here, so none both begins and is given back early."""
         self._begun = 0
         self._abort_code: str | None = None
         self._lost: BaseJob | None = None
         """The job that has failed because the lease was lost. It gets no outcome, so its history names that cause."""
         self._outcomes: list[Outcome] = []
+        self._offered = 0
+        """So many of the outcomes were offered early."""
+        self._unsent: list[Outcome] = []
+        self._is_sending = False
         self._is_settled = False
         self._extension: Call | None = None
         self._finish: Call | None = None
@@ -69,7 +78,8 @@ class Lease:
         self._plan_extension(time.monotonic() - age, taken["until"])
         left = (self._deadline - taken["timestamp"]) / 1000
         self._time_limit = Timer() if left == math.inf else self._loop.after(left, self._time_out)
-        self._begin_until = time.monotonic() + left * BEGIN_WITHIN
+        is_shared = left < math.inf and len(self._jobs) > 1
+        self._trimming = self._loop.after(left * BEGIN_WITHIN, self._trim) if is_shared else Timer()
 
     def run(
         self,
@@ -77,12 +87,15 @@ class Lease:
         report: Callable[[BaseException, BaseJob], Plan[None]],
         stopping: threading.Event,
     ) -> Plan[None]:
-        for job in self._jobs:
+        for job in self._jobs[:]:
             yield from give_way(self._loop)
             if stopping.is_set() or self._signal.is_set() or not self._loop.is_running:
                 return
-            if self._begun and time.monotonic() > self._begin_until:
-                return
+            if self._begun:
+                try:
+                    self._later.popleft()
+                except IndexError:
+                    return
             self._begun += 1
             outcome, error = yield from attempt(handler, job)
             is_aborted = isinstance(error, CallError) and error.code == self._abort_code
@@ -100,6 +113,17 @@ class Lease:
         """Sends the outcomes so far, and gives back the other jobs. Only the first call counts."""
         self._settle(self._outcomes[:], CallError("closed", "the worker has stopped"))
 
+    def _trim(self) -> None:
+        """Finishes or gives back all jobs but the last one that has begun. A serial queue has no such batches."""
+        given_back: list[Outcome] = []
+        with suppress(IndexError):
+            while True:
+                given_back.append(released(self._later.pop()))
+                self._jobs.pop()
+        outcomes = self._outcomes[: len(self._jobs) - 1]
+        self._offered = len(outcomes)
+        self._offer(outcomes + given_back[::-1])
+
     def _time_out(self) -> None:
         """The running job fails, whatever its handler returns later."""
         error = CallError("timeout", "the attempt has reached the queue's time limit")
@@ -116,14 +140,11 @@ class Lease:
             return
         self._settling.set()
         self._time_limit.cancel()
+        self._trimming.cancel()
         rest = self._jobs[len(outcomes) :]
         if rest or self.has_timed_out:
             self._abort(reason)
-        outcomes = [outcome for outcome in outcomes if outcome.job is not self._lost] + list(map(released, rest))
-        if outcomes:
-            self._follow(finish(outcomes, self._is_serial, self.refusals), None)
-        else:
-            self._loop.soon(self._end)
+        self._offer(outcomes[self._offered :] + list(map(released, rest)))
 
     def _abort(self, reason: CallError) -> None:
         self._abort_code = reason.code
@@ -137,6 +158,17 @@ class Lease:
         if self._finish is not None:
             self._finish.limit(seconds)
 
+    def _offer(self, outcomes: list[Outcome]) -> None:
+        """Sends one list at a time. After the last one, the lease ends."""
+        self._unsent += [outcome for outcome in outcomes if outcome.job is not self._lost]
+        if self._is_sending:
+            return
+        if self._unsent:
+            unsent, self._unsent, self._is_sending = self._unsent, [], True
+            self._follow(finish(unsent, self._is_serial, self.refusals), None)
+        elif self._settling.is_set:
+            self._loop.soon(self._end)
+
     def _follow(self, plan: Finishing, reply: Data | CallError | None) -> None:
         try:
             fields = plan.send(reply if isinstance(reply, CallError) else None)
@@ -144,7 +176,8 @@ class Lease:
         except CallError as refusal:
             self._loop.soon(partial(self._follow, plan, refusal))
         except StopIteration:
-            self._end()
+            self._is_sending = False
+            self._offer([])
         else:
             self._finish.start(partial(self._follow, plan), self._finish_seconds)
 

@@ -184,16 +184,18 @@ class Attempts(Case):
         with self.refused("job_dead", "time limit"):
             hung.result(deadline_ms=LIMIT_MS)
 
-    def test_a_job_of_a_batch_does_not_begin_when_much_of_its_time_is_gone(self) -> None:
-        queue = self.queue(timeout_ms=3000, backoff_ms=0)
-        jobs = queue.add_many([NewJob(0.4), NewJob(0)])
+    def test_while_a_slow_job_runs_its_batch_is_finished_or_given_back(self) -> None:
+        queue = self.queue(timeout_ms=3_600_000)
+        quick, slow, later = queue.add_many(map(NewJob, ["quick", "slow", "later"]))
 
-        def handle(job: Job[float]) -> int:
-            time.sleep(job.payload)
-            return job.lease
+        def handle(job: Job) -> int:
+            if job.payload == "slow":
+                self.until(lambda: [self.job(one.n)["state"] for one in (quick, later)] == ["done", "waiting"])
+            return job.attempt
 
-        queue.work(handle, batch=2)
-        self.assertNotEqual(*[job.result(deadline_ms=LIMIT_MS) for job in jobs])
+        with patch("compasso._lease.BEGIN_WITHIN", 0.3 / 3600):
+            queue.work(handle, batch=3)
+            self.assertEqual([job.result(deadline_ms=LIMIT_MS) for job in (quick, slow, later)], [1, 1, 1])
 
     def test_the_newest_progress_is_shown(self) -> None:
         queue = self.queue(attempts=1)

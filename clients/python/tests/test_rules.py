@@ -156,6 +156,20 @@ class Rules(Case):
             self.until(lambda: self.log.count("still trying: away") or self.log.count("still trying: busy"))
             self.assertEqual(self.log.count("still trying: busy"), 0)
 
+    def test_a_slow_job_does_not_keep_the_rest_of_its_batch_until_the_time_limit(self) -> None:
+        with patch("compasso._lease.BEGIN_WITHIN", 0):
+            self.work(self.broker)
+            jobs = [{"n": n, "id": "id", "attempt": 1, "timestamp": 0, "channel": "q"} for n in (1, 2, 3)]
+            times = {"timestamp": 0, "lease_ms": HOUR_MS, "until": HOUR_MS, "deadline": HOUR_MS}
+            self.broker.answer(self.broker.next(), jobs=jobs, lease=9, **times)
+            early = self.broker.next("queue.finish")
+        self.assertEqual([early.data.get("done"), early.data["released"]], [None, [2, 3]])
+        self.ends.release()
+        self.broker.answer(early)
+        while (last := self.broker.next("queue.finish")).id == early.id:
+            pass
+        self.assertEqual([last.data["done"], last.data.get("released"), self.begun], [[{"n": 1}], None, [1]])
+
     def test_timestamps_that_msgpack_refuses_stop_no_reader(self) -> None:
         forms = {
             "d7ffee6b280000000001": 2,
