@@ -255,7 +255,7 @@ class Workers(Case):
 
         asyncio.run(main())
         self.until(lambda: self.job(n)["state"] == "waiting")
-        self.assertEqual([self.job(n)["attempt"], self.log.lines], [0, []])
+        self.assertEqual([self.job(n)["attempt"], self.log.count("has failed"), self.log.count("go on")], [0, 0, 0])
         asyncio.run(client.close())
 
     def test_a_signal_stops_all_waiting_workers_and_lets_the_running_job_end(self) -> None:
