@@ -9,6 +9,8 @@ from ._errors import CallError
 class Flag:
     """It is set once, and any thread may use it. A listener must not block, and may be called twice."""
 
+    __slots__ = ("_listeners", "_reason", "is_set")
+
     def __init__(self) -> None:
         self.is_set = False
         self._reason = ("closed", "the client is closed")

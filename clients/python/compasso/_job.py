@@ -165,7 +165,8 @@ def attempt(handler: Callable[[Any], Any], job: BaseJob) -> Plan[tuple[Outcome, 
     try:
         if job._unsendable is not None:
             raise job._unsendable
-        return Outcome(job, "done", encode(_given(n=job.n, result=result), "the result"), job._send), None
+        entry = {"n": job.n} if result is None else {"n": job.n, "result": result}
+        return Outcome(job, "done", encode(entry, "the result"), job._send), None
     except CallError as refusal:
         return unstorable(job, refusal)
 

@@ -88,7 +88,8 @@ class Lease:
         stopping: threading.Event,
     ) -> Plan[None]:
         for job in self._jobs[:]:
-            yield from give_way(self._loop)
+            if self._loop.is_late:
+                yield from give_way(self._loop)
             if stopping.is_set() or self._signal.is_set() or not self._loop.is_running:
                 return
             if self._begun:

@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Generator
 from contextlib import closing
+from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
 
 from ._calls import Call
@@ -38,7 +39,8 @@ class Until(NamedTuple):
     seconds: float = math.inf
 
 
-class Invoke(NamedTuple):
+@dataclass(slots=True)
+class Invoke:
     """Runs a function of the program. The answer is its result and its exception. `abort` cancels a task."""
 
     function: Callable[[Any], Any]
@@ -68,17 +70,18 @@ def follow(plan: Plan[T]) -> T:
 
 def block(wait: Wait) -> Any:
     """Returns the answer, also if that is a CallError."""
+    # This runs for each job, and `match` would take longer than a short handler.
+    if isinstance(wait, Invoke):
+        try:
+            return run_handler(wait.function, wait.argument), None
+        except BaseException as error:
+            return None, error
     match wait:
         case Ask(call, seconds):
             try:
                 return call.wait(seconds)
             except CallError as error:
                 return error
-        case Invoke(function, argument):
-            try:
-                return run_handler(function, argument), None
-            except BaseException as error:
-                return None, error
         case Pause(seconds, file):
             return time.sleep(seconds) if file is None else readable([file], seconds)
         case Until(flag, seconds):

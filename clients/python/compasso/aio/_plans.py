@@ -71,11 +71,11 @@ def _resolve(future: "asyncio.Future[Any]", value: object = None) -> None:
 
 async def _invoke(invoke: Invoke) -> tuple[Any, BaseException | None]:
     """The function gets a task of its own, so that cancelling it does not end the plan."""
-    function, argument, abort = invoke
+    abort = invoke.abort
 
     async def run() -> tuple[Any, BaseException | None]:
         try:
-            result = function(argument)
+            result = invoke.function(invoke.argument)
             return (await result if inspect.isawaitable(result) else result), None
         except (asyncio.CancelledError, GeneratorExit, KeyboardInterrupt):
             raise
