@@ -9,6 +9,7 @@ import { encodeExactly } from '../../protocol/msgpack/codec.ts'
 import { CallError } from '../error.ts'
 import { textOf } from '../error-text.ts'
 import { checkOptions, JOB_OPTIONS, jobFieldsOf } from './options.ts'
+import { withStack } from './stacks.ts'
 import type { Step } from './steps.ts'
 import type { Job, SendOptions } from './types.ts'
 
@@ -188,7 +189,10 @@ export class Attempt implements Job {
 
   failed(thrown: unknown): Outcome {
     this.#end()
-    const error = thrown instanceof Unstorable ? textOf(thrown.description) : textOf(thrown)
+    const text = thrown instanceof Unstorable ? textOf(thrown.description) : textOf(thrown)
+    // A `JobError` is thrown on purpose, and the stack of a `CallError` shows only this library.
+    const traced = thrown instanceof JobError ? thrown.cause : thrown
+    const error = traced instanceof CallError ? text : withStack(text, traced)
     const outcome = { job: this, bytes: ENTRY_BYTES + Buffer.byteLength(error), kind: 'failed', error } as const
     if (thrown instanceof Unstorable) return { ...outcome, final: true }
     if (!(thrown instanceof JobError)) return outcome

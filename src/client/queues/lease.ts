@@ -32,6 +32,8 @@ export type Holder = {
   step: AttemptHost['step']
   /** Makes a request about the queue, and repeats it until it is answered or the signal is aborted. */
   ask(service: string, fields: Data, signal: AbortSignal): Promise<Data>
+  /** The same for `queue.finish`, until `givenUp`. */
+  finish(fields: Data): Promise<Data>
   /** Aborted when the worker no longer waits for the cluster. */
   givenUp: AbortSignal
   /** Sends the requests made so far, without waiting for the event loop. */
@@ -72,7 +74,7 @@ export class Lease {
     this.held = jobs.length
     this.#holder = holder
     this.#finishing = {
-      finish: (fields) => holder.ask('queue.finish', { lease, ...fields }, holder.givenUp),
+      finish: (fields) => holder.finish({ lease, ...fields }),
       isSerial: serial,
       onRefused: holder.onError,
     }

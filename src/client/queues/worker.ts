@@ -18,6 +18,7 @@ import type { Warn } from '../warnings.ts'
 import type { Contact } from './contact.ts'
 import { type Holder, Lease, type Taken } from './lease.ts'
 import { BUSY_MS, insist, isEarly, isRetriable, nextId, pauseAfter } from './polling.ts'
+import { createFinish } from './stacks.ts'
 import { runStep } from './steps.ts'
 import { Suspects } from './suspects.ts'
 import type { Handler, Worker, WorkOptions } from './types.ts'
@@ -69,6 +70,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
       contact.answered()
       return reply
     },
+    finish: createFinish((service, fields) => holder.ask(service, fields, givenUp.signal)),
     flush: requests.flush,
     givenUp: givenUp.signal,
     onOverdue() {

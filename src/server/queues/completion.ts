@@ -3,21 +3,26 @@
 import { floorIn, type Manifest } from '../../compaction/manifest.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { hiddenBy } from '../../protocol/erasure.ts'
+import type { Payload } from '../../protocol/payload/payload.ts'
+import { allows, type Rights } from '../../protocol/rights.ts'
 import type { JobQuery, Query } from '../../protocol/service.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
 import { judgeLines, type OwnSnapshot } from '../../services/queues/erased.ts'
+import { closedIn, type FinishedJob } from '../../services/queues/finished.ts'
 import { QUEUES_LOG } from '../../services/queues/logs.ts'
 import { priorityOf } from '../../services/queues/message.ts'
-import { endStory, errorIn, isClosedIn, type JobStory, tell } from '../../services/queues/story.ts'
+import type { JobPage, QueuePage } from '../../services/queues/reads.ts'
+import { type FoundStep, LeasedSpans, type Span, type Steps, stepIn } from '../../services/queues/steps.ts'
+import { endStory, errorIn, isClosedIn, type JobStory, progressIn, tell } from '../../services/queues/story.ts'
 import type { Taken, TakenJob } from '../../services/queues/take.ts'
-import type { Job, Queue, QueueState } from '../../services/queues/types.ts'
-import type { OpenJob } from '../../services/queues/view.ts'
+import type { Job, Lease, Queue, QueueState } from '../../services/queues/types.ts'
 import { floorsOf } from '../../store/files/floors.ts'
 import { readItem } from '../../store/files/item.ts'
 import type { Readable } from '../../store/files/lines.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
 import { createLineReader } from './lines.ts'
+import { findSteps } from './steps.ts'
 
 export type Files = {
   /** That of this server's own snapshot. */
@@ -44,11 +49,31 @@ export type Completion = {
   take(taken: Taken, position: number, onErased: (jobs: number[]) => void): Promise<Data>
   /** Those of some open jobs whose lines are erased. @param jobs in rising order */
   erasedAmong(jobs: readonly number[], position: number): Promise<number[]>
-  /** @param lines for each job, the positions of the lines with its error and its `take`, if they are above 0 */
-  jobs(page: Data, lines: readonly Pick<Job, 'failedAt' | 'lease'>[], position: number): Promise<Data>
+  /** Adds the age of each queue's oldest lease. */
+  queues(page: QueuePage, now: number, position: number): Promise<QueuePage>
+  /** @param lines for each job, the positions of the lines with its error, `take` and progress, if they are above 0 */
+  jobs(page: JobPage, lines: readonly JobLines[], previews: boolean, position: number): Promise<JobPage>
+  finished(queue: Queue, wanted: FinishedWanted, position: number): Promise<JobPage>
   /** @returns null if there is no such job */
-  job(seen: JobStory, known: KnownJob, position: number): Promise<Data | null | 'erased'>
+  job(seen: JobStory, known: KnownJob, steps: StepsWanted | null, position: number): Promise<Data | null | 'erased'>
 }
+
+type JobLines = Pick<Job, 'failedAt' | 'lease' | 'namedAt'>
+type FinishedWanted = { older: string | null; limit: number; previews: boolean }
+/** `rights` are those of a limited key. */
+type StepsWanted = { after: number; rights: Rights | null }
+
+/** A page of finished jobs looks at so many lines. Those with only failures add nothing to it. */
+const MOST_CLOSING_LINES = 200
+const PREVIEW_LENGTH = 200
+
+function previewOf({ payload, message }: Data): string {
+  const text = (payload as Payload | undefined)?.text ?? String(message)
+  return text.length > PREVIEW_LENGTH ? `${text.slice(0, PREVIEW_LENGTH).replace(/[\ud800-\udbff]$/, '')}…` : text
+}
+
+const rising = (positions: readonly number[]): number[] =>
+  [...new Set(positions.filter((at) => at > 0))].sort((a, b) => a - b)
 
 /** What the state knew of a job when it was asked. */
 export type KnownJob = { queue: Queue; lease: number; is: 'new' | 'named' | 'unloaded' | 'closed' }
@@ -82,14 +107,42 @@ export function createCompletion(files: Files, state: QueueState): Completion {
       return item
     })
   }
-  /** Those jobs, open or not, whose results and errors are still in the files although they are erased. */
-  const hiddenAmong = async (jobs: readonly number[], position: number): Promise<number[]> => {
-    if (hiddenBy(CATALOG, state.storage) === null) return []
+  /** The lines of jobs, open or not. A line that is still in the files although it is erased is `hidden`. */
+  const messagesOf = async (
+    jobs: readonly number[],
+    position: number,
+  ): Promise<Map<number, Data | null | 'hidden'>> => {
     const judged = judgeLines(state, NO_SNAPSHOT)
     const items = await itemsAt(PUBLICATIONS, jobs, position)
     const isErased = judged()
-    return jobs.filter((n, index) => isErased(n, items[index]!))
+    return new Map(jobs.map((n, index) => [n, isErased(n, items[index]!) ? 'hidden' : items[index]!]))
   }
+  /** Those jobs, open or not, whose results and errors are still in the files although they are erased. */
+  const hiddenAmong = async (jobs: readonly number[], position: number): Promise<number[]> => {
+    if (hiddenBy(CATALOG, state.storage) === null) return []
+    const messages = await messagesOf(jobs, position)
+    return jobs.filter((n) => messages.get(n) === 'hidden')
+  }
+  const stepsOf = async (
+    queue: Queue,
+    parent: number,
+    spans: readonly Span[],
+    { after, rights }: StepsWanted,
+    upTo: number,
+  ): Promise<Steps> => {
+    const judged = judgeLines(state, NO_SNAPSHOT)
+    const file = files.readable(PUBLICATIONS)
+    if (file === null) throw new MissingLines()
+    const stepOf = (item: Data): FoundStep | null => {
+      const step = stepIn(item, queue.name, parent)
+      if (step === null || (rights !== null && !allows(rights, 'read', step.queue))) return null
+      const isKept = step.n > floorOf(files, step.queue) || state.queues.byName.get(step.queue)?.jobs.has(step.n)
+      return isKept && !judged()(step.n, item) ? step : null
+    }
+    return findSteps(file, { parent, spans, after, upTo, stepOf })
+  }
+  /** The `now` of each lease's `take`, once it has been read. */
+  const takenAt = new WeakMap<Lease, number>()
   /** Whether the line that has closed a job may be gone. */
   const mayLackLines = ({ channel }: Queue, n: number): boolean =>
     n <= floorIn(files.manifest(), QUEUES_LOG, channel.name) ||
@@ -112,23 +165,64 @@ export function createCompletion(files: Files, state: QueueState): Completion {
       const items = await linesOf(jobs, position)
       return jobs.filter((_, index) => items[index] === null)
     },
-    async jobs(page, lines, position) {
-      const hidden = await hiddenAmong(numbersOf(page.jobs as OpenJob[]), position)
-      const named = lines.flatMap(({ failedAt, lease }) => [failedAt, lease])
-      const positions = [...new Set(named.filter((at) => at > 0))].sort((a, b) => a - b)
+    async queues(page, now, position) {
+      const leases = page.queues.map(({ queue, oldest_lease: oldest }) =>
+        state.queues.byName.get(queue)?.leases.get(oldest?.lease ?? 0),
+      )
+      const unread = leases.flatMap((one) => (one && !takenAt.has(one) ? one : [])).sort((a, b) => a.n - b.n)
+      for (const [index, take] of (await itemsAt(QUEUES_LOG, numbersOf(unread), position)).entries())
+        if (take !== null) takenAt.set(unread[index]!, take.now as number)
+      const queues = page.queues.map((view, index) => {
+        const since = leases[index] && takenAt.get(leases[index])
+        if (since === undefined) return view
+        return { ...view, oldest_lease: { ...view.oldest_lease!, ms: Math.max(0, now - since) } }
+      })
+      return { ...page, queues }
+    },
+    async jobs(page, lines, previews, position) {
+      const hidden = await hiddenAmong(numbersOf(page.jobs), position)
+      const messages = previews ? await messagesOf(numbersOf(page.jobs), position) : null
+      const positions = rising(lines.flatMap(({ failedAt, lease, namedAt }) => [failedAt, lease, namedAt]))
       const items = await itemsAt(QUEUES_LOG, positions, position)
-      const jobs = (page.jobs as OpenJob[]).map((job, index) => {
+      const jobs = page.jobs.map((job, index) => {
         const failure = items[positions.indexOf(lines[index]!.failedAt)]
         const take = items[positions.indexOf(lines[index]!.lease)]
+        const report = items[positions.indexOf(lines[index]!.namedAt)]
+        const error = job.error ?? (failure && errorIn(failure, job.n))
+        const message = messages?.get(job.n)
         return {
           ...job,
-          ...(failure && { error: job.error ?? errorIn(failure, job.n) }),
-          ...(take && { since: take.now }),
+          ...(error != null && { error }),
+          ...(take && { since: take.now as number }),
+          ...(report?.op === 'extend' && { progress: progressIn(report, job.n) }),
+          ...(message && message !== 'hidden' && { preview: previewOf(message) }),
         }
       })
       return { ...page, jobs: jobs.filter(({ n }) => !hidden.includes(n)) }
     },
-    async job(seen, { queue, lease, is }, position) {
+    async finished(queue, { older, limit, previews }, position) {
+      const none = { jobs: [], next: null, finished: [], older: null }
+      if (queue.done + queue.dropped === 0) return none
+      const anyOf = ['finish', 'drop'].map((op) => ({ queue: queue.name, op }))
+      const before = older === null ? null : Number.parseInt(older, 10) + 1
+      const page = await pageOf({ log: QUEUES_LOG, anyOf, limit: MOST_CLOSING_LINES, before, after: null }, position)
+      // Earlier lines are those of a deleted queue with the same name.
+      const lines = page.items.filter(({ n }) => (n as number) > queue.since)
+      const closed = closedIn(lines, older, limit)
+      const messages = await messagesOf(rising(numbersOf(closed.jobs)), position)
+      const shared = new Set(files.manifest()?.shared?.map(([, job]) => job))
+      const floor = floorOf(files, queue.channel.name)
+      const finished = closed.jobs.flatMap((job): FinishedJob[] => {
+        const message = messages.get(job.n)
+        if (message == null || message === 'hidden' || shared.has(job.n) || job.n <= floor) return []
+        const [timestamp, priority] = [message.timestamp as number, priorityOf(message)]
+        const preview = previews && { preview: previewOf(message) }
+        return [{ ...job, timestamp, ...(priority > 0 && { priority }), ...preview }]
+      })
+      const further = page.next !== null && page.next > queue.since ? `${page.next - 1}.0` : null
+      return { ...none, finished, older: closed.older ?? further }
+    },
+    async job(seen, { queue, lease, is }, steps, position) {
       const story: JobStory = { ...seen, history: [] }
       const { n } = story
       if ((await hiddenAmong([n], position)).length > 0) return 'erased'
@@ -147,9 +241,13 @@ export function createCompletion(files: Files, state: QueueState): Completion {
       if (take != null) story.since = take.now as number
       const query = { log: QUEUES_LOG, anyOf: [{ queue: queue.name }], job: n, limit: 100, before: null }
       let lastLine = Math.max(n, queue.since)
+      const spans = steps && new LeasedSpans(n)
       for (let after = is === 'new' ? null : lastLine; after !== null; ) {
         const { items, next } = await pageOf({ ...query, after }, position)
-        for (const line of items) tell(story, line)
+        for (const line of items) {
+          tell(story, line)
+          spans?.add(line)
+        }
         lastLine = (items.at(-1)?.n as number | undefined) ?? lastLine
         after = story.history.at(-1)?.event === 'done' ? null : next
       }
@@ -158,9 +256,14 @@ export function createCompletion(files: Files, state: QueueState): Completion {
       if (!isOpen && !isClosedIn(story) && !mayLackLines(queue, n) && (await findMessage()) !== undefined) {
         const anyOf = [{ op: 'purge', queue: queue.name }]
         const { items } = await pageOf({ log: QUEUES_LOG, anyOf, limit: 1, after: lastLine, before: null }, position)
-        for (const line of items) if (n > (line.after as number)) tell(story, line)
+        for (const line of items.filter(({ after }) => n > (after as number))) {
+          tell(story, line)
+          spans?.add(line)
+        }
       }
-      return endStory(story, isOpen) ? story : null
+      if (!endStory(story, isOpen)) return null
+      if (steps === null) return story
+      return { ...story, steps: await stepsOf(queue, n, spans!.all(seen.attempt, lease, position), steps, position) }
     },
   }
 }

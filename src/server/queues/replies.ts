@@ -15,12 +15,20 @@ import { hasErased } from '../../services/queues/erased.ts'
 import { findQueue, lacksQueue } from '../../services/queues/fields.ts'
 import { QUEUES_LOG } from '../../services/queues/logs.ts'
 import { PROBE_MS, watchForOutages } from '../../services/queues/outages.ts'
-import { isGuess, listJobs, noJob, readJob } from '../../services/queues/reads.ts'
+import {
+  isGuess,
+  type JobPage,
+  jobsInPage,
+  listJobs,
+  listQueues,
+  noJob,
+  type QueuePage,
+  readJob,
+} from '../../services/queues/reads.ts'
 import { setQueue } from '../../services/queues/set.ts'
 import { isClosedIn, type JobStory } from '../../services/queues/story.ts'
 import { nextChange, type Taken, take, unusedId } from '../../services/queues/take.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
-import type { OpenJob } from '../../services/queues/view.ts'
 import { createWaking } from '../../services/queues/waking.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
 import type { Intake } from '../clients/intake.ts'
@@ -181,8 +189,10 @@ export function createQueueReplies(
     }
     const isOver = known.is === 'closed' || seen.state === 'dead' || (job === undefined && n <= queue.loaded)
     let park = isOver || waitOf(replyTo) === 0 ? undefined : waking.parkJob(queue, n, waitOf(replyTo), time.agreed())
+    const { steps_after: after } = fieldsOf(replyTo)
+    const steps = after == null ? null : { after: Number(after), rights: replyTo.batch.caller?.rights ?? null }
     const work = async (upTo: number): Promise<Data> => {
-      const story = await completion.job(seen, known, upTo)
+      const story = await completion.job(seen, known, steps, upTo)
       if (story === 'erased')
         throw new Refused(refuse('not_found', `job ${n} of queue ${quote(queue.name)} was erased`))
       if (story === null) throw new Refused(lacksJob(queue, n))
@@ -191,6 +201,20 @@ export function createQueueReplies(
       return story
     }
     complete(replyTo, stale, work, () => park)
+  }
+
+  const replyToJobs = (replyTo: ReplyTo, queue: Queue, page: JobPage, stale: boolean): void => {
+    const request = fieldsOf(replyTo)
+    const previews = request.previews === true
+    if (request.finished === true) {
+      const wanted = { older: (request.older as string | undefined) ?? null, limit: jobsInPage(request), previews }
+      return complete(replyTo, stale, (upTo) => completion.finished(queue, wanted, upTo))
+    }
+    const lines = page.jobs.map(({ n, state }) => {
+      const { failedAt = 0, lease = 0, namedAt = 0 } = queue.jobs.get(n) ?? {}
+      return state === 'leased' ? { failedAt, lease, namedAt } : { failedAt, lease: 0, namedAt: 0 }
+    })
+    complete(replyTo, stale, (upTo) => completion.jobs(page, lines, previews, upTo))
   }
 
   return {
@@ -203,6 +227,12 @@ export function createQueueReplies(
       const service = request?.service
       if (service === setQueue.name && 'data' in outcome && (outcome.data.keeps as Keeps | undefined)?.by === 'default')
         complain(DEFAULT_APPLIES, { queue: request!.data.queue, keep_ms: request!.data.keep_ms })
+      if (service === listQueues.name && 'data' in outcome) {
+        const page = outcome.data as QueuePage
+        if (!page.queues.some((view) => view.oldest_lease !== undefined)) return false
+        complete(replyTo, outcome.stale ?? false, (upTo) => completion.queues(page, time.agreed(), upTo))
+        return true
+      }
       if (!('data' in outcome) || (service !== take.name && service !== readJob.name && service !== listJobs.name))
         return false
       const { data, stale = false } = outcome
@@ -213,13 +243,7 @@ export function createQueueReplies(
       if (service === take.name) replyToTake(replyTo, queue, data as Taken)
       else if (queue === undefined) answer(replyTo, lacksQueue(name))
       else if (service === readJob.name) replyToJob(replyTo, queue, data as JobStory, stale)
-      else {
-        const lines = (data.jobs as OpenJob[]).map(({ n, state }) => {
-          const { failedAt = 0, lease = 0 } = queue.jobs.get(n) ?? {}
-          return { failedAt, lease: state === 'leased' ? lease : 0 }
-        })
-        complete(replyTo, stale, (upTo) => completion.jobs(data, lines, upTo))
-      }
+      else replyToJobs(replyTo, queue, data as JobPage, stale)
       return true
     },
     stepDone() {
@@ -243,4 +267,6 @@ export function createQueueReplies(
   }
 }
 
-const waitOf = ({ batch, index }: ReplyTo): number => Number(batch.requests[index]!.data.wait_ms ?? 0)
+const fieldsOf = ({ batch, index }: ReplyTo): Data => batch.requests[index]!.data
+
+const waitOf = (replyTo: ReplyTo): number => Number(fieldsOf(replyTo).wait_ms ?? 0)

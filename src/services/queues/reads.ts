@@ -2,15 +2,19 @@
 
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { allows } from '../../protocol/rights.ts'
+import type { Refused } from '../../protocol/service.ts'
 import { NOTHING, readService } from '../define.ts'
 import { name, omissible, oneOf, optional, optionalText } from '../schema.ts'
+import { detailsOf, type QueueDetails } from './details.ts'
 import { findDedupe } from './feed.ts'
-import { findQueue, jobField, lacksQueue, queueField, waitField } from './fields.ts'
+import { findQueue, flag, jobField, lacksQueue, queueField, waitField } from './fields.ts'
+import { type FinishedJob, OLDER } from './finished.ts'
 import type { JobStory } from './story.ts'
 import type { QueueState } from './types.ts'
-import { OPEN_STATES, type OpenJob, viewJob, viewQueue } from './view.ts'
+import { OPEN_STATES, type OpenJob, type QueueView, viewJob, viewQueue } from './view.ts'
 
 /** So many queues with all their workers fit into a frame, and so many jobs with their errors. */
 const MOST_IN_PAGE = 100
@@ -18,48 +22,94 @@ const limitField = (what: string) =>
   optional(1, LIMITS.historyItems, `the maximum number of ${what}; a page has at most ${MOST_IN_PAGE}`)
 const pageSize = (limit: number | null | undefined): number => Math.min(limit ?? MOST_IN_PAGE, MOST_IN_PAGE)
 
+export type QueuePage = {
+  queues: (QueueView & QueueDetails)[]
+  next: string | null
+  entries: number
+  /** With `details`: whether all servers keep a stack apart from its error (protocol/job-error.ts). */
+  stacks?: boolean
+}
+
 export const listQueues = readService({
   name: 'queues',
   summary: 'The queues, with their settings and the numbers of their jobs, in pages.',
   schema: z.object({
     limit: limitField('queues'),
     after: omissible(name('after', 'the value of `next` in the previous page')),
+    queue: omissible(name('queue', 'only this queue')),
+    details: flag('whether each queue says why its jobs wait, and how old its oldest lease is'),
   }),
   needs: NOTHING,
-  read({ limit, after }, { queues: all }: QueueState, now, rights) {
+  read({ limit, after, queue: only, details }, state: QueueState, now, rights): { data: QueuePage } {
+    const all = state.queues
+    const asked = only == null ? [...all.byName.keys()] : [findQueue(state, only)?.name ?? []].flat()
     const isShown = (one: string): boolean => rights === undefined || allows(rights, 'read', one)
-    const names = [...all.byName.keys()].filter((one) => (after == null || one > after) && isShown(one)).sort()
+    const names = asked.filter((one) => (after == null || one > after) && isShown(one)).sort()
     const page = names.slice(0, pageSize(limit))
-    const queues = page.map((one) => viewQueue(all.byName.get(one)!, now))
-    return { data: { queues, next: names.length > page.length ? page.at(-1)! : null, entries: all.entries } }
+    const queues = page.map((one) => {
+      const queue = all.byName.get(one)!
+      const view = viewQueue(queue, now)
+      return details ? { ...view, ...detailsOf(queue, view, now) } : view
+    })
+    const data = { queues, next: names.length > page.length ? page.at(-1)! : null, entries: all.entries }
+    return { data: details ? { ...data, stacks: state.level >= LEVELS.fullJobs } : data }
   },
 })
 
 /** A page that has looked at so many jobs ends early, with `next`. */
 const MOST_LOOKS = 25_000
+/** The most jobs in a page for which the server reads their lines, each of which may have a quarter of a megabyte. */
+const MOST_READ = 25
+
+type PageRequest = { [Field in 'previews' | 'finished']?: boolean | null | undefined } & {
+  limit?: number | null | undefined
+}
+
+export const jobsInPage = ({ limit, previews, finished }: PageRequest): number =>
+  Math.min(pageSize(limit), previews || finished ? MOST_READ : MOST_IN_PAGE)
+
+/** With `finished`, `jobs` is empty, and the server adds the last two fields. */
+export type JobPage = { jobs: OpenJob[]; next: number | null; finished?: FinishedJob[]; older?: string | null }
 
 export const listJobs = readService({
   name: 'queue.jobs',
   summary: 'The open jobs of a queue, oldest first, in pages. The far end of a long backlog is not listed.',
   largeReplies: true,
-  schema: z.object({
-    queue: queueField,
-    state: oneOf(OPEN_STATES, 'only jobs in this state'),
-    limit: limitField('jobs'),
-    after: optional(0, Number.MAX_SAFE_INTEGER, 'only jobs with a higher number, such as `next` of the previous page'),
+  schema: z
+    .object({
+      queue: queueField,
+      previews: flag(`whether each job has the beginning of its payload; a page then has at most ${MOST_READ}`),
+      finished: flag('whether to list the done and dropped jobs instead, newest first'),
+      older: optionalText(20, 'with finished: the value of `older` in the previous page').refine(
+        (older) => older == null || OLDER.test(older),
+        'must be the value of `older` in the previous page',
+      ),
+      state: oneOf(OPEN_STATES, 'only jobs in this state'),
+      limit: limitField('jobs'),
+      after: optional(
+        0,
+        Number.MAX_SAFE_INTEGER,
+        'only jobs with a higher number, such as `next` of the previous page',
+      ),
+    })
+    .refine(({ finished, state, after }) => !finished || (state ?? after) == null, 'finished takes no state or after')
+    .refine(({ finished, older }) => finished || older == null, 'older needs finished'),
+  // A payload is a message of the channel.
+  needs: ({ queue, previews }, state: QueueState) => ({
+    read: previews ? [queue, findQueue(state, queue)?.channel.name ?? queue] : [queue],
   }),
-  needs: ({ queue }) => ({ read: [queue] }),
-  read(request, state: QueueState, now) {
+  read(request, state: QueueState, now): { data: JobPage } | Refused {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
+    if (request.finished) return { data: { jobs: [], next: null } }
     const jobs: OpenJob[] = []
     let [looks, last] = [0, 0]
     for (const n of queue.jobs.numbersAfter(request.after ?? 0)) {
       const job = queue.jobs.get(n)
       const seen = job && viewJob(queue, job, now)
       const isWanted = seen !== undefined && (request.state == null || seen.state === request.state)
-      if (looks++ === MOST_LOOKS || (isWanted && jobs.length === pageSize(request.limit)))
-        return { data: { jobs, next: last as number | null } }
+      if (looks++ === MOST_LOOKS || (isWanted && jobs.length === jobsInPage(request)))
+        return { data: { jobs, next: last } }
       if (isWanted) jobs.push(seen)
       last = n
     }
@@ -79,6 +129,7 @@ export const readJob = readService({
       n: omissible(jobField),
       dedupe: optionalText(LIMITS.keyLength, "instead of n: the sender's name for the job"),
       wait_ms: waitField('until the job is done, dead or dropped'),
+      steps_after: optional(0, Number.MAX_SAFE_INTEGER, 'look for its steps after this position; begin with 0'),
     })
     .refine(({ n, dedupe }) => (n == null) !== (dedupe == null), 'give either n or dedupe'),
   needs: ({ queue }) => ({ read: [queue] }),

@@ -1,5 +1,7 @@
 /** What became of a job, from the lines of `queues.jsonl` that name it. */
 import type { Data } from '../../protocol/envelope.ts'
+import { splitError } from '../../protocol/job-error.ts'
+import type { Steps } from './steps.ts'
 import { LEASE_RAN_OUT, type OpenJob, type OpenState } from './view.ts'
 
 export type JobEvent = {
@@ -8,14 +10,14 @@ export type JobEvent = {
   timestamp?: number
   worker?: string | undefined
   error?: string
+  stack?: string
 }
 
-export type JobStory = Omit<OpenJob, 'state' | 'timestamp'> & {
+export type JobStory = Omit<OpenJob, 'state' | 'timestamp' | 'preview'> & {
   state: OpenState | 'done' | 'dropped'
   channel: string
   result?: unknown
-  /** The newest that a worker has reported since the last outcome. */
-  progress?: unknown
+  steps?: Steps
   history: JobEvent[]
 }
 
@@ -25,13 +27,18 @@ const MOST_TOLD = 100
 const entryOf = (list: unknown, n: number): Data | undefined => (list as Data[] | undefined)?.find((one) => one.n === n)
 
 /** The error that a line of `finish` gives for a job. */
-export const errorIn = (line: Data, n: number): string | undefined =>
-  entryOf(line.failed, n)?.error as string | undefined
+export function errorIn(line: Data, n: number): string | undefined {
+  const entry = entryOf(line.failed, n)
+  return entry && splitError(String(entry.error)).error
+}
+
+/** The progress that a line of `extend` gives for a job. */
+export const progressIn = (line: Data, n: number): unknown => entryOf(line.progress, n)?.value
 
 /** Adds a line to a job's story. A lease that ran out has no line, but leaves a gap in the numbers of the attempts. */
 export function tell(story: JobStory, line: Data): void {
   if (line.op === 'extend') {
-    story.progress = entryOf(line.progress, story.n)?.value
+    story.progress = progressIn(line, story.n)
     return
   }
   delete story.progress
@@ -43,7 +50,8 @@ export function tell(story: JobStory, line: Data): void {
   if (entry !== undefined) {
     const attempt = (entry.attempt as number | undefined) ?? 1
     tellExpired(story, attempt - 1)
-    if (done === undefined) add(story, { event: 'failed', attempt, timestamp, worker, error: entry.error as string })
+    if (done === undefined)
+      add(story, { event: 'failed', attempt, timestamp, worker, ...splitError(String(entry.error)) })
     else {
       add(story, { event: 'done', attempt, timestamp, worker })
       Object.assign(story, { state: 'done', attempt, result: done.result, worker })

@@ -26,6 +26,10 @@ export type OpenJob = {
   since?: number
   /** The open job that it waits for: the one before it with its key, or the first of a serial queue. */
   behind?: number
+  /** The newest that a worker has reported since the last outcome. */
+  progress?: unknown
+  /** The beginning of its payload's JSON, or of its text. */
+  preview?: string
 }
 
 export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
@@ -121,7 +125,8 @@ function makeView(queue: Queue, now: number): QueueView {
   }
 }
 
-function freeSince({ settings, jobs, ready, timers, deadlines }: Queue): number {
+/** Since when a `take` would find a job, or a lease to end. It may be in the future. */
+export function freeSince({ settings, jobs, ready, timers, deadlines }: Queue): number {
   const next = settings.serial ? [jobs.first] : [ready.first, timers.first]
   // Urgent jobs may keep overtaking the oldest one.
   if (jobs.first?.place === READY) next.push(jobs.first)

@@ -100,7 +100,7 @@ async function run(runner: Runner, queue: string, job: Job): Promise<unknown> {
     if (!(error instanceof ChildError)) throw error
     const isFinal = error instanceof TooMuchOutput || error.exitCode === FINAL
     // A plain error is stored without the name of its class, and not at all after a lost lease.
-    throw isFinal ? new JobError(error.message, { final: true }) : new Error(error.message)
+    throw new JobError(error.message, { final: isFinal })
   }
 }
 

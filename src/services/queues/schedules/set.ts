@@ -202,12 +202,18 @@ export const listSchedules = readService({
   schema: z.object({
     limit: optional(1, LIMITS.historyItems, `the maximum number of schedules; a page has at most ${PAGE.items}`),
     after: omissible(name('after', 'the value of `next` in the previous page')),
+    channel: omissible(name('channel', 'only the schedules for this channel')),
+    search: optionalText(LIMITS.nameLength, 'only the schedules that have this in their names, in any case'),
   }),
   needs: NOTHING,
-  read({ limit, after }, { queues }: QueueState, _now, rights) {
+  read({ limit, after, channel, search }, state: QueueState, _now, rights) {
+    const [wanted, part] = [channel && channelOf(state, channel), search?.normalize().toLowerCase()]
     const isShown = (one: Schedule): boolean =>
-      one.name > (after ?? '') && (rights === undefined || allows(rights, 'read', one.channel))
-    const rest = [...queues.schedules.byName.values()].filter(isShown).sort((a, b) => (a.name < b.name ? -1 : 1))
+      one.name > (after ?? '') &&
+      (!wanted || one.channel === wanted) &&
+      (!part || one.name.toLowerCase().includes(part)) &&
+      (rights === undefined || allows(rights, 'read', one.channel))
+    const rest = [...state.queues.schedules.byName.values()].filter(isShown).sort((a, b) => (a.name < b.name ? -1 : 1))
     const schedules: ScheduleView[] = []
     let length = 0
     for (const one of rest) {

@@ -1,0 +1,57 @@
+/** Sends the stack of a handler's error after its text (protocol/job-error.ts), if the cluster keeps the two apart. */
+import { types } from 'node:util'
+import type { Data } from '../../protocol/envelope.ts'
+import { STACK_MARK, splitError } from '../../protocol/job-error.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+
+const FRAME = /^\s+at /
+const OF_NODE = /[ (]node:internal\//
+/** A cluster that takes no stacks is asked again after this time, because it may have been upgraded. */
+const ASK_AGAIN_MS = 60_000
+
+/** Adds as many whole frames as fit beside the text, which is never shortened for them. Never throws. */
+export function withStack(text: string, thrown: unknown): string {
+  let whole = text
+  for (const frame of framesOf(thrown)) {
+    const longer = `${whole}${whole === text ? STACK_MARK : '\n'}${frame.trim().toWellFormed()}`
+    if (longer.length > LIMITS.errorLength) break
+    whole = longer
+  }
+  return whole
+}
+
+function framesOf(thrown: unknown): string[] {
+  try {
+    if (!(thrown instanceof Error || types.isNativeError(thrown))) return []
+    const lines = String(thrown.stack).split('\n')
+    return lines.slice(lines.findLastIndex((line) => !FRAME.test(line)) + 1).filter((line) => !OF_NODE.test(line))
+  } catch {
+    // A getter or a proxy has thrown.
+    return []
+  }
+}
+
+type Ask = (service: string, fields: Data) => Promise<Data>
+
+/** @returns a function that makes a `queue.finish`. Earlier servers would show a stack as part of the error. */
+export function createFinish(ask: Ask): (fields: Data) => Promise<Data> {
+  let takesStacks = false
+  let askedAt = Number.NEGATIVE_INFINITY
+  let asking = Promise.resolve()
+  const askCluster = async (): Promise<void> => {
+    askedAt = performance.now()
+    const reply = await ask('queues', { details: true, limit: 1 }).catch(() => null)
+    takesStacks = reply?.stacks === true
+  }
+  const finishCarefully = async (fields: Data, failed: { error: string }[]): Promise<Data> => {
+    if (performance.now() - askedAt > ASK_AGAIN_MS) asking = askCluster()
+    await asking
+    const bare = failed.map((one) => ({ ...one, error: splitError(one.error).error }))
+    return ask('queue.finish', takesStacks ? fields : { ...fields, failed: bare })
+  }
+  return (fields) => {
+    const failed = fields.failed as { error: string }[] | undefined
+    const isInDoubt = !takesStacks && failed?.some(({ error }) => error.includes(STACK_MARK))
+    return isInDoubt ? finishCarefully(fields, failed!) : ask('queue.finish', fields)
+  }
+}

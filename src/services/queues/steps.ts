@@ -1,0 +1,56 @@
+/**
+ * The steps of a workflow, as readers find them. The state knows nothing of steps: they are the messages whose `dedupe`
+ * names the job (client/queues/steps.ts), and they were added while the job had a lease.
+ */
+import type { Data } from '../../protocol/envelope.ts'
+
+/** A name that was too long for its `dedupe` is missing. */
+export type FoundStep = { queue: string; n: number; name?: string }
+
+/** The search has reached the position `after`. With `more`, it has ended there before it was complete. */
+export type Steps = { found: FoundStep[]; after: number; more: boolean }
+
+/** @returns null unless the message is a step of that job */
+export function stepIn({ n, channel, dedupe }: Data, queue: string, parent: number): FoundStep | null {
+  if (typeof dedupe !== 'string') return null
+  const step = { queue: channel as string, n: n as number }
+  const lead = `${parent}/${encodeURIComponent(queue)}/`
+  if (dedupe.startsWith(lead)) return { ...step, name: dedupe.slice(lead.length) }
+  return new RegExp(`^${parent}#[0-9a-f]{64}$`).test(dedupe) ? step : null
+}
+
+export type Span = [after: number, upTo: number]
+
+/** The positions between which a job may have had a lease. The time in a backlog or a back-off is left out. */
+export class LeasedSpans {
+  readonly #job: number
+  readonly #spans: Span[] = []
+  #end: number
+  #attempts = 0
+
+  constructor(job: number) {
+    this.#job = job
+    this.#end = job
+  }
+
+  /** Takes the next line of the job's story. */
+  add(line: Data): void {
+    if (line.op === 'extend') return
+    const outcomes = [line.done, line.failed].flatMap((list) => (list as Data[] | undefined) ?? [])
+    const outcome = outcomes.find(({ n }) => n === this.#job)
+    const attempt = outcome && ((outcome.attempt as number | undefined) ?? 1)
+    this.#spans.push([this.#beginning(attempt, line.lease as number), line.n as number])
+    this.#end = line.n as number
+    this.#attempts = line.op === 'retry' ? 0 : (attempt ?? this.#attempts)
+  }
+
+  /** @param attempt that of an open job; otherwise 0  @param lease its current one, or 0 */
+  all(attempt: number, lease: number, position: number): Span[] {
+    return attempt > this.#attempts ? [...this.#spans, [this.#beginning(attempt, lease), position]] : this.#spans
+  }
+
+  /** A lease that ran out has left no line, so it may have begun anywhere after the last one. */
+  #beginning(attempt: number | undefined, lease: number): number {
+    return attempt === this.#attempts + 1 ? Math.max(lease, this.#end) : this.#end
+  }
+}
