@@ -15,12 +15,19 @@ export class ApiError extends Error {
   }
 }
 
-/** Fetches JSON. With a body, the request is a POST. @throws {ApiError} */
+/** After such an error, nobody knows whether a write has taken effect. */
+export const isUncertain = ({ code }: ApiError): boolean =>
+  ['unavailable', 'timeout', 'expelled', 'unreachable'].includes(code)
+
+/** Whether a write must keep its id. A refusal by the gateway says nothing about an earlier attempt. */
+export const mayHaveArrived = (error: ApiError): boolean => isUncertain(error) || error.code.startsWith('http_')
+
+/** Fetches JSON. With a body, the request is a POST; a text is sent as it is. @throws {ApiError} */
 export async function request<Answer>(path: string, body?: unknown, headers: Record<string, string> = {}) {
   const post = {
     method: 'POST',
     headers: { 'content-type': 'application/json', ...headers },
-    body: JSON.stringify(body),
+    body: jsonOf(body),
   }
   const response = await fetch(path, body === undefined ? {} : post).catch(() => null)
   const answer = await response
@@ -33,14 +40,22 @@ export async function request<Answer>(path: string, body?: unknown, headers: Rec
   return answer as Answer
 }
 
+const jsonOf = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value))
+
 type Response<Result> =
   | { result: Result }
   | { error: { message: string; data?: { code: string; reason?: Reason; description: string } } }
 
-/** Calls a service. @param id the request's id; requests with the same id take effect once @throws {ApiError} */
-export async function call<Result>(method: string, params: object = {}, id?: string): Promise<Result> {
+/**
+ * Calls a service.
+ * @param params its fields, or their JSON
+ * @param id the request's id; requests with the same id take effect once
+ * @throws {ApiError}
+ */
+export async function call<Result>(method: string, params: object | string = {}, id?: string): Promise<Result> {
   const headers = id === undefined ? {} : { 'idempotency-key': id }
-  const response = await request<Response<Result>>('/rpc', { jsonrpc: '2.0', method, params, id: 1 }, headers)
+  const body = `{"jsonrpc":"2.0","method":${JSON.stringify(method)},"params":${jsonOf(params)},"id":1}`
+  const response = await request<Response<Result>>('/rpc', body, headers)
   if ('result' in response) return response.result
   const { message, data } = response.error
   throw new ApiError(data?.code ?? 'internal', data?.description ?? message, data?.reason)

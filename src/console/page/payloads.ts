@@ -2,9 +2,9 @@
 
 /** A text, with its colon if it is a key; or a sign that nests or separates values. */
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*":?|[[\]{},]/g
-const KEYS = ['"payload":', '"result":']
+const KEYS = ['"payload":', '"result":', '"meta":', '"progress":']
 
-/** Parses a response of the gateway. Each `payload` and `result` within its result becomes a string with its JSON. */
+/** Parses a response of the gateway. Within its result, the value of each of these keys becomes a string with its JSON. */
 export function parseKeepingPayloads(json: string): unknown {
   let quoted = ''
   let copied = 0

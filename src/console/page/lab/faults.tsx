@@ -142,7 +142,7 @@ export function BreakButton({ server }: { server: number }) {
       >
         {t('Break', 'Quebrar')}
       </button>
-      <dialog ref={dialog} class="break-dialog" aria-labelledby={heading}>
+      <dialog ref={dialog} aria-labelledby={heading}>
         <h2 id={heading}>{title}</h2>
         <p class="lead">
           {t(`It heals by itself after ${USUAL_S} seconds.`, `Ele se recupera sozinho em ${USUAL_S} segundos.`)}

@@ -1,6 +1,6 @@
 /** The box in which somebody publishes a message or sends a direct message. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { ApiError, call, newId } from '../api.ts'
+import { ApiError, call, isUncertain, mayHaveArrived, newId } from '../api.ts'
 import { lastChannel, user } from '../settings.ts'
 import { duration, t } from '../words.ts'
 
@@ -35,9 +35,6 @@ export async function prepare(service: 'login' | 'channel', name: string): Promi
   })
   prepared.add(`${service} ${name}`)
 }
-
-/** After these errors, nobody knows whether the message was stored. */
-const UNCERTAIN = ['unavailable', 'timeout', 'expelled', 'unreachable']
 
 type ComposerProps = { place: MessageTarget; onSent?(): void; onPlaced?(position: number): void }
 
@@ -76,8 +73,7 @@ export function Composer({ place, onSent, onPlaced }: ComposerProps) {
       if (position) onPlaced(position)
     } catch (error) {
       if (!(error instanceof ApiError)) throw error
-      // A refusal by the gateway says nothing about an earlier attempt.
-      if (!UNCERTAIN.includes(error.code) && !error.code.startsWith('http_')) attempt.current = null
+      if (!mayHaveArrived(error)) attempt.current = null
       // The cluster may have been started again with empty disks.
       prepared.clear()
       setOutcome(error)
@@ -124,7 +120,7 @@ function describe(outcome: 'sending' | { ms: number } | ApiError): string {
       `OK reached this browser after ${duration(outcome.ms)}`,
       `O OK chegou a este navegador após ${duration(outcome.ms)}`,
     )
-  if (!UNCERTAIN.includes(outcome.code)) return `${t('Refused', 'Recusada')}: ${outcome.message}`
+  if (!isUncertain(outcome)) return `${t('Refused', 'Recusada')}: ${outcome.message}`
   return t(
     'There was no confirmation, but the message may still appear. You can send it again: it will appear only once.',
     'Não houve confirmação, mas a mensagem ainda pode aparecer. Pode enviar de novo: ela aparecerá só uma vez.',

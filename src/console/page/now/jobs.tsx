@@ -1,9 +1,8 @@
 /** The jobs of all queues, in one line. */
 import { useState } from 'preact/hooks'
-import type { QueueView } from '../../../services/queues/view.ts'
 import { usePoll } from '../poll.ts'
-import { readQueues } from '../queues/list.ts'
-import { countOf, OPEN_STATES, statesNamed, toneOf } from '../queues/words.ts'
+import { readQueues, type SeenQueue } from '../queues/list.ts'
+import { countOf, OPEN_STATES, statesNamed, toneOf, unattendedIn } from '../queues/words.ts'
 import { linkTo } from '../route.ts'
 import { t } from '../words.ts'
 
@@ -11,11 +10,12 @@ import { t } from '../words.ts'
 const POLL_MS = 5000
 
 export function Jobs() {
-  const [queues, setQueues] = useState<QueueView[] | null>(null)
+  const [queues, setQueues] = useState<SeenQueue[] | null>(null)
   usePoll(POLL_MS, async () => {
     const answer = await readQueues().catch(() => null)
     setQueues(answer === null || answer.stale ? null : answer.queues)
   }, [])
+  const warning = unattendedIn(queues ?? [])
   return (
     <p class="now-jobs row">
       <a href={linkTo('queues')}>{t('Jobs', 'Tarefas')}</a>
@@ -28,6 +28,7 @@ export function Jobs() {
             {statesNamed(state)} <b>{countOf(queues, state)}</b>
           </span>
         ))}
+      {warning !== null && <b class="bad">{warning}</b>}
     </p>
   )
 }

@@ -1,26 +1,52 @@
 /** A job's story. Its payload and result are shown as the JSON text of the files, so no digit is lost. */
 import { useLayoutEffect, useRef } from 'preact/hooks'
+import type { Steps as FoundSteps } from '../../../services/queues/steps.ts'
 import type { JobEvent, JobStory } from '../../../services/queues/story.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { call } from '../api.ts'
 import type { Message } from '../messages/composer.tsx'
-import { type Answer, Status, useReading } from '../reading.tsx'
+import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
 import { number, t, timeOf } from '../words.ts'
-import { Retry } from './retry.tsx'
-import { outlookOf, stateNamed, toneOf } from './words.ts'
+import { type Action, Actions, dropOf, retryOf } from './actions.tsx'
+import { MAX_STEPS, Steps } from './steps.tsx'
+import { isClosed, outlookOf, stateNamed, toneOf } from './words.ts'
 
-type Story = Answer & JobStory & { result?: string }
-type Item = Message & { key?: string; dedupe?: string }
+type Story = Answer & JobStory & { result?: string; progress?: string; steps: FoundSteps }
+type Item = Message & { key?: string; dedupe?: string; priority?: number; meta?: string }
+
+/** The `dedupe` of a step: its parent's number and queue, and its name. */
+const STEP = /^(\d{1,15})\/([^/]+)\/(.*)$/s
+
+/** Each reading goes on with the search for steps where the last one has ended. */
+function useStory(queue: string, n: number): Reading<Story> {
+  const steps = useRef<FoundSteps>({ found: [], after: 0, more: false })
+  const hasRoom = (): boolean => steps.current.found.length < MAX_STEPS
+  const read = async (): Promise<Story> => {
+    const { found, after } = steps.current
+    const story = await call<Omit<Story, 'steps'> & Pick<JobStory, 'steps'>>('queue.job', {
+      queue,
+      n,
+      steps_after: hasRoom() ? after : null,
+    })
+    if (story.steps !== undefined && !story.stale)
+      steps.current = { ...story.steps, found: [...found, ...story.steps.found] }
+    return { ...story, steps: steps.current }
+  }
+  return useReading(read, [], (story) => isClosed(story) && !(story.steps.more && hasRoom()))
+}
+
+function actionsOf(queue: string, story: Story): Action[] {
+  if (isClosed(story)) return []
+  const drop = dropOf(queue, [story.n], t('Drop', 'Descartar'))
+  if (story.state === 'dead') return [retryOf(queue, [story.n], t('Retry', 'Repetir')), drop]
+  return story.state === 'delayed' ? [retryOf(queue, [story.n], t('Run now', 'Executar agora')), drop] : [drop]
+}
 
 export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: number }) {
   const heading = useRef<HTMLHeadingElement>(null)
   useLayoutEffect(() => heading.current!.focus(), [])
-  const reading = useReading<Story>(
-    () => call('queue.job', { queue, n }),
-    [],
-    ({ state }) => state === 'done' || state === 'dropped',
-  )
+  const reading = useStory(queue, n)
   const sent = useReading<Answer & { items: Item[]; floor?: number }>(
     () => call('history', { channel, before: n + 1, limit: 1 }),
     [],
@@ -28,6 +54,7 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
   )
   const story = reading.value
   const item = sent.value?.items.find((one) => one.n === n)
+  const lastStack = story?.history.findLastIndex(({ stack }) => stack !== undefined)
   return (
     <section class="queue-job" aria-labelledby="job-title">
       <h2 id="job-title" ref={heading} tabIndex={-1}>
@@ -37,13 +64,10 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
       {story !== null && (
         <>
           <p class="faint">{outlookOf(story)}</p>
-          <div class="row">
-            <Retry
-              queue={queue}
-              jobs={story.state === 'dead' || story.state === 'delayed' ? [n] : []}
-              label={story.state === 'dead' ? t('Retry', 'Repetir') : t('Run now', 'Executar agora')}
-            />
-          </div>
+          {item?.dedupe !== undefined && <Parent dedupe={item.dedupe} />}
+          <Actions actions={actionsOf(queue, story)} />
+          {story.progress !== undefined && <Text title={t('Progress', 'Progresso')} text={story.progress} />}
+          <Steps {...story.steps} />
           {item === undefined ? <Status of={sent} /> : <Sent item={item} />}
           {story.result !== undefined && <Text title={t('Result', 'Resultado')} text={story.result} />}
           <h3>{t('Story', 'História')}</h3>
@@ -54,13 +78,28 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
               </li>
             )}
             {story.history.map((happening, index) => (
-              <Happened key={index} {...happening} />
+              <Happened key={index} {...happening} isLast={index === lastStack} />
             ))}
           </ol>
           <a href={linkTo('now', 'publications', n)}>{t('how did it get here?', 'como chegou aqui?')}</a>
         </>
       )}
     </section>
+  )
+}
+
+function Parent({ dedupe }: { dedupe: string }) {
+  const [, n, encoded = '', name] = STEP.exec(dedupe) ?? []
+  const queue = new URLSearchParams(`queue=${encoded}`).get('queue')!
+  // Another `dedupe` may look similar, such as a date.
+  if (n === undefined || encodeURIComponent(queue) !== encoded || /^\d+$/.test(queue)) return null
+  return (
+    <p class="faint">
+      {t(`Step “${name}” of`, `Etapa “${name}” de`)}{' '}
+      <a href={linkTo('queues', queue, n)}>
+        {queue} {n}
+      </a>
+    </p>
   )
 }
 
@@ -73,7 +112,7 @@ function Sent({ item }: { item: Item }) {
       ) : (
         <Text title="Payload" text={item.payload} />
       )}
-      {(['id', 'key', 'dedupe'] as const).map(
+      {(['id', 'key', 'dedupe', 'priority'] as const).map(
         (field) =>
           item[field] !== undefined && (
             <p key={field} class="faint">
@@ -81,6 +120,7 @@ function Sent({ item }: { item: Item }) {
             </p>
           ),
       )}
+      {item.meta !== undefined && <Text title="Meta" text={item.meta} />}
     </>
   )
 }
@@ -96,7 +136,7 @@ function Text({ title, text }: { title: string; text: string }) {
   )
 }
 
-function Happened({ event, attempt, timestamp, worker, error }: JobEvent) {
+function Happened({ event, attempt, timestamp, worker, error, stack, isLast }: JobEvent & { isLast: boolean }) {
   return (
     <li>
       {timestamp !== undefined && <time>{timeOf(timestamp)}</time>}{' '}
@@ -104,6 +144,12 @@ function Happened({ event, attempt, timestamp, worker, error }: JobEvent) {
       <span class={toneOf(event)}>{stateNamed(event)}</span>
       {worker !== undefined && <span class="faint"> · {worker}</span>}
       {event === 'failed' && <pre>{error}</pre>}
+      {stack !== undefined && (
+        <details open={isLast}>
+          <summary>{t('stack', 'pilha')}</summary>
+          <pre>{stack}</pre>
+        </details>
+      )}
     </li>
   )
 }

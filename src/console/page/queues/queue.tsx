@@ -1,152 +1,144 @@
-/** One queue: its settings, its open jobs by state, and the job that the address names. */
+/** One queue: what holds it up, its settings, its jobs by state, and the job that the address names. */
 import { useState } from 'preact/hooks'
-import type { OpenJob, OpenState, QueueView } from '../../../services/queues/view.ts'
-import { call } from '../api.ts'
 import { type Fact, Facts } from '../parts.tsx'
-import { type Answer, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
-import { Table } from '../table.tsx'
-import { ageOf, list, number, t, timeOf } from '../words.ts'
+import { ageOf, list, number, t } from '../words.ts'
+import { type Action, Actions } from './actions.tsx'
+import { AddJob } from './add.tsx'
 import { Job } from './job.tsx'
-import { Retry } from './retry.tsx'
-import { countOf, OPEN_STATES, oldestOf, outlookOf, stateNamed, statesNamed, toneOf } from './words.ts'
+import { Jobs, type Shown } from './jobs.tsx'
+import type { SeenQueue } from './list.ts'
+import { Schedules } from './schedules.tsx'
+import { Trends } from './trends.tsx'
+import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, periodOf, statesNamed, toneOf } from './words.ts'
 
-const PAGE = 25
-
-export function Queue({ queue, job }: { queue: QueueView; job: number | null }) {
-  const [state, setState] = useState<OpenState | null>(null)
+export function Queue({ queue, job }: { queue: SeenQueue; job: number | null }) {
+  const [shown, setShown] = useState<Shown>(null)
+  const counts = [
+    ...OPEN_STATES.map((state) => ({
+      state,
+      tone: queue[state] === 0 ? 'faint' : toneOf(state),
+      count: countOf([queue], state),
+    })),
+    { state: 'finished' as const, tone: 'faint', count: number(queue.done + queue.dropped) },
+  ]
   return (
     <>
-      <Settings queue={queue} />
+      <Actions actions={[pauseOf(queue), purgeOf(queue)]}>
+        <AddJob queue={queue.queue} channel={queue.channel} />
+      </Actions>
+      <HoldUps queue={queue} />
+      <Facts look="queue-facts row" facts={factsOf(queue).filter(([, value]) => value !== null)} />
+      <Trends queue={queue.queue} />
       <fieldset class="queue-states">
         <legend class="unseen">{t('Show only jobs in one state', 'Mostrar só as tarefas em um estado')}</legend>
-        {OPEN_STATES.map((one) => (
+        {counts.map(({ state, tone, count }) => (
           <button
-            key={one}
+            key={state}
             type="button"
-            aria-pressed={one === state}
-            onClick={() => setState(one === state ? null : one)}
+            aria-pressed={state === shown}
+            onClick={() => setShown(state === shown ? null : state)}
           >
-            <strong class={queue[one] === 0 ? 'faint' : toneOf(one)}>{countOf([queue], one)}</strong> {statesNamed(one)}
+            <strong class={tone}>{count}</strong> {statesNamed(state)}
           </button>
         ))}
       </fieldset>
       <div class="queue-parts">
         {job !== null && <Job key={job} queue={queue} n={job} />}
-        <Jobs key={state} queue={queue.queue} state={state} chosen={job} />
+        <Jobs key={shown} queue={queue} shown={shown} chosen={job} />
       </div>
+      <Schedules queues={[queue]} channel={queue.channel} />
     </>
   )
 }
 
-function Settings({ queue }: { queue: QueueView }) {
-  const { channel, workers, limit } = queue
-  const facts: Fact[] = [
-    [t('channel', 'canal'), <a href={linkTo('messages', 'channel', channel)}>#{channel}</a>],
-    [t('lease', 'reserva'), ageOf(queue.lease_ms)],
-    [t('attempts', 'tentativas'), queue.attempts === 0 ? t('no limit', 'sem limite') : number(queue.attempts)],
-    [t('limit', 'limite'), limit > 0 ? number(limit) : null],
-    [t('order', 'ordem'), queue.serial ? t('serial', 'em série') : null],
-    [t('done', 'concluídas'), number(queue.done)],
-    [t('failed attempts', 'falhas'), number(queue.failed)],
-    [t('dropped', 'descartadas'), number(queue.dropped)],
-    [t('oldest', 'mais antiga'), oldestOf(queue)],
-    ['workers', workers.length === 0 ? '–' : list(workers)],
-  ]
+const pauseOf = ({ queue, channel, paused }: SeenQueue): Action => ({
+  label: paused ? t('Resume', 'Retomar') : t('Pause', 'Pausar'),
+  service: 'queue.set',
+  // If the queue has just been deleted, this makes it again. With `last`, it does not run its old jobs again.
+  params: { queue, channel, paused: !paused, from: 'last' },
+  success: paused ? t('Resumed.', 'Retomada.') : t('Paused.', 'Pausada.'),
+  isPrimary: paused,
+})
+
+function purgeOf(queue: SeenQueue): Action {
+  const counts = list(
+    (['waiting', 'delayed', 'dead'] as const).map((one) => `${countOf([queue], one)} ${statesNamed(one)}`),
+  )
+  return {
+    label: t('Purge', 'Esvaziar'),
+    service: 'queue.purge',
+    params: { queue: queue.queue },
+    success: t('Purged.', 'Esvaziada.'),
+    question: {
+      title: t(`Purge ${queue.queue}?`, `Esvaziar ${queue.queue}?`),
+      text: t(
+        `This drops every job that no worker has: now ${counts}, and any that come until you confirm. It cannot be undone.`,
+        `Isto descarta toda tarefa que não está com um worker: agora ${counts}, e as que chegarem até você confirmar. Não há como desfazer.`,
+      ),
+    },
+  }
+}
+
+function HoldUps({ queue }: { queue: SeenQueue }) {
+  const { unattended, paused, limited_by: limit, held_by: holder } = queue
+  const time = ageOf(queue.untaken_ms ?? 0)
   return (
     <>
-      {queue.paused && (
+      {unattended && (
+        <p class="notice bad">
+          <b>{t('Nobody works on this queue.', 'Ninguém trabalha nesta fila.')}</b>{' '}
+          {t(
+            `Jobs are ready, and no worker has taken one for ${time}.`,
+            `Há tarefas prontas, e nenhum worker pega uma há ${time}.`,
+          )}
+        </p>
+      )}
+      {paused && (
         <p class="notice warn">
           {t('This queue is paused: workers get no jobs.', 'Esta fila está pausada: os workers não recebem tarefas.')}
         </p>
       )}
-      {queue.held_by !== undefined && (
-        <p class="notice warn">
-          {t('Other jobs wait behind the dead job', 'Outras tarefas esperam atrás da tarefa morta')}{' '}
-          <a href={linkTo('queues', queue.queue, queue.held_by)}>{queue.held_by}</a>.
+      {limit !== undefined && (
+        <p class="notice faint">
+          {limit === 'rate'
+            ? t(
+                'Jobs wait because the queue has reached its rate.',
+                'As tarefas esperam porque a fila atingiu sua taxa.',
+              )
+            : t(
+                'Jobs wait because as many are leased as its concurrency allows.',
+                'As tarefas esperam porque a fila atingiu sua concorrência.',
+              )}
         </p>
       )}
-      <Facts look="queue-facts row" facts={facts.filter(([, value]) => value !== null)} />
+      {holder !== undefined && (
+        <p class="notice warn">
+          {t('Other jobs wait behind the dead job', 'Outras tarefas esperam atrás da tarefa morta')}{' '}
+          <a href={linkTo('queues', queue.queue, holder)}>{holder}</a>.
+        </p>
+      )}
     </>
   )
 }
 
-function Jobs({ queue, state, chosen }: { queue: string; state: OpenState | null; chosen: number | null }) {
-  /** Where each later page begins that was opened. */
-  const [afters, setAfters] = useState<number[]>([])
-  const after = afters.at(-1)
-  const reading = useReading<Answer & { jobs: OpenJob[]; next: number | null }>(
-    () => call('queue.jobs', { queue, state, after, limit: PAGE }),
-    [after],
-  )
-  const { jobs = [], next = null } = reading.value ?? {}
-  const title = state === null ? t('Open jobs', 'Tarefas abertas') : `${t('Jobs', 'Tarefas')}: ${statesNamed(state)}`
-  const open = (event: SubmitEvent): void => {
-    event.preventDefault()
-    location.assign(linkTo('queues', queue, Number(new FormData(event.target as HTMLFormElement).get('n'))))
-  }
-  const numberLabel = t('Job number', 'Nº da tarefa')
-  return (
-    <section class="queue-jobs" aria-label={title}>
-      <div class="row">
-        <h2>{title}</h2>
-        <form class="row" onSubmit={open}>
-          <input
-            name="n"
-            type="number"
-            min={1}
-            max={1e15 - 1}
-            required
-            aria-label={numberLabel}
-            placeholder={numberLabel}
-          />
-          <button type="submit">{t('Open', 'Abrir')}</button>
-        </form>
-      </div>
-      <Status of={reading} />
-      {jobs.length > 0 && <JobTable queue={queue} jobs={jobs} chosen={chosen} />}
-      {reading.value?.jobs.length === 0 && <p class="lead">{t('None here.', 'Nenhuma aqui.')}</p>}
-      <div class="row">
-        {(after !== undefined || next !== null) && (
-          <>
-            <button type="button" disabled={after === undefined} onClick={() => setAfters(afters.slice(0, -1))}>
-              {t('Older', 'Anteriores')}
-            </button>
-            <button type="button" disabled={next === null} onClick={() => setAfters([...afters, next!])}>
-              {t('Newer', 'Seguintes')}
-            </button>
-          </>
-        )}
-        {state === 'dead' && (
-          <Retry queue={queue} jobs={jobs.map(({ n }) => n)} label={t('Retry these jobs', 'Repetir estas tarefas')} />
-        )}
-      </div>
-    </section>
-  )
-}
-
-function JobTable({ queue, jobs, chosen }: { queue: string; jobs: OpenJob[]; chosen: number | null }) {
-  const linkOf = ({ n }: OpenJob) => (
-    <a href={linkTo('queues', queue, n)} aria-current={n === chosen}>
-      {n}
-    </a>
-  )
-  const stateOf = (job: OpenJob) => (
-    <>
-      <span class={toneOf(job.state)}>{stateNamed(job.state)}</span> <span class="faint">{outlookOf(job)}</span>
-      {job.error !== undefined && <code>{job.error}</code>}
-    </>
-  )
-  return (
-    <Table
-      items={jobs}
-      keyOf={({ n }) => n}
-      name={{ title: t('job', 'tarefa'), show: linkOf }}
-      numbers={[{ title: t('attempts', 'tentativas'), show: ({ attempt }) => number(attempt) }]}
-      texts={[
-        { title: t('added', 'criada'), show: ({ timestamp }) => timeOf(timestamp) },
-        { title: t('state', 'estado'), show: stateOf },
-      ]}
-    />
-  )
+function factsOf(queue: SeenQueue): Fact[] {
+  const { channel, workers, limit, timeout_ms: timeoutMs, rate, concurrency, oldest_lease: lease } = queue
+  return [
+    [t('oldest job', 'tarefa mais antiga'), oldestOf(queue)],
+    [
+      t('oldest lease', 'reserva mais antiga'),
+      lease?.ms === undefined ? '–' : <a href={linkTo('queues', queue.queue, lease.job)}>{leaseAgeOf(queue)}</a>,
+    ],
+    ['workers', workers.length === 0 ? '–' : list(workers)],
+    [t('dropped', 'descartadas'), number(queue.dropped)],
+    [t('channel', 'canal'), <a href={linkTo('messages', 'channel', channel)}>#{channel}</a>],
+    [t('lease', 'reserva'), periodOf(queue.lease_ms)],
+    [t('attempts', 'tentativas'), queue.attempts === 0 ? t('no limit', 'sem limite') : number(queue.attempts)],
+    [t('time limit', 'tempo máximo'), timeoutMs === undefined ? null : periodOf(timeoutMs)],
+    [t('rate', 'taxa'), rate === undefined ? null : `${number(rate.max)} ${t('in', 'em')} ${periodOf(rate.per_ms)}`],
+    [t('concurrency', 'concorrência'), concurrency === undefined ? null : number(concurrency)],
+    [t('limit', 'limite'), limit > 0 ? number(limit) : null],
+    [t('order', 'ordem'), queue.serial ? t('serial', 'em série') : null],
+  ]
 }

@@ -1,14 +1,16 @@
 /** The page Queues. `#queues` lists them, `#queues/emails` shows one, and `#queues/emails/12` a job of it. */
 import { useState } from 'preact/hooks'
-import type { QueueView } from '../../../services/queues/view.ts'
 import { FirstSteps, Search } from '../parts.tsx'
 import { Status, useReading } from '../reading.tsx'
 import { linkTo, route } from '../route.ts'
 import { Table } from '../table.tsx'
 import { list, number, t } from '../words.ts'
-import { readQueues } from './list.ts'
+import { readQueues, type SeenQueue } from './list.ts'
 import { Queue } from './queue.tsx'
-import { countOf, OPEN_STATES, oldestOf, statesNamed, toneOf } from './words.ts'
+import { ALL } from './samples.ts'
+import { Schedules } from './schedules.tsx'
+import { Trends } from './trends.tsx'
+import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, statesNamed, toneOf, unattendedIn } from './words.ts'
 
 const MAX_ROWS = 100
 const MAX_WORKERS = 3
@@ -17,7 +19,7 @@ const SEARCHED_FROM = 10
 
 export function Queues() {
   const [, name = '', job = ''] = route.value
-  const reading = useReading(readQueues, [])
+  const reading = useReading(() => readQueues(name || undefined), [name])
   const queues = reading.value?.queues
   const chosen = queues?.find(({ queue }) => queue === name)
   return (
@@ -38,9 +40,11 @@ export function Queues() {
   )
 }
 
-function headlineOf(queues: QueueView[] | undefined): string {
+function headlineOf(queues: SeenQueue[] | undefined): string {
   if (queues === undefined) return t('Queues', 'Filas')
   if (queues.length === 0) return t('There are no queues yet', 'Ainda não há filas')
+  const warning = unattendedIn(queues)
+  if (warning !== null) return warning
   const dead = queues.reduce((sum, queue) => sum + queue.dead, 0)
   if (dead === 0) return t('Queues', 'Filas')
   if (dead === 1) return t('A job is dead', 'Uma tarefa está morta')
@@ -56,14 +60,17 @@ function Beginning() {
   return <FirstSteps text={text} commands={commands} manual="docs/queues.md" />
 }
 
-function Overview({ queues }: { queues: QueueView[] }) {
+const troubleOf = ({ unattended, dead, waiting, leased }: SeenQueue): number =>
+  unattended ? 3 : dead > 0 ? 2 : Math.sign(waiting + leased)
+
+function Overview({ queues }: { queues: SeenQueue[] }) {
   const [search, setSearch] = useState('')
   const found = queues.filter(({ queue }) => queue.toLowerCase().includes(search.toLowerCase()))
-  // Dead jobs must not hide behind the last row.
-  const shown = found.length > MAX_ROWS ? found.toSorted((a, b) => Math.sign(b.dead) - Math.sign(a.dead)) : found
+  // Trouble must not hide behind the last row.
+  const shown = found.length > MAX_ROWS ? found.toSorted((a, b) => troubleOf(b) - troubleOf(a)) : found
   const counts = OPEN_STATES.map((state) => ({
     title: statesNamed(state),
-    show: (queue: QueueView) => (
+    show: (queue: SeenQueue) => (
       <span class={queue[state] === 0 ? 'faint' : toneOf(state)}>{countOf([queue], state)}</span>
     ),
   }))
@@ -75,15 +82,20 @@ function Overview({ queues }: { queues: QueueView[] }) {
           'Uma tarefa espera até que um worker a reserve. Após uma falha ela é adiada, e após a última tentativa fica morta até você repeti-la.',
         )}
       </p>
+      <Trends queue={ALL} />
       {(queues.length >= SEARCHED_FROM || search !== '') && (
         <Search label={t('Find a queue', 'Buscar uma fila')} value={search} onInput={setSearch} />
       )}
-      <Table<QueueView>
+      <Table<SeenQueue>
         look="queue-list"
         items={shown.slice(0, MAX_ROWS)}
         keyOf={({ queue }) => queue}
         name={{ title: t('queue', 'fila'), show: Name }}
-        numbers={[...counts, { title: t('oldest', 'mais antiga'), show: oldestOf }]}
+        numbers={[
+          ...counts,
+          { title: t('oldest job', 'mais antiga'), show: oldestOf },
+          { title: t('oldest lease', 'maior reserva'), show: leaseAgeOf },
+        ]}
         texts={[{ title: 'workers', show: workersOf }]}
       />
       <p class="lead" role="status">
@@ -94,20 +106,32 @@ function Overview({ queues }: { queues: QueueView[] }) {
             `Estas são ${MAX_ROWS} de ${number(found.length)} filas. Use a busca para ver as outras.`,
           )}
       </p>
+      <Schedules queues={queues} />
     </>
   )
 }
 
-function Name({ queue, paused }: QueueView) {
+function Name(queue: SeenQueue) {
+  const [tone, remark] = remarkOn(queue) ?? []
   return (
     <>
-      <a href={linkTo('queues', queue)}>{queue}</a>
-      {paused && <small class="warn"> {t('paused', 'pausada')}</small>}
+      <a href={linkTo('queues', queue.queue)}>{queue.queue}</a>
+      {remark !== undefined && <small class={tone}> {remark}</small>}
     </>
   )
 }
 
-function workersOf({ workers }: QueueView): string {
+/** Why no job of a queue moves. */
+function remarkOn(queue: SeenQueue): [tone: string, text: string] | null {
+  if (queue.unattended) return ['bad', t('no worker', 'sem worker')]
+  if (queue.paused) return ['warn', t('paused', 'pausada')]
+  if (queue.held_by !== undefined) return ['warn', t('held by a dead job', 'presa por uma tarefa morta')]
+  if (queue.limited_by === 'rate') return ['faint', t('at its rate', 'no limite da taxa')]
+  if (queue.limited_by === 'concurrency') return ['faint', t('at its concurrency', 'no limite da concorrência')]
+  return queue.waiting + queue.leased === 0 ? ['faint', t('idle', 'ociosa')] : null
+}
+
+function workersOf({ workers }: SeenQueue): string {
   const more = workers.length - MAX_WORKERS
   if (workers.length === 0) return '–'
   return list(more > 0 ? [...workers.slice(0, MAX_WORKERS), t(`${more} more`, `mais ${more}`)] : workers)

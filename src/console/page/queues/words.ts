@@ -2,10 +2,11 @@
 import type { JobEvent, JobStory } from '../../../services/queues/story.ts'
 import type { OpenState, QueueView } from '../../../services/queues/view.ts'
 import { ageOf, number, t, timeOf } from '../words.ts'
+import type { SeenQueue } from './list.ts'
 
 export const OPEN_STATES: readonly OpenState[] = ['waiting', 'leased', 'delayed', 'dead']
 
-type Named = JobStory['state'] | JobEvent['event']
+type Named = JobStory['state'] | JobEvent['event'] | 'finished'
 
 export function stateNamed(state: Named): string {
   const names: Record<Named, string> = {
@@ -15,6 +16,7 @@ export function stateNamed(state: Named): string {
     dead: t('dead', 'morta'),
     done: t('done', 'concluída'),
     dropped: t('dropped', 'descartada'),
+    finished: t('finished', 'encerrada'),
     failed: t('failed', 'falhou'),
     expired: t('the lease ran out', 'a reserva expirou'),
     released: t('given back', 'devolvida'),
@@ -24,7 +26,8 @@ export function stateNamed(state: Named): string {
 }
 
 /** The same for several jobs. */
-export const statesNamed = (state: OpenState): string => stateNamed(state) + (state === 'waiting' ? '' : t('', 's'))
+export const statesNamed = (state: OpenState | 'finished'): string =>
+  stateNamed(state) + (state === 'waiting' ? '' : t('', 's'))
 
 const TONES: Partial<Record<Named, string>> = {
   leased: 'ask',
@@ -44,9 +47,32 @@ export function countOf(queues: QueueView[], state: OpenState): string {
 
 export const oldestOf = ({ oldest_ms }: QueueView): string => (oldest_ms === 0 ? '–' : ageOf(oldest_ms))
 
-/** Who has a job and for how long, or what it waits for; empty if neither applies. */
-export function outlookOf(job: Pick<JobStory, 'worker' | 'since' | 'until' | 'due' | 'behind'>): string {
-  const { worker, since, until, due, behind } = job
+export const leaseAgeOf = ({ oldest_lease: lease }: SeenQueue): string =>
+  lease?.ms === undefined ? '–' : ageOf(lease.ms)
+
+const UNITS = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1000, ms: 1 })
+
+/** A setting's time, in the largest unit that keeps it exact. */
+export function periodOf(ms: number): string {
+  const [unit, size] = UNITS.find(([, one]) => ms % one === 0)!
+  return `${number(ms / size)} ${unit}`
+}
+
+/** The warning about queues without workers; null if there are none. */
+export function unattendedIn(queues: SeenQueue[]): string | null {
+  const names = queues.filter(({ unattended }) => unattended).map(({ queue }) => queue)
+  if (names.length === 0) return null
+  const what = names.length === 1 ? names[0] : `${number(names.length)} ${t('queues', 'filas')}`
+  return t(`Nobody works on ${what}`, `Ninguém trabalha em ${what}`)
+}
+
+export const isClosed = ({ state }: Pick<JobStory, 'state'>): boolean => state === 'done' || state === 'dropped'
+
+export type Outlook = Pick<JobStory, 'worker' | 'since' | 'until' | 'due' | 'behind'> & { ended?: number }
+
+/** Who has a job and for how long, what it waits for, or when it has ended; empty if none of these applies. */
+export function outlookOf({ worker, since, until, due, behind, ended }: Outlook): string {
+  if (ended !== undefined) return [timeOf(ended), worker].filter(Boolean).join(', ')
   if (behind !== undefined) return t(`behind job ${behind}`, `atrás da tarefa ${behind}`)
   if (until !== undefined)
     return [worker, `${t('until', 'até')} ${timeOf(until)}`, since && `${t('since', 'desde')} ${timeOf(since)}`]

@@ -4,10 +4,10 @@ import type { Summary } from '../../../protocol/console/summary.ts'
 import { request } from '../api.ts'
 import { connection } from '../live.ts'
 import { usePoll } from '../poll.ts'
+import { TREND_MS, Trend } from '../trend.tsx'
 import { capitalised, duration, list, processNamed, t } from '../words.ts'
 import { ProcessCard, ServerCard } from './cards.tsx'
 import { Log } from './log.tsx'
-import { TREND_MS, Trend } from './trend.tsx'
 import { figure, taskOf, toneOf, troubleNamed } from './words.ts'
 
 const POLL_MS = 1000

@@ -1,5 +1,5 @@
 /** A figure, and how it has moved since the page was opened. The graph fills its two minutes from the right. */
-import { ageOf, t } from '../words.ts'
+import { ageOf, t } from './words.ts'
 
 export const TREND_MS = 120_000
 

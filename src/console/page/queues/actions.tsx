@@ -1,0 +1,116 @@
+/** Buttons that change a queue, the question before one destroys something, and what came of it. */
+import type { ComponentChildren } from 'preact'
+import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import type { ApiError } from '../api.ts'
+import { POLL_MS } from '../reading.tsx'
+import { list, t } from '../words.ts'
+import { problemOf, useWriting } from './writing.ts'
+
+export type Action = {
+  label: string
+  service: string
+  params: object
+  success: string
+  isPrimary?: boolean
+  /** For an action that cannot be undone. */
+  question?: { title: string; text: string }
+}
+
+export const retryOf = (queue: string, jobs: number[], label: string): Action => ({
+  label,
+  service: 'queue.retry',
+  params: { queue, jobs },
+  success: t(`A new start for ${list(jobs)}.`, `Um novo começo para ${list(jobs)}.`),
+  isPrimary: true,
+})
+
+export const dropOf = (queue: string, jobs: number[], label: string): Action => ({
+  label,
+  service: 'queue.drop',
+  params: { queue, jobs },
+  success: t(`Dropped: ${list(jobs)}.`, `Descarte feito: ${list(jobs)}.`),
+  question: {
+    title:
+      jobs.length === 1
+        ? t(`Drop job ${jobs[0]}?`, `Descartar a tarefa ${jobs[0]}?`)
+        : t(`Drop ${jobs.length} jobs?`, `Descartar ${jobs.length} tarefas?`),
+    text:
+      (jobs.length === 1 ? '' : t(`These are ${list(jobs)}. `, `São elas: ${list(jobs)}. `)) +
+      t(
+        'No worker gets a dropped job again, and it cannot be retried. If a worker has it now, its result is refused.',
+        'Nenhum worker volta a receber uma tarefa descartada, e não há como repeti-la. Se um worker está com ela, o resultado é recusado.',
+      ),
+  },
+})
+
+export function Actions({ actions, children }: { actions: Action[]; children?: ComponentChildren }) {
+  const write = useWriting()
+  const [outcome, setOutcome] = useState<{ tone: string; text: string } | null>(null)
+  /** The lists change while the question is open, so this keeps what it has asked about. */
+  const [asked, setAsked] = useState<Action | null>(null)
+  const [isSending, setSending] = useState(false)
+  const [settling, setSettling] = useState<Action | null>(null)
+  const output = useRef<HTMLOutputElement>(null)
+  const run = async (action: Action): Promise<void> => {
+    // The button may go away, and would take the focus with it.
+    output.current!.focus()
+    setOutcome({ tone: 'faint', text: t('Waiting for the servers…', 'Esperando os servidores…') })
+    setSending(true)
+    try {
+      await write(action.service, action.params)
+      setOutcome({ tone: 'good', text: action.success })
+      // The page still shows the jobs as they were, and a second retry could take them from a worker.
+      setSettling(action)
+      setTimeout(() => setSettling((last) => (last === action ? null : last)), 2 * POLL_MS)
+    } catch (error) {
+      setOutcome({ tone: 'bad', text: problemOf(error as ApiError) })
+    }
+    setSending(false)
+  }
+  return (
+    <div class="row queue-actions">
+      {children}
+      {actions.map((action) => (
+        <button
+          key={action.service}
+          type="button"
+          class={action.isPrimary ? 'primary' : undefined}
+          aria-haspopup={action.question && 'dialog'}
+          disabled={isSending || action.label === settling?.label}
+          onClick={() => (action.question ? setAsked(action) : run(action))}
+        >
+          {action.label}
+        </button>
+      ))}
+      <output ref={output} tabIndex={-1} class={outcome?.tone}>
+        {outcome?.text}
+      </output>
+      {asked !== null && <Question action={asked} onYes={() => run(asked)} onClose={() => setAsked(null)} />}
+    </div>
+  )
+}
+
+/** Cancel comes first, so it has the focus, and a second press of Enter destroys nothing. */
+function Question({ action, onYes, onClose }: { action: Action; onYes(): void; onClose(): void }) {
+  const dialog = useRef<HTMLDialogElement>(null)
+  const heading = useId()
+  useLayoutEffect(() => dialog.current!.showModal(), [])
+  const confirm = (): void => {
+    dialog.current!.close()
+    onYes()
+  }
+  return (
+    <dialog ref={dialog} aria-labelledby={heading} onClose={onClose}>
+      <h2 id={heading}>{action.question!.title}</h2>
+      <p class="lead">{action.question!.text}</p>
+      <div class="row">
+        <button type="button" onClick={() => dialog.current!.close()}>
+          {t('Cancel', 'Cancelar')}
+        </button>
+        <button type="button" class="bad" onClick={confirm}>
+          {action.label}
+        </button>
+      </div>
+    </dialog>
+  )
+}

@@ -1,0 +1,102 @@
+/** The form that adds a job. It keeps what was typed, and sends the payload as that text, so no digit is lost. */
+import { useRef, useState } from 'preact/hooks'
+import { ApiError } from '../api.ts'
+import { linkTo } from '../route.ts'
+import { t } from '../words.ts'
+import { problemOf, useWriting } from './writing.ts'
+
+/** @throws {ApiError} if a field is not JSON */
+function paramsOf(channel: string, form: FormData): string {
+  const typed = (name: string): string => String(form.get(name))
+  const json = (name: string): string => {
+    try {
+      JSON.parse(typed(name))
+      return `"${name}":${typed(name)}`
+    } catch (error) {
+      const problem = t(`the ${name} is not JSON`, `o ${name} não é JSON`)
+      throw new ApiError('bad_request', `${problem}: ${(error as Error).message}`)
+    }
+  }
+  const plain = JSON.stringify({
+    channel,
+    priority: Number(typed('priority')) || undefined,
+    delay_ms: Number(typed('delay')) * 1000 || undefined,
+    key: typed('key') || undefined,
+  })
+  const exact = typed('meta').trim() === '' ? ['payload'] : ['payload', 'meta']
+  return `{${exact.map(json).join(',')},${plain.slice(1)}`
+}
+
+export function AddJob({ queue, channel }: { queue: string; channel: string }) {
+  const write = useWriting()
+  const dialog = useRef<HTMLDialogElement>(null)
+  const [outcome, setOutcome] = useState<'sending' | ApiError | null>(null)
+  const add = async (event: SubmitEvent): Promise<void> => {
+    event.preventDefault()
+    if (outcome === 'sending') return
+    setOutcome('sending')
+    try {
+      const { n } = await write<{ n: number }>(
+        'enqueue',
+        paramsOf(channel, new FormData(event.target as HTMLFormElement)),
+      )
+      setOutcome(null)
+      // Whoever has left this queue meanwhile is not brought back.
+      if (dialog.current === null) return
+      dialog.current.close()
+      location.assign(linkTo('queues', queue, n))
+    } catch (error) {
+      setOutcome(error as ApiError)
+      dialog.current?.showModal()
+    }
+  }
+  const title = t('Add a job', 'Adicionar uma tarefa')
+  return (
+    <>
+      <button type="button" aria-haspopup="dialog" onClick={() => dialog.current!.showModal()}>
+        {title}
+      </button>
+      <dialog ref={dialog} aria-labelledby="add-title">
+        <h2 id="add-title">{title}</h2>
+        <p class="lead">
+          {t(`Every queue of the channel #${channel} gets it.`, `Todas as filas do canal #${channel} a recebem.`)}
+        </p>
+        <form class="queue-add" onSubmit={add}>
+          <label>
+            {t('Payload, as JSON', 'Payload, em JSON')}
+            <textarea name="payload" required rows={6} spellcheck={false} placeholder='{"to": "ana"}' />
+          </label>
+          <label>
+            {t('Priority', 'Prioridade')}
+            <input name="priority" type="number" min={0} max={255} placeholder="0" />
+          </label>
+          <label>
+            {t('Delay, in seconds', 'Atraso, em segundos')}
+            <input name="delay" type="number" min={0} placeholder="0" />
+          </label>
+          <label>
+            {t('Key', 'Chave')}
+            <input name="key" />
+          </label>
+          <label>
+            {t('Meta, as JSON', 'Meta, em JSON')}
+            <input name="meta" spellcheck={false} />
+          </label>
+          <div class="row">
+            <button type="button" onClick={() => dialog.current!.close()}>
+              {t('Cancel', 'Cancelar')}
+            </button>
+            <button type="submit" class="primary">
+              {t('Add', 'Adicionar')}
+            </button>
+            <output class={outcome === 'sending' ? 'faint' : 'bad'}>
+              {outcome === 'sending'
+                ? t('Waiting for the servers…', 'Esperando os servidores…')
+                : outcome && problemOf(outcome)}
+            </output>
+          </div>
+        </form>
+      </dialog>
+    </>
+  )
+}

@@ -1,0 +1,100 @@
+/** The schedules of one queue's channel, or all of them, with their next times. */
+import { useState } from 'preact/hooks'
+import type { ScheduleView } from '../../../services/queues/schedules/set.ts'
+import { call } from '../api.ts'
+import { Search } from '../parts.tsx'
+import { type Answer, Status, useReading } from '../reading.tsx'
+import { linkTo } from '../route.ts'
+import { Table } from '../table.tsx'
+import { ageOf, t, timeOf } from '../words.ts'
+import type { SeenQueue } from './list.ts'
+import { Pager } from './pager.tsx'
+import { periodOf } from './words.ts'
+
+const PAGE = 10
+/** The length of a name. */
+const LONGEST_SEARCH = 64
+const PREVIEW_LENGTH = 200
+
+type Schedule = ScheduleView & { payload: string }
+
+/** @param queues those to which the schedules may link */
+export function Schedules({ queues, channel }: { queues: SeenQueue[]; channel?: string }) {
+  const [{ search, trail }, setPlace] = useState({ search: '', trail: [] as string[] })
+  /** The section stays once there has been a schedule, so that the search does not vanish under the keys. */
+  const [isUsed, setUsed] = useState(false)
+  const after = trail.at(-1)
+  const reading = useReading(async () => {
+    const params = { channel, after, search: search.slice(0, LONGEST_SEARCH) || undefined, limit: PAGE }
+    const page = await call<Answer & { schedules?: Schedule[]; next: string | null }>('schedules', params)
+    if (page.schedules?.length) setUsed(true)
+    return page
+  }, [after, search])
+  if (!isUsed) return null
+  const { schedules = [], next = null } = reading.value ?? {}
+  const queueOf = ({ channel }: Schedule): string | undefined =>
+    (
+      queues.find(({ queue, channel: own }) => queue === channel && own === channel) ??
+      queues.find((queue) => queue.channel === channel)
+    )?.queue
+  const targetOf = (one: Schedule) => {
+    const queue = queueOf(one)
+    if (queue !== undefined) return <a href={linkTo('queues', queue)}>{queue}</a>
+    return <span class="warn">{t(`#${one.channel} has none`, `#${one.channel} não tem`)}</span>
+  }
+  const lastOf = (one: Schedule) => {
+    const [queue, time] = [queueOf(one), one.last === null ? '–' : timeOf(one.last)]
+    return queue === undefined || one.job === null ? time : <a href={linkTo('queues', queue, one.job)}>{time}</a>
+  }
+  const title = t('Schedules', 'Agendamentos')
+  return (
+    <section class="queue-schedules" aria-label={title}>
+      <div class="row">
+        <h2>{title}</h2>
+        <Search
+          label={t('Find a schedule', 'Buscar um agendamento')}
+          value={search}
+          onInput={(typed) => setPlace({ search: typed, trail: [] })}
+        />
+      </div>
+      <Status of={reading} />
+      {schedules.length > 0 && (
+        <Table
+          look="queue-table"
+          items={schedules}
+          keyOf={({ schedule }) => schedule}
+          name={{ title: t('schedule', 'agendamento'), show: ({ schedule }) => schedule }}
+          numbers={[]}
+          texts={[
+            { title: t('queue', 'fila'), show: targetOf },
+            { title: t('times', 'horários'), show: timesOf },
+            { title: t('next', 'próximo'), show: nextOf },
+            { title: t('last', 'último'), show: lastOf },
+            { title: 'payload', show: ({ payload }) => <code>{payload.slice(0, PREVIEW_LENGTH)}</code> },
+          ]}
+        />
+      )}
+      {reading.value !== null && schedules.length === 0 && <p class="lead">{t('None here.', 'Nenhum aqui.')}</p>}
+      <Pager trail={trail} next={next} onChange={(changed) => setPlace({ search, trail: changed })} />
+    </section>
+  )
+}
+
+function timesOf({ cron, timezone, every_ms: everyMs }: Schedule) {
+  if (cron === undefined) return `${t('every', 'a cada')} ${periodOf(everyMs!)}`
+  return (
+    <>
+      <code>{cron}</code> <span class="faint">{timezone}</span>
+    </>
+  )
+}
+
+function nextOf({ paused, next }: Schedule) {
+  if (paused) return <span class="warn">{t('paused', 'pausado')}</span>
+  if (next === null) return '–'
+  return (
+    <>
+      {timeOf(next)} <span class="faint">{`${t('in', 'em')}\u00a0${ageOf(Math.max(0, next - Date.now()))}`}</span>
+    </>
+  )
+}
