@@ -1,10 +1,15 @@
 /** The view Queues, and events of queues in the other views, in a real browser against a real cluster. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { after, before, describe, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
 import { type Client, connect } from '../../../src/client/client.ts'
+import { askStorage } from '../../../src/platform/net/ask-storage.ts'
+import { LIMITS } from '../../../src/protocol/limits.ts'
 import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { leftToSoak } from '../../support/soak.ts'
+import { patiently, peerOf } from '../../support/storage.ts'
 
 const QUEUE = '<b>mail</b> #1/ç'
 const ERROR = '<img src=x> no such mailbox'
@@ -13,6 +18,7 @@ const RESULT = '[18446744073709551615,2.0,"<i>sent</i>"]'
 const HOUR_MS = 3_600_000
 
 const press = (page: Page, name: string | RegExp) => page.getByRole('button', { name }).press('Enter')
+const answer = (page: Page, name: string) => page.getByRole('dialog').getByRole('button', { name }).press('Enter')
 
 describe('the view Queues', { skip: hasNoBrowser() }, () => {
   let cluster: Cluster
@@ -82,7 +88,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     await shows(page, 'h1', 'A job is dead')
     await waitFor(async () => {
       const cells = await page.locator('.queue-list tbody tr > *').allTextContents()
-      return cells.join('|').replace(/\d+ (s|min)/, 'age') === `${QUEUE}|28|2|1|1|age|<u>w1</u> and w2`
+      return cells.join('|').replace(/\d+ (s|min)/g, 'age') === `${QUEUE}|28|2|1|1|age|age|<u>w1</u> and w2`
     }, 'the counts')
     await assertAccessible(page)
 
@@ -116,7 +122,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     await rows(3)
     await press(page, 'Repetir estas tarefas')
     await rows(0)
-    await page.getByRole('spinbutton').fill('999999')
+    await page.getByRole('spinbutton', { name: 'Nº da tarefa' }).fill('999999')
     await page.keyboard.press('Enter')
     await shows(page, '.queue-job .notice', 'has no job 999999')
   })
@@ -149,5 +155,219 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     await show(`history/${finished}`)
     for (const text of [`w4 reports on jobs of ${QUEUE}`, 'w4 asks for jobs', 'the service resize', 'q209 is set up'])
       await shows(page, '.past-lines', text)
+  })
+
+  describe('in an incident', () => {
+    const viewOf = async (queue: string) => (await client.call('queues', { queue })).queues[0]!
+    const leaseOf = (queue: string, max = 1) =>
+      waitFor(async () => (await client.call('queue.take', { queue, max, wait_ms: 5000 })).lease, 'a job')
+
+    // The warning needs jobs that have waited for some seconds, so they are added before the other tests.
+    before(async () => {
+      const settings = {
+        'w-alone': { timeout_ms: 90_000, concurrency: 8, rate: { max: 50, per_ms: 1000 } },
+        'w-paused': { paused: true },
+        'w-rate': { rate: { max: 1, per_ms: HOUR_MS } },
+        'w-full': { concurrency: 1 },
+        'w-busy': {},
+        'w-idle': {},
+      }
+      for (const [queue, own] of Object.entries(settings).reverse()) {
+        await client.call('queue.set', { queue, lease_ms: HOUR_MS, ...own })
+        if (queue === 'w-idle') continue
+        const { ns } = await client.call('enqueue', { channel: queue, jobs: [{ payload: 1 }, { payload: 2 }] })
+        if (queue === 'w-alone' || queue === 'w-paused') continue
+        const lease = await leaseOf(queue)
+        if (queue === 'w-rate') await client.call('queue.finish', { queue, lease, done: [{ n: ns![0]! }] })
+      }
+    })
+
+    test('a workflow shows its progress and steps, and a dead step its stack', async (t) => {
+      const [albums, photos] = [client.queue<string[]>('<i>albums/ç'), client.queue<string>('photos')]
+      await Promise.all([albums.set({ leaseMs: HOUR_MS }), photos.set({ attempts: 1, leaseMs: HOUR_MS })])
+      function resizePhoto(photo: string): string {
+        if (photo === 'bad') throw new Error(ERROR)
+        return photo
+      }
+      const ending = new AbortController()
+      const workers = [
+        photos.work({ onError() {} }, ({ payload }) => resizePhoto(payload)),
+        albums.work(async ({ payload, step, progress }) => {
+          await Promise.allSettled(payload.map((photo) => step(`<b>${photo}`, photos, photo)))
+          progress({ result: '<u>half</u>' })
+          if (!ending.signal.aborted) await once(ending.signal, 'abort')
+        }),
+      ]
+      t.after(() => {
+        ending.abort()
+        return Promise.all(workers.map((worker) => worker.stop()))
+      })
+      const { n } = await albums.add(['good', 'bad'], { priority: 7, meta: { payload: '<b>trace</b>' } })
+      const page = await openConsole(t, browser, cluster, `queues/${encodeURIComponent(albums.name)}/${n}`)
+      await shows(page, '.queue-steps tr', '<b>goodphotosdone')
+      await shows(page, '.queue-steps tr', `<b>badphotosdead ${ERROR}`)
+      await shows(page, '[aria-label=Progress]', '{"result":"<u>half</u>"}')
+      await shows(page, '[aria-label=Meta]', '{"payload":"<b>trace</b>"}')
+      await shows(page, '.queue-jobs tr', /priority 7.*leased.*half.*\["good","bad"\]/)
+      await shows(page, '.queue-facts', /oldest lease\d/)
+      await assertAccessible(page)
+
+      await page.getByRole('link', { name: '<b>bad' }).click()
+      await shows(page, '.queue-job details[open] pre', /^at resizePhoto .*queues\.test\./)
+      await shows(page, '.queue-job', `Step “<b>bad” of ${albums.name} ${n}`)
+      assert.equal(await page.locator('.queues :is(b, i, u, img, script)').count(), 0)
+      const { jobs } = await client.call('queue.jobs', { queue: 'photos' })
+      const story = await client.call('queue.job', { queue: 'photos', n: jobs[0]!.n })
+      assert.deepEqual([jobs[0]!.error, story.error, story.history[0]!.error], [ERROR, ERROR, ERROR])
+    })
+
+    test('a job is added and dropped, and a queue paused and purged, but nothing goes without a question', async (t) => {
+      const queue = 'actions'
+      await client.call('queue.set', { queue })
+      await client.call('enqueue', { channel: queue, jobs: [{ payload: 1 }, { payload: 2 }] })
+      const page = await openConsole(t, browser, cluster, `queues/${queue}`)
+      await press(page, 'Pause')
+      await shows(page, 'output', 'Paused.')
+      assert.equal((await viewOf(queue)).paused, true)
+
+      await press(page, 'Add a job')
+      const payload = page.getByLabel('Payload, as JSON')
+      await payload.fill('{to: 1}')
+      await answer(page, 'Add')
+      await shows(page, 'dialog output', 'The payload is not JSON')
+      await payload.fill(PAYLOAD)
+      await page.getByLabel('Priority').fill('3')
+      await page.getByLabel('Key').fill('k')
+      await answer(page, 'Add')
+      await shows(page, 'dialog output', 'cannot have a priority')
+      await assertAccessible(page)
+      await page.getByLabel('Key').fill('')
+      await answer(page, 'Add')
+      await shows(page, '.queue-job', 'priority 3')
+      assert.equal(await page.getByRole('region', { name: 'Payload' }).textContent(), PAYLOAD)
+
+      for (const name of [/^Drop$/, /^Purge$/]) {
+        await press(page, name)
+        await shows(page, 'dialog :focus', 'Cancel')
+        await page.keyboard.press('Enter')
+        await page.getByRole('dialog').waitFor({ state: 'hidden' })
+      }
+      assert.equal((await viewOf(queue)).waiting, 3)
+      await press(page, /^Drop$/)
+      await answer(page, 'Drop')
+      await press(page, /finished/)
+      await shows(page, '.queue-jobs tr', /priority 3.*dropped.*9007199254740993/)
+      await shows(page, '.queue-states', '2 waiting')
+      await press(page, 'Purge')
+      await shows(page, 'dialog', 'now 2 waiting, 0 delayed and 0 dead')
+      await answer(page, 'Purge')
+      await shows(page, 'output', 'Purged.')
+      await press(page, 'Resume')
+      await shows(page, 'output', 'Resumed.')
+      const { waiting, dropped, paused } = await viewOf(queue)
+      assert.deepEqual({ waiting, dropped, paused }, { waiting: 0, dropped: 3, paused: false })
+    })
+
+    test('only the queue that nobody works on has a warning, and schedules show their next times', async (t) => {
+      await client.queue('w-idle').schedule('<b>leap', { cron: '0 7 29 2 *', timezone: 'Asia/Tokyo' }, '<i>')
+      await client.call('schedule.set', {
+        schedule: 'own',
+        channel: 'w-alone',
+        payload: 1,
+        every_ms: 1e3,
+        paused: true,
+      })
+      const page = await openConsole(t, browser, cluster, 'queues')
+      await page.getByRole('searchbox', { name: 'Find a queue' }).fill('w-')
+      await shows(page, '.queue-list th', 'w-alone no worker')
+      assert.deepEqual(await page.locator('.queue-list tbody th').allTextContents(), [
+        'w-alone no worker',
+        'w-busy',
+        'w-full at its concurrency',
+        'w-idle idle',
+        'w-paused paused',
+        'w-rate at its rate',
+      ])
+      await shows(page, 'h1', 'Nobody works on w-alone')
+      await shows(page, '.queue-schedules tr', /^<b>leapw-idle0 7 29 2 \* Asia\/Tokyo.*\d:00.* in\s\d.*"<i>"$/)
+      await page.getByRole('searchbox', { name: 'Find a schedule' }).fill('OWN')
+      await shows(page, '.queue-schedules tbody', /^ownw-aloneevery 1 spaused–1$/)
+      await page.getByRole('link', { name: 'Now', exact: true }).click()
+      await shows(page, '.now-jobs', 'Nobody works on w-alone')
+
+      await page.goto(`${consoleUrl(cluster)}/#queues/w-alone`)
+      await shows(page, '.notice', 'Nobody works on this queue')
+      await shows(page, '.queue-facts', 'time limit90 srate50 in 1 sconcurrency8')
+      await shows(page, '.queue-schedules tbody', /^own/)
+      await client.call('enqueue', { channel: 'w-alone', payload: 3 })
+      await leaseOf('w-alone')
+      await shows(page, '.trend', /^Depth31 more in/)
+      await shows(page, '.trend', /^Added per second.*3 in all.*peak \d/)
+      await page.locator('.notice', { hasText: 'Nobody' }).waitFor({ state: 'detached' })
+    })
+
+    test('finished jobs come in pages, without those of a deleted queue, and an erased one is in no answer', async () => {
+      const queue = 'finished'
+      const finish = async (count: number): Promise<number[]> => {
+        await client.call('queue.set', { queue, from: 'last', lease_ms: HOUR_MS })
+        const jobs = Array.from({ length: count }, (_, i) => ({
+          payload: i,
+          key: `k${count}.${i}`,
+          dedupe: `${parent}/w-busy/${count}.${i}`,
+        }))
+        const { ns } = await client.call('enqueue', { channel: queue, jobs })
+        await client.call('queue.finish', { queue, lease: await leaseOf(queue, count), done: ns!.map((n) => ({ n })) })
+        return ns!
+      }
+      const listed = async (older?: string): Promise<number[]> => {
+        const page = await client.call('queue.jobs', { queue, finished: true, older })
+        return [...page.finished!.map(({ n }) => n), ...(page.older ? await listed(page.older) : [])]
+      }
+      const parent = (await client.call('queue.jobs', { queue: 'w-busy', state: 'leased' })).jobs[0]!.n
+      const steps = async (): Promise<number[]> =>
+        (await client.call('queue.job', { queue: 'w-busy', n: parent, steps_after: 0 })).steps!.found.map(({ n }) => n)
+      const earlier = await finish(3)
+      await client.call('queue.delete', { queue })
+      const ns = [...(await finish(60)), ...(await finish(1)), ...(await finish(2))]
+      assert.deepEqual([await listed(), await steps()], [ns.toReversed(), [...earlier, ...ns]])
+
+      const peer = await peerOf(cluster, 'server-1')
+      await patiently(() => askStorage(peer, 'erase', { kind: 'key', channel: queue, key: 'k1.0' }))
+      // This write follows the erasure, and so do the reads after it.
+      await client.call('queue.set', { queue })
+      const kept = ns.toSpliced(60, 1)
+      assert.deepEqual([await listed(), await steps()], [kept.toReversed(), [...earlier, ...kept]])
+    })
+
+    test('the page works with all limits reached', { skip: leftToSoak }, async (t) => {
+      const inTurns = async (count: number, atOnce: number, call: (index: number) => Promise<unknown>) => {
+        for (let first = 0; first < count; first += atOnce)
+          await Promise.all(Array.from({ length: Math.min(atOnce, count - first) }, (_, i) => call(first + i)))
+      }
+      const [queue, slowly] = ['z-backlog', { deadlineMs: 120_000 }]
+      await client.call('queue.set', { queue })
+      await inTurns(LIMITS.queues - 130, 200, (i) => client.call('queue.set', { queue: `many${i}` }, slowly))
+      const yearly = { channel: queue, payload: 1, every_ms: LIMITS.everyMs.most, paused: true }
+      await inTurns(LIMITS.schedules - 2, 500, (i) =>
+        client.call('schedule.set', { schedule: `s${i}`, ...yearly }, slowly),
+      )
+      const large = 'x'.repeat(LIMITS.payloadBytes - 2)
+      await inTurns(25, 1, () => client.call('enqueue', { channel: queue, payload: large }, slowly))
+      const jobs = Array.from({ length: 1000 }, (_, payload) => ({ payload }))
+      await inTurns(2000, 4, () => client.call('enqueue', { channel: queue, jobs }, slowly))
+
+      const page = await openConsole(t, browser, cluster, 'queues')
+      await shows(page, '.queue-list tr', `${queue} no worker2,000,025`)
+      await page.getByRole('searchbox', { name: 'Find a schedule' }).fill('s9997')
+      await shows(page, '.queue-schedules th', 's9997')
+      await page.locator('.queue-list').getByRole('link', { name: queue }).click()
+      await shows(page, '.queue-jobs code', /^"x{199}…$/)
+      await page.locator('.queue-jobs a').first().click()
+      assert.equal(await page.getByRole('region', { name: 'Payload' }).textContent(), `"${large}"`)
+      await assertAccessible(page)
+      await press(page, 'Purge')
+      await answer(page, 'Purge')
+      await shows(page, '.queue-states', /0 waiting.*2,000,025 finished/)
+    })
   })
 })

@@ -10,7 +10,7 @@ import { curveOptions } from '../../../src/platform/net/libzmq/sockets.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { RIGHTS, type Right } from '../../../src/protocol/rights.ts'
 import { createApplication } from '../../../src/services/index.ts'
-import type { Cluster } from '../../support/cluster.ts'
+import { type Cluster, waitFor } from '../../support/cluster.ts'
 import { onEachEngine } from '../../support/engines.ts'
 import { callOverHttp, makeKey, makeToken } from '../../support/limited.ts'
 import { leftToSoak } from '../../support/soak.ts'
@@ -141,4 +141,24 @@ onEachEngine({ prepare, env: { ACCESS: 'keys' }, skipsLogs: leftToSoak }, () => 
         }
       }
     })
+
+  test('a key gets previews and steps only of the channels that it may read', async (t) => {
+    const operator = connect({ key: makeKey(cluster.config, 'preparer', null) })
+    const reader = connect({ key: makeKey(cluster.config, 'reader', { read: ['flows', 'open'] }) })
+    t.after(() => Promise.all([operator.close(0), reader.close(0)]))
+    const [queue, slowly] = ['flows', { deadlineMs: 60_000 }]
+    for (const own of [{ queue, channel: 'secret', lease_ms: 3_600_000 }, { queue: 'open' }, { queue: 'closed' }])
+      await operator.call('queue.set', own, slowly)
+    const { n } = await operator.call('enqueue', { channel: 'secret', payload: 1 })
+    await waitFor(async () => (await operator.call('queue.take', { queue })).lease, 'a job')
+    for (const channel of ['closed', 'open'])
+      await operator.call('enqueue', { channel, payload: 2, dedupe: `${n}/${queue}/one` })
+    const stepsFor = async (client: typeof reader): Promise<string[]> =>
+      (await client.call('queue.job', { queue, n, steps_after: 0 }, slowly)).steps!.found.map((step) => step.queue)
+    assert.deepEqual(await stepsFor(operator), ['closed', 'open'])
+    await waitFor(async () => (await stepsFor(reader).catch(() => [])).includes('open'), 'the steps')
+    assert.deepEqual(await stepsFor(reader), ['open'])
+    assert.equal((await reader.call('queue.jobs', { queue })).jobs[0]!.preview, undefined)
+    await assert.rejects(reader.call('queue.jobs', { queue, previews: true }), /lacks the right --read for "secret"/)
+  })
 })

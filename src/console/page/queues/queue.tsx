@@ -8,6 +8,7 @@ import { AddJob } from './add.tsx'
 import { Job } from './job.tsx'
 import { Jobs, type Shown } from './jobs.tsx'
 import type { SeenQueue } from './list.ts'
+import { samplesOf } from './samples.ts'
 import { Schedules } from './schedules.tsx'
 import { Trends } from './trends.tsx'
 import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, periodOf, statesNamed, toneOf } from './words.ts'
@@ -29,7 +30,7 @@ export function Queue({ queue, job }: { queue: SeenQueue; job: number | null }) 
       </Actions>
       <HoldUps queue={queue} />
       <Facts look="queue-facts row" facts={factsOf(queue).filter(([, value]) => value !== null)} />
-      <Trends queue={queue.queue} />
+      <Trends samples={samplesOf(queue.queue)} />
       <fieldset class="queue-states">
         <legend class="unseen">{t('Show only jobs in one state', 'Mostrar só as tarefas em um estado')}</legend>
         {counts.map(({ state, tone, count }) => (

@@ -7,7 +7,7 @@ import { Table } from '../table.tsx'
 import { list, number, t } from '../words.ts'
 import { readQueues, type SeenQueue } from './list.ts'
 import { Queue } from './queue.tsx'
-import { ALL } from './samples.ts'
+import { ALL, samplesOf } from './samples.ts'
 import { Schedules } from './schedules.tsx'
 import { Trends } from './trends.tsx'
 import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, statesNamed, toneOf, unattendedIn } from './words.ts'
@@ -82,7 +82,7 @@ function Overview({ queues }: { queues: SeenQueue[] }) {
           'Uma tarefa espera até que um worker a reserve. Após uma falha ela é adiada, e após a última tentativa fica morta até você repeti-la.',
         )}
       </p>
-      <Trends queue={ALL} />
+      <Trends samples={samplesOf(ALL)} />
       {(queues.length >= SEARCHED_FROM || search !== '') && (
         <Search label={t('Find a queue', 'Buscar uma fila')} value={search} onInput={setSearch} />
       )}
@@ -128,7 +128,7 @@ function remarkOn(queue: SeenQueue): [tone: string, text: string] | null {
   if (queue.held_by !== undefined) return ['warn', t('held by a dead job', 'presa por uma tarefa morta')]
   if (queue.limited_by === 'rate') return ['faint', t('at its rate', 'no limite da taxa')]
   if (queue.limited_by === 'concurrency') return ['faint', t('at its concurrency', 'no limite da concorrência')]
-  return queue.waiting + queue.leased === 0 ? ['faint', t('idle', 'ociosa')] : null
+  return queue.waiting + queue.leased + queue.dead + queue.workers.length === 0 ? ['faint', t('idle', 'ociosa')] : null
 }
 
 function workersOf({ workers }: SeenQueue): string {

@@ -1,7 +1,7 @@
 /** The depth and the rates of one queue, or of all together. */
 import { Trend } from '../trend.tsx'
 import { ageOf, number, t } from '../words.ts'
-import { type Sample, samplesOf } from './samples.ts'
+import type { Sample } from './samples.ts'
 
 const WINDOW_MS = 6000
 /** After a longer time without a reading, the graphs have a gap. */
@@ -21,14 +21,13 @@ function courseOf(samples: Sample[]): string {
   const [first, last] = [samples[0]!, samples.at(-1)!]
   if (first === last) return ''
   const [change, time] = [number(Math.abs(last.open - first.open)), ageOf(last.at - first.at)]
-  if (last.open === first.open) return t(`as ${time} ago`, `como há ${time}`)
+  if (last.open === first.open) return t(`same as ${time} ago`, `igual a ${time} atrás`)
   return last.open > first.open
     ? t(`${change} more in ${time}`, `${change} a mais em ${time}`)
     : t(`${change} fewer in ${time}`, `${change} a menos em ${time}`)
 }
 
-export function Trends({ queue }: { queue: string }) {
-  const samples = samplesOf(queue)
+export function Trends({ samples }: { samples: Sample[] }) {
   if (samples.length === 0) return null
   const depths = samples.flatMap(({ at, open }, index) => [
     ...(index > 0 && at - samples[index - 1]!.at > GAP_MS ? [{ at, value: null }] : []),
