@@ -4,7 +4,7 @@
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*":?|[[\]{},]/g
 const KEYS = ['"payload":', '"result":', '"meta":', '"progress":']
 
-/** Parses a response of the gateway. Within its result, the value of each of these keys becomes a string with its JSON. */
+/** Parses a response of the gateway. Within its result, each value of these keys becomes a string with its JSON. */
 export function parseKeepingPayloads(json: string): unknown {
   let quoted = ''
   let copied = 0

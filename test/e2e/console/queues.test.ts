@@ -221,7 +221,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       assert.deepEqual([jobs[0]!.error, story.error, story.history[0]!.error], [ERROR, ERROR, ERROR])
     })
 
-    test('a job is added and dropped, and a queue paused and purged, but nothing goes without a question', async (t) => {
+    test('jobs are added and dropped, and a queue is paused and purged, with a question before a loss', async (t) => {
       const queue = 'actions'
       await client.call('queue.set', { queue })
       await client.call('enqueue', { channel: queue, jobs: [{ payload: 1 }, { payload: 2 }] })
@@ -306,7 +306,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await page.locator('.notice', { hasText: 'Nobody' }).waitFor({ state: 'detached' })
     })
 
-    test('finished jobs come in pages, without those of a deleted queue, and an erased one is in no answer', async () => {
+    test('the lists of finished jobs and of steps leave out an erased job, and are otherwise complete', async () => {
       const queue = 'finished'
       const finish = async (count: number): Promise<number[]> => {
         await client.call('queue.set', { queue, from: 'last', lease_ms: HOUR_MS })

@@ -156,7 +156,7 @@ onEachEngine({ prepare, env: { ACCESS: 'keys' }, skipsLogs: leftToSoak }, () => 
     const stepsFor = async (client: typeof reader): Promise<string[]> =>
       (await client.call('queue.job', { queue, n, steps_after: 0 }, slowly)).steps!.found.map((step) => step.queue)
     assert.deepEqual(await stepsFor(operator), ['closed', 'open'])
-    await waitFor(async () => (await stepsFor(reader).catch(() => [])).includes('open'), 'the steps')
+    await waitFor(async () => (await stepsFor(reader).catch(() => [])).length > 0, 'the steps')
     assert.deepEqual(await stepsFor(reader), ['open'])
     assert.equal((await reader.call('queue.jobs', { queue })).jobs[0]!.preview, undefined)
     await assert.rejects(reader.call('queue.jobs', { queue, previews: true }), /lacks the right --read for "secret"/)

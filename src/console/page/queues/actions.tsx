@@ -38,7 +38,7 @@ export const dropOf = (queue: string, jobs: number[], label: string): Action => 
       (jobs.length === 1 ? '' : t(`These are ${list(jobs)}. `, `São elas: ${list(jobs)}. `)) +
       t(
         'No worker gets a dropped job again, and it cannot be retried. If a worker has it now, its result is refused.',
-        'Nenhum worker volta a receber uma tarefa descartada, e não há como repeti-la. Se um worker está com ela, o resultado é recusado.',
+        'Uma tarefa descartada não volta nem pode ser repetida. Se um worker está com ela, o resultado é recusado.',
       ),
   },
 })

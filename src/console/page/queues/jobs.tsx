@@ -79,7 +79,7 @@ export function Jobs({ queue, shown, chosen }: { queue: SeenQueue; shown: Shown;
               )}
         </p>
       )}
-      {shown === 'waiting' && reading.value !== null && next === null && queue.waiting > (trail.length + 1) * PAGE && (
+      {shown === 'waiting' && rows.length > 0 && next === null && queue.waiting > (trail.length + 1) * PAGE && (
         <p class="lead">
           {t('The others are too far back to be listed.', 'As outras estão longe demais para a lista.')}
         </p>

@@ -74,8 +74,8 @@ function purgeOf(queue: SeenQueue): Action {
     question: {
       title: t(`Purge ${queue.queue}?`, `Esvaziar ${queue.queue}?`),
       text: t(
-        `This drops every job that no worker has: now ${counts}, and any that come until you confirm. It cannot be undone.`,
-        `Isto descarta toda tarefa que não está com um worker: agora ${counts}, e as que chegarem até você confirmar. Não há como desfazer.`,
+        `This drops all jobs that no worker has, now ${counts}. It cannot be undone.`,
+        `Isto descarta todas as tarefas que não estão com um worker, agora ${counts}. Não há como desfazer.`,
       ),
     },
   }
