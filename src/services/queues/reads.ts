@@ -78,18 +78,18 @@ export const listJobs = readService({
   schema: z
     .object({
       queue: queueField,
-      previews: flag(`whether each job has the beginning of its payload; a page then has at most ${MOST_READ}`),
-      finished: flag('whether to list the done and dropped jobs instead, newest first'),
-      older: optionalText(20, 'with finished: the value of `older` in the previous page').refine(
-        (older) => older == null || OLDER.test(older),
-        'must be the value of `older` in the previous page',
-      ),
       state: oneOf(OPEN_STATES, 'only jobs in this state'),
       limit: limitField('jobs'),
       after: optional(
         0,
         Number.MAX_SAFE_INTEGER,
         'only jobs with a higher number, such as `next` of the previous page',
+      ),
+      previews: flag(`whether each job has the beginning of its payload; a page then has at most ${MOST_READ}`),
+      finished: flag('whether to list the done and dropped jobs instead, newest first'),
+      older: optionalText(20, 'with finished: the value of `older` in the previous page').refine(
+        (older) => older == null || OLDER.test(older),
+        'must be the value of `older` in the previous page',
       ),
     })
     .refine(({ finished, state, after }) => !finished || (state ?? after) == null, 'finished takes no state or after')
