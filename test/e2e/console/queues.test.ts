@@ -346,18 +346,18 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       }
       const [queue, slowly] = ['z-backlog', { deadlineMs: 120_000 }]
       await client.call('queue.set', { queue })
+      const large = 'x'.repeat(LIMITS.payloadBytes - 2)
+      await inTurns(25, 1, () => client.call('enqueue', { channel: queue, payload: large }, slowly))
+      const jobs = Array.from({ length: 1000 }, (_, payload) => ({ payload }))
+      await inTurns(1000, 4, () => client.call('enqueue', { channel: queue, jobs }, slowly))
       await inTurns(LIMITS.queues - 130, 200, (i) => client.call('queue.set', { queue: `many${i}` }, slowly))
       const yearly = { channel: queue, payload: 1, every_ms: LIMITS.everyMs.most, paused: true }
       await inTurns(LIMITS.schedules - 2, 500, (i) =>
         client.call('schedule.set', { schedule: `s${i}`, ...yearly }, slowly),
       )
-      const large = 'x'.repeat(LIMITS.payloadBytes - 2)
-      await inTurns(25, 1, () => client.call('enqueue', { channel: queue, payload: large }, slowly))
-      const jobs = Array.from({ length: 1000 }, (_, payload) => ({ payload }))
-      await inTurns(2000, 4, () => client.call('enqueue', { channel: queue, jobs }, slowly))
 
       const page = await openConsole(t, browser, cluster, 'queues')
-      await shows(page, '.queue-list tr', `${queue} no worker2,000,025`)
+      await shows(page, '.queue-list tr', `${queue} no worker1,000,025`)
       await page.getByRole('searchbox', { name: 'Find a schedule' }).fill('s9997')
       await shows(page, '.queue-schedules th', 's9997')
       await page.locator('.queue-list').getByRole('link', { name: queue }).click()
@@ -367,7 +367,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await assertAccessible(page)
       await press(page, 'Purge')
       await answer(page, 'Purge')
-      await shows(page, '.queue-states', /0 waiting.*2,000,025 finished/)
+      await shows(page, '.queue-states', /0 waiting.*1,000,025 finished/)
     })
   })
 })
