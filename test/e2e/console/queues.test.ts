@@ -277,6 +277,8 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
         every_ms: 1e3,
         paused: true,
       })
+      // A short list has no search.
+      await Promise.all([1, 2, 3, 4].map((index) => client.call('queue.set', { queue: `spare${index}` })))
       const page = await openConsole(t, browser, cluster, 'queues')
       await page.getByRole('searchbox', { name: 'Find a queue' }).fill('w-')
       await shows(page, '.queue-list th', 'w-alone no worker')
