@@ -19,7 +19,7 @@ function benchWith(settings: object) {
   return { bench, why }
 }
 
-test('jobs count as untaken from the last word of a worker that has died, also if its lease fills the concurrency', () => {
+test('jobs count as untaken since a dead worker was last heard, even if its lease fills the concurrency', () => {
   const { bench, why } = benchWith({ concurrency: 1 })
   bench.now += 9000
   assert.equal(why(), 9000)
