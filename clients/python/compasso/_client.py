@@ -1,5 +1,6 @@
 """The client for threads."""
 
+import inspect
 import math
 from collections.abc import Mapping
 from typing import Any, Literal
@@ -74,6 +75,8 @@ class Client(BaseClient):
         at once, runs them in order, and finishes them together. `name` is what `queues` and a job's history show.
         `on_error` is called when an attempt does not count; by default, the logger `compasso` gets a warning.
         """
+        if inspect.iscoroutinefunction(on_error):
+            raise TypeError("on_error must not be async here; compasso.aio takes async ones")
         worker = Worker(self._brokers, queue, handler, concurrency, batch, name, on_error, Threads, Job)
         self._workers.append(worker)
         return worker

@@ -17,6 +17,7 @@ from ._handle import BaseQueue
 from ._options import JobOptions, StepOptions, job_fields
 from ._plans import Invoke, Plan, follow
 from ._progress import Progress, plain_progress
+from ._stacks import with_stack
 from ._steps import dedupe_of, run_step
 
 if TYPE_CHECKING:
@@ -158,7 +159,10 @@ def attempt(handler: Callable[[Any], Any], job: BaseJob) -> Plan[tuple[Outcome, 
         job._has_ended = True
         job._over.set("timeout", f"the attempt at job {job.n} has ended")
     if error is not None:
-        return failed(job, error), error
+        text = text_of(error)
+        if job._origin is not None:
+            text = yield from with_stack(job._origin.brokers, text, error)
+        return failed(job, error, text), error
     if inspect.iscoroutine(result):
         result.close()
         raise TypeError("the handler has returned a coroutine; await it with compasso.aio, or use asyncio.run")
@@ -177,8 +181,8 @@ def unstorable(job: BaseJob, refusal: CallError) -> tuple[Outcome, CallError]:
     return failed(job, JobError(str(error), final=True)), error
 
 
-def failed(job: BaseJob, error: BaseException) -> Outcome:
-    entry = {"n": job.n, "error": text_of(error)}
+def failed(job: BaseJob, error: BaseException, text: str | None = None) -> Outcome:
+    entry = {"n": job.n, "error": text_of(error) if text is None else text}
     if isinstance(error, JobError):
         entry |= _given(final=bool(error.final) or None, delay_ms=_clamped(error.delay_ms))
     return Outcome(job, "failed", encode(entry))

@@ -45,8 +45,27 @@ class Handle(Case):
         [copy] = self.client.call("queue.take", {"queue": copies.name, "max": 2, "wait_ms": 30_000})["jobs"]
         self.assertEqual([copy["payload"], copy["priority"], copy["meta"]], [{"to": "boss"}, 2, {"of": urgent.n}])
 
-    def test_wrong_arguments_are_named(self) -> None:
+    def test_an_exception_is_stored_with_its_stack_apart_from_its_text(self) -> None:
+        def fail(depth: int) -> None:
+            if depth == 0:
+                raise KeyError("to")
+            fail(depth - 1)
+
         queue = self.queue()
+        queue.set(attempts=1)
+        queue.work(lambda job: fail(job.payload), on_error=lambda *_: None)
+        for depth in (0, 100):
+            added = queue.add(depth)
+            self.assertRaisesRegex(CallError, "is dead: KeyError: 'to'$", added.result, deadline_ms=LIMIT_MS)
+            [stack] = [entry["stack"] for entry in self.job(added.n)["history"] if "error" in entry]
+            names = [frame.rpartition(", in ")[2] for frame in stack.split("\n")]
+            self.assertEqual(names, ["fail"] * len(names) if depth else ["fail", "<lambda>"])
+
+    def test_wrong_arguments_are_named(self) -> None:
+        async def report(*_: object) -> None: ...
+
+        queue = self.queue()
+        self.assertRaisesRegex(TypeError, "on_error must not be async", queue.work, print, on_error=report)
         with self.assertRaisesRegex(TypeError, "no option 'delay'; there are .*delay_ms"):
             queue.add(1, delay=5)  # type: ignore[call-arg]
         with self.assertRaisesRegex(TypeError, "no option 'perMs'"):

@@ -37,6 +37,7 @@ Examples:
 const STEP_HELP = `
 It works in a command that "work" runs. It adds a job to the queue, waits for it, and prints its result as JSON.
 The next attempt of the same job finds the step by its name, so a finished step never runs again.
+A name that the job has used gives that step's result, whatever the payload is now.
 
 Examples:
   ./compasso step charge payments '{"cents": 990}'

@@ -76,4 +76,8 @@ function printStory(
       error,
     ]),
   )
+  const { stack } = history.findLast(({ error }) => error !== undefined) ?? {}
+  if (stack === undefined) return
+  print('\nthe stack of the last error:')
+  for (const frame of stack.split('\n')) print(`  ${escapeControls(frame)}`)
 }
