@@ -3,6 +3,7 @@
 import inspect
 import math
 from collections.abc import Mapping
+from datetime import timedelta
 from typing import Any, Literal
 
 from ._base_client import BaseClient
@@ -99,7 +100,7 @@ class Client(BaseClient):
         self._workers.append(serving)
         return serving
 
-    def result(self, queue: str, n: int, *, deadline_ms: float = math.inf) -> Any:
+    def result(self, queue: str, n: int, *, deadline_ms: float | timedelta = math.inf) -> Any:
         """Waits until a job is done, through any outage, and returns its result.
 
         Raises CallError: `job_dead` with the job's last error, `job_dropped`, `not_found`, `expired`, or `timeout`.

@@ -2,6 +2,7 @@
 
 import math
 import time
+from datetime import timedelta
 from typing import Any
 
 from ._calls import Brokers, Call, Pace
@@ -12,8 +13,11 @@ from ._plans import Ask, Pause, Plan
 from ._wire import WAIT_MS
 
 
-def result_of(brokers: Brokers, queue: str, n: int, deadline_ms: float, abort: Flag | None = None) -> Plan[Any]:
-    until = time.monotonic() + deadline_ms / 1000
+def result_of(
+    brokers: Brokers, queue: str, n: int, deadline_ms: float | timedelta, abort: Flag | None = None
+) -> Plan[Any]:
+    seconds = deadline_ms.total_seconds() if isinstance(deadline_ms, timedelta) else deadline_ms / 1000
+    until = time.monotonic() + seconds
     job = f"job {n} of queue {queue!r}"
     pace = Pace()
     while True:

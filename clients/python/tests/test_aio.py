@@ -6,6 +6,7 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from datetime import timedelta
 from typing import Any
 
 from support import KEY, LIMIT_MS, LIMIT_SECONDS, Case, worker_key
@@ -237,6 +238,23 @@ class Workers(Case):
         await hanging.cancelled.wait()
         await until(lambda: self.job(n)["state"] == "waiting")
         self.assertEqual([self.job(n)["attempt"], self.log.count("has failed")], [0, 0])
+
+    @in_event_loop
+    async def test_a_missing_await_fails_its_job_and_a_missing_async_gets_a_warning(self, client: aio.Client) -> None:
+        async def forgetful(job: Job) -> Any:
+            return asyncio.sleep(0) if job.payload else "fine"
+
+        queue = client.queue(self.name)
+        await queue.set(attempts=1)
+        bad, good = await queue.add_many([NewJob(True), NewJob(False)])
+        worker = queue.work(forgetful, on_error=lambda *_: None)
+        with self.assertRaisesRegex(CallError, r"returned sleep\(…\) without await"):
+            await bad.result()
+        self.assertEqual(await good.result(deadline_ms=timedelta(seconds=LIMIT_SECONDS)), "fine")
+        await worker.stop()
+        with self.assertWarnsRegex(RuntimeWarning, "is not async, so it blocks"):
+            queue.work(lambda _: "blocking")  # type: ignore[arg-type, return-value]
+            self.assertEqual(await (await queue.add(None)).result(), "blocking")
 
     @in_event_loop
     async def test_a_handler_may_close_its_client(self, client: aio.Client) -> None:

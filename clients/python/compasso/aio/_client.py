@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Awaitable, Callable, Mapping
+from datetime import timedelta
 from typing import Any, Literal
 
 from .._base_client import BaseClient
@@ -91,7 +92,7 @@ class Client(BaseClient):
         self._workers.append(serving)
         return serving
 
-    async def result(self, queue: str, n: int, *, deadline_ms: float = math.inf) -> Any:
+    async def result(self, queue: str, n: int, *, deadline_ms: float | timedelta = math.inf) -> Any:
         """Waits until a job is done, through any outage, and returns its result. Raises CallError."""
         return await follow(result_of(self._brokers, queue, n, deadline_ms))
 

@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 import math
+import warnings
 from collections.abc import Callable
 from contextlib import closing, nullcontext, suppress
 from functools import partial
@@ -76,7 +77,15 @@ async def _invoke(invoke: Invoke) -> tuple[Any, BaseException | None]:
     async def run() -> tuple[Any, BaseException | None]:
         try:
             result = invoke.function(invoke.argument)
-            return (await result if inspect.isawaitable(result) else result), None
+            if inspect.isawaitable(result):
+                result = await result
+            elif abort is not None:
+                text = f"the handler {invoke.function!r} is not async, so it blocks the event loop while it runs"
+                warnings.warn(text, RuntimeWarning, stacklevel=1)
+            if inspect.iscoroutine(result):
+                result.close()
+                raise TypeError(f"the handler has returned {result.__qualname__}(…) without await")
+            return result, None
         except (asyncio.CancelledError, GeneratorExit, KeyboardInterrupt):
             raise
         except BaseException as error:

@@ -3,6 +3,7 @@
 import math
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
+from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic
 
@@ -50,7 +51,7 @@ class Queue(BaseQueue[Payload, Result]):
         """See `Client.work`."""
         return self._client.work(self.name, handler, concurrency=concurrency, batch=batch, name=name, on_error=on_error)
 
-    async def result(self, n: int, *, deadline_ms: float = math.inf) -> Result:
+    async def result(self, n: int, *, deadline_ms: float | timedelta = math.inf) -> Result:
         """See `Client.result`."""
         result: Result = await self._client.result(self.name, n, deadline_ms=deadline_ms)
         return result
@@ -75,6 +76,6 @@ class AddedJob(Generic[Result]):
     existed: bool
     """Whether the `dedupe` was in use. Then nothing was added, and this is the job that has it."""
 
-    async def result(self, *, deadline_ms: float = math.inf) -> Result:
+    async def result(self, *, deadline_ms: float | timedelta = math.inf) -> Result:
         """See `Client.result`."""
         return await self.queue.result(self.n, deadline_ms=deadline_ms)
