@@ -106,7 +106,8 @@ test("a command gets its job's meta, reports progress, and does not repeat a ste
   assert.equal(await done('enqueue parents 21.0 --meta {"trace":"4bf9"} --wait'), '[21.0,{"trace":"4bf9"}]')
   await parent.printed('progress: {"of":2}')
   assert.match(parent.errors(), /attempt 2/)
-  assert.equal(JSON.parse(await done('history children --json')).items.length, 1)
+  const [step, ...others] = JSON.parse(await done('history children --json')).items
+  assert.deepEqual([JSON.parse(await done(`job children ${step.n} --json`)).payload, others], [21, []])
 })
 
 test('a mistake is explained', async () => {

@@ -36,10 +36,10 @@ export function addJob(program: Command): void {
       if ((n === undefined) === (dedupe === undefined)) throw misuse("give either a job's number or --dedupe")
       return withClient(async (client) => {
         const story = await client.call('queue.job', { queue, n, dedupe })
-        if (json === true) return printJson(story)
         const asked = { channel: story.channel, before: story.n + 1, limit: 1 }
         const page = mayRead(await ownRights(client), story.channel) ? await client.call('history', asked) : undefined
         const item = page?.items.find((one) => one.n === story.n)
+        if (json === true) return printJson({ ...story, key: item?.key, meta: item?.meta, payload: item?.payload })
         printStory(story, item, story.behind !== undefined && (await readQueue(client, queue))?.serial === true)
       })
     })
@@ -60,6 +60,7 @@ function printStory(
   print(`job ${n} is ${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`)
   if (item !== undefined) print(`payload: ${stringify('payload' in item ? item.payload : item.message)}`)
   else print('payload: it has left the history by a rule; a worker still gets it while the job is open')
+  if (item?.key !== undefined) print(`key: ${escapeControls(item.key as string)}`)
   if (item?.priority !== undefined) print(`priority: ${item.priority}`)
   if (item?.meta !== undefined) print(`meta: ${stringify(item.meta)}`)
   if (progress !== undefined) print(`progress: ${stringify(progress)}`)
