@@ -159,7 +159,7 @@ export function connect(options: ClientOptions): Client {
     // The types of requests and replies come from the definitions with which the servers check them.
     call: call as Client['call'],
     subscribe: subscribe as Client['subscribe'],
-    queue: (name) => createQueue(client, name),
+    queue: (name, more?: unknown) => createQueue(client, name, more),
     work: work as Client['work'],
     result: ((queue, n, resultOptions) => resultOf(requests.call, queue, n, resultOptions)) as Client['result'],
     serve: serve as Client['serve'],

@@ -7,7 +7,7 @@ import { encodeExactly } from '../../protocol/msgpack/codec.ts'
 import { CallError } from '../error.ts'
 import type { Client } from '../types.ts'
 import { checkOptions, JOB_OPTIONS, jobFieldsOf } from './options.ts'
-import type { AddedJob, Handler, NewJob, Queue, QueueSettings, WorkOptions } from './types.ts'
+import type { AddedJob, Handler, NewJob, Queue, QueueSettings, ResultOptions, WorkOptions } from './types.ts'
 
 /** The protocol's name for each setting. */
 const SETTINGS: Readonly<Record<keyof QueueSettings, string>> = {
@@ -29,15 +29,24 @@ const PART_BYTES = 0.6 * LIMITS.chainBytes
 /** What a job's line has besides its fields. */
 const LINE_BYTES = 200
 
+const WORK_OPTIONS: readonly (keyof WorkOptions)[] = ['concurrency', 'name', 'signal', 'onError']
+
 type Calls = Pick<Client, 'call' | 'work' | 'result'>
 
-export function createQueue<Payload, Result>(client: Calls, name: string): Queue<Payload, Result> {
+export function createQueue<Payload, Result>(client: Calls, name: string, more?: unknown): Queue<Payload, Result> {
   if (typeof name !== 'string') throw new TypeError(`queue needs a name, as in queue('emails'), got ${quote(name)}`)
+  // `names.map(client.queue)` passes an index.
+  if (typeof more === 'object' && more !== null)
+    throw new TypeError("queue takes only a name; give settings to the queue's set()")
+  const result = async (n: number, options: ResultOptions = {}): Promise<Result> => {
+    checkOptions(options, ['signal'])
+    return client.result<Result>(name, n, options)
+  }
   const call = (service: string, data: Data): Promise<Data> => client.call(service, data)
   const jobOf = (n: number, existed: boolean): AddedJob<Result> => ({
     n,
     existed,
-    result: (options) => client.result<Result>(name, n, options),
+    result: (options) => result(n, options),
   })
   const addPart = async (jobs: readonly Data[], added: AddedJob<Result>[]): Promise<void> => {
     try {
@@ -76,9 +85,13 @@ export function createQueue<Payload, Result>(client: Calls, name: string): Queue
       )
     },
     addMany,
-    work: (options: WorkOptions | Handler<Payload, Result>, handler?: Handler<Payload, Result>) =>
-      typeof options === 'function' ? client.work(name, options) : client.work(name, options, handler!),
-    result: (n, options) => client.result<Result>(name, n, options),
+    work(options: WorkOptions | Handler<Payload, Result>, handler?: Handler<Payload, Result>) {
+      if (typeof options === 'function' && handler === undefined) return client.work(name, options)
+      if (typeof options === 'function') throw new TypeError('the options come first: work(options, handler)')
+      checkOptions(options, WORK_OPTIONS)
+      return client.work(name, options, handler!)
+    },
+    result,
     async schedule(schedule, times, payload, options = {}) {
       checkOptions(times, ['cron', 'timezone', 'everyMs'])
       checkOptions(options, ['key', 'priority', 'paused'])

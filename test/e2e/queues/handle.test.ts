@@ -86,6 +86,14 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     await assert.rejects(emails.add({ to: 'ana' }, { delay: 5 }), /no option "delay"/)
     // @ts-expect-error: the option is perMs
     await assert.rejects(emails.set({ rate: { max: 1, per_ms: 1 } }), /no option "per_ms"/)
+    // @ts-expect-error: the option is concurrency
+    assert.throws(() => emails.work({ concurency: 8 }, () => ''), /no option "concurency"/)
+    // @ts-expect-error: the options come first
+    assert.throws(() => emails.work(() => '', { concurrency: 8 }), /options come first/)
+    // @ts-expect-error: a signal ends the wait
+    await assert.rejects(emails.result(1, { deadlineMs: 200 }), /no option "deadlineMs"; there are signal/)
+    // @ts-expect-error: settings go to set
+    assert.throws(() => client.queue('emails', { attempts: 3 }), /takes only a name/)
     const error = await client
       .queue('missing')
       .add(1)
