@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { allows } from '../../protocol/rights.ts'
+import { allows, noRight } from '../../protocol/rights.ts'
 import type { Refused } from '../../protocol/service.ts'
 import { NOTHING, readService } from '../define.ts'
 import { name, omissible, oneOf, optional, optionalText } from '../schema.ts'
@@ -98,9 +98,12 @@ export const listJobs = readService({
   needs: ({ queue, previews }, state: QueueState) => ({
     read: previews ? [queue, findQueue(state, queue)?.channel.name ?? queue] : [queue],
   }),
-  read(request, state: QueueState, now): { data: JobPage } | Refused {
+  read(request, state: QueueState, now, rights): { data: JobPage } | Refused {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
+    // `needs` may have seen an earlier state, in which the queue was missing or had another channel.
+    if (request.previews && rights !== undefined && !allows(rights, 'read', queue.channel.name))
+      return { refusal: noRight(`the key lacks the right --read for ${JSON.stringify(queue.channel.name)}`) }
     if (request.finished) return { data: { jobs: [], next: null } }
     const jobs: OpenJob[] = []
     let [looks, last] = [0, 0]

@@ -1,7 +1,9 @@
 /** What the reads of queues add on request: why jobs wait, and the steps of a workflow. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Rights } from '../../../src/protocol/rights.ts'
 import { findSteps } from '../../../src/server/queues/steps.ts'
+import { listJobs } from '../../../src/services/queues/reads.ts'
 import { LeasedSpans, type Span, stepIn } from '../../../src/services/queues/steps.ts'
 import type { Readable } from '../../../src/store/files/lines.ts'
 import { createBench } from './harness.ts'
@@ -54,6 +56,23 @@ test('options that do not go together are refused', () => {
   assert.match(call('queue.jobs', { queue, finished: true, state: 'dead' }).description, /finished takes no state/)
   assert.match(call('queue.jobs', { queue, older: '1.0' }).description, /older needs finished/)
   assert.match(call('queue.jobs', { queue, finished: true, older: 'x' }).description, /^older: must be the value/)
+})
+
+test('previews are refused if the rights were checked before the server knew the channel of the queue', () => {
+  const { state, call, now } = createBench()
+  const request = { queue, previews: true }
+  assert.deepEqual(listJobs.needs!(request, state), { read: [queue, queue] })
+  call('queue.set', { queue, channel: 'secret' })
+  const reasonFor = (read: string[], more: object): string | undefined => {
+    const rights: Rights = { send: [], work: [], manage: [], read }
+    const answer = listJobs.read({ ...request, ...more }, state, now, rights)
+    return 'refusal' in answer ? answer.refusal.reason : undefined
+  }
+  for (const finished of [false, true]) {
+    assert.equal(reasonFor([queue], { finished }), 'no_right')
+    assert.equal(reasonFor([queue], { finished, previews: false }), undefined)
+    assert.equal(reasonFor([queue, 'secret'], { finished }), undefined)
+  }
 })
 
 test('steps are sought only where their parent may have had a lease', () => {
