@@ -7,7 +7,10 @@ export const STACK_MARK = '\n--- stack ---\n'
 
 export type Failure = { error: string; stack?: string }
 
+/** Only the last mark counts. So a message that has a mark of its own stays whole if another one follows it. */
 export function splitError(text: string): Failure {
   const at = text.lastIndexOf(STACK_MARK)
-  return at === -1 ? { error: text } : { error: text.slice(0, at), stack: text.slice(at + STACK_MARK.length) }
+  if (at === -1) return { error: text }
+  const [error, stack] = [text.slice(0, at), text.slice(at + STACK_MARK.length)]
+  return stack === '' ? { error } : { error, stack }
 }

@@ -192,7 +192,7 @@ export class Attempt implements Job {
     const text = thrown instanceof Unstorable ? textOf(thrown.description) : textOf(thrown)
     // A `JobError` is thrown on purpose, and the stack of a `CallError` shows only this library.
     const traced = thrown instanceof JobError ? thrown.cause : thrown
-    const error = traced instanceof CallError ? text : withStack(text, traced)
+    const error = withStack(text, traced instanceof CallError ? null : traced)
     const outcome = { job: this, bytes: ENTRY_BYTES + Buffer.byteLength(error), kind: 'failed', error } as const
     if (thrown instanceof Unstorable) return { ...outcome, final: true }
     if (!(thrown instanceof JobError)) return outcome

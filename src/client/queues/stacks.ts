@@ -9,7 +9,7 @@ const OF_NODE = /[ (]node:internal\//
 /** A cluster that takes no stacks is asked again after this time, because it may have been upgraded. */
 const ASK_AGAIN_MS = 60_000
 
-/** Adds as many whole frames as fit beside the text, which is never shortened for them. Never throws. */
+/** Adds as many whole frames as fit beside the text, which is not shortened for them. Never throws. */
 export function withStack(text: string, thrown: unknown): string {
   let whole = text
   for (const frame of framesOf(thrown)) {
@@ -17,7 +17,9 @@ export function withStack(text: string, thrown: unknown): string {
     if (longer.length > LIMITS.errorLength) break
     whole = longer
   }
-  return whole
+  if (whole !== text || !text.includes(STACK_MARK)) return whole
+  // Without a further mark, reads would take the rest of the text for a stack.
+  return text.slice(0, LIMITS.errorLength - STACK_MARK.length).toWellFormed() + STACK_MARK
 }
 
 function framesOf(thrown: unknown): string[] {
@@ -32,26 +34,28 @@ function framesOf(thrown: unknown): string[] {
 }
 
 type Ask = (service: string, fields: Data) => Promise<Data>
+type Failed = { error: string }
 
 /** @returns a function that makes a `queue.finish`. Earlier servers would show a stack as part of the error. */
 export function createFinish(ask: Ask): (fields: Data) => Promise<Data> {
   let takesStacks = false
   let askedAt = Number.NEGATIVE_INFINITY
-  let asking = Promise.resolve()
+  let asking: Promise<void> | null = null
   const askCluster = async (): Promise<void> => {
     askedAt = performance.now()
     const reply = await ask('queues', { details: true, limit: 1 }).catch(() => null)
     takesStacks = reply?.stacks === true
-  }
-  const finishCarefully = async (fields: Data, failed: { error: string }[]): Promise<Data> => {
-    if (performance.now() - askedAt > ASK_AGAIN_MS) asking = askCluster()
-    await asking
-    const bare = failed.map((one) => ({ ...one, error: splitError(one.error).error }))
-    return ask('queue.finish', takesStacks ? fields : { ...fields, failed: bare })
+    asking = null
   }
   return (fields) => {
-    const failed = fields.failed as { error: string }[] | undefined
-    const isInDoubt = !takesStacks && failed?.some(({ error }) => error.includes(STACK_MARK))
-    return isInDoubt ? finishCarefully(fields, failed!) : ask('queue.finish', fields)
+    const failed = (fields.failed ?? []) as Failed[]
+    if (takesStacks || !failed.some(({ error }) => error.includes(STACK_MARK))) return ask('queue.finish', fields)
+    if (performance.now() - askedAt > ASK_AGAIN_MS) asking ??= askCluster()
+    const send = (): Promise<Data> =>
+      ask('queue.finish', takesStacks ? fields : { ...fields, failed: failed.map(withoutStack) })
+    // A lease flushes its outcomes just before a handler that blocks, so the request is made at once if possible.
+    return asking === null ? send() : asking.then(send)
   }
 }
+
+const withoutStack = (failed: Failed): Failed => ({ ...failed, error: splitError(failed.error).error })

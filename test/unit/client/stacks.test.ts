@@ -4,7 +4,7 @@ import { CallError } from '../../../src/client/error.ts'
 import { Attempt, JobError } from '../../../src/client/queues/job.ts'
 import { createFinish } from '../../../src/client/queues/stacks.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { splitError } from '../../../src/protocol/job-error.ts'
+import { STACK_MARK, splitError } from '../../../src/protocol/job-error.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 
 const sentFor = (thrown: unknown): string =>
@@ -28,6 +28,26 @@ test('an error that is thrown on purpose or by the library has no stack, but its
   for (const thrown of ['no', new JobError('no'), new CallError('full', 'no', false), unreadable])
     assert.equal(splitError(sentFor(thrown)).stack, undefined)
   assert.match(splitError(sentFor(new JobError('no', { cause: new RangeError('far') }))).stack!, /stacks\.test\./)
+})
+
+test('a message that has the mark of a stack stays whole', () => {
+  const text = `no${STACK_MARK}at all`
+  for (const thrown of [text, new JobError(text)]) assert.deepEqual(splitError(sentFor(thrown)), { error: text })
+  assert.equal(splitError(sentFor(new Error(text))).error, text)
+  assert.ok(splitError(sentFor(new CallError('full', text, false))).error.endsWith(text))
+  const sent = sentFor(text.padEnd(LIMITS.errorLength, 'x'))
+  assert.deepEqual([sent.length, splitError(sent).error.startsWith(text)], [LIMITS.errorLength, true])
+})
+
+test('once the cluster has answered, a failure is sent in the same turn, before a handler can block', async () => {
+  const failed = [{ n: 1, error: sentFor(new Error('no')) }]
+  for (const stacks of [true, false]) {
+    let requests = 0
+    const finish = createFinish(async () => ({ stacks, number: ++requests }))
+    await finish({ failed })
+    void finish({ failed })
+    assert.equal(requests, 3)
+  }
 })
 
 test('a cluster that would show a stack as part of the error gets none, and is asked once', async () => {
