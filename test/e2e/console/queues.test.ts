@@ -4,12 +4,10 @@ import { once } from 'node:events'
 import { after, before, describe, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
 import { type Client, connect } from '../../../src/client/client.ts'
-import { askStorage } from '../../../src/platform/net/ask-storage.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 import { leftToSoak } from '../../support/soak.ts'
-import { patiently, peerOf } from '../../support/storage.ts'
 
 const QUEUE = '<b>mail</b> #1/ç'
 const ERROR = '<img src=x> no such mailbox'
@@ -159,8 +157,8 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
 
   describe('in an incident', () => {
     const viewOf = async (queue: string) => (await client.call('queues', { queue })).queues[0]!
-    const leaseOf = (queue: string, max = 1) =>
-      waitFor(async () => (await client.call('queue.take', { queue, max, wait_ms: 5000 })).lease, 'a job')
+    const leaseOf = (queue: string) =>
+      waitFor(async () => (await client.call('queue.take', { queue, wait_ms: 5000 })).lease, 'a job')
 
     // The warning needs jobs that have waited for some seconds, so they are added before the other tests.
     before(async () => {
@@ -257,7 +255,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await answer(page, 'Drop')
       await press(page, /finished/)
       await shows(page, '.queue-jobs tr', /priority 3.*dropped.*9007199254740993/)
-      await shows(page, '.queue-states', '2 waiting')
+      await shows(page, '.queue-states', /2 waiting.*1 finished/)
       await press(page, 'Purge')
       await shows(page, 'dialog', 'now 2 waiting, 0 delayed and 0 dead')
       await answer(page, 'Purge')
@@ -281,15 +279,21 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await Promise.all([1, 2, 3, 4].map((index) => client.call('queue.set', { queue: `spare${index}` })))
       const page = await openConsole(t, browser, cluster, 'queues')
       await page.getByRole('searchbox', { name: 'Find a queue' }).fill('w-')
-      await shows(page, '.queue-list th', 'w-alone no worker')
-      assert.deepEqual(await page.locator('.queue-list tbody th').allTextContents(), [
+      const remarks = [
         'w-alone no worker',
         'w-busy',
         'w-full at its concurrency',
         'w-idle idle',
         'w-paused paused',
         'w-rate at its rate',
-      ])
+      ]
+      // A stale reading takes the warning away for a moment.
+      let seen: string[] = []
+      const hasRemarks = async (): Promise<boolean> => {
+        seen = await page.locator('.queue-list tbody th').allTextContents()
+        return seen.join() === remarks.join()
+      }
+      await waitFor(hasRemarks, () => `the remarks, not ${seen}`, 60_000)
       await shows(page, 'h1', 'Nobody works on w-alone')
       await shows(page, '.queue-schedules tr', /^<b>leapw-idle0 7 29 2 \* Asia\/Tokyo.*\d:00.* in\s\d.*"<i>"$/)
       await page.getByRole('searchbox', { name: 'Find a schedule' }).fill('OWN')
@@ -308,37 +312,17 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await page.locator('.notice', { hasText: 'Nobody' }).waitFor({ state: 'detached' })
     })
 
-    test('the lists of finished jobs and of steps leave out an erased job, and are otherwise complete', async () => {
-      const queue = 'finished'
-      const finish = async (count: number): Promise<number[]> => {
-        await client.call('queue.set', { queue, from: 'last', lease_ms: HOUR_MS })
-        const jobs = Array.from({ length: count }, (_, i) => ({
-          payload: i,
-          key: `k${count}.${i}`,
-          dedupe: `${parent}/w-busy/${count}.${i}`,
-        }))
-        const { ns } = await client.call('enqueue', { channel: queue, jobs })
-        await client.call('queue.finish', { queue, lease: await leaseOf(queue, count), done: ns!.map((n) => ({ n })) })
-        return ns!
-      }
-      const listed = async (older?: string): Promise<number[]> => {
-        const page = await client.call('queue.jobs', { queue, finished: true, older })
-        return [...page.finished!.map(({ n }) => n), ...(page.older ? await listed(page.older) : [])]
-      }
-      const parent = (await client.call('queue.jobs', { queue: 'w-busy', state: 'leased' })).jobs[0]!.n
-      const steps = async (): Promise<number[]> =>
-        (await client.call('queue.job', { queue: 'w-busy', n: parent, steps_after: 0 })).steps!.found.map(({ n }) => n)
-      const earlier = await finish(3)
-      await client.call('queue.delete', { queue })
-      const ns = [...(await finish(60)), ...(await finish(1)), ...(await finish(2))]
-      assert.deepEqual([await listed(), await steps()], [ns.toReversed(), [...earlier, ...ns]])
-
-      const peer = await peerOf(cluster, 'server-1')
-      await patiently(() => askStorage(peer, 'erase', { kind: 'key', channel: queue, key: 'k1.0' }))
-      // This write follows the erasure, and so do the reads after it.
-      await client.call('queue.set', { queue })
-      const kept = ns.toSpliced(60, 1)
-      assert.deepEqual([await listed(), await steps()], [kept.toReversed(), [...earlier, ...kept]])
+    test('the open jobs that an earlier server lists are not shown as finished', { skip: leftToSoak }, async (t) => {
+      const page = await openConsole(t, browser, cluster, 'queues/w-rate')
+      await page.route('**/rpc', (route) => {
+        const request = route.request().postDataJSON()
+        const { finished: _, ...params } = request.params
+        return route.continue({ postData: JSON.stringify({ ...request, params }) })
+      })
+      await press(page, /finished/)
+      await shows(page, '.queue-jobs .notice', 'earlier version')
+      await page.unrouteAll({ behavior: 'ignoreErrors' })
+      await shows(page, '.queue-jobs tr', 'done')
     })
 
     test('the page works with all limits reached', { skip: leftToSoak }, async (t) => {

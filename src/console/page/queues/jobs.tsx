@@ -3,7 +3,7 @@ import { useRef, useState } from 'preact/hooks'
 import type { FinishedJob } from '../../../services/queues/finished.ts'
 import type { JobPage } from '../../../services/queues/reads.ts'
 import type { OpenJob, OpenState } from '../../../services/queues/view.ts'
-import { call } from '../api.ts'
+import { ApiError, call } from '../api.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
 import { Table } from '../table.tsx'
@@ -31,13 +31,19 @@ function useRows(queue: SeenQueue, shown: Shown, cursor: Cursor | undefined): Re
   const ask = async (previews: boolean): Promise<Rows> => {
     const which = shown === 'finished' ? { finished: true, older: cursor } : { state: shown, after: cursor }
     const page = await call<Answer & JobPage>('queue.jobs', { queue: queue.queue, ...which, limit: PAGE, previews })
+    // Such a server ignores the option, and lists the open jobs.
+    if (shown === 'finished' && page.finished === undefined)
+      throw new ApiError(
+        'unavailable',
+        t('a server of an earlier version has answered', 'um servidor de uma versão anterior respondeu'),
+      )
     return { stale: page.stale === true, rows: page.finished ?? page.jobs, next: page.older ?? page.next }
   }
   const refresh = async (known: Rows): Promise<Rows> => {
     const previews = new Map(known.rows.map(({ n, preview }) => [n, preview]))
     const page = await ask(false)
-    if (!page.rows.every(({ n }) => previews.has(n))) return ask(true)
-    return { ...page, rows: page.rows.map((row) => ({ ...row, preview: previews.get(row.n) ?? '' })) }
+    if (!page.rows.every(({ n }) => previews.get(n) !== undefined)) return ask(true)
+    return { ...page, rows: page.rows.map((row) => ({ ...row, preview: previews.get(row.n)! })) }
   }
   return useReading(async () => {
     const [known, count] = [last.current?.cursor === cursor ? last.current : null, closed.current]
