@@ -1,5 +1,7 @@
 /** The commands for queues, as a person uses them. */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso, PROGRAM, startCommand } from '../../support/command.ts'
@@ -77,6 +79,28 @@ test('a command does not run again because its output cannot be stored', async (
   const ended = await compasso(['enqueue', 'talk', '400000', '--wait'], env)
   assert.match(ended.errors, /is dead: the command has ended well, but its output has \d+ bytes/)
   assert.doesNotMatch(worker.errors(), /attempt 2/)
+})
+
+test('a command that is ended because its lease was lost adds no failure to the history', async (t) => {
+  await done('queue set lost --lease 1 --backoff 1h')
+  const n = await done('enqueue lost 1')
+  const hang = 'while echo lease $COMPASSO_LEASE is working >&2; do sleep 0.1; done'
+  const worker = startCommand(['work', 'lost', '--', 'sh', '-c', hang], env)
+  t.after(() => worker.child.kill('SIGKILL'))
+  await worker.printed('working')
+  worker.child.kill('SIGSTOP')
+  const [, lease] = /lease (\d+) is working/.exec(worker.errors())!
+  // Only a take ends the lease, and after a stall of the cluster it spares the lease once more.
+  const isEnded = async () => {
+    await done('call queue.take queue=lost')
+    return readFileSync(join(cluster.dataDir, 'server-1', 'queues.jsonl'), 'utf8').includes(`"ends":[${lease}]`)
+  }
+  await waitFor(isEnded, 'the lease to end')
+  worker.child.kill('SIGCONT')
+  await worker.printed('has failed in attempt 1')
+  worker.child.kill('SIGTERM')
+  await worker.ended
+  assert.doesNotMatch(await done(`job lost ${n}`), /^1 +failed/m)
 })
 
 test('--together adds all jobs or none', async () => {

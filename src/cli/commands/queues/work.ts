@@ -99,8 +99,8 @@ async function run(runner: Runner, queue: string, job: Job): Promise<unknown> {
   } catch (error) {
     if (!(error instanceof ChildError)) throw error
     const isFinal = error instanceof TooMuchOutput || error.exitCode === FINAL
-    // A plain error is stored without the name of its class, and not at all after a lost lease.
-    throw new JobError(error.message, { final: isFinal })
+    // A `JobError` is stored without this program's stack. Only a plain error is left out after a lost lease.
+    throw isFinal || !signal.aborted ? new JobError(error.message, { final: isFinal }) : new Error(error.message)
   }
 }
 
