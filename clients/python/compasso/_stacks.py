@@ -29,6 +29,9 @@ def with_stack(brokers: Brokers, text: str, error: BaseException) -> Plan[str]:
         if len(longer.encode("utf-16-le")) // 2 > ERROR_LENGTH:
             break
         whole = longer
+    # Without a further mark, reads would take the rest of the text for a stack.
+    if whole == text and MARK in text:
+        whole = cut(text, ERROR_LENGTH - len(MARK)) + MARK
     return whole if whole != text and (yield from _takes_stacks(brokers)) else text
 
 

@@ -61,6 +61,14 @@ class Handle(Case):
             names = [frame.rpartition(", in ")[2] for frame in stack.split("\n")]
             self.assertEqual(names, ["fail"] * len(names) if depth else ["fail", "<lambda>"])
 
+    def test_an_error_that_looks_as_if_it_had_a_stack_stays_whole(self) -> None:
+        def fail(job: Job[str]) -> None:
+            raise JobError(job.payload, final=True)
+
+        queue, text = self.queue(), "no\n--- stack ---\nway"
+        queue.work(fail, on_error=lambda *_: None)
+        self.assertRaisesRegex(CallError, f"is dead: {text}$", queue.add(text).result, deadline_ms=LIMIT_MS)
+
     def test_wrong_arguments_are_named(self) -> None:
         async def report(*_: object) -> None: ...
 
