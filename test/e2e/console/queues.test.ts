@@ -266,6 +266,20 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       assert.deepEqual({ waiting, dropped, paused }, { waiting: 0, dropped: 3, paused: false })
     })
 
+    test('a hung job is taken from its worker, and a queue in which all attempts fail is not idle', async (t) => {
+      const queue = 'hung'
+      await client.call('queue.set', { queue, lease_ms: HOUR_MS, backoff_ms: HOUR_MS })
+      const { n } = await client.call('enqueue', { channel: queue, payload: 1 })
+      await leaseOf(queue)
+      const page = await openConsole(t, browser, cluster, `queues/${queue}/${n}`)
+      await press(page, 'Take back')
+      await answer(page, 'Take back')
+      await shows(page, 'output', 'A new start')
+      await client.call('queue.finish', { queue, lease: await leaseOf(queue), failed: [{ n, error: 'no' }] })
+      await page.getByRole('link', { name: 'All queues' }).click()
+      await shows(page, '.queue-list tbody th', 'hung failing')
+    })
+
     test('only the queue that nobody works on has a warning, and schedules show their next times', async (t) => {
       await client.queue('w-idle').schedule('<b>leap', { cron: '0 7 29 2 *', timezone: 'Asia/Tokyo' }, '<i>')
       await client.call('schedule.set', {

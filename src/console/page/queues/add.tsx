@@ -5,6 +5,8 @@ import { linkTo } from '../route.ts'
 import { t } from '../words.ts'
 import { problemOf, useWriting } from './writing.ts'
 
+const LONGEST_DELAY_SECONDS = 400 * 86_400
+
 /** @throws {ApiError} if a field is not JSON */
 function paramsOf(channel: string, form: FormData): string {
   const typed = (name: string): string => String(form.get(name))
@@ -61,7 +63,7 @@ export function AddJob({ queue, channel }: { queue: string; channel: string }) {
         <p class="lead">
           {t(`Every queue of the channel #${channel} gets it.`, `Todas as filas do canal #${channel} a recebem.`)}
         </p>
-        <form class="queue-add" onSubmit={add}>
+        <form class="queue-add" onSubmit={add} onInput={() => outcome === 'sending' || setOutcome(null)}>
           <label>
             {t('Payload, as JSON', 'Payload, em JSON')}
             <textarea name="payload" required rows={6} spellcheck={false} placeholder='{"to": "ana"}' />
@@ -72,7 +74,7 @@ export function AddJob({ queue, channel }: { queue: string; channel: string }) {
           </label>
           <label>
             {t('Delay, in seconds', 'Atraso, em segundos')}
-            <input name="delay" type="number" min={0} placeholder="0" />
+            <input name="delay" type="number" min={0} max={LONGEST_DELAY_SECONDS} placeholder="0" />
           </label>
           <label>
             {t('Key', 'Chave')}

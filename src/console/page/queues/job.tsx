@@ -36,10 +36,23 @@ function useStory(queue: string, n: number): Reading<Story> {
   return useReading(read, [], (story) => isClosed(story) && !(story.steps.more && hasRoom()))
 }
 
+const takeBackOf = (queue: string, n: number): Action => ({
+  ...retryOf(queue, [n], t('Take back', 'Retomar do worker')),
+  isPrimary: false,
+  question: {
+    title: t(`Take job ${n} from its worker?`, `Tirar a tarefa ${n} do seu worker?`),
+    text: t(
+      'It runs again from its start, and the result of this attempt is refused. A worker that hangs needs a restart.',
+      'Ela roda de novo desde o início, e o resultado desta tentativa é recusado. Reinicie um worker que travou.',
+    ),
+  },
+})
+
 function actionsOf(queue: string, story: Story): Action[] {
   if (isClosed(story)) return []
   const drop = dropOf(queue, [story.n], t('Drop', 'Descartar'))
   if (story.state === 'dead') return [retryOf(queue, [story.n], t('Retry', 'Repetir')), drop]
+  if (story.state === 'leased') return [takeBackOf(queue, story.n), drop]
   return story.state === 'delayed' ? [retryOf(queue, [story.n], t('Run now', 'Executar agora')), drop] : [drop]
 }
 

@@ -85,6 +85,17 @@ export function Jobs({ queue, shown, chosen }: { queue: SeenQueue; shown: Shown;
               )}
         </p>
       )}
+      {shown === 'finished' &&
+        reading.value !== null &&
+        next === null &&
+        queue.done + queue.dropped > trail.length * PAGE + rows.length && (
+          <p class="lead">
+            {t(
+              'Purged, erased and expired jobs are not listed.',
+              'Tarefas esvaziadas, apagadas ou expiradas não aparecem.',
+            )}
+          </p>
+        )}
       {shown === 'waiting' && rows.length > 0 && next === null && queue.waiting > (trail.length + 1) * PAGE && (
         <p class="lead">
           {t('The others are too far back to be listed.', 'As outras estão longe demais para a lista.')}

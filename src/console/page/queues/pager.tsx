@@ -1,3 +1,4 @@
+import { useRef } from 'preact/hooks'
 import { t } from '../words.ts'
 
 type Props<Cursor> = {
@@ -9,14 +10,20 @@ type Props<Cursor> = {
 }
 
 export function Pager<Cursor>({ trail, next, onChange, labels }: Props<Cursor>) {
+  const row = useRef<HTMLDivElement>(null)
+  const turn = (to: Cursor[]): void => {
+    // The button is disabled while the page loads, and would lose the focus.
+    row.current!.focus()
+    onChange(to)
+  }
   if (trail.length === 0 && next === null) return null
   const [back, on] = labels ?? [t('Previous', 'Anteriores'), t('Next', 'Seguintes')]
   return (
-    <div class="row">
-      <button type="button" disabled={trail.length === 0} onClick={() => onChange(trail.slice(0, -1))}>
+    <div class="row" ref={row} tabIndex={-1}>
+      <button type="button" disabled={trail.length === 0} onClick={() => turn(trail.slice(0, -1))}>
         {back}
       </button>
-      <button type="button" disabled={next === null} onClick={() => onChange([...trail, next!])}>
+      <button type="button" disabled={next === null} onClick={() => turn([...trail, next!])}>
         {on}
       </button>
     </div>

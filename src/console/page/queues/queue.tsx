@@ -126,7 +126,7 @@ function HoldUps({ queue }: { queue: SeenQueue }) {
 function factsOf(queue: SeenQueue): Fact[] {
   const { channel, workers, limit, timeout_ms: timeoutMs, rate, concurrency, oldest_lease: lease } = queue
   return [
-    [t('oldest job', 'tarefa mais antiga'), oldestOf(queue)],
+    [t('longest wait', 'maior espera'), oldestOf(queue)],
     [
       t('oldest lease', 'reserva mais antiga'),
       lease?.ms === undefined ? '–' : <a href={linkTo('queues', queue.queue, lease.job)}>{leaseAgeOf(queue)}</a>,

@@ -7,7 +7,7 @@ import { Table } from '../table.tsx'
 import { list, number, t } from '../words.ts'
 import { readQueues, type SeenQueue } from './list.ts'
 import { Queue } from './queue.tsx'
-import { ALL, samplesOf } from './samples.ts'
+import { ALL, isFailing, samplesOf } from './samples.ts'
 import { Schedules } from './schedules.tsx'
 import { Trends } from './trends.tsx'
 import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, statesNamed, toneOf, unattendedIn } from './words.ts'
@@ -93,7 +93,7 @@ function Overview({ queues }: { queues: SeenQueue[] }) {
         name={{ title: t('queue', 'fila'), show: Name }}
         numbers={[
           ...counts,
-          { title: t('oldest job', 'mais antiga'), show: oldestOf },
+          { title: t('longest wait', 'maior espera'), show: oldestOf },
           { title: t('oldest lease', 'maior reserva'), show: leaseAgeOf },
         ]}
         texts={[{ title: 'workers', show: workersOf }]}
@@ -128,7 +128,9 @@ function remarkOn(queue: SeenQueue): [tone: string, text: string] | null {
   if (queue.held_by !== undefined) return ['warn', t('held by a dead job', 'presa por uma tarefa morta')]
   if (queue.limited_by === 'rate') return ['faint', t('at its rate', 'no limite da taxa')]
   if (queue.limited_by === 'concurrency') return ['faint', t('at its concurrency', 'no limite da concorrência')]
-  return queue.waiting + queue.leased + queue.dead + queue.workers.length === 0 ? ['faint', t('idle', 'ociosa')] : null
+  if (isFailing(queue.queue)) return ['warn', t('failing', 'falhando')]
+  const isIdle = OPEN_STATES.every((state) => queue[state] === 0) && queue.workers.length === 0
+  return isIdle ? ['faint', t('idle', 'ociosa')] : null
 }
 
 function workersOf({ workers }: SeenQueue): string {

@@ -41,3 +41,9 @@ export function isUnattended({ queue, untaken_ms: untakenMs = 0, done, failed }:
   const earlier = samplesOf(queue).findLast(({ at }) => at < Date.now() - APART_MS)
   return untakenMs >= UNTAKEN_MS && earlier?.isUntaken === true && earlier.done === done && earlier.failed === failed
 }
+
+/** Whether attempts have failed since the first reading, and no job got done. */
+export function isFailing(queue: string): boolean {
+  const [first, last] = [samplesOf(queue)[0], samplesOf(queue).at(-1)]
+  return first !== undefined && last!.failed > first.failed && last!.done === first.done
+}

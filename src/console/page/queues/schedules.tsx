@@ -68,7 +68,7 @@ export function Schedules({ queues, channel }: { queues: SeenQueue[]; channel?: 
           texts={[
             { title: t('queue', 'fila'), show: targetOf },
             { title: t('times', 'horários'), show: timesOf },
-            { title: t('next', 'próximo'), show: nextOf },
+            { title: t('next, in your time', 'próximo, no seu horário'), show: nextOf },
             { title: t('last', 'último'), show: lastOf },
             { title: 'payload', show: ({ payload }) => <code>{payload.slice(0, PREVIEW_LENGTH)}</code> },
           ]}
