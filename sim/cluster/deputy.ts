@@ -29,6 +29,9 @@ export function feedDeputy(cluster: Cluster, server: SimServer, input: DeputyInp
     return world.schedule.after(pausedUntil - world.schedule.now, later)
   }
   const own = { report: () => reportOf(replica), isWorried: () => isWorried(replica) }
+  // An older version refuses no view, but this replica may. Without its report of that, it would stay out for ever.
+  if (!world.raging && replica.refused?.number === cluster.ref.state?.view?.number && replica.refused !== null)
+    deputy.isOld = false
   if (deputy.isOld) {
     const { record: _record, pending: _pending, refused: _refused, slow: _slow, ...report } = own.report()
     return tellRef(cluster, server, { name: server.name, endpoint: deputy.state.endpoint, report })

@@ -12,7 +12,7 @@ import { countFault } from '../world.ts'
 import { type Entry, isRuled, type Proposed, ruleOfChannel } from './history.ts'
 import { SKEW_MS } from './plan.ts'
 import { doubtfulResults } from './results.ts'
-import { isByUser, jobsIn, linesOf } from './subjects.ts'
+import { hasResults, isByUser, jobsIn, linesOf } from './subjects.ts'
 import { textsOf } from './traces.ts'
 
 /** The files whose lines expire with their channel. */
@@ -130,7 +130,7 @@ export class Removals {
       // A real server closes the jobs of an earlier erasure, which is not simulated.
       const jobs = new Set(named.filter((entry) => isOfMany && !wasErased(entry)).map(({ line }) => line.n))
       const isResult = (entry: Entry): boolean =>
-        entry.line.n <= erasure.upTo && entry.line.body.op === 'finish' && jobsIn(entry).some((job) => jobs.has(job))
+        entry.line.n <= erasure.upTo && hasResults(entry) && jobsIn(entry).some((job) => jobs.has(job))
       const results = related.filter(isResult)
       // A user cannot prove to own a job whose message is gone. The receipt counts its result.
       const isProven = (entry: Entry): boolean =>

@@ -2,7 +2,7 @@
 import type { Manifest } from '../../src/compaction/manifest.ts'
 import { hashOf } from '../../src/protocol/hash.ts'
 import type { Entry, Erased, Proposed } from './history.ts'
-import { isByUser, jobsIn } from './subjects.ts'
+import { hasResults, isByUser, jobsIn } from './subjects.ts'
 
 /** A manifest tells names apart only by so many bits. */
 const BITS = 1024
@@ -24,7 +24,7 @@ export function doubtfulResults(erasure: Erased, { cut, previous, entries, isGon
   return entries.filter(
     (entry) =>
       entry.line.n <= upTo &&
-      entry.line.body.op === 'finish' &&
+      hasResults(entry) &&
       jobsIn(entry).some((job) => isGone(job) && mayOwn(entry.channel, job)),
   )
 }

@@ -17,9 +17,12 @@ export const isByUser = ({ subject }: Erased): boolean => subject.kind === 'user
 
 export function jobsIn({ line: { log, body } }: Entry): number[] {
   if (log !== 'queues') return []
-  const named = ([] as unknown[]).concat(body.done ?? [], body.failed ?? [], body.released ?? [], body.jobs ?? [])
+  const named = [body.done, body.failed, body.released, body.jobs, body.progress].flatMap((list) => list ?? [])
   return (named as (number | { n: number })[]).map((one) => (typeof one === 'object' ? one.n : one))
 }
+
+/** Whether a line has what workers have said of jobs: results, errors or progress. */
+export const hasResults = ({ line: { body } }: Entry): boolean => body.op === 'finish' || body.progress !== undefined
 
 /**
  * The lines of an erasure: those that name its subject, and its own; and those that repeat such a line, or tell of its job.
