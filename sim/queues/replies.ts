@@ -78,7 +78,8 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
     later(tick, PROBE_MS)
     wake(waking.review(state.queues, agreed()))
     lookForOutage()
-    if (replica.active && !replica.requests.draining) lookAtSchedules(agreed(), schedule.now)
+    // The probe's step may have ended the process.
+    if (server.life === life && replica.active && !replica.requests.draining) lookAtSchedules(agreed(), schedule.now)
   }
   later(tick, PROBE_MS)
 

@@ -62,6 +62,12 @@ function continueFrom(state: RefState, before: View | null, view: View, now: num
     if (mayBeSame(report.cluster, state.cluster) && !isReplaced(state, report)) noteInstalled(state, server)
     else state.servers.delete(instance)
   }
+  // The other issuer may know that a newcomer has died. Its old request must not admit it again and again.
+  for (const { instance } of before?.members ?? []) {
+    const report = state.servers.get(instance)?.heard.report
+    const isUnheard = report?.joining === true && (report.known?.number ?? 0) < before!.number
+    if (isUnheard && !view.members.some((member) => member.instance === instance)) state.servers.delete(instance)
+  }
   if (view.members.some(({ instance }) => !state.servers.has(instance)))
     state.graceUntil = Math.max(state.graceUntil, now + REPORT_MS)
   for (const { rank } of before?.members ?? []) state.away.set(rank, { since: now, position: null })
