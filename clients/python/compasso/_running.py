@@ -11,7 +11,7 @@ from ._loop import Loop, Timer
 from ._plans import Pause, Plan, Until, follow
 from ._runner import Runner
 from ._signals import catching
-from ._threads import Task
+from ._threads import Task, make_hub
 
 
 class Running:
@@ -19,6 +19,7 @@ class Running:
 
     def __init__(self, loop: Loop, title: str, handler: object, runner: Runner) -> None:
         runner.check(handler)
+        make_hub()
         self._loop = loop
         self._title = title
         self._runner = runner

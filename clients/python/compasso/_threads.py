@@ -9,12 +9,15 @@ import threading
 from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from types import SimpleNamespace
 from typing import Any
 
 from ._errors import log
 from ._process import halt_if_inherited
 
 Task = Callable[[], object]
+# A later patch of gevent does not change this copy.
+_SELECT = SimpleNamespace(**vars(select))
 
 
 def wait_for(event: threading.Event) -> None:
@@ -30,9 +33,22 @@ def _has_greenlets() -> bool:
     return bool(is_patched and is_patched("threading"))
 
 
+def make_hub() -> None:
+    """Two real threads that make their first hubs of gevent at once may deadlock in its imports.
+
+    So the program's thread calls this before it lets the loop start greenlets, and until then the loop needs no hub.
+    """
+    if _has_greenlets():
+        importlib.import_module("gevent").get_hub()
+
+
+def _has_hub() -> bool:
+    return _has_greenlets() and sys.modules["gevent.hub"]._get_hub() is not None
+
+
 def readable(files: Iterable[int], seconds: float) -> list[int]:
     """Waits for file descriptors. ZeroMQ's own poll would block all greenlets."""
-    module = importlib.import_module("gevent.select") if _has_greenlets() else select
+    module = importlib.import_module("gevent.select") if _has_hub() else _SELECT
     if not hasattr(module, "poll"):
         return list(module.select(list(files), [], [], seconds)[0])
     poll = module.poll()
