@@ -125,7 +125,10 @@ function makeView(queue: Queue, now: number): QueueView {
   }
 }
 
-/** Since when a `take` would find a job, or a lease to end. It may be in the future. */
+/**
+ * Since when a `take` would find a job, or a lease to end. It may be in the future.
+ * @internal
+ */
 export function freeSince({ settings, jobs, ready, timers, deadlines }: Queue): number {
   const next = settings.serial ? [jobs.first] : [ready.first, timers.first]
   // Urgent jobs may keep overtaking the oldest one.
