@@ -4,6 +4,7 @@
  */
 import { LEVELS } from '../../src/protocol/levels.ts'
 import type { State } from '../../src/services/index.ts'
+import { nextAllowed } from '../../src/services/queues/pace.ts'
 import { showState } from '../checks/whole.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { checkAnswers } from './answers.ts'
@@ -59,6 +60,12 @@ export function startQueues(cluster: Cluster): QueueRun {
 
   const isDrained = (): boolean =>
     operator.isContent() && callers.busy === 0 && [...oracle.ledgers.values()].every(({ open }) => open.size === 0)
+  /** A clock that was ahead has dated its takes in the future, and the rate holds the next job back until then. */
+  const hasRoomInRate = (): boolean => {
+    const queue = oracle.queues.byName.get(SECOND.queue)
+    const running = cluster.servers.filter(({ replica }) => replica !== null)
+    return queue === undefined || running.every((server) => nextAllowed(queue, cluster.times.agreed(server)) === 0)
+  }
   const checkIdle = (since: number): void => {
     for (let n = since + 1; n <= oracle.position; n++) {
       const { log, body } = check.lines.get(n)!
@@ -79,7 +86,7 @@ export function startQueues(cluster: Cluster): QueueRun {
         idle = { at: schedule.now, position: oracle.position, messages: oracle.messages.length }
         // This drops late copies of takes that are still parked. They would lease the last job to nobody.
         for (const worker of workers) worker.restart()
-      } else if (schedule.now - idle.at >= IDLE_MS) {
+      } else if (schedule.now - idle.at >= IDLE_MS && hasRoomInRate()) {
         checkIdle(idle.position)
         probe = { at: schedule.now, isMet: false }
         prober.call('enqueue', { channel: SECOND.channel, payload: { of: 'probe' } }, () => {})
