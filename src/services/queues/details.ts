@@ -1,18 +1,11 @@
 /** What `queues` adds with `details`: why the jobs of a queue do not move. */
+
 import { heldBy } from './jobs.ts'
 import { hasRunOut } from './outages.ts'
 import { nextAllowed } from './pace.ts'
 import type { Queue } from './types.ts'
+import type { QueueDetails } from './view.ts'
 import { freeSince, type QueueView } from './view.ts'
-
-export type QueueDetails = {
-  /** The setting that keeps workers from the waiting jobs. */
-  limited_by?: 'rate' | 'concurrency'
-  /** How long a worker could have taken a job, while none has a lease and none with a name was heard, ms. */
-  untaken_ms?: number
-  /** The oldest lease, and its first job. The server adds its age, which only the line of its `take` has. */
-  oldest_lease?: { lease: number; job: number; ms?: number }
-}
 
 export function detailsOf(queue: Queue, view: QueueView, now: number): QueueDetails {
   return { ...whyWaiting(queue, view, now), ...oldestLease(queue, now) }

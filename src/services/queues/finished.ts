@@ -1,17 +1,7 @@
 /** The finished jobs of a queue, from the lines of `queues.jsonl` that have closed them. A purge names no jobs. */
-import type { Data } from '../../protocol/envelope.ts'
 
-export type FinishedJob = {
-  n: number
-  state: 'done' | 'dropped'
-  /** When it was added, and when it was closed. */
-  timestamp: number
-  ended: number
-  attempt?: number
-  worker?: string
-  priority?: number
-  preview?: string
-}
+import type { Data } from '../../protocol/envelope.ts'
+import type { FinishedJob } from './view.ts'
 
 /** Only the job's own line has the rest. */
 export type Closed = Omit<FinishedJob, 'timestamp' | 'priority' | 'preview'>

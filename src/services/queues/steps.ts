@@ -2,13 +2,9 @@
  * The steps of a workflow, as readers find them. The state knows nothing of steps: they are the messages whose `dedupe`
  * names the job (client/queues/steps.ts), and they were added while the job had a lease.
  */
+
 import type { Data } from '../../protocol/envelope.ts'
-
-/** A name that was too long for its `dedupe` is missing. */
-export type FoundStep = { queue: string; n: number; name?: string }
-
-/** The search has reached the position `after`. With `more`, it has ended there before it was complete. */
-export type Steps = { found: FoundStep[]; after: number; more: boolean }
+import type { FoundStep } from './story.ts'
 
 /** @returns null unless the message is a step of that job */
 export function stepIn({ n, channel, dedupe }: Data, queue: string, parent: number): FoundStep | null {

@@ -1,8 +1,13 @@
 /** What became of a job, from the lines of `queues.jsonl` that name it. */
 import type { Data } from '../../protocol/envelope.ts'
 import { splitError } from '../../protocol/job-error.ts'
-import type { Steps } from './steps.ts'
 import { LEASE_RAN_OUT, type OpenJob, type OpenState } from './view.ts'
+
+/** A name that was too long for its `dedupe` is missing. */
+export type FoundStep = { queue: string; n: number; name?: string }
+
+/** The search has reached the position `after`. With `more`, it has ended there before it was complete. */
+export type Steps = { found: FoundStep[]; after: number; more: boolean }
 
 export type JobEvent = {
   event: 'failed' | 'expired' | 'released' | 'retried' | 'dropped' | 'done'

@@ -7,6 +7,29 @@ import { BLOCKED, DEAD, EXPIRED, type Job, LEASED, type Queue, READY, type Setti
 export const OPEN_STATES = ['waiting', 'delayed', 'leased', 'dead'] as const
 export type OpenState = (typeof OPEN_STATES)[number]
 
+/** A job that is done or dropped. */
+export type FinishedJob = {
+  n: number
+  state: 'done' | 'dropped'
+  /** When it was added, and when it was closed. */
+  timestamp: number
+  ended: number
+  attempt?: number
+  worker?: string
+  priority?: number
+  preview?: string
+}
+
+/** What `queues` adds with `details`. */
+export type QueueDetails = {
+  /** The setting that keeps workers from the waiting jobs. */
+  limited_by?: 'rate' | 'concurrency'
+  /** How long a worker could have taken a job, while none has a lease and none with a name was heard, ms. */
+  untaken_ms?: number
+  /** The oldest lease, and its first job. The server adds its age, which only the line of its `take` has. */
+  oldest_lease?: { lease: number; job: number; ms?: number }
+}
+
 export const LEASE_RAN_OUT = 'the lease ran out: the worker has died, or is too slow'
 
 /** A worker without a lease is listed for this long after its last job, ms. */

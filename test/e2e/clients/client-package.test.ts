@@ -145,7 +145,7 @@ test('the package contains only the files that it needs', () => {
   )
   assert.deepEqual(strange, [])
   const declarations = files.filter((path) => path.endsWith('.d.ts'))
-  assert.ok(declarations.length < 50, `${declarations.length} declarations`)
+  assert.ok(declarations.length < 40, `${declarations.length} declarations`)
   assert.deepEqual(
     declarations.filter((path) => !/^dist\/src\/(client|protocol|services)\//.test(path)),
     ['dist/src/testing/testing.d.ts'],
@@ -234,7 +234,7 @@ test("only the cluster's package has startCluster, with strict types, and also f
     import { startCluster, type TemporaryCluster } from 'compasso-cluster/testing'
     const cluster: TemporaryCluster = await startCluster()
     connect(cluster)
-    // @ts-expect-error an endpoint is a text
+    // @ts-expect-error: an endpoint is a text
     const port: number = cluster.broker`
   writeFileSync(join(project, 'temporary.ts'), program)
   assert.equal(await compile(project), '')

@@ -1,8 +1,7 @@
 /** A page of a queue's open or finished jobs. */
 import { useRef, useState } from 'preact/hooks'
-import type { FinishedJob } from '../../../services/queues/finished.ts'
 import type { JobPage } from '../../../services/queues/reads.ts'
-import type { OpenJob, OpenState } from '../../../services/queues/view.ts'
+import type { FinishedJob, OpenJob, OpenState } from '../../../services/queues/view.ts'
 import { ApiError, call } from '../api.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
