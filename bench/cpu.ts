@@ -1,5 +1,5 @@
 /** Reads CPU time from /proc, so it works on Linux only. */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 
 const TICKS_PER_SECOND = 100
 
@@ -12,6 +12,13 @@ export function machineSeconds(): number {
   const [, ...ticks] = readFileSync('/proc/stat', 'utf8').split('\n')[0]!.trim().split(/\s+/)
   const [user, nice, system, , , interrupts, soft, stolen] = ticks.map(Number)
   return (user! + nice! + system! + interrupts! + soft! + stolen!) / TICKS_PER_SECOND
+}
+
+/** The processes that a client has started, by name. */
+export function childrenOf(pid: number): Record<string, number> {
+  const path = `/proc/${pid}/task/${pid}/children`
+  const children = existsSync(path) ? (readFileSync(path, 'utf8').match(/\d+/g) ?? []) : []
+  return Object.fromEntries(children.map((child, index) => [`client-${index + 2}`, Number(child)]))
 }
 
 function ofProcess(pid: number): number {

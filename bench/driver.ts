@@ -21,11 +21,18 @@ export type Operation =
   | QueueOperation
 
 /**
- * - `job` ends when a job is confirmed, taken and finished. `pipeline` does the same for a job and its follow-up.
+ * - `job` ends when a job is confirmed and its handler has ended. `pipeline` does the same for a job and its follow-up.
+ * - `jobMany` is `job` with the library's method for many jobs, if it has one. `jobPython` is `job` in Python.
+ * - `drain` ends when a worker has done one job of a backlog, and `result` when a job's sender has its result.
  * - `handOver` is `job`, but its time ends when the worker has the job.
  * - `publishQueued` is `publish` to a channel that has a queue and no worker.
  */
-type QueueOperation = 'job' | 'handOver' | 'pipeline' | 'publishQueued'
+type QueueOperation = (typeof WORKED)[number] | 'jobPython' | 'pipeline' | 'publishQueued'
+
+const WORKED = ['job', 'jobMany', 'handOver', 'drain', 'result'] as const
+
+/** Whether the operation needs one sender and one worker in the process that makes the load. */
+export const isWorked = (operation: Operation): boolean => WORKED.some((one) => one === operation)
 
 /** The result of a call of which only a part is timed. */
 export class Took {
@@ -40,6 +47,8 @@ export class Took {
 export type Connection = Partial<Record<Operation, (i: number) => Promise<unknown>>> & {
   /** The number of outputs of `pipeline` so far that were not the first of their job. */
   doubled?(): number
+  /** Does what a round of this length needs before it is timed. */
+  prepare?(seconds: number): Promise<void>
 }
 
 /** A client that writes durably during a failover. It is connected to a process that the fault spares. */
@@ -52,8 +61,8 @@ export type Writer = {
 }
 
 export type Driver = {
-  /** @param operation what the client will be used for */
-  connect(operation: Operation): Promise<Connection>
+  /** @param operation what the client will be used for  @param concurrency that of a worker, or its prefetch */
+  connect(operation: Operation, concurrency: number): Promise<Connection>
   /** Resolves when all servers hold what the writer writes to. */
   connectWriter?(): Promise<Writer>
   /** Subscribes one more client to all publications; resolves when the subscription is in effect. */

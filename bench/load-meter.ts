@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { tmpdir } from 'node:os'
 import { promisify } from 'node:util'
 import { isEnding } from './cleanup.ts'
-import { cpuSeconds, machineSeconds } from './cpu.ts'
+import { childrenOf, cpuSeconds, machineSeconds } from './cpu.ts'
 import type { Load } from './load-process.ts'
 import { type Loader, startLoader } from './loader.ts'
 import type { System } from './system.ts'
@@ -19,8 +19,7 @@ export type LoadSample = Load & {
 }
 
 export type LoadMeter = {
-  /** @param wanted the number of calls in flight, if it is not that of the work */
-  measure(seconds: number, wanted?: number): Promise<LoadSample>
+  measure(seconds: number): Promise<LoadSample>
   stop(): Promise<void>
 }
 
@@ -32,7 +31,7 @@ const MAX_BYTES_IN_ROUND = 256 << 20
 const LISTENING_PROCESSES = 3
 
 export async function startLoad(work: LoadWork, system: System, bytes: number): Promise<LoadMeter> {
-  const { operation, connections = 1, listeners = 0 } = work
+  const { operation, concurrency, connections = 1, listeners = 0 } = work
   const hasLongMessages = work.bytes !== undefined
   const limit = hasLongMessages ? { calls: Math.floor(MAX_BYTES_IN_ROUND / bytes) } : {}
   const client = await startLoader(system, bytes)
@@ -45,14 +44,16 @@ export async function startLoad(work: LoadWork, system: System, bytes: number): 
   const heard = async (): Promise<number> => sum(await Promise.all(hearing.map((loader) => loader.heard())))
   const listenerPids = Object.fromEntries(hearing.map(({ pid }, i) => [`subscribers-${i + 1}`, pid]))
   return {
-    async measure(seconds, wanted = work.inFlight) {
-      const inFlight = Math.max(1, Math.min(wanted, Math.floor(MAX_BYTES_IN_FLIGHT / bytes)))
+    async measure(seconds) {
+      const inFlight = Math.max(1, Math.min(work.inFlight, Math.floor(MAX_BYTES_IN_FLIGHT / bytes)))
+      const job = { operation, inFlight, connections, concurrency, seconds, ...limit }
+      await client.prepare(job)
       // What the previous system left in the kernel's cache must not be written during this one's round.
       if (hasLongMessages) await promisify(execFile)('sync', ['--file-system', tmpdir()])
-      const pids = { ...system.pids(), client: client.pid, ...listenerPids }
+      const pids = { ...system.pids(), client: client.pid, ...childrenOf(client.pid), ...listenerPids }
       const heardBefore = await heard()
       const [before, machineBefore] = [cpuSeconds(pids), machineSeconds()]
-      const load = await client.load({ operation, inFlight, connections, seconds, ...limit })
+      const load = await client.load(job)
       const [after, machineAfter] = [cpuSeconds(pids), machineSeconds()]
       const cpu = Object.fromEntries(
         Object.entries(after).map(([name, used]) => [name, (used - before[name]!) / load.seconds]),

@@ -12,11 +12,12 @@ export type LoadJob = {
   operation: Operation
   inFlight: number
   connections: number
+  concurrency?: number | undefined
   seconds: number
   calls?: number
 }
 export type ListenJob = { listeners: number }
-export type Job = LoadJob | ListenJob | OutageJob | 'heard' | 'serve' | 'clear' | 'leader'
+export type Job = LoadJob | { prepare: LoadJob } | ListenJob | OutageJob | 'heard' | 'serve' | 'clear' | 'leader'
 
 /** Latencies in ms. */
 export type Load = {
@@ -32,6 +33,7 @@ export type Load = {
 }
 
 const CONNECTING_AT_ONCE = 50
+const CONCURRENCY = 1000
 
 const [module, target, bytes] = process.argv.slice(2)
 const { open } = (await import(pathToFileURL(module!).href)) as { open: OpenDriver<unknown> }
@@ -39,6 +41,13 @@ const driver: Driver = await open(JSON.parse(target!), Number(bytes))
 const connections: Connection[] = []
 let heard = 0
 let writer: Writer | null = null
+
+async function connect({ connections: wanted, operation, concurrency = CONCURRENCY }: LoadJob): Promise<void> {
+  while (connections.length < wanted) {
+    const length = Math.min(wanted - connections.length, CONNECTING_AT_ONCE)
+    connections.push(...(await Promise.all(Array.from({ length }, () => driver.connect(operation, concurrency)))))
+  }
+}
 
 const run = async (job: Job): Promise<Load | Outage | number | null> => {
   if (job === 'heard') return heard
@@ -58,9 +67,10 @@ const run = async (job: Job): Promise<Load | Outage | number | null> => {
     for (let i = 0; i < job.listeners; i++) await driver.listen!(() => heard++)
     return job.listeners
   }
-  while (connections.length < job.connections) {
-    const missing = Math.min(job.connections - connections.length, CONNECTING_AT_ONCE)
-    connections.push(...(await Promise.all(Array.from({ length: missing }, () => driver.connect(job.operation)))))
+  await connect('prepare' in job ? job.prepare : job)
+  if ('prepare' in job) {
+    await connections[0]!.prepare?.(job.prepare.seconds)
+    return 0
   }
   const calls = connections.slice(0, job.connections).map((connection) => connection[job.operation]!)
   const call = (i: number, lane: number) => calls[lane % calls.length]!(i)

@@ -8,6 +8,8 @@ import type { System } from './system.ts'
 
 export type Loader = {
   pid: number
+  /** Does the part of a load that is not timed. */
+  prepare(job: LoadJob): Promise<void>
   load(job: LoadJob): Promise<Load>
   /** Adds subscribers; resolves when their subscriptions are in effect. */
   listen(listeners: number): Promise<void>
@@ -59,6 +61,9 @@ export async function startLoader(
   })
   return {
     pid: child.pid!,
+    async prepare(job) {
+      await ask({ prepare: job })
+    },
     load: async (job) => (await ask(job, job.seconds * 1000 + PATIENCE_MS)) as Load,
     async listen(listeners) {
       await ask({ listeners })

@@ -1,11 +1,12 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from 'node:util'
-import { BACKLOG_WORKS, FAILOVER_WORKS, RETENTION_WORKS, WORKS } from './works.ts'
+import { BACKLOG_WORKS, FAILOVER_WORKS, JOB_WORKS, RETENTION_WORKS, WORKS } from './works.ts'
 
 export const USAGE = `usage: npm run bench -- [options]
 
   --work publish,sum-1,…   what to measure; by default all works below;
                            failover stands for ${FAILOVER_WORKS.join(', ')};
+                           all-jobs stands for all works that begin with jobs or drain;
                            backlog stands for ${BACKLOG_WORKS.join(', ')};
                            retention stands for all works that begin with retention-
   --against REVISION       also measures another version of this repository, in turns; prints ratios
@@ -18,9 +19,9 @@ export const USAGE = `usage: npm run bench -- [options]
   --history 0,1,5          millions of events that exist before the measurement, such as 0.5 (0);
                            for backlog, millions of waiting jobs, and at least 0.1;
                            for retention, millions of events, and at least 1
-  --bytes 100,4096         lengths of messages, 20 to 65536 (100); publish-16k and publish-64k have their own
+  --bytes 100,4096         lengths of messages, 20 to 65536 (100); the works with 16k and 64k have their own
   --rounds N               how often each work is measured (3)
-  --seconds N              length of a round (4); publish-16k and publish-64k end theirs after 256 MiB
+  --seconds N              length of a round (4); the works with 16k and 64k end theirs after 256 MiB
   --warm-up N              seconds of load before the first round, and three times as many with queues (3)
   --quick                  one round of 2 seconds
   --json                   prints all measurements as JSON
@@ -52,6 +53,7 @@ const KEYED_WORKS = ['publish', 'jobs']
 
 const GROUPS = new Map([
   ['failover', FAILOVER_WORKS],
+  ['all-jobs', JOB_WORKS],
   ['backlog', BACKLOG_WORKS],
   ['retention', RETENTION_WORKS],
 ])

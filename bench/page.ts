@@ -13,6 +13,7 @@ import {
   doubledIn,
   figure,
   hasNoMedian,
+  isUnsteady,
   NO_ANSWER,
   NOISE,
   type Row,
@@ -96,9 +97,10 @@ function withRounds(text: string, rows: readonly Row[]): string {
 
 /** How many times better Compasso is than a peer, unless the rounds' ratios and the medians disagree on who is ahead. */
 function advantage(own: Row, peer: Row): string {
-  const ratio = peer.ratio!.median
+  const { median: ratio, low, high } = peer.ratio!
   const isAhead = own.value.median > peer.value.median === (own.unit === 'per second')
-  return isAhead === ratio > 1 ? ratio.toFixed(2) : 'level'
+  const range = isUnsteady(peer) ? `; ${low.toFixed(2)} to ${high.toFixed(2)}` : ''
+  return (isAhead === ratio > 1 ? ratio.toFixed(2) : 'level') + range
 }
 
 function besidePeers(groups: readonly Row[][]): string {

@@ -36,6 +36,9 @@ export const NOISE = 0.2
 const HEARD = 0.95
 export const NO_ANSWER = `no answer within ${OUTAGE_LIMIT_MS / 1000} s`
 
+/** Whether the rounds' ratios differ by more than a fifth. */
+export const isUnsteady = ({ ratio }: Row): boolean => ratio !== undefined && ratio.high > 1.2 * ratio.low
+
 const isUnanswered = ({ outage }: Sample): boolean => outage?.firstMs === null
 
 /** Whether the median is no measured time, because too many outages did not end. */
@@ -90,6 +93,7 @@ export function describe(rows: readonly Row[]): string {
     const compared = ratio && `  × ${ratio.median.toFixed(2)} (${ratio.low.toFixed(2)} to ${ratio.high.toFixed(2)})`
     const result = hasNoMedian(row) ? NO_ANSWER : `${figure(value.median, unit)} ${unit}  ${spread}${compared ?? ''}`
     const details = [
+      ...(isUnsteady(row) ? ['unsteady: the ratios differ by more than a fifth; longer rounds may help'] : []),
       ...describeQueues(row),
       ...describeRetention(row),
       ...describeLoad(row),

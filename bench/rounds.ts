@@ -14,8 +14,6 @@ export type RoundOptions = {
   /** The length of each round of load. */
   seconds: number
   warmUpSeconds: number
-  /** The number of calls in flight during the warm-up, if it is not that of the work. */
-  warmUpInFlight?: number
 }
 
 /** For works other than load and failover, the system is a cluster of Compasso. */
@@ -70,7 +68,7 @@ async function startMeter(work: Work, system: System, bytes: number, options: Ro
     return { measure, stop: async () => {} }
   }
   const { measure, stop } = await startLoad(work, system, bytes)
-  await measure(options.warmUpSeconds, options.warmUpInFlight)
+  await measure(options.warmUpSeconds)
   return {
     async measure() {
       const load = await measure(options.seconds)

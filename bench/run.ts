@@ -54,10 +54,8 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
   const plainWorks = options.works.filter((key) => !usesQueues(key) && !forgets(key) && !isLone(key))
   const measureAll = async (setting: Setting, clusters: readonly Cluster[]): Promise<void> => {
     for (const key of plainWorks) {
-      // A work with its own length is measured only once.
-      if (ownBytesOf(key) !== undefined && setting.bytes !== options.bytes[0]) continue
-      const bytes = ownBytesOf(key) ?? setting.bytes
-      await attempt(key, () => measureOne(key, { ...setting, bytes }, [...clusters, ...peers], options, say))
+      const own = settingFor(key, setting, options)
+      if (own !== null) await attempt(key, () => measureOne(key, own, [...clusters, ...peers], options, say))
     }
   }
   for (const servers of plainWorks.length > 0 ? options.servers : []) {
@@ -81,8 +79,10 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
     return rows
   }
   for (const setting of settingsOf(options)) {
-    for (const key of queueWorks.filter((one) => !BACKLOG_WORKS.includes(one)))
-      await attempt(key, () => measureQueueLoad(key, setting, bench).then(rowsIn))
+    for (const key of queueWorks.filter((one) => !BACKLOG_WORKS.includes(one))) {
+      const own = settingFor(key, setting, options)
+      if (own !== null) await attempt(key, () => measureQueueLoad(key, own, bench).then(rowsIn))
+    }
     if (queueWorks.some((key) => BACKLOG_WORKS.includes(key)))
       await attempt('backlog', () => measureBacklogWorks(setting, bench).then(rowsIn))
     if (options.works.some(forgets)) await attempt('retention', () => measureRetention(setting, bench).then(rowsIn))
@@ -94,6 +94,13 @@ const settingsOf = (options: Options): Setting[] =>
   options.servers.flatMap((servers) =>
     options.history.flatMap((history) => options.bytes.map((bytes) => ({ servers, history, bytes }))),
   )
+
+/** A work with its own length is measured only once. @returns null for the other lengths */
+function settingFor(key: string, setting: Setting, options: Options): Setting | null {
+  const bytes = ownBytesOf(key)
+  if (bytes === undefined) return setting
+  return setting.bytes === options.bytes[0] ? { ...setting, bytes } : null
+}
 
 async function measureLone(key: string, { rounds, bytes }: Options, say: Listener['say']): Promise<Row[]> {
   const work = WORKS[key] as LoneWork

@@ -20,6 +20,8 @@ export type LoadWork = {
   connections?: number
   /** The number of additional subscribers. With `relay`, the publisher is a subscriber too. */
   listeners?: number
+  /** That of the worker, and RabbitMQ's prefetch; 1,000 if left out. */
+  concurrency?: number
   /** The length of its messages, whatever `--bytes` says. */
   bytes?: number
   /** Whether it makes a queue, and so needs a cluster of its own. */
@@ -75,6 +77,22 @@ const long = (kib: number): LoadWork => ({
   operation: 'publish',
   inFlight: (16 * 1024) / kib,
   bytes: kib * 1024,
+})
+
+const longJobs = (kib: number): LoadWork => ({
+  ...long(kib),
+  title: `whole jobs of ${kib} KiB, 16 MiB in flight`,
+  operation: 'job',
+  queues: true,
+})
+
+const drain = (concurrency: number): LoadWork => ({
+  title: `a worker with a concurrency of ${concurrency} drains a backlog`,
+  operation: 'drain',
+  // No handler must wait for its call.
+  inFlight: 2 * concurrency,
+  concurrency,
+  queues: true,
 })
 
 const backlog = (figure: BacklogWork['figure'], what: string, unit: Unit, base = 'no queue'): BacklogWork => ({
@@ -148,14 +166,31 @@ export const WORKS: Readonly<Record<string, Work>> = {
   // These come last on their cluster, because they leave gigabytes that `catch-up` would have to copy.
   'publish-16k': long(16),
   'publish-64k': long(64),
-  jobs: { title: 'whole jobs, 1,000 in flight', operation: 'job', inFlight: 1000, queues: true },
+  jobs: { title: 'whole jobs with add and work, 1,000 in flight', operation: 'job', inFlight: 1000, queues: true },
+  'jobs-many': {
+    title: 'whole jobs with addMany, 1,000 in flight',
+    operation: 'jobMany',
+    inFlight: 1000,
+    queues: true,
+  },
+  'drain-1': drain(1),
+  'drain-8': drain(8),
   'jobs-1': {
-    title: 'from enqueue to a waiting worker, p50',
+    title: 'from add to a waiting handler, p50',
     operation: 'handOver',
     inFlight: 1,
+    concurrency: 1,
     queues: true,
-    base: 'publish-1',
   },
+  'jobs-result': { title: '100 callers that await their results', operation: 'result', inFlight: 100, queues: true },
+  'jobs-python': {
+    title: 'whole jobs in Python, 1,000 in flight',
+    operation: 'jobPython',
+    inFlight: 1000,
+    queues: true,
+  },
+  'jobs-16k': longJobs(16),
+  'jobs-64k': longJobs(64),
   'publish-queue': {
     title: 'durable publish with a queue on its channel',
     operation: 'publishQueued',
@@ -193,6 +228,9 @@ export const ownBytesOf = (key: string): number | undefined => (WORKS[key] as Pa
 
 /** The works that `--work failover` stands for. */
 export const FAILOVER_WORKS = Object.keys(WORKS).filter((key) => 'fault' in WORKS[key]!)
+
+/** The works that `--work all-jobs` stands for. */
+export const JOB_WORKS = Object.keys(WORKS).filter((key) => /^(jobs|drain)/.test(key))
 
 /** The works that `--work backlog` stands for. */
 export const BACKLOG_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('backlog-'))

@@ -1,28 +1,57 @@
 /** The operations on Compasso's queues. Senders and workers have connections of their own. */
+import type { Client } from '../../src/client/client.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
-import type { Connection } from '../driver.ts'
-import { followJobs, type JobPayload, Outputs } from '../queues/jobs.ts'
+import { inBatches } from '../batching.ts'
+import type { Connection, Operation } from '../driver.ts'
+import { drainJobs } from '../queues/drain.ts'
+import { followJobs, type JobPayload, Outputs, payloadsOf } from '../queues/jobs.ts'
 
 export type Call = (service: string, data: Data) => Promise<Data>
 
 type Job = { n: number; payload: JobPayload }
 type Lease = { lease: number | null; jobs: Job[] }
 
-/** The most jobs in a lease, as in the peers' prefetch. */
+const QUEUE = 'jobs'
+/** The most jobs in a lease. */
 const BATCH = 1000
 const WAIT_MS = 5000
 
 /** @param join opens a connection */
-export async function connectJobs(join: () => Call, bytes: number): Promise<Connection> {
-  const call = join()
-  await call('queue.set', { queue: 'jobs' })
-  const { operations, taken, finished } = followJobs(bytes, (payload) => call('enqueue', { channel: 'jobs', payload }))
-  work(join(), 'jobs', async (jobs, finish) => {
-    for (const { payload } of jobs) taken(payload.id)
-    await finish()
-    for (const { payload } of jobs) finished(payload.id)
+export async function connectJobs(
+  join: () => Client,
+  bytes: number,
+  operation: Operation,
+  concurrency: number,
+): Promise<Connection> {
+  const sender = join()
+  await sender.call('queue.set', { queue: QUEUE })
+  const add = adderOf(sender, operation === 'jobMany')
+  const work = (handler: (payload: JobPayload) => unknown): void =>
+    void join().work<JobPayload>(QUEUE, { concurrency }, ({ payload }) => handler(payload))
+  if (operation === 'drain') {
+    const { connection, handle } = drainJobs(bytes, add)
+    work(handle)
+    return connection
+  }
+  if (operation === 'result') {
+    const payloadOf = payloadsOf(bytes)
+    work(({ id }) => id)
+    return { result: async (i) => sender.result(QUEUE, (await add(payloadOf(i))).n) }
+  }
+  const { operations, taken, finished } = followJobs(bytes, add)
+  work(({ id }) => {
+    taken(id)
+    finished(id)
   })
   return operations
+}
+
+function adderOf(client: Client, isMany: boolean): (payload: JobPayload) => Promise<{ n: number }> {
+  // The library of an older version has no handles.
+  if (!Object.hasOwn(client, 'queue')) return (payload) => client.call('enqueue', { channel: QUEUE, payload })
+  const queue = client.queue<JobPayload>(QUEUE)
+  if (!isMany) return (payload) => queue.add(payload)
+  return inBatches((payloads: JobPayload[]) => queue.addMany(payloads.map((payload) => ({ payload }))))
 }
 
 /** The first step sends each job on as a follow-up. A job is over when the second step has finished that. */

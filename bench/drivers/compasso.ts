@@ -8,7 +8,8 @@ import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { connectSocket } from '../../src/platform/net/libzmq/sockets.ts'
 import { encode } from '../../src/protocol/msgpack/codec.ts'
 import { makeKey } from '../../test/support/limited.ts'
-import { HeardBack, type OpenDriver } from '../driver.ts'
+import { HeardBack, isWorked, type OpenDriver } from '../driver.ts'
+import { connectPython } from '../queues/python.ts'
 import { textsOf } from '../texts.ts'
 import { type Call, connectJobs, connectPipeline } from './compasso-jobs.ts'
 import { publisherOn } from './plain.ts'
@@ -77,8 +78,9 @@ export const open: OpenDriver<CompassoTarget> = async (target, bytes) => {
   const callOf = (): Call => connect({ broker, key }).call as Call
 
   return {
-    async connect(operation) {
-      if (operation === 'job' || operation === 'handOver') return connectJobs(callOf, bytes)
+    async connect(operation, concurrency) {
+      if (isWorked(operation)) return connectJobs(() => connect({ broker, key }), bytes, operation, concurrency)
+      if (operation === 'jobPython') return connectPython('compasso', broker, bytes, concurrency, root)
       if (operation === 'pipeline') return connectPipeline(callOf, bytes)
       if (operation === 'publishQueued') await (first.call as Call)('queue.set', { queue: channel, from: 'last' })
       if (operation === 'publishPlain') {

@@ -1,7 +1,7 @@
 /** The driver for NATS: JetStream for stored messages, core NATS for requests and for messages that are not stored. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { AckPolicy, connect, StorageType } from 'nats'
-import { HeardBack } from '../../dist/bench/driver.js'
+import { HeardBack, isWorked } from '../../dist/bench/driver.js'
 import { answer, sumsThrough } from '../../dist/bench/peers/sum.js'
 import { followJobs } from '../../dist/bench/queues/jobs.js'
 import { textsOf } from '../../dist/bench/texts.js'
@@ -24,7 +24,7 @@ export async function open({ server }, bytes) {
   await makeStream(await join(), 'bench', KEPT)
   return {
     async connect(operation) {
-      if (operation === 'job' || operation === 'handOver') return connectJobs(join, bytes)
+      if (isWorked(operation)) return connectJobs(join, bytes)
       const connection = await join()
       const stream = connection.jetstream({ timeout: PATIENCE_MS })
       const back = new HeardBack()

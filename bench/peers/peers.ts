@@ -29,6 +29,7 @@ const DURABLE = ['publish', 'publish-1', 'publish-200', 'publish-16k', 'publish-
 const PUBLISHING = [...DURABLE, 'relay-3']
 const CONNECTIONS = ['clients-200', 'clients-2000']
 const JOBS = ['jobs', 'jobs-1']
+const MORE_JOBS = ['jobs-many', 'drain-1', 'drain-8', 'jobs-16k', 'jobs-64k', 'jobs-result', 'jobs-python']
 const FAILOVER = ['kill', 'pause']
 const THREE = [0, 1, 2]
 const RABBITMQ = '/usr/lib/rabbitmq/bin/rabbitmq-server'
@@ -37,7 +38,7 @@ const PEERS: readonly Peer[] = [
   {
     name: 'RabbitMQ',
     findVersion: () => versionOfLink(RABBITMQ),
-    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...JOBS, ...FAILOVER],
+    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...JOBS, ...MORE_JOBS, ...FAILOVER],
     start: startRabbitmq,
   },
   {

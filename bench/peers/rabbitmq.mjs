@@ -1,14 +1,15 @@
 /** The driver for RabbitMQ: a quorum queue with publisher confirms, and remote calls with direct replies. */
 import amqp from 'amqplib'
-import { HeardBack } from '../../dist/bench/driver.js'
+import { HeardBack, isWorked } from '../../dist/bench/driver.js'
 import { answer, sumsThrough } from '../../dist/bench/peers/sum.js'
-import { followJobs } from '../../dist/bench/queues/jobs.js'
+import { drainJobs } from '../../dist/bench/queues/drain.js'
+import { followJobs, payloadsOf } from '../../dist/bench/queues/jobs.js'
+import { connectPython } from '../../dist/bench/queues/python.js'
 import { textsOf } from '../../dist/bench/texts.js'
 
 const KEPT = 'kept'
 const RELAYED = 'relayed'
 const JOBS = `jobs-${process.pid}`
-const PREFETCH = 1000
 const REPLIES = 'amq.rabbitmq.reply-to'
 const QUORUM = { durable: true, arguments: { 'x-queue-type': 'quorum' } }
 /** amqplib leaves Nagle's algorithm on, which delays small messages. Its changelog names this option. */
@@ -20,8 +21,9 @@ export async function open({ urls }, bytes) {
   const textOf = textsOf(bytes)
   await declare(url)
   return {
-    async connect(operation) {
-      if (operation === 'job' || operation === 'handOver') return connectJobs(url, bytes)
+    async connect(operation, prefetch) {
+      if (isWorked(operation)) return connectJobs(url, bytes, operation, prefetch)
+      if (operation === 'jobPython') return connectPython('rabbitmq', url, bytes, prefetch)
       const connection = await amqp.connect(url, SOCKET)
       const confirmed = await connection.createConfirmChannel()
       const plain = await connection.createChannel()
@@ -71,7 +73,9 @@ export async function open({ urls }, bytes) {
     },
     async clear() {
       const connection = await amqp.connect(url)
-      await (await connection.createChannel()).purgeQueue(KEPT)
+      const channel = await connection.createChannel()
+      await channel.purgeQueue(KEPT)
+      await channel.deleteQueue(JOBS)
       await connection.close()
     },
     async serve() {
@@ -88,35 +92,68 @@ export async function open({ urls }, bytes) {
 }
 
 /** RabbitMQ does not confirm an ack, so a job counts as finished when its ack is sent. */
-async function connectJobs(url, bytes) {
+async function connectJobs(url, bytes, operation, prefetch) {
   const sender = await (await amqp.connect(url, SOCKET)).createConfirmChannel()
   await sender.assertQueue(JOBS, QUORUM)
-  const enqueue = (payload) => publish(sender, '', JOBS, JSON.stringify(payload))
-  const { operations, taken, finished } = followJobs(bytes, enqueue)
+  const add = (payload, properties) => publish(sender, '', JOBS, JSON.stringify(payload), properties)
   const worker = await (await amqp.connect(url, SOCKET)).createChannel()
-  await worker.prefetch(PREFETCH)
-  let ids = []
-  let last = null
-  // One ack covers all jobs of a turn of the event loop.
-  const acknowledge = () => {
-    worker.ack(last, true)
-    for (const id of ids) finished(id)
-    ids = []
+  await worker.prefetch(prefetch)
+  if (operation === 'result') return connectResults(sender, worker, add, payloadsOf(bytes))
+  if (operation === 'drain') {
+    const { connection, handle } = drainJobs(bytes, add)
+    await work(worker, handle)
+    return connection
   }
-  await worker.consume(JOBS, (message) => {
-    const { id } = JSON.parse(message.content.toString())
-    taken(id)
-    last = message
-    if (ids.push(id) === 1) setImmediate(acknowledge)
-  })
+  const { operations, taken, finished } = followJobs(bytes, add)
+  await work(worker, ({ id }) => taken(id), finished)
   return operations
 }
 
+/** A result is a direct reply, which is not stored. */
+async function connectResults(sender, worker, add, payloadOf) {
+  const callers = new Map()
+  const take = ({ properties: { correlationId }, content }) => {
+    callers.get(correlationId)(JSON.parse(content.toString()))
+    callers.delete(correlationId)
+  }
+  await sender.consume(REPLIES, take, { noAck: true })
+  await work(worker, ({ id }, { replyTo, correlationId }) => {
+    worker.sendToQueue(replyTo, Buffer.from(JSON.stringify(id)), { correlationId })
+  })
+  return {
+    result(i) {
+      const correlationId = String(i)
+      const answered = new Promise((resolve) => callers.set(correlationId, resolve))
+      return Promise.all([add(payloadOf(i), { replyTo: REPLIES, correlationId }), answered])
+    },
+  }
+}
+
+/** Handlers end in the order in which they begin, so one ack covers all jobs of a turn of the event loop. */
+function work(channel, handler, onAcked = () => {}) {
+  let ids = []
+  let last = null
+  const acknowledge = () => {
+    channel.ack(last, true)
+    for (const id of ids) onAcked(id)
+    ids = []
+  }
+  return channel.consume(JOBS, async (message) => {
+    // The queue was deleted.
+    if (message === null) return
+    const payload = JSON.parse(message.content.toString())
+    const running = handler(payload, message.properties)
+    if (running !== undefined) await running
+    last = message
+    if (ids.push(payload.id) === 1) setImmediate(acknowledge)
+  })
+}
+
 /** Resolves when the message is confirmed. */
-const publish = (channel, exchange, key, text) =>
+const publish = (channel, exchange, key, text, properties) =>
   new Promise((resolve, reject) => {
     const done = (error) => (error ? reject(error) : resolve())
-    channel.publish(exchange, key, Buffer.from(text), { persistent: true }, done)
+    channel.publish(exchange, key, Buffer.from(text), { persistent: true, ...properties }, done)
   })
 
 /** Creates the queues and exchanges if they are missing. Publications go to the quorum queue and to subscribers. */

@@ -1,4 +1,5 @@
 /** Follows each job from its sender to its worker, in the same way on all systems. Both are in one process. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type Connection, Took } from '../driver.ts'
 import { textsOf } from '../texts.ts'
 
@@ -7,24 +8,31 @@ export type JobPayload = { id: number; kind: string; text: string }
 /** What a worker reports. A job that is delivered again counts only once. */
 export type Progress = {
   taken(id: number): void
-  /** To be called when the system has confirmed the end of the job, if it ever does. */
+  /** To be called when the system has confirmed the end of the job; if its library does not say so, at its end. */
   finished(id: number): void
 }
 
 /** The bytes of a payload's JSON beside its text. */
 const FRAME_BYTES = 40
 const LEAST_TEXT_BYTES = 10
+/** After a job of `handOver`, the worker has this long to report it and to wait again, ms. */
+const REST_MS = 5
+
+/** @param bytes the approximate length of a payload as JSON */
+export function payloadsOf(bytes: number): (id: number) => JobPayload {
+  const textOf = textsOf(Math.max(LEAST_TEXT_BYTES, bytes - FRAME_BYTES))
+  return (id) => ({ id, kind: 'mail', text: textOf(id) })
+}
 
 /**
- * @param bytes the approximate length of a payload as JSON
  * @param enqueue resolves when the system has confirmed the job
  * @returns the operations for the sender, and the functions for the worker
  */
 export function followJobs(
   bytes: number,
   enqueue: (payload: JobPayload) => Promise<unknown>,
-): Progress & { operations: Required<Pick<Connection, 'job' | 'handOver'>> } {
-  const textOf = textsOf(Math.max(LEAST_TEXT_BYTES, bytes - FRAME_BYTES))
+): Progress & { operations: Required<Pick<Connection, 'job' | 'jobMany' | 'handOver'>> } {
+  const payloadOf = payloadsOf(bytes)
   const open = new Map<number, { takenAt: number | null; finish(): void }>()
   let next = 0
   /** @returns when the job was taken */
@@ -36,7 +44,7 @@ export function followJobs(
     })
     open.set(id, state)
     try {
-      await enqueue({ id, kind: 'mail', text: textOf(id) })
+      await enqueue(payloadOf(id))
       await finished
       return state.takenAt!
     } finally {
@@ -46,9 +54,12 @@ export function followJobs(
   return {
     operations: {
       job,
+      jobMany: job,
       async handOver() {
         const begun = performance.now()
-        return new Took((await job()) - begun)
+        const took = new Took((await job()) - begun)
+        await sleep(REST_MS)
+        return took
       },
     },
     taken(id) {

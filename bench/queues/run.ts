@@ -16,11 +16,8 @@ import { backlogOf, measureBacklog } from './backlog.ts'
 export type Bench = { versions: readonly Version[]; peers: readonly System[]; options: Options; say: Say }
 export type Measured = { rows: Row[]; filesAreEqual: boolean }
 
-/**
- * V8 needs about 6 s of full load to compile what a job runs through, and would compile little with one call in flight.
- * All systems get the same warm-up.
- */
-const WARM_UP = { inFlight: 1000, timesTheUsual: 3 }
+/** V8 needs at least 6 s to compile what a job runs through. All systems get this multiple of the usual warm-up. */
+const WARM_UP = 3
 
 export const hasQueues = ({ root }: Version): boolean => existsSync(join(root, 'src/services/queues'))
 
@@ -42,8 +39,7 @@ export async function measureQueueLoad(key: string, setting: Setting, bench: Ben
       ...plain.clusters.map((system) => ({ system, work: WORKS[work.base!]! })),
       ...systems.map((system) => ({ system, work })),
     ]
-    const warmUpSeconds = options.warmUpSeconds * WARM_UP.timesTheUsual
-    const rounds = { ...options, warmUpSeconds, warmUpInFlight: WARM_UP.inFlight }
+    const rounds = { ...options, warmUpSeconds: options.warmUpSeconds * WARM_UP }
     const samples = await measureWork(turns, setting.bytes, rounds, ({ name }, round, sample) =>
       say(`${key}, ${name}, round ${round} of ${options.rounds}: ${describeSample(sample, unitOf(work))}`),
     )
