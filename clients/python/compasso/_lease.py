@@ -79,6 +79,8 @@ class Lease:
         left = (self._deadline - taken["timestamp"]) / 1000
         self._time_limit = Timer() if left == math.inf else self._loop.after(left, self._time_out)
         is_shared = left < math.inf and len(self._jobs) > 1
+        self.may_wait_seconds = left * BEGIN_WITHIN if left < math.inf else math.inf
+        """If its first job has not begun by then, too little of the time limit is left for it."""
         self._trimming = self._loop.after(left * BEGIN_WITHIN, self._trim) if is_shared else Timer()
 
     def run(
@@ -109,6 +111,15 @@ class Lease:
                 yield from report(error, job)
                 if self._is_serial:
                     return
+
+    @property
+    def is_followable(self) -> bool:
+        """Whether a take may follow at once, because the last outcomes have been sent and should be accepted.
+
+        A serial queue has no jobs for it before they are applied. After the time limit, it might end this lease.
+        """
+        is_sent = self._settling.is_set and self._finish is not None and self._is_sending and not self._unsent
+        return is_sent and not (self._is_serial or self._signal.is_set() or self.refusals)
 
     def settle(self) -> None:
         """Sends the outcomes so far, and gives back the other jobs. Only the first call counts."""
@@ -171,6 +182,7 @@ class Lease:
             self._loop.soon(self._end)
 
     def _follow(self, plan: Finishing, reply: Data | CallError | None) -> None:
+        self._finish = None
         try:
             fields = plan.send(reply if isinstance(reply, CallError) else None)
             self._finish = Call(self._brokers, "queue.finish", {**self._names, **fields}, insists=True)

@@ -2,6 +2,9 @@
 
 An idle worker has one take under way. Each take that brings jobs allows one more at a time.
 
+A lease has a place from its first handler until its finish is answered. The take for that place is sent early, directly
+behind the finish, so that both can share a commit. If its jobs come before the place is free, they wait for it.
+
 A suspect is a job on its last attempt whose previous lease ran out. It may be what ends its workers, so it runs alone.
 The servers give none to a take that says `busy`, and answer `alone` when one is given or is next.
 """
@@ -20,6 +23,8 @@ from ._loop import Loop, Timer
 
 MOST_TAKES = 32
 OVERDUE_PAUSE_SECONDS = 0.1
+# With several places, other handlers may be running, and a crash of theirs would cost the waiting jobs an attempt.
+SHARED_WAIT_SECONDS = 0.1
 SUSPECT_PAUSE_SECONDS = 1
 # A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue.
 SUSPECT_WAIT_SECONDS = 60
@@ -53,6 +58,10 @@ class Taker:
         self._on_drained = on_drained
         self._suspects = _suspects.setdefault(brokers.loop, set())
         self._takes: set[Call] = set()
+        self._followed: dict[Lease, None] = {}
+        """The leases whose finish is under way, oldest first. Each allows an early take."""
+        self._waiting: dict[Lease, Timer] = {}
+        """The leases that have no place yet, oldest first."""
         self._width = 1
         self._pace = Pace()
         self._timer = Timer()
@@ -68,7 +77,7 @@ class Taker:
             if not (self._takes or self.leases):
                 self._on_drained()
             return
-        while len(self._takes) < min(self._width, self._concurrency - len(self.leases)):
+        while len(self._takes) < min(self._width, self._concurrency - len(self.leases) + len(self._followed)):
             if not self._suspects.isdisjoint(self.leases):
                 return
             is_busy = bool(self.leases or self._takes or self._suspects)
@@ -79,14 +88,30 @@ class Taker:
                 return
             self._take(is_busy)
 
+    def follow(self, lease: Lease) -> None:
+        """Asks for the jobs that will have the place of a lease whose finish has just been sent."""
+        self._followed[lease] = None
+        self.go_on()
+
+    def unfollow(self, lease: Lease) -> None:
+        """The lease keeps its place for longer, so no jobs wait for that."""
+        self._followed.pop(lease, None)
+        self._fill_places()
+
     def free(self, lease: Lease) -> None:
         self.leases.discard(lease)
         self._suspects.discard(lease)
+        self._followed.pop(lease, None)
+        self._waiting.pop(lease, Timer()).cancel()
+        self._fill_places()
         self.go_on()
 
     def stop(self, seconds: float) -> None:
-        """Waits so long for the takes that are under way, and gives their jobs back."""
+        """Waits so long for the takes that are under way, and gives their jobs back, and those that wait."""
         self._last_seconds = seconds
+        for lease in list(self._waiting):
+            lease.limit(seconds)
+            self._give_back(lease)
         for take in self._takes:
             take.hurry()
             take.limit(seconds)
@@ -102,7 +127,14 @@ class Taker:
         if self._knows_busy and not says_busy:
             self._width = 1
         fields = {**self._fields, "busy": encode(True)} if says_busy else self._fields
-        take = Call(self._brokers, "queue.take", fields, insists=True, is_held=self._is_overdue)
+        is_early = len(self.leases) + len(self._takes) >= self._concurrency
+        ahead = next(reversed(self._followed)) if is_early else None
+
+        def is_held() -> bool:
+            # After an outage, an early take that overtook its finish might end that lease.
+            return ahead in self._followed or self._is_overdue()
+
+        take = Call(self._brokers, "queue.take", fields, insists=True, is_held=is_held)
         self._takes.add(take)
         take.start(partial(self._hear, take, says_busy, time.monotonic()))
 
@@ -153,7 +185,28 @@ class Taker:
             # A late loop would leave replies unread while their leases run out.
             is_narrow = taken.get("serial") or self._brokers.loop.is_late
             self._width = 1 if is_narrow else min(self._width + 1, MOST_TAKES)
+            self._waiting[lease] = Timer()
+            self._fill_places()
+            seconds = min(lease.may_wait_seconds, SHARED_WAIT_SECONDS if self._concurrency > 1 else math.inf)
+            if lease in self._waiting and seconds < math.inf:
+                self._waiting[lease] = self._brokers.loop.after(seconds, self._end_waiting)
+
+    def _fill_places(self) -> None:
+        while self._waiting and len(self.leases) - len(self._waiting) < self._concurrency:
+            lease = next(iter(self._waiting))
+            self._waiting.pop(lease).cancel()
             self._on_lease(lease)
+        while len(self._waiting) > len(self._followed):
+            self._give_back(next(reversed(self._waiting)))
+
+    def _end_waiting(self) -> None:
+        """The finishes that are under way are slow. So no jobs wait for them, and they allow no further takes."""
+        self._followed.clear()
+        self._fill_places()
+
+    def _give_back(self, lease: Lease) -> None:
+        self._waiting.pop(lease).cancel()
+        lease.settle()
 
     def _end_isolation(self, lease: Lease) -> None:
         if lease in self._suspects:

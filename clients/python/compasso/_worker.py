@@ -55,7 +55,12 @@ class BaseWorker(Running):
         self._loop.soon(self._taker.go_on)
 
     def _run(self, lease: Lease) -> None:
-        self._start(lease.run(self._handler, self._report, self._stopping), lease.settle)
+        self._start(lease.run(self._handler, self._report, self._stopping), partial(self._finish, lease))
+
+    def _finish(self, lease: Lease) -> None:
+        lease.settle()
+        if lease.is_followable:
+            self._taker.follow(lease)
 
     def _report(self, error: BaseException, job: BaseJob) -> Plan[None]:
         _, failure = yield Invoke(partial(self._on_error, error), job)
@@ -70,6 +75,7 @@ class BaseWorker(Running):
         if lease.has_timed_out:
             self._runner.widen()
         if lease.refusals:
+            self._taker.unfollow(lease)
             self._start(report(), partial(self._taker.free, lease))
         else:
             self._taker.free(lease)

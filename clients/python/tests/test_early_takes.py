@@ -1,0 +1,120 @@
+"""A worker sends its next take behind a finish, and runs its jobs only when the finish is answered."""
+
+import threading
+import time
+from typing import Any
+
+from gate import Gate
+from support import LIMIT_SECONDS, Case
+
+from compasso import Client, Job, Worker
+
+
+class EarlyTakes(Case):
+    def setUp(self) -> None:
+        super().setUp()
+        self.gate = Gate()
+        self.addCleanup(self.gate.end)
+        self.begun: list[Any] = []
+        self.may_end = threading.Event()
+
+    def work(self, **options: Any) -> Worker:
+        def handle(job: Job) -> None:
+            self.begun.append(job.payload)
+            if job.payload == "slow":
+                self.may_end.wait()
+
+        client = Client(self.gate.url)
+        self.addCleanup(client.close, 0)
+        self.addCleanup(self.gate.unanswered.clear)
+        self.addCleanup(self.gate.held.clear)
+        self.addCleanup(self.may_end.set)
+        return client.work(self.name, handle, **options)
+
+    def states(self, numbers: list[int]) -> list[str]:
+        return [self.job(n)["state"] for n in numbers]
+
+    def until_given_back(self, n: int) -> None:
+        self.until(lambda: any(n in data.get("released", []) for data in self.gate.sent("queue.finish")))
+        self.until(lambda: self.job(n)["state"] == "waiting")
+        self.assertEqual(self.job(n)["attempt"], 0)
+
+    def test_the_next_job_is_taken_and_extended_but_waits_for_the_answer_to_the_finish(self) -> None:
+        numbers = self.fill(1, 2, 3, lease_ms=2000)
+        self.gate.unanswered.add("queue.finish")
+        self.work()
+        self.until(lambda: self.states(numbers) == ["done", "leased", "waiting"])
+        order = [one.service for one in self.gate.requests if one.service != "queue.extend"]
+        self.assertEqual(order[:3], ["queue.take", "queue.finish", "queue.take"])
+        first = self.gate.sent("queue.finish")[0]["lease"]
+        self.until(lambda: sum(data["lease"] != first for data in self.gate.sent("queue.extend")) > 3)
+        self.assertEqual([self.begun, len(self.gate.sent("queue.take"))], [[1], 2])
+        self.gate.unanswered.clear()
+        self.result(numbers[2])
+        self.assertEqual([self.begun, self.job(numbers[1])["attempt"]], [[1, 2, 3], 1])
+
+    def test_a_stop_gives_a_waiting_job_back(self) -> None:
+        numbers = self.fill(1, 2, lease_ms=2000)
+        self.gate.unanswered.add("queue.finish")
+        worker = self.work()
+        self.until(lambda: len({data["lease"] for data in self.gate.sent("queue.extend")}) == 2)
+        threading.Thread(target=worker.stop).start()
+        self.until_given_back(numbers[1])
+        self.gate.unanswered.clear()
+        worker.wait()
+        self.assertEqual(self.begun, [1])
+
+    def test_a_waiting_job_does_not_use_up_its_time_limit(self) -> None:
+        numbers = self.fill(1, 2, timeout_ms=10_000)
+        self.gate.unanswered.add("queue.finish")
+        self.work()
+        self.until_given_back(numbers[1])
+        self.gate.unanswered.clear()
+        self.result(numbers[1])
+        self.assertEqual([self.begun, self.job(numbers[1])["attempt"]], [[1, 2], 1])
+
+    def test_no_job_keeps_waiting_beside_a_running_handler(self) -> None:
+        numbers = self.fill("slow", 2, 3)
+        self.gate.held.add("queue.finish")
+        self.work(concurrency=2)
+        self.until(lambda: any("released" in data for data in self.gate.sent("queue.finish")))
+        time.sleep(0.3)
+        self.assertEqual([self.gate.sent("queue.finish")[1]["released"], len(self.begun)], [numbers[2:], 2])
+        self.assertEqual(len(self.gate.sent("queue.take")), 3)
+        self.gate.held.clear()
+        self.result(numbers[2])
+
+    def test_no_job_waits_for_the_report_of_a_refused_finish(self) -> None:
+        numbers = self.fill(1, 2)
+        self.gate.held.add("queue.finish")
+        self.work(on_error=lambda *_: self.may_end.wait(LIMIT_SECONDS))
+        self.until(lambda: self.states(numbers) == ["leased", "leased"])
+        self.client.call("queue.drop", {"queue": self.name, "jobs": numbers[:1]})
+        self.gate.held.clear()
+        self.until_given_back(numbers[1])
+        self.may_end.set()
+        self.result(numbers[1])
+
+    def test_the_worker_of_a_serial_queue_takes_after_the_answer(self) -> None:
+        numbers = self.fill(1, 2, serial=True)
+        self.gate.unanswered.add("queue.finish")
+        self.work()
+        self.result(numbers[0])
+        time.sleep(0.3)
+        self.assertEqual(len(self.gate.sent("queue.take")), 1)
+
+    def test_an_early_take_leaves_a_suspect_until_the_worker_is_idle(self) -> None:
+        [suspect] = self.fill("suspect", lease_ms=1000, attempts=2, backoff_ms=0)
+        self.client.call("queue.take", {"queue": self.name})
+        self.client.queue(self.name).add("slow", priority=1)
+        self.fill(lease_ms=30_000)
+        self.gate.unanswered.add("queue.finish")
+        self.work()
+        self.until(lambda: self.begun and self.job(suspect)["state"] == "waiting")
+        self.may_end.set()
+        self.until(lambda: len(self.gate.sent("queue.take")) > 1)
+        self.assertIs(self.gate.sent("queue.take")[1].get("busy"), True)
+        self.assertEqual(self.job(suspect)["state"], "waiting")
+        self.gate.unanswered.clear()
+        self.result(suspect)
+        self.assertEqual(self.begun, ["slow", "suspect"])
