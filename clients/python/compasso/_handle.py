@@ -59,7 +59,7 @@ class BaseQueue(Generic[Payload, Result]):
         encoded = [_encode_job(job, index) for index, job in enumerate(jobs)]
         added: list[Added] = []
         try:
-            for part in _parts_of(encoded):
+            for part in parts_of(encoded):
                 yield from self._add_part(part, lambda n, existed: added.append(make(n, existed)))
         except CallError as error:
             if not added:
@@ -101,7 +101,7 @@ def _encode_job(job: NewJob[Any], index: int) -> bytes:
     return encode(job._fields, f"the job at index {index}")
 
 
-def _parts_of(jobs: list[bytes]) -> Iterator[list[bytes]]:
+def parts_of(jobs: list[bytes]) -> Iterator[list[bytes]]:
     part: list[bytes] = []
     size = 0
     for job in jobs:

@@ -3,13 +3,13 @@
 import asyncio
 import signal
 import threading
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import timedelta
 from typing import Any
 
 from support import KEY, LIMIT_MS, LIMIT_SECONDS, Case, worker_key
+from support_aio import cancel, until
 
 from compasso import aio
 from compasso.aio import CallError, Data, Job, JobError, NewJob, Queue
@@ -27,19 +27,6 @@ def in_event_loop(test: Callable[[Any, aio.Client], Any]) -> Callable[[Any], Non
         case.assertEqual(complaints, [])
 
     return lambda case: asyncio.run(run(case))
-
-
-async def until(condition: Callable[[], object]) -> None:
-    limit = time.monotonic() + LIMIT_SECONDS
-    while not condition():
-        assert time.monotonic() < limit
-        await asyncio.sleep(0.02)
-
-
-async def cancel(*tasks: "asyncio.Future[Any]") -> None:
-    for task in tasks:
-        task.cancel()
-    await asyncio.wait(tasks)
 
 
 class Hanging:

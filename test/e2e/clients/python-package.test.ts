@@ -15,7 +15,10 @@ import { crossLanguages } from './python-workflow.ts'
 test('the Python package passes its tests', { skip: packageIsMissing(), concurrency: 2 }, async (t) => {
   const cluster = await startCluster({ servers: 1, env: { ACCESS: 'keys' } })
   t.after(() => cluster.stop())
-  await cluster.ready
+  // This one stays at the first level of rules.
+  const held = await startCluster({ servers: 1, env: { HOLD_RULES: '1' } })
+  t.after(() => held.stop())
+  await Promise.all([cluster.ready, held.ready])
   const folder = temporaryFolder(t)
   const keys = async (...words: string[]): Promise<void> => {
     const env = { ACCESS: 'keys', DATA_DIR: cluster.dataDir, PORT_OFFSET: String(cluster.portOffset) }
@@ -32,7 +35,8 @@ test('the Python package passes its tests', { skip: packageIsMissing(), concurre
   const cwd = join(CHECKOUT, 'clients/python/tests')
   const run = (file: string) =>
     t.test(file, async (t) => {
-      const options = { cwd, env: { ...PYTHON_ENV, ...files }, timeout: 300_000 }
+      const env = { ...PYTHON_ENV, ...files, HELD_BROKER: held.config.brokerUrls[0] }
+      const options = { cwd, env, timeout: 300_000 }
       const { child, output } = watch(spawn(PYTHON, ['-m', 'unittest', '--verbose', file], options))
       const [code] = await once(child, 'close')
       assert.equal(code, 0, output())

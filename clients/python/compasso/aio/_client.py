@@ -6,12 +6,13 @@ from datetime import timedelta
 from typing import Any, Literal
 
 from .._base_client import BaseClient
-from .._calls import DEADLINE_MS, Call
+from .._calls import DEADLINE_MS, Brokers, Call
 from .._codec import Data, encode_fields
 from .._errors import CallError
 from .._generics import Payload, Result
 from .._plans import Ask
 from .._result import result_of
+from ._gathering import Gathering
 from ._job import Job
 from ._plans import follow, perform
 from ._queue import Queue
@@ -22,6 +23,13 @@ from ._workers import Serving, Worker
 
 class Client(BaseClient):
     """Like `compasso.Client`, whose methods have the details. Any number of tasks may use it at once."""
+
+    @property
+    def _gathering(self) -> Gathering:
+        """The child of a fork has other brokers, and so none of its parent's adds."""
+        brokers = self._brokers
+        gatherings: dict[Brokers, Gathering] = vars(self).setdefault("_gatherings", {})
+        return gatherings.get(brokers) or gatherings.setdefault(brokers, Gathering(brokers))
 
     def queue(self, name: str) -> Queue[Payload, Result]:
         """Returns the handle of a queue, which an annotation types."""
@@ -101,8 +109,11 @@ class Client(BaseClient):
         await follow(self._wait())
 
     async def close(self, grace_ms: float | None = 5000) -> None:
-        """Stops the workers, within `grace_ms`. Then it ends all calls and subscriptions."""
-        await follow(self._close(grace_ms))
+        """Stops the workers and lets the adds that have begun end, within `grace_ms`; adds get at least two seconds.
+
+        Then it ends all calls and subscriptions.
+        """
+        await follow(self._close(grace_ms, self._gathering.drain(grace_ms)))
 
     async def __aenter__(self) -> "Client":
         return self

@@ -7,9 +7,10 @@ from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic
 
+from .._codec import encode_fields
 from .._generics import Payload, Result
 from .._handle import BaseQueue, NewJob
-from .._options import JobOptions, ScheduleOptions, Settings
+from .._options import JobOptions, ScheduleOptions, Settings, job_fields
 from ._job import Job
 from ._plans import follow
 from ._workers import Worker
@@ -32,8 +33,13 @@ class Queue(BaseQueue[Payload, Result]):
         await follow(self._set(settings))
 
     async def add(self, payload: Payload, **options: "Unpack[JobOptions]") -> "AddedJob[Result]":
-        """Adds a job. If its `dedupe` is in use, it adds nothing, and returns the job that has it."""
-        return await follow(self._add(NewJob(payload, **options), partial(AddedJob, self)))
+        """Adds a job. If its `dedupe` is in use, it adds nothing, and returns the job that has it.
+
+        The adds of one turn of the event loop share a request. Each still gets its own job or its own error.
+        """
+        fields = encode_fields(job_fields(payload, options))
+        n, existed = await self._client._gathering.turn(self.name).add(fields)
+        return AddedJob(self, n, existed)
 
     async def add_many(self, jobs: Iterable[NewJob[Payload]]) -> "list[AddedJob[Result]]":
         """Adds jobs in their order. A long or large list is sent in parts, and only each part is all or nothing."""

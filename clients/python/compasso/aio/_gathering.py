@@ -1,0 +1,190 @@
+"""Sends the adds of one turn of an event loop to one queue in one `enqueue`. Each gets its own job or its own error.
+
+A job is sent in a second request only if it is certain that the first has added nothing. A cluster below level 9
+refuses `jobs` with a retriable error, which gives no such certainty. So the level is asked for beforehand.
+"""
+
+import asyncio
+import time
+from functools import partial
+
+from .._calls import DEADLINE_MS, Brokers, Call
+from .._codec import Data, Fields, encode, join_list, join_map
+from .._errors import CallError
+from .._flag import Flag
+from .._handle import parts_of
+from .._level import has_full_jobs, known_full_jobs
+from ._plans import follow, post
+from ._runner import spawn
+
+# A client that closes gives its adds the grace, within these bounds. Those of a stopped event loop would never end.
+LEAST_GRACE_SECONDS = 2
+MOST_GRACE_SECONDS = 60
+# These errors are not retriable, but they do not say that nothing was added, or no other request would fare better.
+NO_REFUSALS = ("internal", "closed", "key_refused")
+
+
+class Add:
+    __slots__ = ("answer", "fields", "request")
+
+    def __init__(self, fields: Fields, answer: "asyncio.Future[tuple[int, bool] | CallError]") -> None:
+        self.fields = fields
+        self.answer = answer
+        self.request: Request | None = None
+
+    def end(self, answer: tuple[int, bool] | CallError) -> None:
+        if not self.answer.done():
+            self.answer.set_result(answer)
+
+
+class Request:
+    """An `enqueue`, which is repeated for as long as any of its adds waits."""
+
+    def __init__(self, call: Call, waiting: int) -> None:
+        self._call = call
+        self._waiting = waiting
+
+    def leave(self) -> None:
+        self._waiting -= 1
+        if self._waiting == 0:
+            self._call.abandon()
+
+
+class Turn:
+    """The adds of one turn to one queue, until all have ended. Only their event loop uses it."""
+
+    def __init__(self, brokers: Brokers, queue: str) -> None:
+        self.ended = Flag()
+        self._brokers = brokers
+        self._channel = encode(queue)
+        self._loop = asyncio.get_running_loop()
+        self._adds: list[Add] = []
+        self._open = 0
+
+    async def add(self, fields: Fields) -> tuple[int, bool]:
+        add = Add(fields, self._loop.create_future())
+        self._adds.append(add)
+        self._open += 1
+        try:
+            answer = await add.answer
+        except asyncio.CancelledError:
+            if add.request is not None:
+                add.request.leave()
+            raise
+        finally:
+            self._open -= 1
+            if self._open == 0 and not self._adds:
+                self.ended.set()
+        if isinstance(answer, CallError):
+            raise answer
+        return answer
+
+    def send(self) -> None:
+        adds, self._adds = self._adds, []
+        until = time.monotonic() + DEADLINE_MS / 1000
+        if self._open == 0:
+            self.ended.set()
+        elif len(adds) == 1 or known_full_jobs(self._brokers) is not None:
+            self._send_all(adds, until)
+        else:
+            spawn(self._ask_for_level()).add_done_callback(lambda _: self._send_all(adds, until))
+
+    async def _ask_for_level(self) -> None:
+        await follow(has_full_jobs(self._brokers))
+
+    def _send_all(self, adds: list[Add], until: float) -> None:
+        if len(adds) > 1 and known_full_jobs(self._brokers):
+            self._send_in_parts(adds, until)
+        else:
+            self._send_each(adds, until)
+
+    def _send_each(self, adds: list[Add], until: float) -> None:
+        for add in adds:
+            if not add.answer.done():
+                self._request([add], _alone(add), until)
+
+    def _send_in_parts(self, adds: list[Add], until: float) -> None:
+        adds = [add for add in adds if not add.answer.done()]
+        start = 0
+        for jobs in parts_of([join_map(add.fields) for add in adds]):
+            part = adds[start : start + len(jobs)]
+            start += len(jobs)
+            self._request(part, {"jobs": join_list(jobs)} if len(part) > 1 else _alone(part[0]), until)
+
+    def _request(self, adds: list[Add], fields: Fields, until: float) -> None:
+        try:
+            call = Call(self._brokers, "enqueue", {"channel": self._channel, **fields})
+            call.submit(partial(post, self._loop, self._hear, adds, call), until - time.monotonic())
+        except CallError as error:
+            _fail(adds, error)
+            return
+        request = Request(call, len(adds))
+        for add in adds:
+            add.request = request
+
+    def _hear(self, adds: list[Add], call: Call, reply: Data | CallError) -> None:
+        for add in adds:
+            add.request = None
+        if not isinstance(reply, CallError):
+            older = set(reply.get("existed", ()))
+            for index, n in enumerate(reply.get("ns") or [reply["n"]]):
+                adds[index].end((n, index in older))
+        elif len(adds) == 1 or reply.retriable or reply.code in NO_REFUSALS:
+            _fail(adds, reply)
+        elif call.was_repeated:
+            why = "the job was in a request that was repeated and then refused, but another copy may have added it"
+            _fail(adds, CallError("unavailable", f"{why}; the refusal: {reply}", True, "uncertain"))
+        elif reply.reason == "lines_too_large":
+            for half in (adds[: len(adds) // 2], adds[len(adds) // 2 :]):
+                self._send_in_parts(half, time.monotonic() + DEADLINE_MS / 1000)
+        else:
+            self._send_each(adds, time.monotonic() + DEADLINE_MS / 1000)
+
+
+def _alone(add: Add) -> Fields:
+    # Only the form for many jobs says which job has the name.
+    return {"jobs": join_list([join_map(add.fields)])} if "dedupe" in add.fields else add.fields
+
+
+def _fail(adds: list[Add], error: CallError) -> None:
+    for add in adds:
+        # A copy, because each task adds its own traceback.
+        add.end(CallError(error.code, error.description, error.retriable, error.reason))
+
+
+class Gathering:
+    """The adds of a client in one process. Several threads may use it, each with an event loop of its own."""
+
+    def __init__(self, brokers: Brokers) -> None:
+        self._brokers = brokers
+        self._current: dict[tuple[asyncio.AbstractEventLoop, str], Turn] = {}
+        self._open: set[Turn] = set()
+
+    def turn(self, queue: str) -> Turn:
+        key = asyncio.get_running_loop(), queue
+        if (turn := self._current.get(key)) is None:
+            turn = self._current[key] = Turn(self._brokers, queue)
+            self._open.add(turn)
+            turn.ended.listen(partial(self._open.discard, turn))
+            key[0].call_soon(lambda: self._current.pop(key).send())
+        return turn
+
+    def drain(self, grace_ms: float | None) -> Flag:
+        """The flag is set when the adds that have begun have ended, or when the grace is over."""
+        drained = Flag()
+        left = self._open.copy()
+
+        def note(turn: Turn) -> None:
+            left.discard(turn)
+            if not left:
+                drained.set()
+
+        if not left:
+            drained.set()
+        else:
+            grace = MOST_GRACE_SECONDS if grace_ms is None else grace_ms / 1000
+            seconds = min(max(LEAST_GRACE_SECONDS, grace), MOST_GRACE_SECONDS)
+            self._brokers.loop.soon(partial(self._brokers.loop.after, seconds, drained.set))
+        for turn in left.copy():
+            turn.ended.listen(partial(note, turn))
+        return drained
