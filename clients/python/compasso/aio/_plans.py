@@ -73,6 +73,9 @@ def _resolve(future: "asyncio.Future[Any]", value: object = None) -> None:
 async def _invoke(invoke: Invoke) -> tuple[Any, BaseException | None]:
     """The function gets a task of its own, so that cancelling it does not end the plan."""
     abort = invoke.abort
+    loop = asyncio.get_running_loop()
+    ended = loop.create_future()
+    wake = partial(_resolve, ended)
 
     async def run() -> tuple[Any, BaseException | None]:
         try:
@@ -85,15 +88,18 @@ async def _invoke(invoke: Invoke) -> tuple[Any, BaseException | None]:
             if inspect.iscoroutine(result):
                 result.close()
                 raise TypeError(f"the handler has returned {result.__qualname__}(…) without await")
+            # The task's callback would take one more turn of the event loop for each job.
+            wake()
             return result, None
         except (asyncio.CancelledError, GeneratorExit, KeyboardInterrupt):
             raise
         except BaseException as error:
             return None, error
 
-    task = asyncio.create_task(run())
-    with nullcontext() if abort is None else abort.listening(partial(post, task.get_loop(), task.cancel)):
-        await asyncio.wait([task])
+    task = loop.create_task(run())
+    task.add_done_callback(wake)
+    with nullcontext() if abort is None else abort.listening(partial(post, loop, task.cancel)):
+        await ended
     try:
         return task.result()
     except asyncio.CancelledError as error:
