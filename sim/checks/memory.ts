@@ -21,7 +21,7 @@ export function overgrown(r: Replica): string | null {
   const refused = [...r.requests.writes.values()].filter(
     ({ refusal, replyTos }) => refusal !== null && replyTos.length > 0,
   )
-  if (r.requests.writes.size > unordered + r.batch.lines.length + refused.length)
+  if (r.requests.writes.size > unordered + r.batch.length + refused.length)
     return `${r.requests.writes.size} waiting requests for ${unordered} unordered events and ${refused.length} refusals`
   const waiting = r.requests.refusals.length + r.requests.reads.filter((item) => 'refused' in item).length
   if (waiting > refused.length) return `${waiting} refusals without a waiting client`

@@ -3,8 +3,10 @@
  * sockets.
  */
 import pino from 'pino'
+import type { Request } from '../../src/broker/dispatch.ts'
 import type { Connection } from '../../src/broker/served/served.ts'
 import { type Outlet, Traffic } from '../../src/broker/traffic.ts'
+import { isOfJobs } from '../../src/broker/turns.ts'
 import { SAME_SERVER } from '../weather/batches.ts'
 import { countFault, note, type World } from '../world.ts'
 import { serve } from './intake.ts'
@@ -39,11 +41,13 @@ export function createBroker(
   }
 
   /** Servers are connected while they are in a view, and take requests in turn. */
-  const nextServer = (prefers: number): SimServer | null => {
+  const nextServer = ({ prefers, body, attempts }: Request): SimServer | null => {
     const open = cluster().servers.filter((server) => server.replica !== null && server.replica.own !== null)
     const waker = open.find(({ rank }) => rank === prefers)
     if (waker !== undefined) return waker
-    if (turn > 0 && world.weather.batches && world.random.chance(SAME_SERVER)) turn--
+    // The real broker's turns are long for the requests of jobs.
+    if (turn > 0 && attempts === 0 && isOfJobs(body) && world.random.chance(SAME_SERVER)) turn--
+    else if (turn > 0 && world.weather.batches && world.random.chance(SAME_SERVER)) turn--
     return open.length === 0 ? null : open[turn++ % open.length]!
   }
   const start = (): void => {
@@ -51,13 +55,15 @@ export function createBroker(
     const mine = ++life
     const boot = Buffer.alloc(8)
     boot.writeUInt32BE(mine)
-    const waiting: Parameters<Outlet['send']>[0][] = []
+    const waiting: Request[] = []
     const give = (): void => {
       while (waiting.length > 0) {
-        const server = nextServer(waiting[0]!.prefers)
+        const server = nextServer(waiting[0]!)
         if (server === null) return
         const request = waiting.shift()!
-        if (!request.done) serve(cluster(), server, started.toFrames(request, world.schedule.now), reply)
+        if (request.done) continue
+        request.worker = server.rank
+        serve(cluster(), server, started.toFrames(request, world.schedule.now), reply)
       }
     }
     const outlet: Outlet = {

@@ -102,6 +102,7 @@ function notifyRaw(cluster: Cluster, server: SimServer, notice: RawNotice): void
 function broadcast(cluster: Cluster, server: SimServer, effect: Extract<Effect, { type: 'broadcast' }>): void {
   const { message, soon = null } = effect
   const { life } = server
+  if (message.type === 'ack' && message.ahead !== undefined) countFault(cluster.world, 'promise ahead')
   server.late ??= createLate(
     (to, message) => deliver(cluster, server, to, message, 'topic'),
     () => cluster.world.schedule.after(LATE_MS, () => server.life === life && server.late?.release()),

@@ -3,7 +3,7 @@ import type { RawBatch } from '../../src/core/raw/batch.ts'
 import { encodeRawReply } from '../../src/core/raw/reply.ts'
 import type { ClientRequest, Outcome, RawRequest } from '../../src/core/types.ts'
 import { type Data, errorReply, readBody } from '../../src/protocol/envelope.ts'
-import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
+import { decodeRequest, encode } from '../../src/protocol/msgpack/codec.ts'
 import { type Park, writePark } from '../../src/protocol/park.ts'
 import { mayPark, restamp, stampClock } from '../../src/protocol/stamp.ts'
 import { isTooEarly, refusedIn } from '../checks/raw.ts'
@@ -52,7 +52,7 @@ export function serve(cluster: Cluster, server: SimServer, frames: Buffer[], toB
 
 /** The reply is sent when the last request has its answer. */
 function decoded(body: Buffer, { server, stamp, now, reply }: Call): ClientRequest[] {
-  const { requests, batch } = readBody(decode(body))
+  const { requests, batch } = readBody(decodeRequest(body))
   const outcomes = new Map<number, Outcome>()
   return requests.map(({ service, id, data, clock }, index) => {
     const replyTo: ParkingAnswer = (outcome, clock, park) => {

@@ -86,6 +86,22 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: 300,
   },
   {
+    name: 'R1: an event is made below a promise ahead',
+    file: 'core/writes/ahead.js',
+    find: 'r.clock < r.acks.ahead',
+    replace: 'false',
+    profile: 'calm',
+    seeds: 20,
+  },
+  {
+    name: 'R1: a promise ahead is taken before its events are here',
+    file: 'core/acks.js',
+    find: 'peer.ackedView = true;',
+    replace: 'peer.ackedView = true; peer.ahead = ack.ahead ?? 0;',
+    profile: 'lossy',
+    seeds: 40,
+  },
+  {
     name: 'promise taken before its events are here',
     file: 'core/acks.js',
     find: 'if ((events?.held ?? 0) < peer.pending.made)',

@@ -3,6 +3,7 @@
 import { floorIn } from '../../src/compaction/manifest.ts'
 import type { ClientRequest, Outcome } from '../../src/core/types.ts'
 import { followUpPrefix } from '../../src/core/writes/chains.ts'
+import { previousOf } from '../../src/core/writes/requests.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { refuse } from '../../src/protocol/errors.ts'
 import { type Park, type Wakes, writeWakes } from '../../src/protocol/park.ts'
@@ -13,12 +14,14 @@ import { QUEUES_LOG } from '../../src/services/queues/logs.ts'
 import { PROBE_MS, watchForOutages } from '../../src/services/queues/outages.ts'
 import { isGuess, readJob } from '../../src/services/queues/reads.ts'
 import { createFiring } from '../../src/services/queues/schedules/fire.ts'
+import { freesJob } from '../../src/services/queues/shared-commit.ts'
 import { endStory, type JobStory, tell } from '../../src/services/queues/story.ts'
 import { nextChange, type Taken, take, unusedId } from '../../src/services/queues/take.ts'
 import type { Queue, QueueState } from '../../src/services/queues/types.ts'
 import { createWaking } from '../../src/services/queues/waking.ts'
 import type { Cluster, ParkingAnswer, QueueReplies, SimServer } from '../cluster/types.ts'
 import { carry } from '../weather/network.ts'
+import { countFault } from '../world.ts'
 import { checkChains } from './chains.ts'
 import { floorOf, itemAt, itemsOf } from './files.ts'
 import { createLoader } from './loader.ts'
@@ -36,7 +39,7 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
   const { life } = server
   const replica = server.replica!
   const state = replica.state as QueueState
-  const waking = createWaking(server.rank)
+  const waking = createWaking(server.rank, true)
   const agreed = (): number => times.agreed(server)
   const later = (action: () => void, pause = world.random.between(0, READ_MS)): void =>
     schedule.after(pause, () => {
@@ -139,6 +142,15 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
     if (request.service === enqueue.name && request.data.jobs !== undefined)
       return { ...request, replyTo: endOfChain(answer) }
     if (request.service !== take.name && request.service !== readJob.name) return request
+    const queue = findQueue(state, request.data.queue as string)
+    const previous = previousOf(replica)
+    if (
+      request.service === take.name &&
+      queue &&
+      nextChange(queue, agreed()) > agreed() &&
+      freesJob(previous, queue, agreed())
+    )
+      countFault(world, previous!.log === PUBLICATIONS ? 'take made after an enqueue' : 'take made after a finish')
     const reply: Reply = (outcome, park) => answer(outcome, replica.clock, park)
     const again = (): void => {
       const requests = [attend({ ...request, stamp: 0 }, answer, true)]

@@ -27,10 +27,19 @@ export function startWorker(
   const { random } = world
   const happens = (what: keyof typeof CHANCES): boolean => world.raging && random.chance(CHANCES[what])
   let caller: Caller = callers.open(queue)
+  /** Sends a finish that the next take does not wait for. */
+  let finisher: Caller = callers.open(queue)
+  let isFinishing = false
 
-  const restart = (pause = 0): void => {
+  const stop = (): void => {
     caller.close()
+    finisher.close()
+  }
+  const restart = (pause = 0): void => {
+    stop()
     caller = callers.open(queue)
+    finisher = callers.open(queue)
+    isFinishing = false
     caller.after(pause, take)
   }
   const crash = (kind: string): void => {
@@ -77,11 +86,19 @@ export function startWorker(
     if (queue === FIRST.queue && hasPriorities())
       for (const output of request.send as Data[])
         Object.assign(output, random.pick([{}, { dedupe: `o${lease % 4}` }, output.key ? {} : { priority: 3 }]))
-    caller.call('queue.finish', request, () => work(lease, jobs))
+    if (jobs.length > 0 || isFinishing || random.chance(0.5))
+      caller.call('queue.finish', request, () => work(lease, jobs))
+    else {
+      isFinishing = true
+      finisher.call('queue.finish', request, () => {
+        isFinishing = false
+      })
+      take()
+    }
     crashSoon()
   }
   caller.after(random.between(0, RESTART_MS), take)
-  return { restart, stop: () => caller.close() }
+  return { restart, stop }
 }
 
 /** One or two messages for the second step. */

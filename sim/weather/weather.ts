@@ -121,6 +121,8 @@ const CALM: Omit<Weather, 'profile' | 'moods' | 'batches' | 'servers' | 'slowLin
   think: 60,
   doubledRequests: 0.02,
   options: {
+    phaseMs: 0,
+    aheadAfter: 1,
     requestTimeoutMs: 5000,
     checkpointBytes: 20_000,
     windowPositions: 4096,

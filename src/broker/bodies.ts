@@ -1,13 +1,13 @@
 /**
- * What the broker reads from a body: the number of requests and the service. It also writes the reply when it refuses a
- * request itself.
+ * What the broker reads from a body: the number of requests, the service, and the channel of an `enqueue`. It also
+ * writes the reply when it refuses a request itself.
  */
 
 import { asText, type Envelope, errorReply, isMap, readBody, replyEnvelope } from '../protocol/envelope.ts'
 import type { Refusal } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { decodeRequest, encode } from '../protocol/msgpack/codec.ts'
-import { isArrayType, sizeAt } from '../protocol/msgpack/values.ts'
+import { fieldAt, isArrayType, sizeAt, textAt } from '../protocol/msgpack/values.ts'
 
 /**
  * The number of requests in a body, read from its first bytes: the length that a batch states, capped at the allowed
@@ -31,6 +31,19 @@ export function serviceOf(body: Buffer): string | null {
   if (typeof service !== 'string') return null
   return envelopes.every((envelope) => named(envelope) === service) ? service : null
 }
+
+/** The text in a field of the map at `start`; null if there is none. The rest of the body is not checked. */
+function textIn(body: Buffer, start: number, name: string): string | null {
+  const at = fieldAt(body, start, name)
+  return at === -1 ? null : textAt(body, at)
+}
+
+/** The service of a body that is a single envelope; otherwise null. */
+export const serviceOfSingle = (body: Buffer): string | null => textIn(body, 0, 'service')
+
+/** The channel of a body that is a single `enqueue`; otherwise null. */
+export const channelOfEnqueue = (body: Buffer): string | null =>
+  serviceOfSingle(body) === 'enqueue' ? textIn(body, fieldAt(body, 0, 'data'), 'channel') : null
 
 /** The reply that refuses each envelope of a body. */
 export function refusalReply(body: Buffer, refusal: Refusal, now: number, clock: number): Buffer {

@@ -5,6 +5,8 @@
  * A parked request is not in `Dispatch`, so it is not repeated or given up, and its wait says nothing about the
  * servers' pace. It leaves in one of these ways:
  * - A wake names its key. The oldest requests go first, to the server that sent the wake.
+ * - It is the oldest take of a channel when an `enqueue` for that passes. It follows that request to its server, which
+ *   decides whether the two share a commit, or parks it again.
  * - It is the oldest of its key when the key's timer runs out. This makes up for lost wakes. The more keys there are,
  *   the longer the timers run, unless the server that has parked the key is lost.
  * - Its wait is over. It is sent once more, and may not be parked again.
@@ -12,6 +14,7 @@
  * - Its client's connection closes. It is dropped.
  */
 import { type Park, readWakes } from '../protocol/park.ts'
+import { channelOfEnqueue } from './bodies.ts'
 import { NO_WORKER, type Request } from './dispatch.ts'
 import { bytesIn } from './frames.ts'
 import { RecentWakes } from './recent-wakes.ts'
@@ -35,11 +38,12 @@ export type ParkingHost = {
 
 type Parked = { request: Request; reply: Buffer; line: Line; client: string; until: number; bytes: number }
 /** The requests of one key, oldest first. `worker` has parked the last one, and so watches the key. */
-type Line = { key: string; parked: Parked[]; againAt: number; worker: number }
+type Line = { key: string; parked: Parked[]; againAt: number; worker: number; follows?: string }
 
 export class Parking {
   readonly #host: ParkingHost
   readonly #lines = new Map<string, Line>()
+  readonly #byChannel = new Map<string, Line>()
   readonly #byNumber = new Map<number, Parked>()
   readonly #byClient = new Map<string, Set<Parked>>()
   readonly #recent = new RecentWakes()
@@ -74,7 +78,7 @@ export class Parking {
   }
 
   /** Takes a request that a server has parked, and that has left `Dispatch`. */
-  park(request: Request, { key, waitMs, againMs }: Park, reply: Buffer, now: number): void {
+  park(request: Request, { key, waitMs, againMs, follows }: Park, reply: Buffer, now: number): void {
     if (!this.#host.isConnected(request.route[0]!)) return
     const until = request.firstCameAt + waitMs
     if (!request.mayPark || this.#isClosed || now >= until) return this.#host.answer(request, reply, now)
@@ -86,6 +90,10 @@ export class Parking {
     const line = this.#lines.get(key) ?? { key, parked: [], againAt: Number.POSITIVE_INFINITY, worker: 0 }
     line.worker = request.worker
     this.#lines.set(key, line)
+    if (follows !== undefined) {
+      line.follows ??= follows
+      this.#byChannel.set(line.follows, line)
+    }
     const longest = this.#recent.hasAllSince(request.wakesSeen) ? this.#againMs : UNSURE_MS
     line.againAt = Math.min(line.againAt, now + Math.min(againMs ?? longest, longest))
     this.#nextAt = Math.min(this.#nextAt, line.againAt, until)
@@ -105,6 +113,13 @@ export class Parking {
       counts.set(key, count - woken.length)
       for (const parked of woken) this.#send(parked, { prefers: worker }, now)
     }
+  }
+
+  /** Call this when a client's request has been given to a server. */
+  passed({ body, worker }: Request, now: number): void {
+    if (this.#byChannel.size === 0 || worker === NO_WORKER) return
+    const line = this.#byChannel.get(channelOfEnqueue(body) ?? '')
+    if (line !== undefined) this.#send(line.parked[0]!, { prefers: worker }, now)
   }
 
   /** Sends the requests whose time has come. Call it every few tens of milliseconds. */
@@ -186,7 +201,10 @@ export class Parking {
   #remove(parked: Parked): void {
     const { line, client, request } = parked
     line.parked.splice(placeOf(line, request.number), 1)
-    if (line.parked.length === 0) this.#lines.delete(line.key)
+    if (line.parked.length === 0) {
+      this.#lines.delete(line.key)
+      if (this.#byChannel.get(line.follows ?? '') === line) this.#byChannel.delete(line.follows!)
+    }
     this.#byNumber.delete(request.number)
     const others = this.#byClient.get(client)!
     others.delete(parked)

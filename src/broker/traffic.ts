@@ -220,7 +220,10 @@ export class Traffic {
     const request = this.#dispatch.add(index, route, body, requestsIn(body), now, wantsJson)
     request.mayPark = index === MAIN && isMapValue(body)
     request.publicKey = connection?.publicKey ?? null
-    if (index === MAIN) return outlet.send(request)
+    if (index === MAIN) {
+      outlet.send(request)
+      return this.parking.passed(request, now)
+    }
     const refusal = this.#callers.whyNotCall(request.publicKey, outlet.name) ?? whyNotQueued(outlet, route)
     if (refusal === null) return outlet.send(request)
     if (refusal.reason === 'no_worker') this.#complain(...noWorker(outlet.name))

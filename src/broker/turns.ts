@@ -1,12 +1,15 @@
 /**
  * Long turns. Servers take turns with every request, except in a stream of single publications. There one server takes
  * many in a row: their events then travel and reach the disks together, and a server that the quorum does not need can
- * sleep (core/writes/urgency.ts). Pure: time is an argument.
+ * sleep (core/writes/urgency.ts). The short requests of jobs always have long turns, so that a `queue.finish` and the
+ * next `queue.take` share a commit, and only one server waits for the order. Pure: time is an argument.
  *
  * On the workload `publish-200` of `npm run bench`, servers need about a fifth more CPU time without long turns.
  */
 import { isAt } from '../protocol/bytes.ts'
+import { encode } from '../protocol/msgpack/codec.ts'
 import { isMapValue } from '../protocol/msgpack/entries.ts'
+import { contentAt, isArrayType, isMapType } from '../protocol/msgpack/values.ts'
 import type { Request } from './dispatch.ts'
 
 /** A publication belongs to a stream if it comes this soon after the last one or after a reply, ms. */
@@ -14,11 +17,26 @@ const FOLLOWS_MS = 5
 /** So many publications of a stream take turns one by one, as those of a short script do. */
 const STREAM_FROM = 64
 const TURN_REQUESTS = 1024
+/** Each change costs the new server some seconds of compiling. Without any, a slow server could keep the turn. */
+const JOB_TURN_MS = 60_000
 /** A turn ends early if its server owes so many replies, or has owed one for this long. */
 const MAX_OWED = 256
 const PATIENCE_MS = 50
 
 const PUBLISH = Buffer.from('\xa7service\xa7publish', 'latin1')
+
+const OF_JOBS = ['enqueue', 'queue.take', 'queue.finish'].map((name) =>
+  Buffer.concat([encode('service'), encode(name)]),
+)
+/** A longer message is enough work for a commit of its own, and goes to the least busy server. */
+const SHORT_BYTES = 4096
+
+/** It looks only at the first request of a batch. */
+export function isOfJobs(body: Buffer): boolean {
+  if (body.length >= SHORT_BYTES) return false
+  const first = isArrayType(body[0]!) ? contentAt(body, 0) : 0
+  return isMapType(body[first]!) && OF_JOBS.some((start) => isAt(body, first + 1, start))
+}
 
 export type Taker = { unanswered: number; stall: { readonly since: number } }
 
@@ -26,6 +44,8 @@ export class Turns<Worker extends Taker> {
   #length = 0
   #cameAt = 0
   #worker: Worker | null = null
+  #jobsSince = 0
+  #forJobs: Worker | null = null
 
   /**
    * @param repliedAt the time of the last reply from any worker
@@ -39,13 +59,21 @@ export class Turns<Worker extends Taker> {
     hasRoom: (worker: Worker) => boolean,
   ): Worker | null {
     const { body, cameAt, attempts, returned } = request
-    if (attempts + returned > 0 || !isMapValue(body) || !isAt(body, 1, PUBLISH)) return next(null)
+    if (attempts + returned > 0) return next(null)
+    // Each kind has its own rotation. Otherwise a regular request of a monitor could take every turn of a server.
+    const after = (worker: Worker | null, goesOn: boolean): Worker | null =>
+      goesOn && worker !== null && hasRoom(worker) && !isBehind(worker, cameAt) ? worker : next(worker)
+    if (isOfJobs(body)) {
+      const before = this.#forJobs
+      const goesOn = cameAt - this.#jobsSince < JOB_TURN_MS
+      this.#forJobs = after(before, goesOn)
+      if (!goesOn || this.#forJobs !== before) this.#jobsSince = cameAt
+      return this.#forJobs
+    }
+    if (!isMapValue(body) || !isAt(body, 1, PUBLISH)) return next(null)
     this.#length = cameAt - Math.max(repliedAt, this.#cameAt) < FOLLOWS_MS ? this.#length + 1 : 0
     this.#cameAt = cameAt
-    const worker = this.#worker
-    const goesOn = this.#length > STREAM_FROM && this.#length % TURN_REQUESTS !== 0
-    // Publications have their own rotation. Otherwise a regular request of a monitor could take every turn of a server.
-    if (!goesOn || worker === null || !hasRoom(worker) || isBehind(worker, cameAt)) this.#worker = next(worker)
+    this.#worker = after(this.#worker, this.#length > STREAM_FROM && this.#length % TURN_REQUESTS !== 0)
     return this.#worker
   }
 }

@@ -9,6 +9,7 @@ import { type AckMessage, type Origin, type Seqs, sameView } from '../protocol/r
 import { type OtherMember, promisingView, type Replica, say, stamp } from './state.ts'
 import { isOnTrial } from './views/basis.ts'
 import { hearOfView } from './views/view-change.ts'
+import { promiseAhead } from './writes/ahead.ts'
 import { nextOrigin, updateStable } from './writes/ordering.ts'
 import { lacksEvents, noteGaps } from './writes/repair.ts'
 import { hurry, needAck } from './writes/urgency.ts'
@@ -19,19 +20,19 @@ const BUSY_MS = 100
 const IDLE_MS = 500
 /** The time between two ticks while something may be due, ms. */
 const TICK_MS = 50
-/**
- * An idle server's timer ends this long after its ack is due, ms. Usually another server's ack arrives first and makes
- * this server send its own. So all acks are sent at the same time, and each server wakes up less often.
- */
-const TOGETHER_MS = 10
 /** If a promise is requested again, it is repeated only after this time, ms. */
 const PROMISE_AGAIN_MS = 25
+
+/** Idle servers send their acks at the same moments, so that each wakes up less often. */
+function idleAckAt({ acks: { sentAt }, options }: Replica): number {
+  return Math.max(sentAt + BUSY_MS, sentAt + IDLE_MS - ((sentAt + options.phaseMs) % IDLE_MS))
+}
 
 /** Sends an ack if one is due. `made`, `clock` and `have` are read at the same instant. */
 export function sendAck(r: Replica): void {
   if (r.origin === null) return
   const silent = r.now - r.acks.sentAt
-  if (!r.acks.due && (silent < BUSY_MS || (silent < IDLE_MS && !isBusy(r)))) return
+  if (!r.acks.due && (silent < BUSY_MS || (r.now < idleAckAt(r) && !isBusy(r)))) return
   const isNews = r.acks.due && !r.acks.asks
   r.acks.due = false
   r.acks.sentAt = r.now
@@ -48,6 +49,8 @@ export function sendAck(r: Replica): void {
   const digest = showDigest(r.digest)
   const ack = stamp(r, { type: 'ack', origin, view, made, have, held, ordered, digest, ask }) as AckMessage
   if (view === null) ack.known = { number: r.known!.number, nonce: r.known!.nonce }
+  const ahead = view === null ? undefined : promiseAhead(r)
+  if (ahead !== undefined) ack.ahead = ahead
   r.effects.push({ type: 'broadcast', message: ack, soon: needAck(r, have, isNews) })
   r.acks.asks = false
   r.acks.promised = r.clock
@@ -59,7 +62,7 @@ export const isBusy = (r: Replica): boolean => r.requests.reads.length > 0 || ne
 /** How long until the next tick, ms. If nothing is waiting, only an ack can be due. */
 export function pauseOf(r: Replica): number {
   const isCalm = r.active && r.flush === null && r.requests.writes.size === 0 && !isBusy(r) && !lacksEvents(r)
-  return isCalm ? IDLE_MS + TOGETHER_MS - (r.now - r.acks.sentAt) : TICK_MS
+  return isCalm ? idleAckAt(r) + 1 - r.now : TICK_MS
 }
 
 /** Takes another member's ack. */
@@ -72,13 +75,13 @@ export function takeAck(r: Replica, ack: AckMessage): void {
   // If the newest view is not installed here yet, the promise counts as soon as it is.
   if (sameView(ack.view, r.known)) {
     peer.ackedView = true
-    peer.pending = { clock: ack.clock, made: ack.made }
+    peer.pending = { clock: ack.clock, made: ack.made, ahead: ack.ahead ?? 0 }
     confirmPromise(r, peer)
   }
   noteGaps(r, peer, ack)
   if (ack.ask !== null && r.active) {
     r.clock = merge(r.clock, ack.ask)
-    hurry(r)
+    hurry(r, ack.rank)
     // If this was promised already, our ack is on its way or lost, so it is repeated only after a while. Otherwise two
     // servers that ask each other would cause a storm of acks.
     if (r.acks.promised < ack.ask || r.now - r.acks.sentAt >= PROMISE_AGAIN_MS) r.acks.due = true
@@ -117,6 +120,7 @@ export function confirmPromise(r: Replica, peer: OtherMember): void {
     peer.promise = peer.pending.clock
     peer.promisedAt = r.now
   }
+  peer.ahead = Math.max(peer.ahead, peer.pending.ahead)
   peer.pending = null
 }
 

@@ -79,10 +79,13 @@ export function putDigits(to: DataView, at: number, number: number): number {
 const marks = (word: number): number =>
   ((word - 0x20202020) | ((word ^ 0x22222222) - 0x01010101) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & ~word
 
+/** Whether any of four bytes is a control character, a quote or a backslash. */
+export const hasEscape = (word: number): boolean => (marks(word) & 0x80808080) !== 0
+
 /** Where the first control character, quote or backslash is; `end` if there is none. */
 export function unescapedUpTo(from: DataView, start: number, end: number): number {
   let at = start
-  while (at + 4 <= end && (marks(from.getInt32(at, true)) & 0x80808080) === 0) at += 4
+  while (at + 4 <= end && !hasEscape(from.getInt32(at, true))) at += 4
   for (; at < end; at++) {
     const byte = from.getUint8(at)
     if (byte < 0x20 || byte === 0x22 || byte === 0x5c) break

@@ -17,6 +17,8 @@ export type Park = {
   waitMs: number
   /** In how many ms the answer may change without an event; null if it does not. */
   againMs: number | null
+  /** The server can answer better if it gets the request directly after an `enqueue` for this channel. */
+  follows?: string | undefined
 }
 
 /** For each key, how many of its requests to send again. */
@@ -32,19 +34,20 @@ const PARK_BYTES = 1024
  * @param reply what the client gets if the request cannot wait after all
  * @returns the reply itself if the request has no time to wait, or if both do not fit into a frame
  */
-export function writePark({ key, waitMs, againMs }: Park, reply: Uint8Array): Uint8Array {
+export function writePark({ key, waitMs, againMs, follows }: Park, reply: Uint8Array): Uint8Array {
   if (waitMs <= 0 || reply.length > LIMITS.frameBytes - PARK_BYTES) return reply
-  return Buffer.concat([Buffer.of(PARK), encode({ park: key, wait_ms: waitMs, again_ms: againMs, reply })])
+  return Buffer.concat([Buffer.of(PARK), encode({ park: key, wait_ms: waitMs, again_ms: againMs, follows, reply })])
 }
 
 export const isPark = (body: Uint8Array): boolean => body[0] === PARK
 
 /** @returns null if the body is malformed */
 export function readPark(body: Uint8Array): { park: Park; reply: Buffer } | null {
-  const { park: key, wait_ms: waitMs, again_ms: againMs, reply } = mapIn(body.subarray(1))
+  const { park: key, wait_ms: waitMs, again_ms: againMs, follows, reply } = mapIn(body.subarray(1))
   if (typeof key !== 'string' || !isNumber(waitMs) || !(againMs === null || isNumber(againMs))) return null
   if (!(reply instanceof Uint8Array)) return null
-  return { park: { key, waitMs, againMs }, reply: Buffer.from(reply.buffer, reply.byteOffset, reply.length) }
+  const park = { key, waitMs, againMs, ...(typeof follows === 'string' && { follows }) }
+  return { park, reply: Buffer.from(reply.buffer, reply.byteOffset, reply.length) }
 }
 
 const WAKE = Buffer.from('wake')

@@ -78,6 +78,8 @@ export type AckMessage = From & {
   ordered: Position
   digest: string
   ask: number | null
+  /** A higher clock than `clock` that the sender promises too, for the order alone. Older servers ignore it. */
+  ahead?: number
 }
 export type FlushMessage = From & {
   type: 'flush'
@@ -248,7 +250,21 @@ export function countOf(logs: Runs): number {
   return count
 }
 
-function isAck({ rank, clock, origin, view, known, made, have, held, ordered, digest, ask }: Data & From): boolean {
+function isAck({
+  rank,
+  clock,
+  origin,
+  view,
+  known,
+  made,
+  have,
+  held,
+  ordered,
+  digest,
+  ask,
+  ahead,
+}: Data & From): boolean {
+  if (ahead !== undefined && !isCount(ahead)) return false
   if (!isOriginOf(rank, origin) || !(view === null || isViewId(view))) return false
   if (known !== undefined && !isViewId(known)) return false
   if (!isCount(made) || !isSeqs(have) || !isSeqs(held) || !isCount(ordered) || !isDigest(digest)) return false

@@ -17,8 +17,14 @@ import type { Compactable } from './storage.ts'
 /** An ordered event as `apply` sees it: its position, its maker, when it was made, and the body that `prepare` made. */
 export type AppliedEvent<Body = Data> = { n: number; origin: Origin; time: number; clock: number; body: Body }
 
-/** The id of a request, and the time on which the servers agree, in ms since 1970. */
-export type Occasion = { id: string; now: number }
+export type Occasion = {
+  /** That of the request. */
+  id: string
+  /** The time on which the servers agree, in ms since 1970. */
+  now: number
+  /** This server's last event, if the state does not have it yet. A new event would be ordered after it. */
+  previous?: { log: string; body: Data } | undefined
+}
 
 /** A question that only the public files can answer. The platform reads them page by page. */
 export type Query = {

@@ -54,7 +54,7 @@ export function connectOutcomes(
     ...engine
   }: { files: Parameters<typeof createVisibleFiles>[0] } & Pick<
     QueueRepliesOptions,
-    'canWrite' | 'ranks' | 'onRequests'
+    'canWrite' | 'ranks' | 'onRequests' | 'sharesCommits'
   >,
 ): EngineOutcomes {
   const state = core.state as State

@@ -6,7 +6,7 @@ import { LIMITS } from '../protocol/limits.ts'
 import { encodeExactly } from '../protocol/msgpack/codec.ts'
 import { toPayload } from '../protocol/msgpack/to-json.ts'
 import { checkName, checkText } from '../protocol/names.ts'
-import { BadPayload, Payload } from '../protocol/payload/payload.ts'
+import { BadPayload, bytesOfPayload, Payload } from '../protocol/payload/payload.ts'
 import type { Query } from '../protocol/service.ts'
 import { findAmong } from './look-alikes.ts'
 
@@ -62,9 +62,7 @@ function asPayload(value: unknown): Payload | BadPayload {
 function checkPayload(payload: Payload | BadPayload | undefined): Refusal | null {
   if (payload === undefined) return refuse('bad_request', 'is missing; it may be any value, also nil')
   if (payload instanceof BadPayload) return payload.refusal
-  // A code unit has at most three bytes in UTF-8, so most texts need no exact count.
-  if (payload.text.length * 3 <= LIMITS.payloadBytes) return null
-  const bytes = Buffer.byteLength(payload.text)
+  const bytes = bytesOfPayload(payload)
   if (bytes <= LIMITS.payloadBytes) return null
   return refuse('too_large', `must have at most ${LIMITS.payloadBytes} bytes as JSON, got ${bytes}`)
 }

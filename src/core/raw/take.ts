@@ -4,6 +4,7 @@ import { copy, fixed, put, putDigits, viewOf } from '../../protocol/bytes.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { type Hash, hashAscii } from '../../protocol/hash.ts'
+import { GROWTH, putText } from '../../protocol/json-text.ts'
 import { mergeTrusted, tick } from '../../protocol/lamport.ts'
 import { checkRequest } from '../../protocol/service.ts'
 import { holdEvent } from '../records/event.ts'
@@ -17,7 +18,6 @@ import { recordedRefusal } from '../writes/refusals.ts'
 import { cannotWrite, takeRequest } from '../writes/requests.ts'
 import { findHash, NO_OUTCOME } from '../writes/window.ts'
 import { HEAD, ID_END, ID_START, idAt, type RawBatch, SPAN, TEXT_END, TEXT_START } from './batch.ts'
-import { GROWTH, putText } from './text.ts'
 
 export function takeRaw(r: Replica, request: RawRequest): void {
   const { raw, replyTo, stamp } = request
@@ -67,7 +67,7 @@ function claimIds(r: Replica, raw: RawBatch): { keys: number[]; hashes: number[]
   const view = viewOf(raw.body)
   const hasOthers = writes.size > 0 || [...r.origins.values()].some(({ refusals }) => refusals.size > 0)
   const isOthers = (id: string): boolean => writes.has(id) || recordedRefusal(r, id) !== null
-  const first = r.own!.held + r.batch.lines.length + 1
+  const first = r.own!.held + r.batch.length + 1
   const keys: number[] = []
   const hashes: number[] = []
   for (let i = 0, row = 0; i < count; i++, row += SPAN) {

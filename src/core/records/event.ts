@@ -4,10 +4,11 @@ import { viewOf } from '../../protocol/bytes.ts'
 import { type Data, isDeeper, parseJson } from '../../protocol/envelope.ts'
 import { type Hash, hashText } from '../../protocol/hash.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { asBuffer } from '../../protocol/msgpack/values.ts'
 import { checkId } from '../../protocol/names.ts'
 import { isCount, type Origin } from '../../protocol/replica.ts'
 import { type ParsedLine, parseLine, type Span, startOf, textOf } from './lines.ts'
-import { found, originPart, readPlainEvent } from './plain.ts'
+import { found, originPart, readEventOrFollowUp } from './plain.ts'
 
 /** The line is `blob[start, end)`; all events of a batch share one blob. */
 export type HeldEvent = Span & {
@@ -16,7 +17,7 @@ export type HeldEvent = Span & {
   /** The hash of the id, with sign, because V8 needs no object for such numbers. */
   hi: number
   lo: number
-  /** Null if the line is plain and nobody has asked for its id. Use `idOf`. */
+  /** Null if the line is plain, is no follow-up, and nobody has asked for its id. Use `idOf`. */
   id: string | null
 }
 
@@ -65,11 +66,14 @@ export type EventReader = (start: number, log: string, seq: number) => HeldEvent
 
 /** @param blob lines of an origin that another server has sent; they must be UTF-8 */
 export function createEventReader(blob: Uint8Array, origin: Origin): EventReader {
-  const view = viewOf(blob)
+  const [view, bytes] = [viewOf(blob), asBuffer(blob)]
   const part = originPart(origin)
   return (start, log, seq) => {
-    const plainEnd = readPlainEvent(view, start, part)
-    if (plainEnd > 0) return found.seq === seq ? holdEvent(found.clock, log, found, blob, start, plainEnd) : null
+    const plainEnd = readEventOrFollowUp(view, start, part)
+    if (plainEnd > 0) {
+      const id = found.isFollowUp ? bytes.toString('latin1', found.idAt, found.idEnd) : found
+      return found.seq === seq ? holdEvent(found.clock, log, id, blob, start, plainEnd) : null
+    }
     const end = blob.indexOf(10, start) + 1
     const head = end === 0 ? null : parseHead(textOf(blob, start, end - 1), origin, seq)
     return head === null ? null : holdEvent(head.clock, log, head.id, blob, start, end)

@@ -10,28 +10,50 @@ const TIME = Buffer.from('","time":')
 const SHORTEST_START = '{"clock":1,"origin":"server-1@1","seq":1,"id":"'.length
 const LAST_KEYS = [Buffer.from(',"message":'), Buffer.from(',"payload":')]
 
-/** The fields of the line that was read last, and their bytes. The next line usually has the same. */
-let last: { fields: Data; bytes: Uint8Array } | null = null
+const INDEX = Buffer.from(',"index":')
+
+/**
+ * The fields of a line, and their bytes. The next line of the same server usually has the same. If it is in a list of
+ * jobs, it differs in its last field, `index`, and the bytes end before that number.
+ */
+type Known = { fields: Data; bytes: Uint8Array; isInList: boolean }
+/** By rank. */
+const lastOf = new Map<number, Known>()
 
 /** Reads an event's line or its public line, with the same result. It must be valid JSON. */
 export function readHead(n: number, rank: number, blob: Uint8Array, start: number, end: number): WatchedLine {
   let at = start + SHORTEST_START
   while (at < end && !(blob[at] === QUOTE && isAt(blob, at, TIME))) at++
   let time = 0
-  for (at += TIME.length; blob[at]! >= 0x30 && blob[at]! <= 0x39; at++) time = time * 10 + blob[at]! - 0x30
+  for (at += TIME.length; isDigit(blob[at]!); at++) time = time * 10 + blob[at]! - 0x30
   while (at < end && blob[at] !== COMMA) at++
-  const fields = last !== null && isAt(blob, at, last.bytes) ? last.fields : readFields(blob, at, end)
+  const fields = knownFields(lastOf.get(rank), blob, at) ?? readFields(rank, blob, at, end)
   return { n, rank, time, bytes: Math.max(0, end - at), fields }
 }
 
-function readFields(blob: Uint8Array, start: number, end: number): Data {
+function knownFields(last: Known | undefined, blob: Uint8Array, start: number): Data | null {
+  if (last === undefined || !isAt(blob, start, last.bytes)) return null
+  if (!last.isInList) return last.fields
+  let at = start + last.bytes.length
+  let index = 0
+  for (; isDigit(blob[at]!); at++) index = index * 10 + blob[at]! - 0x30
+  return isAt(blob, at, LAST_KEYS[1]!) ? { ...last.fields, index } : null
+}
+
+const isDigit = (byte: number): boolean => byte >= 0x30 && byte <= 0x39
+
+function readFields(rank: number, blob: Uint8Array, start: number, end: number): Data {
   for (let at = start; at < end; at++) {
     const byte = blob[at]
     if (byte === QUOTE) at = closingQuote(blob, at + 1, end)
     else if (byte === COMMA && LAST_KEYS.some((key) => isAt(blob, at, key))) {
       const fields = parseJson(`{${textOf(blob, Math.min(start + 1, at), at)}}`)
       if (!isMap(fields)) break
-      last = { fields, bytes: Uint8Array.prototype.slice.call(blob, start, at + LAST_KEYS[0]!.length) }
+      let digits = at
+      while (isDigit(blob[digits - 1]!)) digits--
+      const isInList = isAt(blob, digits - INDEX.length, INDEX)
+      const bytes = Uint8Array.prototype.slice.call(blob, start, isInList ? digits : at + LAST_KEYS[0]!.length)
+      lastOf.set(rank, { fields, bytes, isInList })
       return fields
     }
   }

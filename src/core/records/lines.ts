@@ -7,6 +7,8 @@
 import { put, putDigits, viewOf } from '../../protocol/bytes.ts'
 import { type Data, parseJson } from '../../protocol/envelope.ts'
 import { type ErrorCode, readCode } from '../../protocol/errors.ts'
+import { asBuffer } from '../../protocol/msgpack/values.ts'
+import { PayloadBytes } from '../../protocol/payload/payload.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { type Origin, readOrigin } from '../../protocol/replica.ts'
 import { POSITION } from './plain.ts'
@@ -34,6 +36,26 @@ export function makeLine(head: LineHead, body: Data): string {
   const rest = stringify(body)
   const start = startOf(head) + head.time
   return rest === '{}' ? `${start}}\n` : `${start},${rest.slice(1)}\n`
+}
+
+/** A line is its text, or else the text, the bytes of a payload, and LINE_END. */
+export type LineParts = { text: string; payload: Uint8Array | null }
+export const LINE_END = '}\n'
+
+/** The same line as `makeLine` gives. A payload at its end stays bytes. */
+export function makeLineParts(head: LineHead, body: Data): LineParts {
+  const { payload } = body
+  if (payload instanceof PayloadBytes) {
+    let text = startOf(head) + head.time
+    let last = ''
+    for (const key in body) {
+      if (body[key] === undefined) continue
+      if (key !== 'payload') text += `,${stringify(key)}:${stringify(body[key])}`
+      last = key
+    }
+    if (last === 'payload') return { text: `${text},"payload":`, payload: payload.bytes }
+  }
+  return { text: makeLine(head, body), payload: null }
 }
 
 /** How an event's line begins. */
@@ -178,7 +200,7 @@ export function* spans(bytes: Uint8Array): Generator<[start: number, end: number
 }
 
 export const textOf = (bytes: Uint8Array, start: number, end: number): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString()
+  asBuffer(bytes).toString('utf8', start, end)
 
 /** The error code that a refusal records. */
 export const codeOfRefusal = ({ body }: ParsedLine): ErrorCode => readCode(body.code) ?? 'internal'

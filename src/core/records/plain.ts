@@ -7,7 +7,7 @@
  */
 
 import { after, type Fixed, fixed, plainUpTo } from '../../protocol/bytes.ts'
-import { type Hash, hashAscii } from '../../protocol/hash.ts'
+import { hashAscii } from '../../protocol/hash.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Origin } from '../../protocol/replica.ts'
 import { readValue, tableOf } from './json.ts'
@@ -21,8 +21,11 @@ const TIME = fixed('","time":')
 /** What stands between the clock and the seq in the lines of an origin. */
 export const originPart = (origin: Origin): Fixed => fixed(`,"origin":"${origin}","seq":`)
 
-/** The head of the line that was read last. `hi` and `lo` are the hash of its id; only a public line has `n`. */
-export const found: Hash & { n: number; clock: number; seq: number } = { n: 0, clock: 0, seq: 0, hi: 0, lo: 0 }
+/**
+ * The head of the line that was read last. `hi` and `lo` are the hash of its id; only a public line has `n`. The id of a
+ * follow-up is needed as text (writes/chains.ts), and lies between `idAt` and `idEnd`.
+ */
+export const found = { n: 0, clock: 0, seq: 0, hi: 0, lo: 0, isFollowUp: false, idAt: 0, idEnd: 0 }
 
 /**
  * Reads an event's line into `found`. The bytes must be UTF-8.
@@ -30,16 +33,21 @@ export const found: Hash & { n: number; clock: number; seq: number } = { n: 0, c
  * @returns where the line ends, or -1 if it is not a plain line of this origin
  */
 export const readPlainEvent = (view: DataView, start: number, origin: Fixed): number =>
+  unlessFollowUp(readEventOrFollowUp(view, start, origin))
+
+/** The same for a caller that can make the text of a follow-up's id. */
+export const readEventOrFollowUp = (view: DataView, start: number, origin: Fixed): number =>
   readFromClock(view, after(view, start, CLOCK), origin)
 
-/** The same for a public line. */
+const unlessFollowUp = (end: number): number => (found.isFollowUp ? -1 : end)
+
+/** As `readPlainEvent`, for a public line. */
 export function readPlainPublic(view: DataView, start: number, origin: Fixed): number {
   const at = readDigits(view, after(view, start, POSITION))
   found.n = number
-  return readFromClock(view, after(view, at, LATER_CLOCK), origin)
+  return unlessFollowUp(readFromClock(view, after(view, at, LATER_CLOCK), origin))
 }
 
-/** A follow-up is never plain, so that its id is at hand (writes/chains.ts). */
 const TILDE = 0x7e
 const MARK = 0x46
 const MARK_AT = 18
@@ -52,7 +60,9 @@ function readFromClock(view: DataView, start: number, origin: Fixed): number {
   if (idAt < 0) return -1
   const idEnd = plainUpTo(view, idAt, view.byteLength)
   if (idEnd === idAt || idEnd - idAt > LIMITS.idLength) return -1
-  if (view.getUint8(idAt) === TILDE && idEnd > idAt + MARK_AT && view.getUint8(idAt + MARK_AT) === MARK) return -1
+  found.isFollowUp = view.getUint8(idAt) === TILDE && idEnd > idAt + MARK_AT && view.getUint8(idAt + MARK_AT) === MARK
+  found.idAt = idAt
+  found.idEnd = idEnd
   hashAscii(view, idAt, idEnd, found)
   return readBody(view, readDigits(view, after(view, idEnd, TIME)))
 }

@@ -8,7 +8,7 @@
  *   all of them, and no seal (R6) cuts it.
  */
 import type { ErrorCode } from '../../protocol/errors.ts'
-import { type Hash, hashText, readDigest, showDigest } from '../../protocol/hash.ts'
+import { type Hash, hashText, showDigest } from '../../protocol/hash.ts'
 import type { FollowUp, WriteService } from '../../protocol/service.ts'
 import { findHash, findId, NO_OUTCOME, positionOfId, SUCCESS, type Window } from './window.ts'
 
@@ -37,12 +37,21 @@ export function chainOf(
 /** @param id null stands for the id of a plain line, which is never a follow-up */
 export const isFollowUp = (id: string | null): id is string => id !== null && id[0] === '~' && FOLLOW_UP.test(id)
 
+/** Eight hexadecimal digits of an id. Unlike `readDigest`, it makes no strings. */
+function wordAt(id: string, start: number): number {
+  let word = 0
+  for (let at = start; at < start + 8; at++) {
+    const code = id.charCodeAt(at)
+    word = (word << 4) | (code < 0x61 ? code - 0x30 : code - 0x57)
+  }
+  return word
+}
+
 /** C2: whether this is a follow-up of an event that had no effect. The window's `scratch` stays as it is. */
 export function isOrphan(window: Window, id: string | null): boolean {
   if (!isFollowUp(id)) return false
   const { hi, lo } = window.scratch
-  const head = readDigest(id.slice(1, 17))
-  const outcome = findHash(window, head.hi, head.lo)
+  const outcome = findHash(window, wordAt(id, 1), wordAt(id, 9))
   window.scratch.hi = hi
   window.scratch.lo = lo
   return outcome !== SUCCESS

@@ -2,33 +2,43 @@
  * This server's own events. All events of one step form a batch, which is kept in memory, journalled and broadcast
  * together.
  */
+import { copy, viewOf } from '../../protocol/bytes.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { Refusal } from '../../protocol/errors.ts'
 import { tick } from '../../protocol/lamport.ts'
 import { holdEvent } from '../records/event.ts'
 import { eventsRecord } from '../records/journal.ts'
-import { makeLine } from '../records/lines.ts'
+import { LINE_END, makeLineParts } from '../records/lines.ts'
 import { journal, promisingView, type Replica, stamp, type Waiter, type WriteItem } from '../state.ts'
+import { passPromise } from './ahead.ts'
 import { appendEvent, takeBatch } from './origin-events.ts'
-import { hurryFor, needEvents } from './urgency.ts'
+import { hurryFor, needEvents, waits } from './urgency.ts'
 
 export function broadcastEvents(r: Replica): void {
-  if (r.batch.lines.length === 0) return
+  if (r.batch.length === 0) return
   const own = r.own!
-  const text = r.batch.lines.join('')
-  const blob = Buffer.from(text)
-  const isAscii = blob.length === text.length
   const first = own.held + 1
-  let start = 0
-  for (let i = 0; i < r.batch.lines.length; i++) {
-    const [clock, log, id] = r.batch.head[i]!
-    const line = r.batch.lines[i]!
-    const end = start + (isAscii ? line.length : Buffer.byteLength(line))
+  // The texts are encoded in one call, and then copied to their places.
+  const joined = r.batch.map(({ line }) => line.text).join('')
+  const texts = Buffer.from(joined)
+  const isAscii = texts.length === joined.length
+  const more = r.batch.reduce((sum, { line: { payload } }) => sum + (payload ? payload.length + LINE_END.length : 0), 0)
+  const blob = more === 0 ? texts : Buffer.allocUnsafe(texts.length + more)
+  const [from, to] = [viewOf(texts), viewOf(blob)]
+  let [read, start] = [0, 0]
+  for (const { clock, log, id, line } of r.batch) {
+    const bytes = isAscii ? line.text.length : Buffer.byteLength(line.text)
+    let end = more === 0 ? start + bytes : copy(to, start, from, read, read + bytes)
+    if (line.payload !== null) {
+      blob.set(line.payload, end)
+      end += line.payload.length
+      for (let i = 0; i < LINE_END.length; i++) blob[end++] = LINE_END.charCodeAt(i)
+    }
     appendEvent(own, holdEvent(clock, log, id, blob, start, end))
+    read += bytes
     start = end
   }
-  r.batch.head = []
-  r.batch.lines = []
+  r.batch = []
   sendOwn(r, first)
 }
 
@@ -40,8 +50,11 @@ export function sendOwn(r: Replica, first: number): void {
     const { next, logs, lines } = takeBatch(own, from, held, r.options.batchBytes)
     journal(r, eventsRecord(origin, from, logs, lines))
     const message = stamp(r, { type: 'events', view: promisingView(r), origin, from, logs, lines })
-    hurryFor(r, logs)
+    hurryFor(r, r.rank, logs)
     r.effects.push({ type: 'broadcast', message, soon: needEvents(r, lines.length) })
+    // The acks for these events will promise their clock, so the reads of this step need not ask for that.
+    if (waits(r, r.rank) && r.requests.reads[0]?.since === r.now)
+      Object.assign(r.acks, { asked: message.clock, askedAt: r.now })
     from = next
   }
   r.journal.marks.set(own, held)
@@ -53,10 +66,13 @@ export function sendOwn(r: Replica, first: number): void {
  */
 export function addEvent(r: Replica, item: WriteItem, log: string, body: Data, refusal: Refusal | null = null): Waiter {
   const own = r.own!
+  passPromise(r)
   r.clock = tick(r.clock)
-  const seq = own.held + r.batch.lines.length + 1
-  r.batch.lines.push(makeLine({ clock: r.clock, origin: own.origin, seq, id: item.id, time: r.time }, body))
-  r.batch.head.push([r.clock, log, item.id])
+  const seq = own.held + r.batch.length + 1
+  const line = makeLineParts({ clock: r.clock, origin: own.origin, seq, id: item.id, time: r.time }, body)
+  const made = { clock: r.clock, log, id: item.id, body, line }
+  r.batch.push(made)
+  r.requests.last = made
   const waiter: Waiter = {
     id: item.id,
     service: item.service,

@@ -38,7 +38,7 @@ export function answerWaiting(r: Replica): void {
     r.acks.askedAt = r.now
     r.acks.asks = true
     r.acks.due = true
-    hurry(r)
+    hurry(r, r.rank)
   }
 }
 
@@ -47,8 +47,8 @@ function readLevel(r: Replica): number {
   if (!r.active) return -1
   let level = promiseOfAll(r)
   // Events of this step are not in `origins` yet.
-  const made = r.batch.head[0]
-  if (made !== undefined) level = Math.min(level, made[0] - 1)
+  const made = r.batch[0]
+  if (made !== undefined) level = Math.min(level, made.clock - 1)
   const events = nextOrigin(r)
   return events === null ? level : Math.min(level, eventAt(events, events.ordered + 1).clock - 1)
 }

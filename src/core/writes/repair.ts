@@ -51,7 +51,7 @@ export function takeEvents(r: Replica, message: EventsMessage): void {
   const first = held.held + 1
   for (const event of events) appendEvent(held, event)
   held.grewAt = r.now
-  hurryFor(r, message.logs)
+  hurryFor(r, held.rank, message.logs)
   const { logs, lines } = first === message.from ? message : takeBatch(held, first, last, Number.POSITIVE_INFINITY)
   journal(r, eventsRecord(held.origin, first, logs, lines))
   r.journal.marks.set(held, last)

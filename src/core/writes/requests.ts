@@ -1,7 +1,7 @@
 /** Requests: each is checked, and then answered or made into an event. */
 
 import type { Data } from '../../protocol/envelope.ts'
-import type { FollowUp } from '../../protocol/service.ts'
+import type { FollowUp, Occasion } from '../../protocol/service.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
@@ -54,13 +54,17 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
   if (hindrance !== null) return reply(r, replyTo, hindrance)
   const before = codeOf(known) ?? recordedRefusal(r, id)
   if (before !== null) return refuseWrite(r, item, refusalOf(before, service, request))
-  const prepared = service.prepare(request, r.state, { id, now: r.agreed })
+  const prepared = service.prepare(request, r.state, { id, now: r.agreed, previous: previousOf(r) })
   if ('body' in prepared) {
     makeEvent(r, prepared.service === undefined ? item : { ...item, service: prepared.service }, prepared.body)
     if (prepared.followUps !== undefined) makeFollowUps(r, item, prepared.followUps)
   } else if (!settled) waitForState(r, item)
   else if ('data' in prepared) reply(r, replyTo, prepared)
   else refuseWrite(r, item, prepared.refusal)
+}
+
+export function previousOf({ requests: { last, writes } }: Replica): Occasion['previous'] {
+  return last !== undefined && writes.has(last.id) ? last : undefined
 }
 
 /**
@@ -87,7 +91,7 @@ export function cannotWrite(r: Replica, before = 0, makesRoom = false): Outcome 
   if (!hearsQuorum(r)) return UNAVAILABLE('no quorum of servers is reachable')
   // This limits the memory, whatever keeps events from being ordered or released: a slow member, or a `ref` that is
   // down. `bytes` does not include the events of this step yet.
-  const making = r.batch.lines.length + before
+  const making = r.batch.length + before
   const kept = r.own.bytes + making * EVENT_BYTES
   if (kept > 2 * r.options.lagBytes) return UNAVAILABLE('too many events of this server wait for another server')
   if (isBehind(r, r.own, making)) return UNAVAILABLE('too many events wait for their position in the order')

@@ -1,17 +1,18 @@
 /**
- * Who needs a message at once. A `durable` write waits only for a quorum of disks, not for the order. So while nobody
- * waits for the order, a few events go at once only to as many members as the quorum needs, and an ack only to the
- * members whose events it confirms. The others get these messages a few milliseconds later, many together, and wake up
- * less often. Any message may be late, so no promise depends on what is decided here.
+ * Who needs a message at once. A `durable` write waits only for a quorum of disks, and any other request only for the
+ * order on its own server. So a member gets all messages at once only while it waits for the order. Otherwise a few
+ * events go at once only to as many members as the quorum needs and to those whose promise they need (ahead.ts), and an
+ * ack only to the members whose events it confirms. The others get these messages a few milliseconds later, many
+ * together, and wake up less often. Any message may be late, so no promise depends on what is decided here.
  */
 
 import { MAX_TRUSTED } from '../../protocol/lamport.ts'
-import type { Instance, Runs, Seqs } from '../../protocol/replica.ts'
+import type { Instance, Rank, Runs, Seqs } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
 import type { Replica } from '../state.ts'
 import { isWatched } from './applying.ts'
 
-/** After somebody has waited for the order, no message is late for this long, ms. */
+/** After a member has waited for the order, no message to it is late for this long, ms. */
 const HURRY_MS = 100
 /** With more bytes of lines than this, waking a server is the smaller part of the cost. */
 const FEW_BYTES = 16 * 1024
@@ -24,28 +25,37 @@ export function patientLogs({ services, logs, watch }: Application): Set<string>
   return patient
 }
 
-/** Somebody waits for the order. If messages may still be held back here, an ack takes them along. */
-export function hurry(r: Replica): void {
-  r.urgency.until = r.now + HURRY_MS
-  if (r.urgency.isHolding) r.acks.due = true
+export const waits = ({ urgency, now }: Replica, rank: Rank): boolean => now < (urgency.until.get(rank) ?? now)
+
+/** A member waits for the order. If messages to it may still be held back here, an ack takes them along. */
+export function hurry(r: Replica, rank: Rank): void {
+  if (r.urgency.isHolding && rank !== r.rank && !waits(r, rank)) r.acks.due = true
+  r.urgency.until.set(rank, r.now + HURRY_MS)
 }
 
-export function hurryFor(r: Replica, logs: Runs): void {
-  for (const [log] of logs) if (!r.urgency.patientLogs.has(log) || isWatched(r, log)) hurry(r)
+/** @param rank that of the events' maker */
+export function hurryFor(r: Replica, rank: Rank, logs: Runs): void {
+  if (logs.every(([log]) => r.urgency.patientLogs.has(log) && !isWatched(r, log))) return
+  hurry(r, rank)
+  if (rank !== r.rank) r.acks.streak++
 }
 
 /** A forged clock can lead the servers beyond what brokers pass on. Then only the servers' own messages carry it. */
-function isCalm({ active, now, urgency, requests, clock }: Replica): boolean {
-  return active && now >= urgency.until && requests.reads.length === 0 && !requests.draining && clock < MAX_TRUSTED
-}
+const isCalm = ({ active, requests, clock }: Replica): boolean => active && !requests.draining && clock < MAX_TRUSTED
 
 /** The members that need own events at once; null for all. Those that have most of them on disk are chosen. */
 export function needEvents(r: Replica, bytes: number): Instance[] | null {
-  if (bytes >= FEW_BYTES || !isCalm(r)) return null
+  if (bytes >= FEW_BYTES || !isCalm(r) || r.requests.reads.length > 0) return null
+  const { origin, clock } = r.own!
+  const promise = waits(r, r.rank) ? clock : 0
+  const needed = [...r.peers.values()]
+    .sort((a, b) => (b.have.get(origin) ?? 0) - (a.have.get(origin) ?? 0))
+    .filter(
+      ({ member, ahead }, index) => index < r.installed!.view.quorum - 1 || ahead < promise || waits(r, member.rank),
+    )
+  if (needed.length === r.peers.size) return null
   r.urgency.isHolding = true
-  const { origin } = r.own!
-  const peers = [...r.peers.values()].sort((a, b) => (b.have.get(origin) ?? 0) - (a.have.get(origin) ?? 0))
-  return peers.slice(0, r.installed!.view.quorum - 1).map(({ member }) => member.instance)
+  return needed.map(({ member }) => member.instance)
 }
 
 /**
@@ -59,6 +69,6 @@ export function needAck(r: Replica, have: Seqs, isNews: boolean): Instance[] | n
   if (!r.urgency.isHolding) return null
   const members: Instance[] = []
   for (const { member } of r.peers.values())
-    if (have[member.origin] !== before[member.origin]) members.push(member.instance)
+    if (have[member.origin] !== before[member.origin] || waits(r, member.rank)) members.push(member.instance)
   return members
 }

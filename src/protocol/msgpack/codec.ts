@@ -8,7 +8,7 @@ import { type Layout, REQUESTS } from '../payload/fields.ts'
 import { withoutMeaningless } from './extensions.ts'
 import { scan } from './scan.ts'
 import { decodeAround } from './split-payloads.ts'
-import { toPayload } from './to-json.ts'
+import { toPayloadBytes } from './to-json.ts'
 import { FIXEXT1 } from './values.ts'
 
 export { Encoded, encode, encodeExactly } from './encoder.ts'
@@ -58,7 +58,7 @@ export const decodeRequest = (bytes: Uint8Array, layout: Layout = REQUESTS): unk
 
 /** A payload that is JavaScript's `undefined`, as msgpackr and notepack write it, is missing. */
 const readPayload = (bytes: Buffer, start: number, end: number): unknown =>
-  bytes[start] === FIXEXT1 && bytes[start + 1] === 0 ? undefined : toPayload(bytes, start, end, true)
+  bytes[start] === FIXEXT1 && bytes[start + 1] === 0 ? undefined : toPayloadBytes(bytes, start, end)
 
 function decodeLeniently(bytes: Uint8Array): unknown {
   if (scan(bytes, true) === null) return unpack(bytes, null)

@@ -7,7 +7,7 @@
  */
 import { Encoder } from '@msgpack/msgpack'
 import { LIMITS } from '../limits.ts'
-import { Payload } from '../payload/payload.ts'
+import { Payload, PayloadBytes } from '../payload/payload.ts'
 import { packJson } from './from-json.ts'
 import { ARRAY, BYTES, headerBytes, insertHeader, MAP, TEXT, writeFloat, writeHeader, writeInteger } from './headers.ts'
 import { FALSE, NIL, TRUE } from './values.ts'
@@ -92,7 +92,8 @@ function write(value: unknown, at: number, depth: number): number {
   if (value.constructor === Object) return writeMap(value as Record<string, unknown>, at, depth)
   if (Array.isArray(value)) return writeArray(value, at, depth)
   if (value instanceof Encoded) return writeEncoded(value.bytes, at)
-  if (value instanceof Payload) return writeEncoded(packJson(value.text), at)
+  if (value instanceof Payload)
+    return writeEncoded(packJson(value instanceof PayloadBytes ? value.bytes : value.text), at)
   if (value instanceof Uint8Array) return writeBytes(value, at)
   if (!isExact || value instanceof Date || ArrayBuffer.isView(value)) return writeOther(value, at)
   if (typeof value === 'bigint') return writeBigInt(value, at)

@@ -1,4 +1,5 @@
 /** Turns a payload's JSON into MessagePack, with the shortest form of each value. to-json.ts is the way back. */
+import { hasEscape, viewOf } from '../bytes.ts'
 import { type ErrorCode, quote } from '../errors.ts'
 import { LIMITS } from '../limits.ts'
 import { BIN, MSGPACK } from '../payload/payload.ts'
@@ -18,8 +19,12 @@ export class PayloadError extends TypeError {
 
 /** The most bytes of MessagePack for one byte of JSON: `1.0` takes nine. */
 const GROWTH = 3
-const INPUT = Buffer.allocUnsafeSlow(48 * 1024)
-const OUTPUT = Buffer.allocUnsafeSlow(GROWTH * INPUT.length + 16)
+/** Texts are read and written four bytes at a time, also at their ends. */
+const SPARE = 16
+/** Only the pages that are written take memory. */
+const INPUT = Buffer.allocUnsafeSlow(LIMITS.payloadBytes + SPARE)
+const OUTPUT = Buffer.allocUnsafeSlow(GROWTH * INPUT.length)
+const VIEWS = { from: viewOf(INPUT), to: viewOf(OUTPUT) }
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
 
@@ -28,18 +33,21 @@ let input: Buffer = INPUT
 let at = 0
 let out: Buffer = OUTPUT
 let used = 0
+let views = VIEWS
 
 /**
  * @param json must be valid JSON
  * @returns bytes that are valid until the next call
  * @throws {PayloadError}
  */
-export function packJson(json: string): Buffer {
-  if (3 * json.length >= INPUT.length) {
-    input = Buffer.allocUnsafeSlow(Buffer.byteLength(json) + 1)
-    out = Buffer.allocUnsafeSlow(GROWTH * input.length + 16)
+export function packJson(json: string | Buffer): Buffer {
+  if (3 * json.length > LIMITS.payloadBytes && Buffer.byteLength(json) > LIMITS.payloadBytes) {
+    input = Buffer.allocUnsafeSlow(Buffer.byteLength(json) + SPARE)
+    out = Buffer.allocUnsafeSlow(GROWTH * input.length)
+    views = { from: viewOf(input), to: viewOf(out) }
   }
-  input[input.write(json)] = 0
+  if (typeof json !== 'string') input.set(json)
+  input[typeof json === 'string' ? input.write(json) : json.length] = 0
   at = 0
   used = 0
   try {
@@ -48,6 +56,7 @@ export function packJson(json: string): Buffer {
   } finally {
     input = INPUT
     out = OUTPUT
+    views = VIEWS
   }
 }
 
@@ -117,7 +126,15 @@ function convertText(): void {
   const head = used
   let written = head + 1
   let i = at + 1
-  for (let byte = from[i]!; byte !== QUOTE; byte = from[++i]!) {
+  for (const { from: source, to: target } = views; ; i++) {
+    for (let word = source.getInt32(i, true); !hasEscape(word); word = source.getInt32(i, true)) {
+      target.setInt32(written, word, true)
+      written += 4
+      i += 4
+    }
+    let byte = from[i]!
+    for (; byte !== QUOTE && byte !== BACKSLASH && byte >= 0x20; byte = from[++i]!) to[written++] = byte
+    if (byte === QUOTE) break
     if (byte === 0) throw new PayloadError('is not valid JSON')
     if (byte !== BACKSLASH) to[written++] = byte
     else if (from[++i] !== 0x75) to[written++] = UNESCAPED[from[i]!]!

@@ -1,4 +1,5 @@
 /** Decodes a message without its payloads, and then puts them back in the form that the caller wants. */
+import { copy, viewOf } from '../bytes.ts'
 import { LIMITS } from '../limits.ts'
 import type { Layout, PayloadField } from '../payload/fields.ts'
 import {
@@ -100,16 +101,14 @@ function inPlace(search: Search, start: number, { name, inner, isList }: Payload
 }
 
 function without(bytes: Buffer, cuts: readonly Cut[]): Buffer {
-  const rest = Buffer.from(bytes)
-  let used = cuts[0]!.start
+  const rest = Buffer.allocUnsafe(cuts.reduce((length, { start, end }) => length - (end - start) + 1, bytes.length))
+  const [from, to] = [viewOf(bytes), viewOf(rest)]
+  let used = copy(to, 0, from, 0, cuts[0]!.start)
   for (let i = 0; i < cuts.length; i++) {
-    const from = cuts[i]!.end
-    const to = cuts[i + 1]?.start ?? bytes.length
-    rest[used++] = NIL
-    rest.copyWithin(used, from, to)
-    used += to - from
+    rest[used] = NIL
+    used = copy(to, used + 1, from, cuts[i]!.end, cuts[i + 1]?.start ?? bytes.length)
   }
-  return rest.subarray(0, used)
+  return rest
 }
 
 /** If a key on the path occurs twice, the last one counts, as for the decoder. So the place may be gone. */

@@ -1,9 +1,10 @@
 /** Turns a payload's MessagePack into its JSON, and checks it on the way. from-json.ts is the way back. */
 import { isUtf8 } from 'node:buffer'
+import { copy, plainUpTo, viewOf } from '../bytes.ts'
 import { type ErrorCode, refuse } from '../errors.ts'
-import { escapeJson } from '../escape.ts'
+import { putText } from '../json-text.ts'
 import { LIMITS } from '../limits.ts'
-import { BadPayload, BIN, MSGPACK, Payload } from '../payload/payload.ts'
+import { BadPayload, BIN, MSGPACK, Payload, PayloadBytes } from '../payload/payload.ts'
 import { scan } from './scan.ts'
 import {
   contentAt,
@@ -25,40 +26,67 @@ import {
 
 /** The most bytes of JSON for one byte of MessagePack: the three of `{0: 0}` become `{"$msgpack":"gQAA"},`. */
 const GROWTH = 7
-const SCRATCH = Buffer.allocUnsafeSlow(64 * 1024)
-const NONE = Buffer.alloc(0)
+const roomFor = (bytes: number): number => GROWTH * bytes + 32
+/** Only the pages that are written take memory. */
+const SCRATCH = Buffer.allocUnsafeSlow(roomFor(LIMITS.payloadBytes))
+const SCRATCH_VIEW = viewOf(SCRATCH)
 const QUOTE = 0x22
-const BACKSLASH = 0x5c
 
-let input: Buffer = NONE
+/** It stays between calls, because the next payload is usually in the same message. */
+let input: Buffer = Buffer.alloc(0)
+let inputView = viewOf(input)
 let at = 0
 let out: Buffer = SCRATCH
+let outView = SCRATCH_VIEW
 let used = 0
-/** Whether the JSON may have characters outside ASCII. */
-let isWide = false
 let isStrict = false
 
 /**
  * @param bytes has one complete value from `start` to `end`, as `endOfValue` finds it
  * @param isInput whether it is on its way into the cluster, as for `scan`
  */
-export function toPayload(bytes: Buffer, start: number, end: number, isInput = false): Payload | BadPayload {
-  const room = GROWTH * (end - start) + 32
-  input = bytes
+export const toPayload = (bytes: Buffer, start: number, end: number, isInput = false): Payload | BadPayload =>
+  convertAll(bytes, start, end, isInput, asText)
+
+/** The same for a payload that a server has got in a request. */
+export const toPayloadBytes = (bytes: Buffer, start: number, end: number): Payload | BadPayload =>
+  convertAll(bytes, start, end, true, asBytes)
+
+const asText = (): Payload => new Payload(out.toString('utf8', 0, used))
+
+function asBytes(): Payload {
+  const json = Buffer.allocUnsafe(used)
+  out.copy(json, 0, 0, used)
+  return new PayloadBytes(json)
+}
+
+function convertAll(
+  bytes: Buffer,
+  start: number,
+  end: number,
+  isInput: boolean,
+  make: () => Payload,
+): Payload | BadPayload {
+  if (bytes !== input) {
+    input = bytes
+    inputView = viewOf(bytes)
+  }
+  if (roomFor(end - start) > SCRATCH.length) {
+    out = Buffer.allocUnsafeSlow(roomFor(end - start))
+    outView = viewOf(out)
+  }
   at = start
-  out = room <= SCRATCH.length ? SCRATCH : Buffer.allocUnsafeSlow(room)
   used = 0
-  isWide = false
   isStrict = isInput
   try {
     convert(0)
-    return new Payload(isWide ? escapeJson(out.toString('utf8', 0, used)) : out.toString('latin1', 0, used))
+    return make()
   } catch (error) {
     if (error instanceof BadPayload) return error
     throw error
   } finally {
-    input = NONE
     out = SCRATCH
+    outView = SCRATCH_VIEW
   }
 }
 
@@ -85,31 +113,16 @@ function convert(depth: number): void {
 }
 
 function convertText(): void {
-  const from = input
-  const to = out
-  const start = contentAt(from, at)
-  const end = start + sizeAt(from, at)
-  let written = used
-  let high = 0
-  to[written++] = QUOTE
-  for (let i = start; i < end; i++) {
-    const byte = from[i]!
-    high |= byte
-    if (byte >= 0x20 && byte !== QUOTE && byte !== BACKSLASH && byte !== 0x7f) to[written++] = byte
-    else {
-      const escaped = ESCAPES[byte]!
-      for (let k = 0; k < escaped.length; k++) to[written++] = escaped.charCodeAt(k)
-    }
-  }
-  to[written++] = QUOTE
-  used = written
+  const start = contentAt(input, at)
+  const end = start + sizeAt(input, at)
+  const plain = plainUpTo(inputView, start, end)
+  if (plain < end && !isUtf8(input.subarray(plain, end)))
+    throw bad('bad_request', 'has a text that is not UTF-8; send it as bytes')
+  out[used] = QUOTE
+  used = putText(outView, copy(outView, used + 1, inputView, start, plain), inputView, plain, end)
+  out[used++] = QUOTE
   at = end
-  if (high < 0x80) return
-  isWide = true
-  if (!isUtf8(from.subarray(start, end))) throw bad('bad_request', 'has a text that is not UTF-8; send it as bytes')
 }
-
-const ESCAPES = Array.from({ length: 0x80 }, (_, c) => escapeJson(JSON.stringify(String.fromCharCode(c))).slice(1, -1))
 
 function convertArray(depth: number): void {
   if (depth > LIMITS.payloadDepth) throw TOO_DEEP

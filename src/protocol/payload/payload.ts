@@ -4,7 +4,7 @@ import type { Refusal } from '../errors.ts'
 /** A payload in its exact form. */
 export class Payload {
   /** Its JSON, as it is in a public line. `parsePayload` makes a payload from any other JSON. */
-  readonly text: string
+  declare readonly text: string
 
   constructor(text: string) {
     this.text = text
@@ -15,6 +15,34 @@ export class Payload {
     return JSON.parse(this.text)
   }
 }
+
+/**
+ * A payload on its way through a server. Its JSON stays UTF-8, from the request into the line and from there into a
+ * reply, and becomes a string only if somebody reads `text`.
+ * @internal
+ */
+export class PayloadBytes extends Payload {
+  readonly bytes: Buffer
+
+  constructor(bytes: Buffer) {
+    super('')
+    this.bytes = bytes
+  }
+
+  static {
+    // The setter only drops what the constructor of `Payload` assigns.
+    Object.defineProperty(PayloadBytes.prototype, 'text', {
+      get(this: PayloadBytes) {
+        return this.bytes.toString()
+      },
+      set() {},
+    })
+  }
+}
+
+/** The length of a payload's JSON in UTF-8. @internal */
+export const bytesOfPayload = (payload: Payload): number =>
+  payload instanceof PayloadBytes ? payload.bytes.length : Buffer.byteLength(payload.text)
 
 /** Stands in a request for a payload that cannot be stored, so that only this request of a batch is refused. */
 export class BadPayload {

@@ -1,7 +1,7 @@
 /** Reads and writes JSON that has payloads in it, and keeps their texts. All JSON that is read here must be valid. */
 import { escapeJson } from '../escape.ts'
 import type { PayloadField } from './fields.ts'
-import { Payload } from './payload.ts'
+import { bytesOfPayload, Payload } from './payload.ts'
 
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
@@ -14,6 +14,7 @@ const escaped = (value: unknown): string => escapeJson(JSON.stringify(value) ?? 
  */
 export function stringify(value: unknown, other: (value: unknown) => string = escaped): string {
   if (typeof value === 'string') return isPlain(value) ? `"${value}"` : other(value)
+  if (other === escaped && Number.isSafeInteger(value)) return String(value)
   if (value instanceof Payload) return value.text
   if (!hasPayload(value)) return other(value)
   if (Array.isArray(value)) return `[${value.map((one) => stringify(one, other)).join(',')}]`
@@ -23,6 +24,19 @@ export function stringify(value: unknown, other: (value: unknown) => string = es
     if (inner !== undefined) text += `${text === '' ? '{' : ','}${stringify(key, other)}:${stringify(inner, other)}`
   }
   return `${text}}`
+}
+
+/** The length of `stringify(body)` in UTF-8. It does not make a string of the body's own payload. */
+export function bytesOfJson(body: Record<string, unknown>): number {
+  let bytes = 1
+  for (const key in body) if (body[key] !== undefined) bytes += bytesOfValue(key) + bytesOfValue(body[key]) + 2
+  return Math.max(bytes, '{}'.length)
+}
+
+function bytesOfValue(value: unknown): number {
+  if (typeof value === 'string' && isPlain(value)) return value.length + 2
+  if (typeof value === 'number') return stringify(value).length
+  return value instanceof Payload ? bytesOfPayload(value) : Buffer.byteLength(stringify(value))
 }
 
 function isPlain(text: string): boolean {

@@ -2,7 +2,7 @@
 import type { Config } from '../../platform/config/config.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
-import { Payload } from '../../protocol/payload/payload.ts'
+import { bytesOfPayload, Payload } from '../../protocol/payload/payload.ts'
 
 export type PublicationForm = Pick<Config, 'publicationEnvelope' | 'publicationSeconds'>
 
@@ -22,6 +22,4 @@ const HALF_FRAME = 500_000
 
 /** Only a long list of floats does not fit into a frame twice. MessagePack is at most three times as long as JSON. */
 const fitsTwice = (payload: unknown): boolean =>
-  !(payload instanceof Payload) ||
-  3 * Buffer.byteLength(payload.text) < HALF_FRAME ||
-  encode(payload).length < HALF_FRAME
+  !(payload instanceof Payload) || 3 * bytesOfPayload(payload) < HALF_FRAME || encode(payload).length < HALF_FRAME

@@ -41,7 +41,7 @@ import { createTally } from './tally.ts'
 /** With this many unanswered requests, no more are read. */
 const MAX_UNANSWERED = 20_000
 /** With this many bytes in the bodies of unanswered requests, no more are read. */
-const MAX_BYTES = 8 << 20
+const MAX_BYTES = 4 << 20
 /**
  * The same for batches that have stayed bytes. More would not keep the disks busier, but every server would hold them
  * until they are ordered, and copy them at each checkpoint.
@@ -153,6 +153,8 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     messages?.received('broker>server', message.body, carried, clock.now)
     const raw = size >= RAW_FROM_BYTES && options.onRaw !== undefined ? readRaw(message.body) : null
     const content = raw === null ? decodeBody(message.body, layout, complain) : undecoded(raw)
+    // The functions above keep the message until it is answered.
+    message.body = EMPTY
     checkServe(options.app, content.requests, message.route)
     const complete = (done: Batch): void => replies.add(() => reply(done))
     const caller = message.caller && readCaller(message.caller)

@@ -142,7 +142,7 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
       const isSoon = soon === null || soon.some((server) => callers.get(server) === peer)
       late.pass(peer, body, { isAck, isSoon })
     }
-    route.send(null, body)
+    route.send(null, body, isAck)
   })
 
   return {

@@ -20,7 +20,7 @@ import type { Taken, TakenJob } from '../../services/queues/take.ts'
 import type { Job, Lease, Queue, QueueState } from '../../services/queues/types.ts'
 import type { FinishedJob } from '../../services/queues/view.ts'
 import { floorsOf } from '../../store/files/floors.ts'
-import { readItem } from '../../store/files/item.ts'
+import { readItemBytes } from '../../store/files/item.ts'
 import type { Readable } from '../../store/files/lines.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
 import { createLineReader } from './lines.ts'
@@ -89,9 +89,9 @@ export function createCompletion(files: Files, state: QueueState): Completion {
   ): Promise<(Data | null)[]> => {
     const lines = await readAgainIfMoved(async () => {
       const file = files.readable(log)
-      return file === null ? positions.map(() => null) : readers[log](file, positions, newest)
+      return file === null ? positions.map(() => null) : readers[log](file, positions, newest, files.manifest())
     })
-    return lines.map((line) => (line === null ? null : readItem(line, CATALOG.of(log))))
+    return lines.map((line) => (line === null ? null : readItemBytes(line, CATALOG.of(log))))
   }
   const pageOf = async (query: Query | JobQuery, position: number): ReturnType<Files['query']> => {
     const page = await files.query(query, position)

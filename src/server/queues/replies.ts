@@ -65,6 +65,8 @@ export type QueueRepliesOptions = {
   /** The ranks that count for a majority. */
   ranks(): readonly number[]
   onRequests(requests: readonly ClientRequest[]): void
+  /** Whether the engine gives `previous` to `prepare`. */
+  sharesCommits?: true
 }
 
 const MANY_JOBS = 100_000
@@ -87,7 +89,7 @@ export function createQueueReplies(
   if (options.app.watch === undefined) return null
   const { state, rank, files, intake, position } = options
   measureQueues(state, () => time.agreed())
-  const waking = createWaking(rank)
+  const waking = createWaking(rank, options.sharesCommits)
   const completion = createCompletion(files, state)
   const lookups = createLookups<(upTo: number) => Promise<Data>>(async (complete, upTo) => {
     // The lines of the current step are written first.

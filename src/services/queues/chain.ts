@@ -2,7 +2,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { stringify } from '../../protocol/payload/text.ts'
+import { bytesOfJson } from '../../protocol/payload/text.ts'
 import type { FollowUp } from '../../protocol/service.ts'
 
 /** The size of a follow-up's line before its body. */
@@ -12,9 +12,8 @@ const ID_BYTES = 256
 
 /** @param what begins the description */
 export function checkChain(what: string, first: Data, followUps: readonly FollowUp[]): Refusal | null {
-  let bytes = ID_BYTES
-  for (const body of [first, ...followUps.map((one) => one.body)])
-    bytes += HEAD_BYTES + Buffer.byteLength(stringify(body))
+  let bytes = ID_BYTES + HEAD_BYTES + bytesOfJson(first)
+  for (const { body } of followUps) bytes += HEAD_BYTES + bytesOfJson(body)
   if (bytes <= LIMITS.chainBytes) return null
   return refuse(
     'too_large',

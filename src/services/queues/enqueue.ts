@@ -147,6 +147,7 @@ function prepareMany(request: z.output<typeof many>, state: QueueState, { id, no
   const channel = findChannel(state, request.channel)
   if (channel === undefined) return { refusal: noQueueOn(request.channel, state.queues) }
   const followUps: FollowUp[] = []
+  const user = request.user ?? undefined
   const names = new Set<string>()
   /** With the jobs of this request that will stay in memory. */
   const memory = { level: state.level, queues: { ...state.queues } }
@@ -154,15 +155,15 @@ function prepareMany(request: z.output<typeof many>, state: QueueState, { id, no
   for (const [index, sent] of request.jobs.entries()) {
     const line = lineFieldsOf(sent, state, now, `jobs.${index}.`)
     if ('code' in line) return { refusal: line }
-    const { meta, ...flat } = line
-    const head = { user: request.user ?? undefined, channel: channel.name, ...flat, with: id, index }
-    followUps.push({ log: PUBLICATIONS, body: { ...head, meta, payload: sent.payload }, service: enqueue })
-    const { dedupe, due = 0, priority } = line
+    const { key, due, dedupe, priority, meta } = line
+    const { payload } = sent
+    const body = { user, channel: channel.name, key, due, dedupe, priority, with: id, index, meta, payload }
+    followUps.push({ log: PUBLICATIONS, body, service: enqueue })
     if (dedupe !== undefined && (names.has(dedupe) || findDedupe(state.queues, channel.name, dedupe) !== 0)) continue
     if (dedupe !== undefined) names.add(dedupe)
     count++
     const refusal = refuseForRoom(memory, channel, line, now)
-    if (due > now || priority !== undefined) memory.queues.entries += channel.queues.length
+    if ((due ?? 0) > now || priority !== undefined) memory.queues.entries += channel.queues.length
     if (refusal !== null) return { refusal }
   }
   if (count > 0 && lacksRoomFor(channel, count)) return { refusal: refuse('full', describe('full', request)) }

@@ -50,11 +50,15 @@ const numbersOf = ({ done, failed, released }: Request): number[] => [
   ...(released ?? []),
 ]
 
+/** Most lists are in rising order, and need no set. */
+const hasRepeats = (numbers: readonly number[]): boolean =>
+  numbers.some((n, index) => index > 0 && n <= numbers[index - 1]!) && new Set(numbers).size < numbers.length
+
 const schema = fields.check(({ value, issues }) => {
   const numbers = numbersOf(value)
   const wrong = (message: string): void => void issues.push({ code: 'custom', input: value, message })
   if (numbers.length === 0) wrong('name at least one job in done, failed or released')
-  else if (new Set(numbers).size < numbers.length) wrong('name each job only once')
+  else if (hasRepeats(numbers)) wrong('name each job only once')
 })
 
 const lost = ({ queue, lease }: Request, what = 'a job'): string =>
@@ -122,13 +126,13 @@ export function applyFinish({ n, now, body }: QueueEvent, queue: Queue, all: Que
   const jobs = numbers.map((number) => queue.jobs.get(number as number))
   // Q3.
   if (jobs.some((job) => job === undefined || job.lease !== lease)) return 'lease_lost'
-  if (jobs.length === 0 || new Set(jobs).size < jobs.length) return 'bad_request'
+  if (jobs.length === 0 || hasRepeats(numbers as number[])) return 'bad_request'
   if (typeof worker === 'string') noteWorker(queue, worker, now)
   queue.done += done.length
-  for (const [index, job] of (jobs as Job[]).entries()) {
-    const failure = failed[index - done.length]
+  for (let index = 0; index < jobs.length; index++) {
+    const job = jobs[index]!
     if (index < done.length) closeJob(all, queue, job, now)
-    else if (failure !== undefined) fail(queue, job, failure, n, now)
+    else if (index < done.length + failed.length) fail(queue, job, failed[index - done.length]!, n, now)
     else release(queue, job, now)
     job.lease = 0
     job.namedAt = n

@@ -14,6 +14,7 @@ import { addLease, backoffOf, hasAttempts, heldBy, isWaiting, letWait, mostAttem
 import { QUEUES_LOG } from './logs.ts'
 import { overdueLeases, PROBE_MS } from './outages.ts'
 import { allowance, nextAllowed, noteHanded } from './pace.ts'
+import { freesJob } from './shared-commit.ts'
 import {
   DEAD,
   EXPIRED,
@@ -54,6 +55,8 @@ export type Taken = {
   alone?: boolean
   /** With a time limit: when the attempts fail, however often the lease is extended. */
   deadline?: number
+  /** Whether the next ready job was left out because the lease has no room for its bytes. */
+  full?: true
   jobs: TakenJob[]
 }
 
@@ -96,11 +99,11 @@ export const take = orderedService({
   }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ work: [queue] }),
-  prepare(request, state: QueueState, { id, now }) {
+  prepare(request, state: QueueState, { id, now, previous }) {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
     const nothing = (): { data: Data } => ({ data: { ...nothingFrom(queue, state), [UNRECORDED]: id } })
-    if (nextChange(queue, now) > now) return nothing()
+    if (nextChange(queue, now) > now && !freesJob(previous, queue, now)) return nothing()
     const body: Data = {
       op: 'take',
       queue: queue.name,
@@ -126,10 +129,16 @@ export const take = orderedService({
     const held = heldBy(lease)
     const jobs = held.map(({ n, attempt }) => ({ n, attempt }) as TakenJob)
     const { until, deadline } = lease
-    const taken = { ...nothingFrom(queue, state, isSuspect(queue, held[0]!)), lease: n, until, jobs }
-    return Number.isFinite(deadline) ? { ...taken, deadline } : taken
+    const taken: Taken = { ...nothingFrom(queue, state, isSuspect(queue, held[0]!)), lease: n, until, jobs }
+    if (Number.isFinite(deadline)) taken.deadline = deadline
+    if (isFull(held, queue.ready.first)) taken.full = true
+    return taken
   },
 })
+
+const isFull = (held: readonly Job[], next: Job | undefined): boolean =>
+  next !== undefined &&
+  held.reduce((sum, { bytes }) => sum + HEAD_BYTES + bytes, HEAD_BYTES + next.bytes) > LIMITS.leaseBytes
 
 /** The earliest time at which a `take` may have something to do: a job to give, or a lease to end. */
 export function nextChange(queue: Queue, now: number): number {

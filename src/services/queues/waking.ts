@@ -4,6 +4,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import type { Park, Wakes } from '../../protocol/park.ts'
 import { allowance } from './pace.ts'
 import { stockOf } from './room.ts'
+import { isOpen } from './shared-commit.ts'
 import { nextChange } from './take.ts'
 import type { Queue, Queues } from './types.ts'
 import { isDead } from './view.ts'
@@ -42,7 +43,8 @@ function hasEnded(queue: Queue, n: number, wasOpen: boolean, now: number): boole
   return job === undefined ? wasOpen || n <= queue.loaded : isDead(queue, job, now)
 }
 
-export function createWaking(rank: number): Waking {
+/** @param sharesCommits whether the engine tells a `take` of the event before it (shared-commit.ts) */
+export function createWaking(rank: number, sharesCommits = false): Waking {
   const parked = new Map<Queue, Parked>()
   let stirredAt = 0
   let reviewedAt = 0
@@ -68,7 +70,9 @@ export function createWaking(rank: number): Waking {
     parkTake(queue, waitMs, now) {
       if (waitMs > 0) parkedOn(queue).takeAt = now
       const next = nextChange(queue, now)
-      return { key: keyOfTake(queue), waitMs, againMs: Number.isFinite(next) ? Math.max(0, next - now) : null }
+      const againMs = Number.isFinite(next) ? Math.max(0, next - now) : null
+      const follows = sharesCommits && isOpen(queue, now) ? queue.channel.name : undefined
+      return { key: keyOfTake(queue), waitMs, againMs, follows }
     },
     parkJob(queue, n, waitMs, now) {
       const { jobs } = parkedOn(queue)

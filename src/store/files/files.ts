@@ -21,7 +21,7 @@ import { checkedFile, type FileState } from './sums.ts'
 import { joinFiles, type WholeLog } from './whole.ts'
 
 /** The lines that were written after the part which `after` covers. `room` is how many more bytes are kept. */
-export type Recent = { after: Sums; lines: Uint8Array[]; room: number }
+export type Recent = { after: Sums; lines: Buffer[]; room: number }
 
 /** A segment of the archive. Its `log` is that of its lines. */
 export type ReadableSegment = Readable & { segment: Segment }
@@ -271,6 +271,7 @@ export class PublicFiles {
       read: (start, end, room) => counted(log, file, () => readable.read(start, end, room)),
       checksum: (end) => counted(log, file, () => readable.checksum!(end)),
       index: file.index,
+      newest: file.recent?.lines,
     }
   }
 

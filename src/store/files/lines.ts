@@ -76,6 +76,17 @@ export async function offsetAfter(file: Readable, n: number): Promise<number> {
   return (await firstLine(file, low))?.start ?? file.length
 }
 
+/** The index of the last group in `newest` that does not begin after a position; -1 if there is none. */
+export function groupAround({ newest = [] }: Readable, n: number): number {
+  let low = 0
+  for (let high = newest.length; low < high; ) {
+    const middle = (low + high) >> 1
+    if (positionAt(newest[middle]!, 0) <= n) low = middle + 1
+    else high = middle
+  }
+  return low - 1
+}
+
 /** The first line that begins at or after an offset; null if there is none. */
 async function firstLine(file: Readable, offset: number): Promise<{ start: number; n: number } | null> {
   let start = offset
@@ -122,6 +133,8 @@ export type Readable = {
    */
   checksum?(end: number): Promise<number>
   index?: Index | undefined
+  /** Groups of whole lines that were written lately and are still in memory, in their order. */
+  newest?: readonly Buffer[] | undefined
 }
 
 export const inMemory = (log: string, bytes: Buffer): Readable => ({

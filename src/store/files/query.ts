@@ -14,7 +14,7 @@ import { channelIn, jobsIn, type LogDeclaration } from '../../protocol/logs.ts'
 import type { JobQuery, Query } from '../../protocol/service.ts'
 import { floorsOf, NO_FLOORS } from './floors.ts'
 import { readItem, weightOf } from './item.ts'
-import { chunkAfter, offsetAfter, type Range, type Readable } from './lines.ts'
+import { chunkAfter, groupAround, type Index, offsetAfter, type Range, type Readable } from './lines.ts'
 import type { WholeLog } from './whole.ts'
 
 /**
@@ -41,8 +41,9 @@ export type Page = {
  * @param upTo the last position that the answer may contain
  * @throws {DamageError} if the bytes read are damaged
  */
-export async function queryLines(file: WholeLog | null, query: Query | JobQuery, upTo: number): Promise<Page> {
-  if (file === null) return { items: [], next: null }
+export async function queryLines(whole: WholeLog | null, query: Query | JobQuery, upTo: number): Promise<Page> {
+  if (whole === null) return { items: [], next: null }
+  const file = ('job' in query && inMemory(whole, query.after)) || whole
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
   const end = await offsetAfter(file, last)
   // The lines of an open job are kept below a low-water mark.
@@ -54,6 +55,16 @@ export async function queryLines(file: WholeLog | null, query: Query | JobQuery,
     n > floors.of(channelIn(file.declared, item)) && file.isErased?.(n, item) !== true
   const page = await scan(file, { start, end }, query, isKept)
   return highest === 0 ? page : { ...page, floor: highest }
+}
+
+/** The end of a file from a position on, if that is still in memory. It usually is for a job whose result is awaited. */
+function inMemory(file: WholeLog, after: number | null): WholeLog | null {
+  const first = after === null ? -1 : groupAround(file, after)
+  if (first === -1) return null
+  const bytes = Buffer.concat(file.newest!.slice(first))
+  const around = async (): Promise<Range> => ({ start: 0, end: bytes.length })
+  const index: Index = { around, narrow: async (_, range) => range }
+  return { ...file, length: bytes.length, index, read: async (start, end) => bytes.subarray(start, end) }
 }
 
 /** Without `after`, it goes backwards from the end of the range. */

@@ -49,7 +49,7 @@ export function joinFiles(
     for (const part of touched) chunks.push(await readIn(part))
     return Buffer.concat(chunks)
   }
-  return { log, declared, length, read, archived, index: indexOf(declared, parts, length) }
+  return { log, declared, length, read, archived, index: indexOf(declared, parts, length), newest: live?.newest }
 }
 
 function indexOf(declared: LogDeclaration, parts: readonly Placed[], length: number): Index {

@@ -240,3 +240,20 @@ test('a thousand keys cause few looks, and all are asked again when their server
   traffic.workerLost(0, SERVER)
   assert.equal(sweep(9900).length, 1000)
 })
+
+test('the oldest take of a channel follows an enqueue to its server, unless the server has not asked for that', () => {
+  const { traffic, ask, park, taken } = start()
+  const after = (data: unknown, service = 'enqueue'): string[] => {
+    traffic.request([Buffer.from('sender'), EMPTY, encode({ service, data })], 0)
+    return taken().map(({ client, prefers }) => (client === 'sender' ? client : `${client} ${prefers}`))
+  }
+  for (const client of ['a', 'b', 'gone']) park(ask(client), { key: 'take q', follows: 'forró' })
+  park(ask('c'), { key: 'take other' })
+  for (const data of [{ channel: 'other' }, { payload: { channel: 'forró' } }, { channel: 7 }, 'forró', undefined])
+    assert.deepEqual(after(data), ['sender'])
+  assert.deepEqual(after({ channel: 'forró' }, 'publish'), ['sender'])
+  assert.deepEqual(after({ payload: 1, channel: 'forró' }), ['sender', `a ${SERVER}`])
+  assert.deepEqual(after({ channel: 'forró' }), ['sender', `b ${SERVER}`])
+  traffic.parking.clientLost(Buffer.from('gone'))
+  assert.deepEqual(after({ channel: 'forró' }), ['sender'])
+})

@@ -130,3 +130,23 @@ test('a turn ends when its server has owed a reply for 50 ms, or has gone', () =
   assert.equal(choose(51), second)
   assert.notEqual(choose(52, false), second)
 })
+
+test('the short requests of jobs stay with one server for a minute, or until it falls behind', () => {
+  const table = new Dispatch({ redispatchMs: 500, maxRequests: 10_000, maxBytes: 1 << 20 })
+  const workers = [0, 1, 2].map(() => ({ unanswered: 0, stall: { since: 0 } }))
+  const turns = new Turns<(typeof workers)[number]>()
+  let chosen = 0
+  const next = () => workers[chosen++ % 3]!
+  const choose = (at: number, body: unknown) =>
+    workers.indexOf(turns.choose(table.add(0, [], encode(body), 1, at), at, next, () => true)!)
+  const [add, take, finish] = ['enqueue', 'queue.take', 'queue.finish'].map((service) => ({ service, data: {} }))
+  assert.deepEqual([choose(0, add), choose(10, take), choose(59_000, [finish, finish])], [0, 0, 0])
+  assert.deepEqual(
+    [choose(59_001, { ...add, data: 'x'.repeat(4096) }), choose(59_002, { service: 'queue.job' })],
+    [1, 2],
+  )
+  chosen = 1
+  assert.deepEqual([choose(60_000, take), choose(61_000, add)], [1, 1])
+  workers[1]!.unanswered = 1
+  assert.deepEqual([choose(61_001, add), choose(61_002, finish)], [2, 2])
+})

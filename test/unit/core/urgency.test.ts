@@ -50,16 +50,20 @@ for (const [what, request] of [
   ['a read', requestOf('b', 'channels', {})],
   ['an ordered write', requestOf('b', 'channel', { channel: 'fado' })],
 ] as const)
-  test(`${what} ends the waiting on every server for a while`, () => {
+  test(`after ${what}, its server gets every message at once for a while`, () => {
     const { servers, ask, settle, pass } = startBusy()
     ask(3, request)
     settle()
     assert.ok(servers[2]!.effects.some(({ type }) => type === 'reply'))
-    for (const { rank, effects } of servers) {
-      // A broadcast to all takes along what its sender has held back.
-      assert.deepEqual(new Set(broadcasts(effects).map(([, soon]) => soon)), new Set([ALL]), `server ${rank}`)
+    assert.deepEqual(broadcasts(servers[2]!.effects)[0]![1], ALL)
+    for (const { rank, effects } of servers.slice(0, 2)) {
+      // An ack takes along what its sender has held back.
+      assert.ok(broadcasts(effects).length > 0)
+      for (const sent of broadcasts(effects)) assert.deepEqual(sent, ['ack', only(3)], `server ${rank}`)
+      // One other server is for the quorum.
       assert.equal(eventsTo(ask(rank, publish(`c${rank}`))), ALL)
     }
+    assert.equal(eventsTo(ask(3, publish('c3'))), ALL)
     settle()
     pass(100)
     assert.deepEqual(eventsTo(ask(1, publish('d'))), only(2))

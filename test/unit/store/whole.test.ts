@@ -96,7 +96,7 @@ test('a query over segments has the items of a plain filter, with and without th
       }
       const positions = Array.from({ length: last + 2 }, (_, n) => n + 1).filter(() => random.chance(0.3))
       assert.deepEqual(
-        await createLineReader()(file, positions, last + 2),
+        (await createLineReader()(file, positions, last + 2, null)).map((line) => line?.toString() ?? null),
         positions.map((n) => all.filter((line) => line.n === n).map(textOf)[0] ?? null),
         `seed ${seed}: the lines of jobs are found below a floor too`,
       )

@@ -20,10 +20,13 @@ export type Route = {
   heard(server: Instance): void
   closed(server: Instance): void
   /** Sends a message if its receiver is reached through the proxy. @param to null for all servers */
-  send(to: Instance | null, body: Uint8Array): void
+  send(to: Instance | null, body: Uint8Array, isAck?: boolean): void
   ranks(): Rank[]
   close(): void
 }
+
+/** Idle servers send their acks together. A link on which one arrives within this time needs no ping, ms. */
+const AFTER_ACK_MS = 20
 
 export function createRoute(context: ServerContext, options: RouteOptions): Route {
   const { logger } = context
@@ -56,6 +59,11 @@ export function createRoute(context: ServerContext, options: RouteOptions): Rout
     timerAt = Number.POSITIVE_INFINITY
     run((now) => choice.review(now))
   }
+  let afterAck: NodeJS.Timeout | undefined
+  const pingQuiet = (): void => {
+    afterAck = undefined
+    run((now) => choice.sending(now))
+  }
   const open = (access: ProxyAccess): Carrier =>
     openCarrier(context, access, {
       onBody: options.onBody,
@@ -75,8 +83,9 @@ export function createRoute(context: ServerContext, options: RouteOptions): Rout
     },
     heard: (server) => run((now) => choice.heard(server, now)),
     closed: (server) => run((now) => choice.closed(server, now)),
-    send(to, body) {
-      run((now) => choice.sending(now))
+    send(to, body, isAck) {
+      if (!isAck) run((now) => choice.sending(now))
+      else if (afterAck === undefined) afterAck = setTimeout(pingQuiet, AFTER_ACK_MS).unref()
       for (const server of choice.throughProxy.keys()) if (to === null || to === server) carrier!.send(server, body)
     },
     ranks: () => [...new Set(choice.throughProxy.values())].sort((a, b) => a - b),

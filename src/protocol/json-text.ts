@@ -1,10 +1,10 @@
-/** Turns UTF-8 into the inside of a JSON text, with the same bytes as `makeLine` gives. */
-import { escapeJson } from '../../protocol/escape.ts'
+/** Turns UTF-8 into the inside of a JSON text, with the same bytes as `JSON.stringify` and `escapeJson` give. */
+import { escapeJson } from './escape.ts'
 
 /** No byte grows more: a control character becomes `\u001f`. */
 export const GROWTH = 6
 
-/** The UTF-8 of a character, read as one number, and its long escape. `makeLine` escapes nothing above U+2069. */
+/** The UTF-8 of a character, read as one number, and its long escape. Nothing above U+2069 is escaped. */
 const LONG = new Map<number, Uint8Array>()
 /**
  * What each byte becomes: one or two bytes (little-endian), and above them their number. It is 0 for a byte that may

@@ -1,0 +1,68 @@
+/** A payload that stays bytes gives the same lines and replies as one that is a string. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { readHead } from '../../../src/core/records/head.ts'
+import { LINE_END, makeLine, makeLineParts } from '../../../src/core/records/lines.ts'
+import { escapeJson } from '../../../src/protocol/escape.ts'
+import { encode } from '../../../src/protocol/msgpack/codec.ts'
+import { toPayloadBytes } from '../../../src/protocol/msgpack/to-json.ts'
+import { Payload } from '../../../src/protocol/payload/payload.ts'
+import { bytesOfJson, stringify } from '../../../src/protocol/payload/text.ts'
+import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
+import { CATALOG } from '../../../src/services/logs.ts'
+import { readItem, readItemBytes } from '../../../src/store/files/item.ts'
+
+const HEAD = { clock: 7, origin: makeOrigin(1 as Rank, 1), seq: 3, id: 'i', time: 1000 }
+const EVERY_CHARACTER = String.fromCodePoint(...Array.from({ length: 0x2100 }, (_, code) => code), 0x1f3b7)
+const VALUES = [
+  ...[null, 12, '', 'x'.repeat(200_000), EVERY_CHARACTER, { text: 'é"\\\n', list: [1, { payload: '}' }] }],
+  // Each escape at each place of a group of four bytes.
+  ...[0, 1, 2, 3].map((shift) => `${'x'.repeat(shift)}abcd"é\u2028\\\u0001\u009fabcd`),
+]
+
+function bytesOf(value: unknown) {
+  const packed = encode(value)
+  return toPayloadBytes(packed, 0, packed.length) as Payload
+}
+
+test('the line, its length and the job that is read from it are the same', () => {
+  for (const value of VALUES) {
+    const text = new Payload(escapeJson(JSON.stringify(value)))
+    const fields = { user: undefined, channel: 'forró', key: 'a"b', due: 5, meta: { a: [1.5] } }
+    const line = makeLine(HEAD, { ...fields, payload: text })
+    const parts = makeLineParts(HEAD, { ...fields, payload: bytesOf(value) })
+    assert.equal(parts.text + Buffer.from(parts.payload!) + LINE_END, line)
+    assert.equal(
+      bytesOfJson({ ...fields, payload: bytesOf(value) }),
+      Buffer.byteLength(stringify({ ...fields, payload: text })),
+    )
+    const log = CATALOG.of('publications')
+    const item = readItemBytes(Buffer.from(line), log)
+    assert.deepEqual(encode(item), encode(readItem(line, log)))
+    assert.deepEqual(encode(item.payload), encode(value))
+  }
+})
+
+test('a payload that is not the last field keeps its place', () => {
+  const body = { payload: bytesOf('é'), after: 1 }
+  assert.deepEqual(makeLineParts(HEAD, body), { text: makeLine(HEAD, body), payload: null })
+  assert.match(makeLine(HEAD, body), /"payload":"é","after":1}\n$/)
+})
+
+test('each line of a list of jobs has its own fields, also between the lines of other lists and servers', () => {
+  const bodies = [
+    ...[0, 1, 10].map((index) => ({ channel: 'a', with: 'x', index })),
+    { channel: 'a', with: 'x', index: 11, meta: { index: 2 } },
+    { channel: 'a', with: 'x', index: 12, meta: { index: 3 } },
+    { channel: 'a', with: 'y', index: 0 },
+    ...[5, 56].map((due) => ({ channel: 'a', due })),
+  ]
+  const read = bodies.flatMap((body) => {
+    const line = Buffer.from(makeLine(HEAD, { ...body, payload: 1 }))
+    return [1, 2].map((rank) => readHead(1, rank, line, 0, line.length).fields)
+  })
+  assert.deepEqual(
+    read,
+    bodies.flatMap((body) => [body, body]),
+  )
+})
