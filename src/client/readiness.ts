@@ -1,7 +1,9 @@
 /** Checks regularly, with a small request, whether the cluster answers. */
+import { untilSecond } from '../platform/base/every-second.ts'
 import { pause } from '../platform/base/waiting.ts'
 import { CallError, type Client } from './client.ts'
 
+/** The checks come at full seconds, when the servers are awake anyway. */
 const EVERY_MS = 2000
 const LIMIT_MS = 3000
 /** The interval while the cluster does not answer. */
@@ -16,7 +18,7 @@ export async function watchCluster(
   signal: AbortSignal,
   onChange: (ready: boolean, why?: string) => void,
 ): Promise<void> {
-  for (let ready = false; !signal.aborted; await pause(ready ? EVERY_MS : SOON_MS, signal)) {
+  for (let ready = false; !signal.aborted; await pause(ready ? untilSecond(EVERY_MS - 500) : SOON_MS, signal)) {
     const why = await ask(client)
     if (signal.aborted) return
     ready = why === null

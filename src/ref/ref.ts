@@ -2,7 +2,7 @@
  * Connects ref's core with its sockets and its disk: requests become steps of the core, whose effects are carried out
  * in order.
  */
-import { randomBytes } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
 import { type RefEffect, type RefInput, refStep } from '../core/ref/ref.ts'
 import type { Persisted, RefState } from '../core/ref/state.ts'
 import type { Audit } from '../platform/logger/audit.ts'
@@ -175,7 +175,7 @@ export class Ref {
 
   #step(input: RefInput, now: number): Data | Refusal {
     let answer: Data | Refusal = {}
-    for (const effect of refStep(this.#options.state, now, randomBytes(6).toString('hex'), input)) {
+    for (const effect of refStep(this.#options.state, now, randomUUID().slice(-12), input)) {
       if (effect.type === 'reply') answer = effect.data
       else if (effect.type === 'refuse') answer = effect.refusal
       else this.#carryOut(effect)

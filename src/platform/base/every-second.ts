@@ -1,12 +1,27 @@
 /**
  * Runs all jobs of a process that are due every second, at the same moment. Each time an idle process wakes up costs
- * half a millisecond of CPU time, however little it does.
+ * half a millisecond of CPU time, however little it does. That moment is the clock's full second, so the processes of
+ * a cluster wake up together, and their messages find each other awake.
  */
 
 const SECOND_MS = 1000
+/** Some jobs count their runs as seconds. So after a late run, the next ones catch up only a little each. */
+const SHORTEST_MS = 950
 
 const jobs = new Set<() => void>()
 let timer: NodeJS.Timeout | null = null
+
+/** The time until the clock's next full second, but at least `leastMs`. Setting the clock later does not move it. */
+export function untilSecond(leastMs: number): number {
+  // Node's timers may end up to a millisecond early.
+  return leastMs + SECOND_MS + 1 - ((performance.timeOrigin + performance.now() + leastMs) % SECOND_MS)
+}
+
+function runJobs(): void {
+  const pause = untilSecond(SHORTEST_MS)
+  timer = setTimeout(runJobs, pause > SECOND_MS + 2 ? SHORTEST_MS : pause).unref()
+  for (const one of jobs) one()
+}
 
 /**
  * Runs a job every second, for the first time within the next second. The timer does not keep the process alive.
@@ -14,13 +29,11 @@ let timer: NodeJS.Timeout | null = null
  */
 export function everySecond(job: () => void): () => void {
   jobs.add(job)
-  timer ??= setInterval(() => {
-    for (const one of jobs) one()
-  }, SECOND_MS).unref()
+  timer ??= setTimeout(runJobs, untilSecond(0)).unref()
   return () => {
     jobs.delete(job)
     if (jobs.size > 0 || timer === null) return
-    clearInterval(timer)
+    clearTimeout(timer)
     timer = null
   }
 }

@@ -1,5 +1,6 @@
 /** The settings of V8 for a process that runs for long. */
 import { setFlagsFromString } from 'node:v8'
+import { everySecond } from '../base/every-second.ts'
 
 /** Call this after the modules are loaded. Otherwise V8 optimizes the code that loads them, for nothing. */
 export function tuneV8(): void {
@@ -11,6 +12,26 @@ export function tuneV8(): void {
   // requests were answered as fast as possible.
   const isOldV8 = Number.parseInt(process.versions.node, 10) < 22
   setFlagsFromString(isOldV8 ? '--interrupt-budget=10000' : '--invocation-count-for-turbofan=1000')
+  optimizeOnlyIfBusy()
+}
+
+/** A process counts as idle after so many seconds in which its event loop has worked less than this share of the time. */
+const IDLE = { seconds: 3, share: 0.02 }
+
+/**
+ * V8 would go on optimizing the code of heartbeats for many minutes, which costs more than running it.
+ * @returns a function that ends this
+ */
+export function optimizeOnlyIfBusy(): () => void {
+  let last = performance.eventLoopUtilization()
+  let idleSeconds = 0
+  return everySecond(() => {
+    const now = performance.eventLoopUtilization()
+    const wasIdle = idleSeconds >= IDLE.seconds
+    idleSeconds = performance.eventLoopUtilization(now, last).utilization < IDLE.share ? idleSeconds + 1 : 0
+    last = now
+    if (wasIdle !== idleSeconds >= IDLE.seconds) setFlagsFromString(wasIdle ? '--turbofan' : '--no-turbofan')
+  })
 }
 
 let growth = 0

@@ -1,24 +1,55 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { everySecond } from '../../../src/platform/base/every-second.ts'
 
+/** The clock begins at a full second. @returns a function that lets time pass, with or without the timers */
+function useClock(t: TestContext) {
+  let now = 1000 - (performance.timeOrigin % 1000)
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  t.mock.method(performance, 'now', () => now)
+  return (ms: number, isStopped = false): void => {
+    if (isStopped) now += ms
+    else
+      for (let i = 0; i < ms; i++) {
+        now++
+        t.mock.timers.tick(1)
+      }
+  }
+}
+
 test('all callbacks run on the same tick, each until it is cancelled', (t) => {
-  t.mock.timers.enable({ apis: ['setInterval'] })
+  const pass = useClock(t)
+  pass(10)
   const done: string[] = []
   const endFirst = everySecond(() => done.push('first'))
-  t.mock.timers.tick(400)
+  pass(400)
   const endSecond = everySecond(() => done.push('second'))
-  t.mock.timers.tick(600)
+  pass(600)
   assert.deepEqual(done, ['first', 'second'])
   endFirst()
   endFirst()
-  t.mock.timers.tick(1000)
+  pass(1000)
   assert.deepEqual(done, ['first', 'second', 'second'])
   endSecond()
-  t.mock.timers.tick(5000)
+  pass(5000)
   assert.equal(done.length, 3)
   const end = everySecond(() => done.push('again'))
-  t.mock.timers.tick(1000)
+  pass(1000)
   assert.equal(done.at(-1), 'again')
   end()
+})
+
+test('after a late run, the runs return to the full second, and none comes much too soon or too late', (t) => {
+  const pass = useClock(t)
+  const times: number[] = []
+  t.after(everySecond(() => times.push(Math.round(performance.timeOrigin + performance.now()))))
+  pass(1500)
+  pass(700, true)
+  pass(20_000)
+  const gaps = times.slice(2).map((time, i) => time - times[i + 1]!)
+  assert.deepEqual(
+    gaps.filter((gap) => gap < 950 || gap > 1002),
+    [],
+  )
+  assert.ok(times[1]! % 1000 >= 700 && times.at(-1)! % 1000 <= 2, `${times}`)
 })

@@ -77,7 +77,8 @@ function createFlusher(schedule: (flush: () => void) => unknown): (peer: Peer) =
   }
 }
 
-const flushAfterEvent = createFlusher(process.nextTick)
+/** Also after the event's promise callbacks, which may send more. */
+const flushAfterEvent = createFlusher((flush) => queueMicrotask(() => process.nextTick(flush)))
 const flushAfterTurn = createFlusher(setImmediate)
 
 export class Peer {
