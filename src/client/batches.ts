@@ -1,13 +1,13 @@
 /** Groups calls into batches and encodes them: by service, and small enough that every server gets some of the work. */
 
-import { type Data, isMap } from '../protocol/envelope.ts'
+import type { Data } from '../protocol/envelope.ts'
 import { LIMITS } from '../protocol/limits.ts'
-import { encodeExactly } from '../protocol/msgpack/codec.ts'
+import { Encoded, encodeExactly } from '../protocol/msgpack/codec.ts'
 import type { Call } from './call.ts'
 import { CallError } from './error.ts'
 
 /** Batches are not divided into pieces smaller than this. */
-const PIECE_MIN = 100
+export const PIECE_MIN = 100
 /** A piece has at most a third of the calls in flight, so that each of three servers gets one. */
 const PIECE_SHARE = 3
 /** A piece ends when its texts have this many characters. It then nearly always fits into a frame. */
@@ -17,6 +17,9 @@ type Send = (calls: Call[], body: Uint8Array) => void
 type Stamp = (calls: Call[]) => void
 type Refuse = (call: Call, error: CallError) => void
 
+/** How many calls travel together at most, when so many are in flight. */
+export const pieceSize = (inFlight: number): number => Math.max(Math.ceil(inFlight / PIECE_SHARE), PIECE_MIN)
+
 /**
  * Encodes calls.
  * @param inFlight the number of calls that wait for a reply, these included
@@ -25,8 +28,7 @@ type Refuse = (call: Call, error: CallError) => void
  * @param refuse called with each call that cannot be encoded
  */
 export function encodeBatches(calls: Call[], inFlight: number, stamp: Stamp, send: Send, refuse: Refuse): void {
-  const share = Math.ceil(inFlight / PIECE_SHARE)
-  const size = Math.min(Math.max(share, PIECE_MIN), LIMITS.batchEnvelopes)
+  const size = Math.min(pieceSize(inFlight), LIMITS.batchEnvelopes)
   for (const group of groupByService(calls)) {
     if (group[0]!.alone) for (const call of group) encodePiece([call], stamp, send, refuse)
     else for (const piece of divide(group, size)) encodePiece(piece, stamp, send, refuse)
@@ -40,7 +42,7 @@ function divide(calls: Call[], most: number): Call[][] {
   let length = 0
   for (let end = 1; end < calls.length; end++) {
     const { data } = calls[end - 1]!.envelope
-    length += lengthOf(data) + (isMap(data.payload) ? lengthOf(data.payload) : 0)
+    length += lengthOf(data) + (data.payload?.constructor === Object ? lengthOf(data.payload as Data) : 0)
     if (end - first < most && length < PIECE_LENGTH) continue
     pieces.push(calls.slice(first, end))
     first = end
@@ -56,6 +58,7 @@ function lengthOf(data: Data): number {
   for (const key in data) {
     const value = data[key]
     if (typeof value === 'string' || value instanceof Uint8Array) length += value.length
+    else if (value instanceof Encoded) length += value.bytes.length
   }
   return length
 }

@@ -18,6 +18,7 @@ import { asExact, asValue } from '../protocol/msgpack/payload-values.ts'
 import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
 import { isDirectMessage, topicOf } from './pages.ts'
 import { watchProxyRefusal, withFallback } from './proxy-refusal.ts'
+import { createAdding } from './queues/adding.ts'
 import { createContact } from './queues/contact.ts'
 import { createQueue } from './queues/handle.ts'
 import { resultOf } from './queues/result.ts'
@@ -131,6 +132,7 @@ export function connect(options: ClientOptions): Client {
       : withFallback(live(endedBy(ended.signal)), refusal, fromHistory, ended)
   }
   const contact = createContact(requests.isConnected, warn)
+  const adding = createAdding(requests)
   const workers = new Set<Worker | Serving>()
   const work = (queue: string, workOptions: WorkOptions | Handler, handler?: Handler): Worker => {
     if (typeof workOptions === 'function' && handler === undefined) return work(queue, {}, workOptions)
@@ -153,13 +155,16 @@ export function connect(options: ClientOptions): Client {
     const until = performance.now() + graceMs
     // Running handlers may still need the client.
     if (workers.size > 0) await Promise.all([...workers].map((worker) => worker.stop(graceMs)))
+    const lastAdds = adding.close(Math.max(0, until - performance.now()))
+    if (lastAdds !== null) await lastAdds
     await requests.close(Math.max(0, until - performance.now()))
   }
   const client: Client = {
     // The types of requests and replies come from the definitions with which the servers check them.
     call: call as Client['call'],
     subscribe: subscribe as Client['subscribe'],
-    queue: (name, more?: unknown) => createQueue(client, name, more),
+    queue: (name, more?: unknown) =>
+      createQueue({ call, add: adding.add, work: client.work, result: client.result }, name, more),
     work: work as Client['work'],
     result: ((queue, n, resultOptions) => resultOf(requests.call, queue, n, resultOptions)) as Client['result'],
     serve: serve as Client['serve'],

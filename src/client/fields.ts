@@ -7,7 +7,7 @@ import { CallError } from './error.ts'
 const isPlain = (data: unknown): data is Data =>
   data != null && Object.getPrototypeOf(data) === Object.prototype && typeof (data as Data).toJSON !== 'function'
 
-const asRefusal = (error: unknown): CallError =>
+export const asRefusal = (error: unknown): CallError =>
   error instanceof CallError ? error : new CallError('bad_request', String(Object(error).message ?? error), false)
 
 /** @returns the data as an object that a spread copies without loss @throws {CallError} if it is no map */

@@ -18,8 +18,12 @@ import type { CallOptions } from './types.ts'
 import { createUlids } from './ulid.ts'
 import { LONGEST_TIMER_MS, releaseOf, waitOf } from './waits.ts'
 
-/** Aborting `hurry` ends a call's wait in the broker. Unlike with `signal`, the caller still gets the answer. */
-export type WaitOptions = CallOptions & { hurry?: AbortSignal | undefined }
+export type WaitOptions = CallOptions & {
+  /** Aborting it ends a call's wait in the broker. Unlike with `signal`, the caller still gets the answer. */
+  hurry?: AbortSignal | undefined
+  /** Whether the data is the library's own copy, which needs no second one. */
+  isCopy?: boolean
+}
 
 export type Requests = {
   call(service: string, data: Data, options?: WaitOptions): Promise<Data>
@@ -39,9 +43,10 @@ const SWEEP_MS = 50
 /** A sweep looks at every call. While all wait in a broker, and are so many, only every eighth sweep is made. */
 const MANY_WAITING = 200
 /** The most calls of one client that may wait for an answer. Further calls fail at once. */
-const MAX_PENDING = 100_000
-const TOO_MANY = `more than ${MAX_PENDING} calls wait for an answer`
-const closedError = (): CallError => new CallError('unavailable', 'the client is closed', false)
+export const MAX_PENDING = 100_000
+export const tooManyError = (): CallError =>
+  new CallError('unavailable', `more than ${MAX_PENDING} calls wait for an answer`, true, 'overloaded')
+export const closedError = (): CallError => new CallError('unavailable', 'the client is closed', false)
 
 /** What the calls and the subscriptions of one client have in common. */
 export type Shared = {
@@ -131,11 +136,11 @@ export function createRequests(urls: readonly string[], shared: Shared): Request
 
   function start(service: string, given: Data, options: WaitOptions = {}): Promise<Data> {
     const { id, deadlineMs = DEADLINE_MS, signal, hurry, alone = false, onRetry } = options
-    const data = captureFields(service, given)
+    const data = options.isCopy ? { timestamp: 0, clock: 0, ...given } : captureFields(service, given)
     if (data instanceof CallError) return Promise.reject(data)
     const waitMs = waitOf(service, data)
     if ((waitMs > 0 ? table.waiting.size : table.pending - table.waiting.size) >= MAX_PENDING)
-      return Promise.reject(new CallError('unavailable', TOO_MANY, true, 'overloaded'))
+      return Promise.reject(tooManyError())
     if (typeof deadlineMs !== 'number' || !(deadlineMs >= 0))
       return Promise.reject(new CallError('bad_request', 'deadlineMs must be a number of milliseconds', false))
     return new Promise((resolve, reject) => {

@@ -1,12 +1,13 @@
 /** `client.queue(name)`: one declaration that types the sender, the worker and the result. It only makes calls. */
-import { capture } from '../../protocol/capture.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
-import { LIMITS } from '../../protocol/limits.ts'
-import { encodeExactly } from '../../protocol/msgpack/codec.ts'
 import { CallError } from '../error.ts'
+import { asRefusal } from '../fields.ts'
+import type { Requests } from '../requests.ts'
 import type { Client } from '../types.ts'
-import { checkOptions, JOB_OPTIONS, jobFieldsOf } from './options.ts'
+import type { Adding } from './adding.ts'
+import { checkOptions, JOB_OPTIONS } from './options.ts'
+import { type Added, addPart, type Packed, pack, partsOf } from './parts.ts'
 import type { AddedJob, Handler, NewJob, Queue, QueueSettings, ResultOptions, WorkOptions } from './types.ts'
 
 /** The protocol's name for each setting. */
@@ -24,14 +25,10 @@ const SETTINGS: Readonly<Record<keyof QueueSettings, string>> = {
   timeoutMs: 'timeout_ms',
 }
 
-/** The limit is for JSON, which is longer than MessagePack. A part that is refused all the same is halved. */
-const PART_BYTES = 0.6 * LIMITS.chainBytes
-/** What a job's line has besides its fields. */
-const LINE_BYTES = 200
-
+const NEW_JOB = ['payload', ...JOB_OPTIONS]
 const WORK_OPTIONS: readonly (keyof WorkOptions)[] = ['concurrency', 'name', 'signal', 'onError']
 
-type Calls = Pick<Client, 'call' | 'work' | 'result'>
+type Calls = Pick<Requests, 'call'> & Pick<Adding, 'add'> & Pick<Client, 'work' | 'result'>
 
 export function createQueue<Payload, Result>(client: Calls, name: string, more?: unknown): Queue<Payload, Result> {
   if (typeof name !== 'string') throw new TypeError(`queue needs a name, as in queue('emails'), got ${quote(name)}`)
@@ -42,27 +39,22 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
     checkOptions(options, ['signal'])
     return client.result<Result>(name, n, options)
   }
-  const call = (service: string, data: Data): Promise<Data> => client.call(service, data)
-  const jobOf = (n: number, existed: boolean): AddedJob<Result> => ({
-    n,
-    existed,
-    result: (options) => result(n, options),
-  })
-  const addPart = async (jobs: readonly Data[], added: AddedJob<Result>[]): Promise<void> => {
+  const { call } = client
+  const jobOf = ({ n, existed }: Added): AddedJob<Result> => ({ n, existed, result: (options) => result(n, options) })
+  /** A part that is too long as JSON is halved. */
+  const addHalving = async (jobs: readonly Packed[], added: AddedJob<Result>[]): Promise<void> => {
     try {
-      const { ns, existed } = (await call('enqueue', { channel: name, jobs })) as { ns: number[]; existed: number[] }
-      const older = new Set(existed)
-      added.push(...ns.map((n, index) => jobOf(n, older.has(index))))
+      for (const job of await addPart(call, name, jobs)) added.push(jobOf(job))
     } catch (error) {
       if (!(error instanceof CallError && error.reason === 'lines_too_large') || jobs.length === 1) throw error
-      await addPart(jobs.slice(0, jobs.length >> 1), added)
-      await addPart(jobs.slice(jobs.length >> 1), added)
+      await addHalving(jobs.slice(0, jobs.length >> 1), added)
+      await addHalving(jobs.slice(jobs.length >> 1), added)
     }
   }
   const addMany = async (jobs: readonly NewJob<Payload>[]): Promise<AddedJob<Result>[]> => {
     const added: AddedJob<Result>[] = []
     try {
-      for (const part of partsOf(jobs.map(fieldsOfNew))) await addPart(part, added)
+      for (const part of partsOf(jobs.map(packNew))) await addHalving(part, added)
     } catch (error) {
       if (added.length === 0 || !(error instanceof CallError)) throw error
       const description = `the first ${added.length} jobs were added; among the next ones: ${error.description}`
@@ -77,12 +69,13 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
     },
     async add(payload, options = {}) {
       checkOptions(options, JOB_OPTIONS)
-      // Only the form for many jobs says which job has the name.
-      if (options.dedupe != null) return (await addMany([{ ...options, payload }]))[0]!
-      return jobOf(
-        (await call('enqueue', { channel: name, ...jobFieldsOf(options), payload: payload ?? null })).n as number,
-        false,
-      )
+      let job: Packed
+      try {
+        job = pack(payload, options)
+      } catch (error) {
+        throw asRefusal(error)
+      }
+      return jobOf(await client.add(name, job))
     },
     addMany,
     work(options: WorkOptions | Handler<Payload, Result>, handler?: Handler<Payload, Result>) {
@@ -123,22 +116,7 @@ function fieldsOfSettings(settings: QueueSettings): Data {
 }
 
 /** It copies the job now, so that nothing is sent if any job has no form in MessagePack. */
-function fieldsOfNew(job: NewJob<unknown>, index: number): Data {
-  checkOptions(job, ['payload', ...JOB_OPTIONS])
-  return capture({ ...jobFieldsOf(job), payload: job.payload ?? null }, `jobs.${index}`) as Data
-}
-
-function partsOf(jobs: readonly Data[]): Data[][] {
-  const parts: Data[][] = []
-  let bytes = Number.POSITIVE_INFINITY
-  for (const job of jobs) {
-    const size = LINE_BYTES + encodeExactly(job).length
-    if (bytes + size > PART_BYTES || parts.at(-1)!.length === LIMITS.leaseJobs) {
-      parts.push([])
-      bytes = 0
-    }
-    parts.at(-1)!.push(job)
-    bytes += size
-  }
-  return parts
+function packNew(job: NewJob<unknown>, index: number): Packed {
+  checkOptions(job, NEW_JOB)
+  return pack(job.payload, job, `jobs.${index}.`)
 }

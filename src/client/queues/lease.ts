@@ -24,6 +24,7 @@ export type Taken = {
   serial?: boolean
   alone?: boolean
   deadline?: number
+  full?: boolean
 }
 
 /** What a lease needs of its worker. */
@@ -202,9 +203,9 @@ export class Lease {
       this.#outcomes.push(outcome)
       this.#progress?.forget(outcome.job.n)
     }
-    this.#holder.onChange()
-    // After the promises of this turn, so that the jobs that end together are finished together.
+    // After the promises of this turn, so that the jobs that end together are finished together. The next take follows.
     if (!this.#isSending && this.#outcomes.length <= 1) setImmediate(() => void this.#send())
+    this.#holder.onChange()
   }
 
   async #send(): Promise<void> {

@@ -3,11 +3,10 @@ import { types } from 'node:util'
 import type { Data } from '../../protocol/envelope.ts'
 import { STACK_MARK, splitError } from '../../protocol/job-error.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { type Ask, createLevelCheck } from './level.ts'
 
 const FRAME = /^\s+at /
 const OF_NODE = /[ (]node:internal\//
-/** A cluster that takes no stacks is asked again after this time, because it may have been upgraded. */
-const ASK_AGAIN_MS = 60_000
 
 /** Adds as many whole frames as fit beside the text, which is not shortened for them. Never throws. */
 export function withStack(text: string, thrown: unknown): string {
@@ -33,26 +32,17 @@ function framesOf(thrown: unknown): string[] {
   }
 }
 
-type Ask = (service: string, fields: Data) => Promise<Data>
 type Failed = { error: string }
 
 /** @returns a function that makes a `queue.finish`. Earlier servers would show a stack as part of the error. */
 export function createFinish(ask: Ask): (fields: Data) => Promise<Data> {
-  let takesStacks = false
-  let askedAt = Number.NEGATIVE_INFINITY
-  let asking: Promise<void> | null = null
-  const askCluster = async (): Promise<void> => {
-    askedAt = performance.now()
-    const reply = await ask('queues', { details: true, limit: 1 }).catch(() => null)
-    takesStacks = reply?.stacks === true
-    asking = null
-  }
+  const level = createLevelCheck(ask)
   return (fields) => {
     const failed = (fields.failed ?? []) as Failed[]
-    if (takesStacks || !failed.some(({ error }) => error.includes(STACK_MARK))) return ask('queue.finish', fields)
-    if (performance.now() - askedAt > ASK_AGAIN_MS) asking ??= askCluster()
+    if (level.isReached || !failed.some(({ error }) => error.includes(STACK_MARK))) return ask('queue.finish', fields)
+    const asking = level.refresh()
     const send = (): Promise<Data> =>
-      ask('queue.finish', takesStacks ? fields : { ...fields, failed: failed.map(withoutStack) })
+      ask('queue.finish', level.isReached ? fields : { ...fields, failed: failed.map(withoutStack) })
     // A lease flushes its outcomes just before a handler that blocks, so the request is made at once if possible.
     return asking === null ? send() : asking.then(send)
   }

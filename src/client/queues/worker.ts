@@ -2,8 +2,9 @@
  * A worker: it takes jobs whenever it has room, and stops in an orderly way. lease.ts runs them.
  *
  * It asks only for jobs that it can start at once, so none waits here while another worker is idle. A handler's place
- * is free when it ends, so the next take travels together with the finish. But the worker holds fewer than twice
- * `concurrency` jobs, which makes exactly one with a concurrency of 1.
+ * is free when it ends, so the next take travels together with the finish, and shares its commit. But while the worker
+ * runs jobs, it holds fewer than twice `concurrency`, which makes exactly one with a concurrency of 1. So a lease whose
+ * take is answered before the finish may have to wait for that.
  */
 
 import { hostname } from 'node:os'
@@ -25,6 +26,8 @@ import type { Handler, Worker, WorkOptions } from './types.ts'
 
 /** Up to this concurrency, one take asks for all. Above it, for half, so that the next can be under way meanwhile. */
 const WHOLE_TAKE = 100
+/** A lease has room for only a few long jobs, so a worker with many places needs several takes at a time. */
+const MOST_TAKES = 4
 /** How long a stopping worker waits for the cluster after its last handler has ended, and after its grace. */
 const LAST_OUTCOMES_MS = 15_000
 const LAST_RELEASES_MS = 1000
@@ -41,6 +44,8 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   const { concurrency = 1, name = defaultName(), onError } = options
   const most = Math.min(LIMITS.leaseJobs, Math.max(Math.min(concurrency, WHOLE_TAKE), Math.ceil(concurrency / 2)))
   const leases = new Set<Lease>()
+  /** Those of them that have not begun. */
+  const waiting: Lease[] = []
   const suspects = new Suspects(leases, goOn)
   const stopping = new AbortController()
   /** Ends the wait of the takes under way. */
@@ -50,7 +55,10 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   const timers: NodeJS.Timeout[] = []
   /** The sum of `max` in the takes under way. */
   let asked = 0
-  /** Whether the last take got all that it asked for. Only then is a second one worth sending. */
+  let takes = 0
+  /** The most jobs that the next take asks for. */
+  let share = most
+  /** Whether the last take got all that it asked for, or that fit. Only then is a second one worth sending. */
   let hasBacklog = false
   let early = 0
   let isScheduled = false
@@ -100,29 +108,37 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   }
 
   function goOn(): void {
-    let busy = 0
-    let held = 0
-    for (const lease of leases) {
-      if (lease.held === 0 && leases.delete(lease)) suspects.ended(lease)
-      busy += lease.busy
-      held += lease.held
-    }
+    for (const lease of leases) if (lease.held === 0 && leases.delete(lease)) suspects.ended(lease)
+    runWaiting()
+    const [busy, held] = [countOf('busy'), countOf('held')]
     if (stopping.signal.aborted) return windDown(busy, held)
     if (held === 0) onIdle()
     while (!suspects.isRunning) {
-      const max = Math.min(most, concurrency - busy - asked, 2 * concurrency - 1 - held - asked)
-      if (max <= 0 || (asked > 0 && !(hasBacklog && max === most))) return
+      const max = Math.min(share, concurrency - busy - asked, 2 * concurrency - held - asked)
+      if (max <= 0 || (asked > 0 && !(hasBacklog && max === share && takes < MOST_TAKES))) return
       void take(max)
     }
   }
 
+  function countOf(jobs: 'busy' | 'held'): number {
+    let count = 0
+    for (const lease of leases) count += lease[jobs]
+    return count
+  }
+
+  function runWaiting(): void {
+    if (waiting.length > 0 && countOf('held') < 2 * concurrency) for (const lease of waiting.splice(0)) lease.run()
+  }
+
   async function take(max: number): Promise<void> {
     asked += max
+    takes++
     const sentAt = performance.now()
     try {
       const taken = await askForJobs(max)
       contact.answered()
-      hasBacklog = taken.jobs.length === max && taken.serial !== true
+      hasBacklog = (taken.jobs.length === max || taken.full === true) && taken.serial !== true
+      share = Math.min(most, 2 * (taken.full === true ? Math.max(1, taken.jobs.length) : share))
       early = taken.jobs.length === 0 && isEarly(sentAt) ? early + 1 : 0
       const lease = taken.jobs.length > 0 ? new Lease(taken, holder) : null
       const mayRun = suspects.admit(taken, lease)
@@ -133,6 +149,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
       if (!stopping.signal.aborted) fail(error)
     }
     asked -= max
+    takes--
     holder.onChange()
   }
 
@@ -167,8 +184,9 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
 
   function begin(lease: Lease, mayRun: boolean): void {
     leases.add(lease)
-    if (stopping.signal.aborted || !mayRun) lease.release()
-    else lease.run()
+    if (stopping.signal.aborted || !mayRun) return lease.release()
+    waiting.push(lease)
+    runWaiting()
   }
 
   function fail(error: unknown): void {

@@ -141,6 +141,42 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     }
   })
 
+  test('the adds of one turn share a request, and each gets its own job or its own error', async (t) => {
+    const own = connect({ broker: cluster.config.brokerUrls })
+    t.after(() => own.close(0))
+    await made('gathered', { limit: 12 })
+    const queue = own.queue('gathered')
+    const addAll = async (...jobs: Parameters<typeof queue.add>[]) =>
+      (await Promise.allSettled(jobs.map((job) => queue.add(...job)))).map((outcome) =>
+        outcome.status === 'fulfilled' ? outcome.value.n : outcome.reason.description,
+      )
+    // The first adds make the client ask whether the cluster takes many.
+    await addAll([0], [0])
+    await own.call('queues', {})
+    await own.call('queues', {})
+    const changed = { to: 'ana' }
+    const adding = addAll([changed], [new Set()], ['b', { dedupe: 'x' }], ['c', { dedupe: 'x' }], ['d', { key: 'k' }])
+    changed.to = 'rui'
+    const [a, unfit, b, c, d] = await adding
+    assert.match(unfit, /^payload cannot be sent/)
+    const { items } = await client.call('history', { channel: 'gathered', after: a - 1 })
+    assert.deepEqual(
+      [c, ...items.map(({ n, payload, index }: Record<string, unknown>) => [n, payload, index])],
+      [b, [a, { to: 'ana' }, 0], [b, 'b', 1], [d, 'd', undefined]],
+    )
+    const [good, bad] = await addAll(['e'], ['f', { priority: 300 }])
+    assert.deepEqual([typeof good, bad.split(' ')[0]], ['number', 'priority'])
+    // The queue has room for six more, and `close` waits for them.
+    const last = addAll(...Array.from({ length: 8 }, (): [string] => ['g']))
+    await own.close(60_000)
+    assert.deepEqual((await last).map((outcome) => typeof outcome).sort(), [
+      ...Array(6).fill('number'),
+      'string',
+      'string',
+    ])
+    await assert.rejects(queue.add('h'), /the client is closed/)
+  })
+
   test('addMany splits a long list, and says how far it came', async () => {
     const queue = await made<unknown>('parts', { limit: 1500 })
     const large = await queue.addMany(Array(6).fill({ payload: Array(30_000).fill(false) }))

@@ -3,6 +3,7 @@
 import { bindSocket, readLoop, SocketWriter } from '../../../src/platform/net/libzmq/sockets.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
+import { isWithdrawal } from '../../../src/protocol/park.ts'
 import { createRouter } from '../../support/router.ts'
 
 export type Answer = (envelope: Envelope) => Data | null
@@ -15,6 +16,7 @@ export async function fakeBroker(answer: Answer, at = 'tcp://127.0.0.1:*'): Prom
   const bodies: Envelope[][] = []
   const url = await bindSocket(socket, at)
   void readLoop(socket, (frames) => {
+    if (isWithdrawal(frames.at(-1)!)) return
     const value = decode(frames.at(-1)!)
     const envelopes = (Array.isArray(value) ? value : [value]) as Envelope[]
     bodies.push(envelopes)
