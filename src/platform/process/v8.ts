@@ -12,7 +12,8 @@ export function tuneV8(): void {
   // requests were answered as fast as possible.
   const isOldV8 = Number.parseInt(process.versions.node, 10) < 22
   setFlagsFromString(isOldV8 ? '--interrupt-budget=10000' : '--invocation-count-for-turbofan=1000')
-  optimizeOnlyIfBusy()
+  // In Node 24, a function that gets hot while the optimizer is off stays without it for good.
+  if (isOldV8) optimizeOnlyIfBusy()
 }
 
 /** A process counts as idle after so many seconds in which its event loop has worked less than this share of the time. */

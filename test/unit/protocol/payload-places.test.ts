@@ -8,7 +8,7 @@ import type { Data } from '../../../src/protocol/envelope.ts'
 import { fromJson, toJson } from '../../../src/protocol/json.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { decode, decodeRequest, encode } from '../../../src/protocol/msgpack/codec.ts'
-import { Payload } from '../../../src/protocol/payload/payload.ts'
+import { Payload, PayloadBytes } from '../../../src/protocol/payload/payload.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
 import { publish } from '../../../src/services/chat/publish.ts'
@@ -17,6 +17,7 @@ import { readItem } from '../../../src/store/files/item.ts'
 import { AWKWARD, AWKWARD_BYTES, HERE, received, withBytes } from '../../support/payloads.ts'
 
 const EXACT = new Payload(AWKWARD)
+const asBytes = (json: string): Payload => new PayloadBytes(Buffer.from(json))
 const finish = (payload: unknown): Data => ({
   done: [{ n: 1 }, { result: payload, n: 2 }, 3],
   send: [{ payload, channel: 'a' }],
@@ -30,14 +31,14 @@ const requests = (payload: unknown) => [
 const asJson = (value: unknown): string => JSON.stringify(value).replaceAll(JSON.stringify(HERE), () => AWKWARD)
 
 test('a server gets the payloads of requests exactly, and all other fields as values', () => {
-  assert.deepEqual(decodeRequest(withBytes(requests(HERE), AWKWARD_BYTES)), requests(EXACT))
+  assert.deepEqual(decodeRequest(withBytes(requests(HERE), AWKWARD_BYTES)), requests(asBytes(AWKWARD)))
 })
 
 test('the leniency for other fields does not touch a payload', () => {
   const request = { service: Buffer.from('publish'), data: { channel: Buffer.from('a'), payload: Buffer.from('a') } }
-  assert.deepEqual(received(encode(request)), [{ channel: 'a', payload: new Payload('{"$bin":"YQ=="}') }])
+  assert.deepEqual(received(encode(request)), [{ channel: 'a', payload: asBytes('{"$bin":"YQ=="}') }])
   const withUndefined = withBytes({ service: 'publish', data: { key: HERE, payload: EXACT } }, Buffer.of(0xd4, 0, 0))
-  assert.deepEqual(received(withUndefined), [{ key: null, payload: EXACT }])
+  assert.deepEqual(received(withUndefined), [{ key: null, payload: asBytes(AWKWARD) }])
 })
 
 test('requests and replies in JSON keep their payloads', () => {
