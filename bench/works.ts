@@ -184,7 +184,7 @@ export const WORKS: Readonly<Record<string, Work>> = {
   },
   'jobs-result': { title: '100 callers that await their results', operation: 'result', inFlight: 100, queues: true },
   'jobs-python': {
-    title: 'whole jobs in Python, 1,000 in flight',
+    title: 'whole jobs in Python, with batches, 1,000 in flight',
     operation: 'jobPython',
     inFlight: 1000,
     queues: true,

@@ -149,6 +149,7 @@ export async function createBackEnd({
         worker.isHeard = true
         repliedAt = performance.now()
         worker.stall.replied(repliedAt)
+        turns?.replied(worker, frames.at(-1)!)
       }
       onReply(frames, worker?.number ?? NO_WORKER)
     },

@@ -38,12 +38,9 @@ function textIn(body: Buffer, start: number, name: string): string | null {
   return at === -1 ? null : textAt(body, at)
 }
 
-/** The service of a body that is a single envelope; otherwise null. */
-export const serviceOfSingle = (body: Buffer): string | null => textIn(body, 0, 'service')
-
 /** The channel of a body that is a single `enqueue`; otherwise null. */
 export const channelOfEnqueue = (body: Buffer): string | null =>
-  serviceOfSingle(body) === 'enqueue' ? textIn(body, fieldAt(body, 0, 'data'), 'channel') : null
+  textIn(body, 0, 'service') === 'enqueue' ? textIn(body, fieldAt(body, 0, 'data'), 'channel') : null
 
 /** The reply that refuses each envelope of a body. */
 export function refusalReply(body: Buffer, refusal: Refusal, now: number, clock: number): Buffer {

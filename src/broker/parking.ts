@@ -38,7 +38,7 @@ export type ParkingHost = {
 
 type Parked = { request: Request; reply: Buffer; line: Line; client: string; until: number; bytes: number }
 /** The requests of one key, oldest first. `worker` has parked the last one, and so watches the key. */
-type Line = { key: string; parked: Parked[]; againAt: number; worker: number; follows?: string }
+type Line = { key: string; parked: Parked[]; againAt: number; worker: number; follows?: string | undefined }
 
 export class Parking {
   readonly #host: ParkingHost
@@ -90,10 +90,7 @@ export class Parking {
     const line = this.#lines.get(key) ?? { key, parked: [], againAt: Number.POSITIVE_INFINITY, worker: 0 }
     line.worker = request.worker
     this.#lines.set(key, line)
-    if (follows !== undefined) {
-      line.follows ??= follows
-      this.#byChannel.set(line.follows, line)
-    }
+    this.#follow(line, follows)
     const longest = this.#recent.hasAllSince(request.wakesSeen) ? this.#againMs : UNSURE_MS
     line.againAt = Math.min(line.againAt, now + Math.min(againMs ?? longest, longest))
     this.#nextAt = Math.min(this.#nextAt, line.againAt, until)
@@ -174,6 +171,13 @@ export class Parking {
     for (const parked of this.#byNumber.values()) this.#answer(parked, now)
   }
 
+  /** The newest word of a server counts. */
+  #follow(line: Line, channel: string | undefined): void {
+    if (line.follows !== undefined && this.#byChannel.get(line.follows) === line) this.#byChannel.delete(line.follows)
+    line.follows = channel
+    if (channel !== undefined) this.#byChannel.set(channel, line)
+  }
+
   #look(line: Line, now: number): void {
     line.againAt = now + this.#againMs
     this.#send(line.parked[0]!, { looksAt: line.key }, now)
@@ -203,7 +207,7 @@ export class Parking {
     line.parked.splice(placeOf(line, request.number), 1)
     if (line.parked.length === 0) {
       this.#lines.delete(line.key)
-      if (this.#byChannel.get(line.follows ?? '') === line) this.#byChannel.delete(line.follows!)
+      this.#follow(line, undefined)
     }
     this.#byNumber.delete(request.number)
     const others = this.#byClient.get(client)!

@@ -1,8 +1,8 @@
 /**
  * Long turns. Servers take turns with every request, except in a stream of single publications. There one server takes
  * many in a row: their events then travel and reach the disks together, and a server that the quorum does not need can
- * sleep (core/writes/urgency.ts). The short requests of jobs always have long turns, so that a `queue.finish` and the
- * next `queue.take` share a commit, and only one server waits for the order. Pure: time is an argument.
+ * sleep (core/writes/urgency.ts). The short requests of jobs have long turns at any pace, so that a `queue.finish` and
+ * the next `queue.take` share a commit, and only one server waits for the order. Pure: time is an argument.
  *
  * On the workload `publish-200` of `npm run bench`, servers need about a fifth more CPU time without long turns.
  */
@@ -30,6 +30,9 @@ const OF_JOBS = ['enqueue', 'queue.take', 'queue.finish'].map((name) =>
 )
 /** A longer message is enough work for a commit of its own, and goes to the least busy server. */
 const SHORT_BYTES = 4096
+
+const RETRIABLE = encode({ retriable: true }).subarray(1)
+const REFUSAL_BYTES = 1024
 
 /** It looks only at the first request of a batch. */
 export function isOfJobs(body: Buffer): boolean {
@@ -75,6 +78,12 @@ export class Turns<Worker extends Taker> {
     this.#cameAt = cameAt
     this.#worker = after(this.#worker, this.#length > STREAM_FROM && this.#length % TURN_REQUESTS !== 0)
     return this.#worker
+  }
+
+  /** A server that cannot write, as with a full disk, is never behind. Its refusal ends the turn of jobs. */
+  replied(worker: Worker, body: Buffer): void {
+    if (worker === this.#forJobs && body.subarray(0, REFUSAL_BYTES).includes(RETRIABLE))
+      this.#jobsSince = Number.NEGATIVE_INFINITY
   }
 }
 

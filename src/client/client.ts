@@ -133,11 +133,15 @@ export function connect(options: ClientOptions): Client {
   }
   const contact = createContact(requests.isConnected, warn)
   const adding = createAdding(requests)
+  const flush = (): void => {
+    adding.flush()
+    requests.flush()
+  }
   const workers = new Set<Worker | Serving>()
   const work = (queue: string, workOptions: WorkOptions | Handler, handler?: Handler): Worker => {
     if (typeof workOptions === 'function' && handler === undefined) return work(queue, {}, workOptions)
     checkOpen()
-    const context = { requests, contact, warn, onEnd: () => workers.delete(worker) }
+    const context = { requests: { ...requests, flush }, contact, warn, onEnd: () => workers.delete(worker) }
     const worker: Worker = startWorker(context, queue, workOptions as WorkOptions, handler as Handler)
     workers.add(worker)
     return worker
@@ -164,7 +168,7 @@ export function connect(options: ClientOptions): Client {
     call: call as Client['call'],
     subscribe: subscribe as Client['subscribe'],
     queue: (name, more?: unknown) =>
-      createQueue({ call, add: adding.add, work: client.work, result: client.result }, name, more),
+      createQueue({ call, adding, work: client.work, result: client.result }, name, more),
     work: work as Client['work'],
     result: ((queue, n, resultOptions) => resultOf(requests.call, queue, n, resultOptions)) as Client['result'],
     serve: serve as Client['serve'],

@@ -78,7 +78,7 @@ def _close_all(connections: dict[str, Connection]) -> None:
 
 
 class Call:
-    """Any thread may make one, and use `submit`, `abandon`, `wait` and `was_repeated`. The rest belongs to the loop.
+    """Any thread may make one, and use `submit`, `abandon` and `wait`. The other methods belong to the loop.
 
     A call that `insists` is one of the library's own: it warns of an outage, and is repeated without its `wait_ms`,
     so that the end of the outage shows at once. With `patience`, it also asks the next broker after so many seconds
@@ -117,19 +117,12 @@ class Call:
         self._on_end: OnReply | None = None
         self._is_given_up = False
         self._copies: list[tuple[Connection, bytes]] = []
-        self._ways: list[Connection] = []
-        """The connections of the first copies, as far as `was_repeated` needs them."""
         self._unanswered: list[tuple[Connection, bytes]] = []
         self._refusing: set[str] = set()
         self._error: CallError | None = None
         self._pause = FIRST_PAUSE_SECONDS
         self._timer = Timer()
         self._limits: list[Timer] = []
-
-    @property
-    def was_repeated(self) -> bool:
-        """After the call's end: whether more than one copy may have reached a broker."""
-        return sum(not connection.was_refused for connection in self._ways) > 1
 
     def submit(self, on_end: OnReply, seconds: float) -> None:
         """Makes the call, and tries for `seconds` after its `wait_ms`. The loop calls `on_end`."""
@@ -218,9 +211,6 @@ class Call:
 
     def _send(self) -> None:
         connection = self._brokers.connection(self._broker)
-        if self._ways:
-            self._ways = [way for way in self._ways if not way.was_refused][:2]
-        self._ways.append(connection)
         self._copies.append((connection, connection.ask(self._request, partial(self._hear, self._broker))))
         self._timer = self._loop.after(self._wait + (self._patience or REPEAT_SECONDS), self._miss)
 

@@ -34,8 +34,6 @@ class Connection:
     def __init__(self, wire: Wire, broker: str) -> None:
         self.made_at = time.monotonic()
         self.has_opened = False
-        self.was_refused = False
-        """If so, it is certain that no request has reached the broker."""
         self.ended_by: CallError | None = None
         self.waiting: dict[bytes, OnReply] = {}
         """By the frame that a request and its reply begin with."""
@@ -116,10 +114,8 @@ class Connection:
                 self.has_opened = True
                 self._timer.cancel()
             elif event == zmq.EVENT_HANDSHAKE_FAILED_AUTH:
-                self.was_refused = True
                 self._end(CallError("key_refused", f"{self.broker} has refused the key; the cluster's log says why"))
             elif event == zmq.EVENT_CLOSED:
-                self.was_refused = not self.has_opened
                 self._lose(f"nothing listens at {self.broker}")
             else:
                 self._read_replies()

@@ -23,8 +23,8 @@ from ._loop import Loop, Timer
 
 MOST_TAKES = 32
 OVERDUE_PAUSE_SECONDS = 0.1
-# With several places, other handlers may be running, and a crash of theirs would cost the waiting jobs an attempt.
-SHARED_WAIT_SECONDS = 0.1
+# Jobs wait at most so long for a place. Another worker may be idle, and a crash here would cost them an attempt.
+PLACE_WAIT_SECONDS = 0.1
 SUSPECT_PAUSE_SECONDS = 1
 # A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue.
 SUSPECT_WAIT_SECONDS = 60
@@ -187,8 +187,8 @@ class Taker:
             self._width = 1 if is_narrow else min(self._width + 1, MOST_TAKES)
             self._waiting[lease] = Timer()
             self._fill_places()
-            seconds = min(lease.may_wait_seconds, SHARED_WAIT_SECONDS if self._concurrency > 1 else math.inf)
-            if lease in self._waiting and seconds < math.inf:
+            if lease in self._waiting:
+                seconds = min(lease.may_wait_seconds, PLACE_WAIT_SECONDS)
                 self._waiting[lease] = self._brokers.loop.after(seconds, self._end_waiting)
 
     def _fill_places(self) -> None:

@@ -3,6 +3,7 @@
 import threading
 import time
 from typing import Any
+from unittest.mock import patch
 
 from gate import Gate
 from support import LIMIT_SECONDS, Case
@@ -39,6 +40,7 @@ class EarlyTakes(Case):
         self.until(lambda: self.job(n)["state"] == "waiting")
         self.assertEqual(self.job(n)["attempt"], 0)
 
+    @patch("compasso._taker.PLACE_WAIT_SECONDS", 600)
     def test_the_next_job_is_taken_and_extended_but_waits_for_the_answer_to_the_finish(self) -> None:
         numbers = self.fill(1, 2, 3, lease_ms=2000)
         self.gate.unanswered.add("queue.finish")
@@ -53,6 +55,7 @@ class EarlyTakes(Case):
         self.result(numbers[2])
         self.assertEqual([self.begun, self.job(numbers[1])["attempt"]], [[1, 2, 3], 1])
 
+    @patch("compasso._taker.PLACE_WAIT_SECONDS", 600)
     def test_a_stop_gives_a_waiting_job_back(self) -> None:
         numbers = self.fill(1, 2, lease_ms=2000)
         self.gate.unanswered.add("queue.finish")
@@ -64,6 +67,7 @@ class EarlyTakes(Case):
         worker.wait()
         self.assertEqual(self.begun, [1])
 
+    @patch("compasso._taker.PLACE_WAIT_SECONDS", 600)
     def test_a_waiting_job_does_not_use_up_its_time_limit(self) -> None:
         numbers = self.fill(1, 2, timeout_ms=10_000)
         self.gate.unanswered.add("queue.finish")
@@ -72,6 +76,13 @@ class EarlyTakes(Case):
         self.gate.unanswered.clear()
         self.result(numbers[1])
         self.assertEqual([self.begun, self.job(numbers[1])["attempt"]], [[1, 2], 1])
+
+    def test_a_job_is_given_back_if_the_answer_to_the_finish_is_late(self) -> None:
+        numbers = self.fill(1, 2)
+        self.gate.unanswered.add("queue.finish")
+        self.work()
+        self.until_given_back(numbers[1])
+        self.assertEqual([self.begun, len(self.gate.sent("queue.take"))], [[1], 2])
 
     def test_no_job_keeps_waiting_beside_a_running_handler(self) -> None:
         numbers = self.fill("slow", 2, 3)

@@ -108,25 +108,18 @@ class Gathering(Case, unittest.IsolatedAsyncioTestCase):
         await until(lambda: self.payloads(self.name) == [1, 2])
         self.assertEqual(self.sizes(), [2])
 
-    async def test_a_refusal_of_a_repeated_request_is_not_trusted(self) -> None:
-        """Another copy may still be on its way, and find room."""
+    async def test_the_refusal_of_a_repeated_request_holds_for_all_its_copies(self) -> None:
         await self.jobs.set(limit=1)
         self.gate.held.add("enqueue")
         with patch("compasso._calls.REPEAT_SECONDS", 0.1):
             adds = self.begin(1, 2)
             await until(lambda: [one.service for one in self.gate.requests].count("enqueue") > 1)
         self.gate.held.clear()
-        self.assertEqual([await outcomes(adds), self.sizes()], [["unavailable"] * 2, [2]])
+        self.assertEqual([(await outcomes(adds)).count("full"), len(self.payloads(self.name))], [1, 1])
 
-    async def test_a_broker_that_is_away_does_not_make_a_refusal_uncertain(self) -> None:
-        await self.jobs.set(limit=1)
-        away = Gate()
-        async with aio.Client([away.url, self.gate.url]) as sender:
-            await outcomes(sender.queue("nowhere").add(payload) for payload in (1, 2))
-            away.end()
-            await until(lambda: all(one.ended_by for one in sender._brokers._connections.values()))
-            ends = await outcomes(sender.queue(self.name).add(payload) for payload in (1, 2))
-        self.assertEqual([ends.count("full"), len(self.payloads(self.name))], [1, 1])
+    async def test_a_job_with_a_key_has_a_request_of_its_own(self) -> None:
+        await asyncio.gather(*(self.jobs.add(n, key="a") if n == 2 else self.jobs.add(n) for n in range(5)))
+        self.assertEqual(self.sizes(), [2, None, 2])
 
     async def test_a_cancelled_add_does_not_cancel_the_others_and_is_not_sent_again(self) -> None:
         await self.jobs.set(limit=1)

@@ -26,6 +26,8 @@ type Waiting = Packed & { resolve(added: Added): void; reject(reason: unknown): 
 
 export type Adding = {
   add(channel: string, job: Packed): Promise<Added>
+  /** Makes the requests of the adds so far, and sends them now. */
+  flush(): void
   /** Accepts no more jobs, and waits at most so long for the answers to the others. @returns null if none is missing */
   close(graceMs: number): Promise<void> | null
 }
@@ -79,6 +81,7 @@ export function createAdding({ call, flush }: Pick<Requests, 'call' | 'flush'>):
       const jobs = gathered.get(channel) ?? gathered.set(channel, []).get(channel)!
       return new Promise((resolve, reject) => jobs.push({ fields, bytes, resolve, reject }))
     },
+    flush: sendGathered,
     close(graceMs) {
       closing.abort()
       sendGathered()

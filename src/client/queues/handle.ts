@@ -28,7 +28,7 @@ const SETTINGS: Readonly<Record<keyof QueueSettings, string>> = {
 const NEW_JOB = ['payload', ...JOB_OPTIONS]
 const WORK_OPTIONS: readonly (keyof WorkOptions)[] = ['concurrency', 'name', 'signal', 'onError']
 
-type Calls = Pick<Requests, 'call'> & Pick<Adding, 'add'> & Pick<Client, 'work' | 'result'>
+type Calls = Pick<Requests, 'call'> & Pick<Client, 'work' | 'result'> & { adding: Adding }
 
 export function createQueue<Payload, Result>(client: Calls, name: string, more?: unknown): Queue<Payload, Result> {
   if (typeof name !== 'string') throw new TypeError(`queue needs a name, as in queue('emails'), got ${quote(name)}`)
@@ -39,7 +39,7 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
     checkOptions(options, ['signal'])
     return client.result<Result>(name, n, options)
   }
-  const { call } = client
+  const { call, adding } = client
   const jobOf = ({ n, existed }: Added): AddedJob<Result> => ({ n, existed, result: (options) => result(n, options) })
   /** A part that is too long as JSON is halved. */
   const addHalving = async (jobs: readonly Packed[], added: AddedJob<Result>[]): Promise<void> => {
@@ -53,6 +53,8 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
   }
   const addMany = async (jobs: readonly NewJob<Payload>[]): Promise<AddedJob<Result>[]> => {
     const added: AddedJob<Result>[] = []
+    // The adds of this turn come first.
+    adding.flush()
     try {
       for (const part of partsOf(jobs.map(packNew))) await addHalving(part, added)
     } catch (error) {
@@ -75,7 +77,7 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
       } catch (error) {
         throw asRefusal(error)
       }
-      return jobOf(await client.add(name, job))
+      return jobOf(await adding.add(name, job))
     },
     addMany,
     work(options: WorkOptions | Handler<Payload, Result>, handler?: Handler<Payload, Result>) {

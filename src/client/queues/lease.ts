@@ -126,6 +126,11 @@ export class Lease {
     return this.#extender.catchUp(isBlocked) || sendsOutcomes ? this.#holder.flush : null
   }
 
+  /** Makes the request with the outcomes now, if all jobs have ended. A take that is made next can share its commit. */
+  finishIfOver(): void {
+    if (this.busy === 0 && this.#outcomes.length > 0) void this.#send()
+  }
+
   /** Gives back the jobs that have not begun. */
   release(): void {
     while (this.#unstarted.length > 0) this.#add(this.#unstarted.pop()!.released())
@@ -203,9 +208,9 @@ export class Lease {
       this.#outcomes.push(outcome)
       this.#progress?.forget(outcome.job.n)
     }
-    // After the promises of this turn, so that the jobs that end together are finished together. The next take follows.
-    if (!this.#isSending && this.#outcomes.length <= 1) setImmediate(() => void this.#send())
     this.#holder.onChange()
+    // After the promises of this turn, so that the jobs that end together are finished together.
+    if (!this.#isSending && this.#outcomes.length <= 1) setImmediate(() => void this.#send())
   }
 
   async #send(): Promise<void> {

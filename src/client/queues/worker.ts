@@ -4,7 +4,7 @@
  * It asks only for jobs that it can start at once, so none waits here while another worker is idle. A handler's place
  * is free when it ends, so the next take travels together with the finish, and shares its commit. But while the worker
  * runs jobs, it holds fewer than twice `concurrency`, which makes exactly one with a concurrency of 1. So a lease whose
- * take is answered before the finish may have to wait for that.
+ * take is answered before the finish may have to wait for that, and is given back if that takes long.
  */
 
 import { hostname } from 'node:os'
@@ -33,6 +33,8 @@ const LAST_OUTCOMES_MS = 15_000
 const LAST_RELEASES_MS = 1000
 /** How soon a busy worker asks whether another one has taken the suspect. */
 const SUSPECT_MS = 1000
+/** The longest time for which a lease waits for the answer to a finish; with a time limit, a tenth of that at most. */
+const FINISH_MS = 100
 const STOPPED = new CallError('timeout', 'the worker has stopped waiting', true)
 
 export type WorkerContext = { requests: Requests; contact: Contact; warn: Warn; onEnd(): void }
@@ -44,8 +46,10 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   const { concurrency = 1, name = defaultName(), onError } = options
   const most = Math.min(LIMITS.leaseJobs, Math.max(Math.min(concurrency, WHOLE_TAKE), Math.ceil(concurrency / 2)))
   const leases = new Set<Lease>()
-  /** Those of them that have not begun. */
-  const waiting: Lease[] = []
+  /** The one that has not begun. */
+  let waiting: { lease: Lease; timer: NodeJS.Timeout } | null = null
+  /** Whether a finish is late. No take is then sent whose lease would wait. */
+  let isLate = false
   const suspects = new Suspects(leases, goOn)
   const stopping = new AbortController()
   /** Ends the wait of the takes under way. */
@@ -110,11 +114,13 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   function goOn(): void {
     for (const lease of leases) if (lease.held === 0 && leases.delete(lease)) suspects.ended(lease)
     runWaiting()
+    for (const lease of leases) lease.finishIfOver()
     const [busy, held] = [countOf('busy'), countOf('held')]
     if (stopping.signal.aborted) return windDown(busy, held)
     if (held === 0) onIdle()
+    isLate &&= held >= concurrency
     while (!suspects.isRunning) {
-      const max = Math.min(share, concurrency - busy - asked, 2 * concurrency - held - asked)
+      const max = Math.min(share, concurrency - busy - asked, 2 * concurrency - Number(isLate) - held - asked)
       if (max <= 0 || (asked > 0 && !(hasBacklog && max === share && takes < MOST_TAKES))) return
       void take(max)
     }
@@ -127,7 +133,17 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   }
 
   function runWaiting(): void {
-    if (waiting.length > 0 && countOf('held') < 2 * concurrency) for (const lease of waiting.splice(0)) lease.run()
+    if (waiting === null || countOf('held') >= 2 * concurrency) return
+    const { lease, timer } = waiting
+    waiting = null
+    clearTimeout(timer)
+    lease.run()
+  }
+
+  function endWaiting(): void {
+    isLate = true
+    waiting!.lease.release()
+    waiting = null
   }
 
   async function take(max: number): Promise<void> {
@@ -142,7 +158,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
       early = taken.jobs.length === 0 && isEarly(sentAt) ? early + 1 : 0
       const lease = taken.jobs.length > 0 ? new Lease(taken, holder) : null
       const mayRun = suspects.admit(taken, lease)
-      if (lease !== null) begin(lease, mayRun)
+      if (lease !== null) begin(taken, lease, mayRun)
       else if (taken.alone === true && suspects.isBusy) await untilIdle()
       else if (pauseAfter(early) > 0) await pause(pauseAfter(early), stopping.signal)
     } catch (error) {
@@ -182,11 +198,12 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
     })
   }
 
-  function begin(lease: Lease, mayRun: boolean): void {
+  function begin(taken: Taken, lease: Lease, mayRun: boolean): void {
     leases.add(lease)
     if (stopping.signal.aborted || !mayRun) return lease.release()
-    waiting.push(lease)
-    runWaiting()
+    if (countOf('held') < 2 * concurrency) return lease.run()
+    const { deadline = Number.POSITIVE_INFINITY, timestamp } = taken
+    waiting = { lease, timer: setTimeout(endWaiting, Math.min(FINISH_MS, Math.max(0, deadline - timestamp) / 10)) }
   }
 
   function fail(error: unknown): void {

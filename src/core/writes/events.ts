@@ -9,7 +9,7 @@ import { tick } from '../../protocol/lamport.ts'
 import { holdEvent } from '../records/event.ts'
 import { eventsRecord } from '../records/journal.ts'
 import { LINE_END, makeLineParts } from '../records/lines.ts'
-import { journal, promisingView, type Replica, stamp, type Waiter, type WriteItem } from '../state.ts'
+import { journal, promisingView, type Replica, stamp, type Waiter, type Waiting, type WriteItem } from '../state.ts'
 import { passPromise } from './ahead.ts'
 import { appendEvent, takeBatch } from './origin-events.ts'
 import { hurryFor, needEvents, waits } from './urgency.ts'
@@ -52,13 +52,17 @@ export function sendOwn(r: Replica, first: number): void {
     const message = stamp(r, { type: 'events', view: promisingView(r), origin, from, logs, lines })
     hurryFor(r, r.rank, logs)
     r.effects.push({ type: 'broadcast', message, soon: needEvents(r, lines.length) })
-    // The acks for these events will promise their clock, so the reads of this step need not ask for that.
-    if (waits(r, r.rank) && r.requests.reads[0]?.since === r.now)
+    // The acks for these events will promise their clock, so a write of this step need not ask for that. A read does,
+    // because these acks wait for the disks.
+    if (waits(r, r.rank) && r.requests.reads.length > 0 && r.requests.reads.every((item) => isNewWrite(r, item)))
       Object.assign(r.acks, { asked: message.clock, askedAt: r.now })
     from = next
   }
   r.journal.marks.set(own, held)
 }
+
+const isNewWrite = ({ now }: Replica, item: Waiting): boolean =>
+  item.since === now && 'service' in item && item.service.ack !== 'read'
 
 /**
  * Makes an event from a request, which then waits for the outcome of its id.

@@ -16,21 +16,21 @@ export function tuneV8(): void {
   if (isOldV8) optimizeOnlyIfBusy()
 }
 
-/** A process counts as idle after so many seconds in which its event loop has worked less than this share of the time. */
-const IDLE = { seconds: 3, share: 0.02 }
+/** A process counts as idle after so many seconds in which all its threads have used less CPU time than this. */
+const IDLE = { seconds: 3, microseconds: 40_000 }
 
 /**
  * V8 would go on optimizing the code of heartbeats for many minutes, which costs more than running it.
  * @returns a function that ends this
  */
 export function optimizeOnlyIfBusy(): () => void {
-  let last = performance.eventLoopUtilization()
+  let last = 0
   let idleSeconds = 0
   return everySecond(() => {
-    const now = performance.eventLoopUtilization()
+    const { user, system } = process.cpuUsage()
     const wasIdle = idleSeconds >= IDLE.seconds
-    idleSeconds = performance.eventLoopUtilization(now, last).utilization < IDLE.share ? idleSeconds + 1 : 0
-    last = now
+    idleSeconds = user + system - last < IDLE.microseconds ? idleSeconds + 1 : 0
+    last = user + system
     if (wasIdle !== idleSeconds >= IDLE.seconds) setFlagsFromString(wasIdle ? '--turbofan' : '--no-turbofan')
   })
 }

@@ -43,7 +43,7 @@ export type Page = {
  */
 export async function queryLines(whole: WholeLog | null, query: Query | JobQuery, upTo: number): Promise<Page> {
   if (whole === null) return { items: [], next: null }
-  const file = ('job' in query && inMemory(whole, query.after)) || whole
+  const file = ('job' in query && newestFrom(whole, query.after)) || whole
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
   const end = await offsetAfter(file, last)
   // The lines of an open job are kept below a low-water mark.
@@ -58,7 +58,7 @@ export async function queryLines(whole: WholeLog | null, query: Query | JobQuery
 }
 
 /** The end of a file from a position on, if that is still in memory. It usually is for a job whose result is awaited. */
-function inMemory(file: WholeLog, after: number | null): WholeLog | null {
+function newestFrom(file: WholeLog, after: number | null): WholeLog | null {
   const first = after === null ? -1 : groupAround(file, after)
   if (first === -1) return null
   const bytes = Buffer.concat(file.newest!.slice(first))

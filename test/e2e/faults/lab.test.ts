@@ -114,6 +114,24 @@ test('servers with full disks refuse writes', async () => {
   await heal()
 })
 
+test('jobs go on while any one server has a full disk, also the one that gets their requests', async () => {
+  const queue = client.queue('full-disk')
+  await queue.set()
+  for (const rank of ALL) {
+    await breakServers('disk', [rank])
+    await waitFor(async () => /disk of this server is full/.test(await firstRefusal()), `server ${rank} to refuse`)
+    await queue.add(rank)
+    await heal()
+  }
+})
+
+/** The description of the first refusal that a write meets; empty if there is none. */
+async function firstRefusal(): Promise<string> {
+  const refusals: string[] = []
+  await client.call('login', { user: 'ana' }, { onRetry: ({ description }) => refusals.push(description) })
+  return refusals[0] ?? ''
+}
+
 test('a killed server restarts by itself, and keeps its wrong clock', async () => {
   const starts = cluster.starts('server-3')
   await breakServers('clock', [3], { ms: -90_000 })

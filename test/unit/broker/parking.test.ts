@@ -256,4 +256,7 @@ test('the oldest take of a channel follows an enqueue to its server, unless the 
   assert.deepEqual(after({ channel: 'forró' }), ['sender', `b ${SERVER}`])
   traffic.parking.clientLost(Buffer.from('gone'))
   assert.deepEqual(after({ channel: 'forró' }), ['sender'])
+  park(ask('d'), { key: 'take q', follows: 'forró' })
+  park(ask('e'), { key: 'take q' })
+  assert.deepEqual(after({ channel: 'forró' }), ['sender'])
 })

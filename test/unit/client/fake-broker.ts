@@ -1,5 +1,7 @@
 /** A broker with a server behind it, as far as a client sees. */
 
+import type { TestContext } from 'node:test'
+import { connect } from '../../../src/client/client.ts'
 import { bindSocket, readLoop, SocketWriter } from '../../../src/platform/net/libzmq/sockets.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
@@ -26,4 +28,16 @@ export async function fakeBroker(answer: Answer, at = 'tcp://127.0.0.1:*'): Prom
     writer.send([...frames.slice(0, -1), encode(Array.isArray(value) ? replies : replies[0])])
   })
   return { url, bodies, close: () => socket.close() }
+}
+
+/** A client of such a broker. Both end with the test. */
+export async function connectToFake(t: TestContext, answer: Answer) {
+  const fake = await fakeBroker(answer)
+  const client = connect({ broker: fake.url })
+  t.after(async () => {
+    await client.close(0)
+    fake.close()
+  })
+  const sent = (service: string) => fake.bodies.flat().filter((one) => one.service === service)
+  return { client, sent, services: () => fake.bodies.flat().map(({ service }) => service) }
 }

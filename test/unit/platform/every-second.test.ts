@@ -1,25 +1,10 @@
 import assert from 'node:assert/strict'
-import { type TestContext, test } from 'node:test'
+import { test } from 'node:test'
 import { everySecond } from '../../../src/platform/base/every-second.ts'
-
-/** The clock begins at a full second. @returns a function that lets time pass, with or without the timers */
-function useClock(t: TestContext) {
-  let now = 1000 - (performance.timeOrigin % 1000)
-  t.mock.timers.enable({ apis: ['setTimeout'] })
-  t.mock.method(performance, 'now', () => now)
-  return (ms: number, isStopped = false): void => {
-    if (isStopped) now += ms
-    else
-      for (let i = 0; i < ms; i++) {
-        now++
-        t.mock.timers.tick(1)
-      }
-  }
-}
+import { useMockClock } from '../../support/mock-clock.ts'
 
 test('all callbacks run on the same tick, each until it is cancelled', (t) => {
-  const pass = useClock(t)
-  pass(10)
+  const pass = useMockClock(t)
   const done: string[] = []
   const endFirst = everySecond(() => done.push('first'))
   pass(400)
@@ -40,9 +25,9 @@ test('all callbacks run on the same tick, each until it is cancelled', (t) => {
 })
 
 test('after a late run, the runs return to the full second, and none comes much too soon or too late', (t) => {
-  const pass = useClock(t)
+  const pass = useMockClock(t)
   const times: number[] = []
-  t.after(everySecond(() => times.push(Math.round(performance.timeOrigin + performance.now()))))
+  t.after(everySecond(() => times.push(Math.floor(performance.timeOrigin + performance.now()))))
   pass(1500)
   pass(700, true)
   pass(20_000)

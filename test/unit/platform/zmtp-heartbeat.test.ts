@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
-import { type TestContext, test } from 'node:test'
+import { test } from 'node:test'
 import { Peer } from '../../../src/platform/net/zmtp/peer.ts'
 import {
   commandBody,
@@ -15,6 +15,7 @@ import {
   sizeOf,
   writeProperties,
 } from '../../../src/platform/net/zmtp/wire.ts'
+import { useMockClock } from '../../support/mock-clock.ts'
 
 const MESSAGE = [Buffer.from('message')]
 
@@ -45,16 +46,8 @@ function connectPeer() {
   return { other, speak: () => say(pack([MESSAGE], sizeOf(MESSAGE))), close: () => peer.close() }
 }
 
-/** Makes time the test's. @returns what lets it pass */
-function stopTime(t: TestContext): (ms: number) => void {
-  t.mock.timers.enable({ apis: ['setInterval', 'setTimeout'] })
-  return (ms) => {
-    for (let passed = 0; passed < ms; passed += 100) t.mock.timers.tick(100)
-  }
-}
-
 test('an idle peer is pinged every second, and stays connected', (t) => {
-  const pass = stopTime(t)
+  const pass = useMockClock(t)
   const { other, close } = connectPeer()
   pass(60_000)
   assert.deepEqual([other.questions, other.isCut], [60, false])
@@ -62,7 +55,7 @@ test('an idle peer is pinged every second, and stays connected', (t) => {
 })
 
 test('a peer that sends is not pinged until it falls silent', (t) => {
-  const pass = stopTime(t)
+  const pass = useMockClock(t)
   const { other, speak, close } = connectPeer()
   for (let i = 0; i < 20; i++) {
     speak()
@@ -76,7 +69,7 @@ test('a peer that sends is not pinged until it falls silent', (t) => {
 
 for (const silence of ['answered just now', 'spoke just now', 'spoke 500 ms ago', 'spoke 900 ms ago']) {
   test(`a peer that ${silence} is disconnected after 3 to 4 s of silence`, (t) => {
-    const pass = stopTime(t)
+    const pass = useMockClock(t)
     const { other, speak } = connectPeer()
     const age = Number(/\d+/.exec(silence) ?? 0)
     pass(5000 - age)

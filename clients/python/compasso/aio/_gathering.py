@@ -7,6 +7,7 @@ refuses `jobs` with a retriable error, which gives no such certainty. So the lev
 import asyncio
 import time
 from functools import partial
+from itertools import groupby
 
 from .._calls import DEADLINE_MS, Brokers, Call
 from .._codec import Data, Fields, encode, join_list, join_map
@@ -20,8 +21,8 @@ from ._runner import spawn
 # A client that closes gives its adds the grace, within these bounds. Those of a stopped event loop would never end.
 LEAST_GRACE_SECONDS = 2
 MOST_GRACE_SECONDS = 60
-# These errors are not retriable, but they do not say that nothing was added, or no other request would fare better.
-NO_REFUSALS = ("internal", "closed", "key_refused")
+# These refusals may be about only some jobs of a request. They also hold for any earlier copy of it.
+OF_SOME = ("bad_request", "too_large", "full")
 
 
 class Add:
@@ -94,7 +95,9 @@ class Turn:
 
     def _send_all(self, adds: list[Add], until: float) -> None:
         if len(adds) > 1 and known_full_jobs(self._brokers):
-            self._send_in_parts(adds, until)
+            # The erasure of a job's key would let all jobs of its request wait.
+            for has_key, run in groupby(adds, lambda add: "key" in add.fields):
+                (self._send_each if has_key else self._send_in_parts)(list(run), until)
         else:
             self._send_each(adds, until)
 
@@ -114,7 +117,7 @@ class Turn:
     def _request(self, adds: list[Add], fields: Fields, until: float) -> None:
         try:
             call = Call(self._brokers, "enqueue", {"channel": self._channel, **fields})
-            call.submit(partial(post, self._loop, self._hear, adds, call), until - time.monotonic())
+            call.submit(partial(post, self._loop, self._hear, adds), until - time.monotonic())
         except CallError as error:
             _fail(adds, error)
             return
@@ -122,18 +125,15 @@ class Turn:
         for add in adds:
             add.request = request
 
-    def _hear(self, adds: list[Add], call: Call, reply: Data | CallError) -> None:
+    def _hear(self, adds: list[Add], reply: Data | CallError) -> None:
         for add in adds:
             add.request = None
         if not isinstance(reply, CallError):
             older = set(reply.get("existed", ()))
             for index, n in enumerate(reply.get("ns") or [reply["n"]]):
                 adds[index].end((n, index in older))
-        elif len(adds) == 1 or reply.retriable or reply.code in NO_REFUSALS:
+        elif len(adds) == 1 or reply.code not in OF_SOME:
             _fail(adds, reply)
-        elif call.was_repeated:
-            why = "the job was in a request that was repeated and then refused, but another copy may have added it"
-            _fail(adds, CallError("unavailable", f"{why}; the refusal: {reply}", True, "uncertain"))
         elif reply.reason == "lines_too_large":
             for half in (adds[: len(adds) // 2], adds[len(adds) // 2 :]):
                 self._send_in_parts(half, time.monotonic() + DEADLINE_MS / 1000)
