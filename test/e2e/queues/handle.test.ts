@@ -144,16 +144,18 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
   test('the adds of one turn share a request, and each gets its own job or its own error', async (t) => {
     const own = connect({ broker: cluster.config.brokerUrls })
     t.after(() => own.close(0))
-    await made('gathered', { limit: 12 })
+    await made('gathered', { limit: 10 })
     const queue = own.queue('gathered')
     const addAll = async (...jobs: Parameters<typeof queue.add>[]) =>
       (await Promise.allSettled(jobs.map((job) => queue.add(...job)))).map((outcome) =>
         outcome.status === 'fulfilled' ? outcome.value.n : outcome.reason.description,
       )
     // The first adds make the client ask whether the cluster takes many.
-    await addAll([0], [0])
-    await own.call('queues', {})
-    await own.call('queues', {})
+    await made('first-adds')
+    await waitFor(async () => {
+      await Promise.all([0, 0].map((payload) => own.queue('first-adds').add(payload)))
+      return (await client.call('history', { channel: 'first-adds' })).items.some((item) => 'index' in item)
+    }, 'adds that are gathered')
     const changed = { to: 'ana' }
     const adding = addAll([changed], [new Set()], ['b', { dedupe: 'x' }], ['c', { dedupe: 'x' }], ['d', { key: 'k' }])
     changed.to = 'rui'
@@ -165,7 +167,7 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
       [b, [a, { to: 'ana' }, 0], [b, 'b', 1], [d, 'd', undefined]],
     )
     const [good, bad] = await addAll(['e'], ['f', { priority: 300 }])
-    assert.deepEqual([typeof good, bad.split(' ')[0]], ['number', 'priority'])
+    assert.deepEqual([typeof good, bad.split(':')[0]], ['number', 'priority'])
     // The queue has room for six more, and `close` waits for them.
     const last = addAll(...Array.from({ length: 8 }, (): [string] => ['g']))
     await own.close(60_000)
