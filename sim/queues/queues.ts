@@ -89,7 +89,10 @@ export function startQueues(cluster: Cluster): QueueRun {
       } else if (schedule.now - idle.at >= IDLE_MS && hasRoomInRate()) {
         checkIdle(idle.position)
         probe = { at: schedule.now, isMet: false }
-        prober.call('enqueue', { channel: SECOND.channel, payload: { of: 'probe' } }, () => {})
+        // A parked take follows an `enqueue`, but must be woken for a `publish`, which a moody service may refuse.
+        const job = { channel: SECOND.channel, payload: { of: 'probe' } }
+        if (world.weather.moods > 0 || world.random.chance(0.5)) prober.call('enqueue', job, () => {})
+        else prober.call('publish', { ...job, user: 'prober' }, () => {})
       }
       return isStopped
     },
