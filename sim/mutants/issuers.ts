@@ -109,7 +109,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
   {
     name: 'no deputy is named',
     file: 'core/ref/deputy.js',
-    find: 'return best?.instance ?? null;',
+    find: 'return candidates.find(isMember) ?? candidates[0] ?? null;',
     replace: 'return null;',
     profile: 'host lost',
     seeds: 5,

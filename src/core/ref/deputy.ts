@@ -5,6 +5,7 @@
  */
 import type { LogEffect, LogMessage } from '../../protocol/log-messages.ts'
 import { type Beat, type Endpoint, type Instance, MAX_MISSED, type Report, type View } from '../../protocol/replica.ts'
+import { byRank } from './make-view.ts'
 import { type RefInput, refStep } from './ref.ts'
 import { createRefState, isInCharge, quorumOf, type RefState, ranksOf, reportsOf } from './state.ts'
 
@@ -113,7 +114,8 @@ function note(deputy: Deputy, now: number, input: DeputyInput): void {
 
 /**
  * The lowest rank that has lost `ref` too and is heard here. A server that hears no quorum names nobody, and so is not
- * named. Silence says nothing here, because a healthy server that waits for another is silent too.
+ * named. Silence says nothing here, because a healthy server that waits for another is silent too. Members come first:
+ * a member does not report to a left-out server that it does not hear, so that server would take it for dead.
  */
 function choose(deputy: Deputy, now: number): Instance | null {
   const { issuer, closed } = deputy
@@ -121,15 +123,12 @@ function choose(deputy: Deputy, now: number): Instance | null {
   const ranks = ranksOf(issuer)
   const heard = [...issuer.servers.values()].filter(({ heard: { report } }) => ranks.includes(report.rank))
   if (heard.length < quorumOf(ranks.length)) return null
-  let best: Report | null = null
-  for (const {
-    heard: { report, at },
-  } of heard) {
+  const candidates = byRank(heard).flatMap(({ heard: { report, at } }) => {
     const isRecent = issuer.steppedAt - issuer.stoodStill - at < CANDIDATE_MS && !closed.has(report.instance)
-    const isCandidate = report.instance === issuer.self || (isRecent && Boolean(report.deputy))
-    if (isCandidate && (best === null || report.rank < best.rank)) best = report
-  }
-  return best?.instance ?? null
+    return report.instance === issuer.self || (isRecent && Boolean(report.deputy)) ? [report.instance] : []
+  })
+  const isMember = (one: Instance): boolean => issuer.view?.members.some(({ instance }) => instance === one) ?? false
+  return candidates.find(isMember) ?? candidates[0] ?? null
 }
 
 /** Sends the newest view again to a server that lacks it, as `ref` does in its answers. */

@@ -70,6 +70,15 @@ test('a server names the lowest rank that has lost ref too, unless its connectio
   assert.equal(deputy.named, '3a', 'server 2 has not reported for 500 ms')
 })
 
+test('a server names a member rather than a lower rank that is left out', () => {
+  const { deputy, step, from } = deputyOf(3, viewOf(5, [2, 3]))
+  step(10, { type: 'ref closed' })
+  from(11, 1, { deputy: instanceOf(1) })
+  assert.equal(deputy.named, '3a')
+  from(12, 2, { deputy: instanceOf(2) })
+  assert.equal(deputy.named, '2a')
+})
+
 test('a server loses ref after 250 ms without an answer, and returns after 3 s of timely ones', () => {
   const { deputy, step, from } = deputyOf(1)
   step(100, { type: 'beat' })
