@@ -15,7 +15,7 @@ RUN npx tsc && npx tsc -p src/console/page \
   && find src/console/page \( -name '*.css' -o -name '*.svg' \) -exec cp --parents -t dist {} +
 
 FROM $BASE_IMAGE
-ENV NODE_ENV=production
+ENV NODE_ENV=production MALLOC_ARENA_MAX=1
 WORKDIR /app
 COPY package.json LICENSE ./
 COPY --from=build /app/production node_modules
@@ -29,5 +29,5 @@ RUN mkdir -m 1777 /locks
 RUN mkdir -m 777 /lab
 COPY --from=build /app/dist/src dist/src
 # Starts as root only to become whoever owns /data, see there.
-ENTRYPOINT ["node", "--max-semi-space-size=4", "--heap-growing-percent=100", "/app/scripts/container.mjs"]
+ENTRYPOINT ["node", "--max-semi-space-size=4", "--heap-growing-percent=100", "--no-concurrent-array-buffer-sweeping", "/app/scripts/container.mjs"]
 CMD ["cluster"]

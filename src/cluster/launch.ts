@@ -8,9 +8,17 @@ import type { Output } from './output.ts'
 
 /**
  * With these flags, a server needs 60 MB less under load, and is not slower: young objects get 8 MiB instead of 32, and
- * V8 collects garbage when the heap has doubled, not quadrupled. The Dockerfile and deploy/run repeat them.
+ * V8 collects garbage when the heap has doubled, not quadrupled. It frees unused buffers at once, and not when another
+ * thread gets a turn. The Dockerfile and deploy/run repeat the flags.
  */
-export const V8_FLAGS = ['--max-semi-space-size=4', '--heap-growing-percent=100']
+export const V8_FLAGS = [
+  '--max-semi-space-size=4',
+  '--heap-growing-percent=100',
+  '--no-concurrent-array-buffer-sweeping',
+]
+
+/** With a pool of memory for each thread, glibc holds 12 MB more in a busy server. The same two files repeat this. */
+export const MALLOC_ENV = { MALLOC_ARENA_MAX: '1' }
 
 const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
 
@@ -24,6 +32,7 @@ export function launch(folder: string, name: string, options: Pick<SpawnOptions,
   // The program ignores the name, which tells the servers apart in `ps`.
   return spawn(process.execPath, [...V8_FLAGS, program, name], {
     ...options,
+    env: { ...MALLOC_ENV, ...options.env },
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
   })

@@ -6,6 +6,7 @@
 import { join } from 'node:path'
 import { pauseOf } from '../core/ref/ref.ts'
 import { createRefState } from '../core/ref/state.ts'
+import { untilSecond } from '../platform/base/every-second.ts'
 import { createTicker } from '../platform/base/ticker.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import { clusterGate } from '../platform/net/gates.ts'
@@ -52,7 +53,8 @@ export async function startRef(context: RoleContext): Promise<string> {
     ),
   }))
   const ticker = createTicker(
-    () => pauseOf(state),
+    // The heartbeats arrive at the full second, so a tick at that moment needs no wake-up of its own.
+    () => Math.min(pauseOf(state), untilSecond(0)),
     () => {
       ref.tick(performance.now())
       setHealth(true, { view: state.view?.number ?? null, servers: state.servers.size })

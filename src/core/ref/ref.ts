@@ -38,11 +38,9 @@ const MAX_RIVALS = 100
 /** The time between two ticks, ms. */
 const TICK_MS = 100
 /** The same while all servers are well: see `pauseOf`. */
-const CALM_TICK_MS = 250
-/** Steps are at most 250 ms apart. If a gap is longer than this, `ref` itself was stopped or waited, ms. */
-const STOOD_STILL_MS = 500
-/** The same for a deputy, whose server ticks only twice a second while it is idle. */
-const DEPUTY_STOOD_STILL_MS = 750
+const CALM_TICK_MS = 500
+/** A longer gap between two steps means that this process stood still, ms. */
+const STOOD_STILL_MS = 750
 /**
  * A view that is this far above the newest one does not exist. If `ref` accepted such a number, it might have no higher
  * one left.
@@ -110,7 +108,7 @@ export function refStep(state: RefState, time: number, nonce: string, input: Ref
  */
 function awakeTime(state: RefState, time: number): number {
   const gap = time - state.steppedAt
-  if (gap > (state.self === null ? STOOD_STILL_MS : DEPUTY_STOOD_STILL_MS)) state.stoodStill += gap
+  if (gap > STOOD_STILL_MS) state.stoodStill += gap
   state.steppedAt = time
   return time - state.stoodStill
 }

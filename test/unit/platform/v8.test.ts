@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { cachedDataVersionTag } from 'node:v8'
+import { V8_FLAGS } from '../../../src/cluster/launch.ts'
 import { optimizeOnlyIfBusy } from '../../../src/platform/process/v8.ts'
 import { useMockClock } from '../../support/mock-clock.ts'
 
-test('V8 stops optimizing after three idle seconds, and goes on after a busy one', (t) => {
+const skip = !process.version.startsWith('v20.') && 'only Node 20 switches the optimizer off'
+
+test('V8 stops optimizing after three idle seconds, and goes on after a busy one', { skip }, (t) => {
   const pass = useMockClock(t)
   let user = 0
   t.mock.method(process, 'cpuUsage', () => ({ user, system: 0 }))
@@ -17,4 +21,21 @@ test('V8 stops optimizing after three idle seconds, and goes on after a busy one
     return cachedDataVersionTag() === usual
   })
   assert.deepEqual(isUsual, [true, true, true, true, true, false, false, true])
+})
+
+test('unused buffers are freed although they leave the space for young objects almost empty', () => {
+  const script = `
+    const { getHeapStatistics } = await import('node:v8')
+    const { watchBuffers } = await import(${JSON.stringify(new URL('../../../src/platform/process/v8.js', import.meta.url))})
+    const free = watchBuffers()
+    const before = getHeapStatistics().external_memory
+    let most = 0
+    for (let turn = 1; turn <= 100; turn++) {
+      Buffer.allocUnsafe(1 << 20)
+      most = Math.max(most, getHeapStatistics().external_memory - before)
+      free(10 * turn)
+    }
+    console.log(most >> 20)`
+  const mostMib = Number(execFileSync(process.execPath, [...V8_FLAGS, '--input-type=module', '-e', script]))
+  assert.ok(mostMib >= 4 && mostMib <= 7, `${mostMib} MiB`)
 })
