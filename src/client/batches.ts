@@ -58,7 +58,7 @@ function lengthOf(data: Data): number {
   for (const key in data) {
     const value = data[key]
     if (typeof value === 'string' || value instanceof Uint8Array) length += value.length
-    else if (value instanceof Encoded) length += value.bytes.length
+    else if (value instanceof Encoded) length += value.length
   }
   return length
 }

@@ -39,7 +39,7 @@ export function pollData(call: Handed | null, timestamp: number): Buffer {
 }
 
 const envelopeOf = ({ service, id }: Header, data: Buffer, clock: number): Buffer =>
-  encode({ service, id: id ?? undefined, data: new Encoded(extended(data, { clock })) })
+  encode({ service, id: id ?? undefined, data: extended(data, { clock }) })
 
 const TOO_LARGE = refuse('too_large', `the answer has more than ${LIMITS.frameBytes} bytes; ask for less`)
 /** The space reserved for each envelope, enough for an error in place of an answer that is too large. */

@@ -34,10 +34,15 @@ let isExact = false
 
 /** One value that is MessagePack already. It becomes a part of a document as it is. */
 export class Encoded {
-  readonly bytes: Uint8Array
+  readonly pieces: readonly Uint8Array[]
 
-  constructor(bytes: Uint8Array) {
-    this.bytes = bytes
+  /** @param pieces its bytes, in one piece or several */
+  constructor(...pieces: Uint8Array[]) {
+    this.pieces = pieces
+  }
+
+  get length(): number {
+    return this.pieces.reduce((sum, piece) => sum + piece.length, 0)
   }
 }
 
@@ -91,7 +96,7 @@ function write(value: unknown, at: number, depth: number): number {
   }
   if (value.constructor === Object) return writeMap(value as Record<string, unknown>, at, depth)
   if (Array.isArray(value)) return writeArray(value, at, depth)
-  if (value instanceof Encoded) return writeEncoded(value.bytes, at)
+  if (value instanceof Encoded) return value.pieces.reduce((end, piece) => writeEncoded(piece, end), at)
   if (value instanceof Payload)
     return writeEncoded(packJson(value instanceof PayloadBytes ? value.bytes : value.text), at)
   if (value instanceof Uint8Array) return writeBytes(value, at)

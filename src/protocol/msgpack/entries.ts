@@ -1,7 +1,7 @@
 /** Finds the parts of a MessagePack document without decoding them, so that they can be passed on unchanged. */
 import { Encoded, encode } from './codec.ts'
 import { headerBytes, MAP, writeHeader } from './headers.ts'
-import { asBuffer, contentAt, endOfValue, fieldAt, isArrayType, isMapType, sizeAt, textAt } from './values.ts'
+import { contentAt, endOfValue, fieldAt, isArrayType, isMapType, sizeAt, textAt } from './values.ts'
 
 export const isArray = (value: Buffer): boolean => isArrayType(value[0]!)
 export const isMapValue = (value: Buffer): boolean => isMapType(value[0]!)
@@ -53,13 +53,11 @@ export function mapOf(entries: readonly Entry[]): Buffer {
 
 export const arrayOf = (elements: readonly Buffer[]): Buffer => encode(elements.map((bytes) => new Encoded(bytes)))
 
-/** A copy of a valid map with further entries at its end. */
-export function extended(map: Uint8Array, more: Record<string, unknown>): Buffer {
+/** A valid map with further entries at its end. Its bytes are not copied until a document is encoded. */
+export function extended(map: Uint8Array, more: Record<string, unknown>): Encoded {
   const added = encode(more)
   const count = sizeAt(map, 0) + sizeAt(added, 0)
-  const [first, second] = [contentAt(map, 0), contentAt(added, 0)]
-  const out = Buffer.allocUnsafe(headerBytes(MAP, count) + map.length - first + added.length - second)
-  const at = writeHeader(out, 0, MAP, count)
-  added.copy(out, at + asBuffer(map).copy(out, at, first), second)
-  return out
+  const header = Buffer.allocUnsafe(headerBytes(MAP, count))
+  writeHeader(header, 0, MAP, count)
+  return new Encoded(header, map.subarray(contentAt(map, 0)), added.subarray(contentAt(added, 0)))
 }

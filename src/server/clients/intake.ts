@@ -40,13 +40,11 @@ import { createTally } from './tally.ts'
 
 /** With this many unanswered requests, no more are read. */
 const MAX_UNANSWERED = 20_000
-/** With this many bytes in the bodies of unanswered requests, no more are read. */
-const MAX_BYTES = 4 << 20
 /**
- * The same for batches that have stayed bytes. More would not keep the disks busier, but every server would hold them
- * until they are ordered, and copy them at each checkpoint.
+ * With this many bytes in the bodies of unanswered requests, no more are read. More would not keep the disks busier,
+ * but every server would hold them until they are ordered, and copy them at each checkpoint.
  */
-const MAX_RAW_BYTES = 2 << 20
+const MAX_BYTES = 2 << 20
 /** The time per turn of the event loop for requests that are answered on arrival. All others go to the replica. */
 const EARLY_ANSWERS_MS = 5
 /** When a connection is closed: the time allowed for making the last replies. */
@@ -111,11 +109,11 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   const tally = createTally(options.app)
   measure(() => ({
     queue_length: { requests: unanswered, request_bytes: bytes, raw_bytes: rawBytes },
-    queue_limit: { requests: MAX_UNANSWERED, request_bytes: MAX_BYTES, raw_bytes: MAX_RAW_BYTES },
+    queue_limit: { requests: MAX_UNANSWERED, request_bytes: MAX_BYTES, raw_bytes: MAX_BYTES },
   }))
 
   const isOpen = (): boolean => {
-    stopped = draining || unanswered >= MAX_UNANSWERED || bytes >= MAX_BYTES || rawBytes >= MAX_RAW_BYTES
+    stopped = draining || unanswered >= MAX_UNANSWERED || bytes >= MAX_BYTES
     return !stopped
   }
   const resume = (): void => {

@@ -104,16 +104,16 @@ export function encodeReply(batch: Batch, timestamp: number, clock: number): Uin
     const data = 'data' in all ? extend(all.data, { timestamp }) : errorReply(all.refusal, timestamp, clock)
     return encodeRawReply(raw, data, clock)
   }
-  const constants = new Map<Data, Uint8Array>()
+  const constants = new Map<Data, Encoded>()
   let room: number = LIMITS.frameBytes - 8
   for (const { service, id } of requests) room -= headerRoom(service, id) + ERROR_BYTES
   const envelopes = requests.map(({ service, id }, i) => {
     const isLast = i === requests.length - 1
     const stamp = isLast ? WIDE : clock
     let part = encodeAnswer(answers[i]!, isLast ? new Map() : constants, timestamp, stamp)
-    if (part.length > room + ERROR_BYTES) part = encode(errorReply(TOO_LARGE, timestamp, stamp))
+    if (part.length > room + ERROR_BYTES) part = encoded(errorReply(TOO_LARGE, timestamp, stamp))
     room -= Math.max(0, part.length - ERROR_BYTES)
-    return { service: nameOf(service), id: id ?? undefined, data: new Encoded(part) }
+    return { service: nameOf(service), id: id ?? undefined, data: part }
   })
   const body = encode(batch.isArray ? envelopes : envelopes[0])
   setLastClock(body, 'clock', clock)
@@ -122,23 +122,20 @@ export function encodeReply(batch: Batch, timestamp: number, clock: number): Uin
 
 const TOO_LARGE: Refusal = refuse('too_large', `the answer has more than ${LIMITS.frameBytes} bytes; ask for less`)
 
-function encodeAnswer(
-  answered: Answer,
-  constants: Map<Data, Uint8Array>,
-  timestamp: number,
-  clock: number,
-): Uint8Array {
-  if ('refusal' in answered) return encode(errorReply(answered.refusal, timestamp, clock))
+const encoded = (data: Data): Encoded => new Encoded(encode(data))
+
+function encodeAnswer(answered: Answer, constants: Map<Data, Encoded>, timestamp: number, clock: number): Encoded {
+  if ('refusal' in answered) return encoded(errorReply(answered.refusal, timestamp, clock))
   if ('found' in answered) {
     const { found, stale } = answered
     found.release()
     return extended(found.bytes, stale ? { stale, timestamp, clock } : { timestamp, clock })
   }
   const { data, stale } = answered
-  if (stale === true) return encode(extend(data, { stale, timestamp, clock }))
+  if (stale === true) return encoded(extend(data, { stale, timestamp, clock }))
   let part = constants.get(data)
   if (part === undefined) {
-    part = encode(extend(data, { timestamp, clock }))
+    part = encoded(extend(data, { timestamp, clock }))
     constants.set(data, part)
   }
   return part

@@ -341,7 +341,7 @@ test('ref assumes that a quorum of three may belong to five servers, except in t
 
 test('a dead server is excluded after 3 s and one tick, however rarely an idle ref ticks', () => {
   const pauses = new Set<number>()
-  for (let phase = 0; phase < 250; phase += 10) {
+  for (let phase = 0; phase < 500; phase += 10) {
     const { ref, servers } = settled()
     const [first, second, third] = servers as [Server, Server, Server]
     const heardAt = 1000 + phase
@@ -355,5 +355,5 @@ test('a dead server is excluded after 3 s and one tick, however rarely an idle r
       run(ref, now, { type: 'tick' })
     }
   }
-  assert.deepEqual([...pauses], [250, 100])
+  assert.deepEqual([...pauses], [500, 100])
 })

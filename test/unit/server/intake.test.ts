@@ -114,7 +114,7 @@ test('a quick request that needs no replica is answered on arrival, and still ad
   assert.equal(intake.unanswered, 0)
 })
 
-test('reading stops at 2 MiB of batches on the fast path, and goes on when one is answered or opened', async (t) => {
+test('reading stops at 2 MiB of unanswered requests, and goes on when a batch is answered', async (t) => {
   const { ask, intake, raws, replies } = await setUp(t)
   const data = { user: 'ana', channel: 'samba', message: 'x'.repeat(60_000) }
   for (let batch = 0; batch < 6; batch++)
@@ -127,11 +127,9 @@ test('reading stops at 2 MiB of batches on the fast path, and goes on when one i
     assert.deepEqual([raws.length, intake.unanswered], [batches, 12 * (batches - replies.length)])
   }
   await hasRead(3)
-  assert.equal(raws[0]!.open().length, 12)
-  await hasRead(4)
   answer(raws[1]!.replyTo as ReplyTo, { data: { status: 'OK' } })
   await waitFor(() => replies.length === 1, 'the reply')
-  await hasRead(5)
+  await hasRead(4)
 })
 
 test('a request is parked only if its stamp allows it, and an old broker gets no wakes', async (t) => {
