@@ -131,7 +131,7 @@ test('a turn ends when its server has owed a reply for 50 ms, or has gone', () =
   assert.notEqual(choose(52, false), second)
 })
 
-test('the short requests of jobs stay with one server for a minute, or until it falls behind', () => {
+function forJobs() {
   const table = new Dispatch({ redispatchMs: 500, maxRequests: 10_000, maxBytes: 1 << 20 })
   const workers = [0, 1, 2].map(() => ({ unanswered: 0, stall: { since: 0 } }))
   const turns = new Turns<(typeof workers)[number]>()
@@ -139,14 +139,29 @@ test('the short requests of jobs stay with one server for a minute, or until it 
   const next = () => workers[chosen++ % 3]!
   const choose = (at: number, body: unknown) =>
     workers.indexOf(turns.choose(table.add(0, [], encode(body), 1, at), at, next, () => true)!)
+  return { workers, turns, choose }
+}
+
+test('the short requests of jobs stay with one server for a minute, or until it falls behind', () => {
+  const { workers, choose } = forJobs()
   const [add, take, finish] = ['enqueue', 'queue.take', 'queue.finish'].map((service) => ({ service, data: {} }))
   assert.deepEqual([choose(0, add), choose(10, take), choose(59_000, [finish, finish])], [0, 0, 0])
   assert.deepEqual(
     [choose(59_001, { ...add, data: 'x'.repeat(4096) }), choose(59_002, { service: 'queue.job' })],
     [1, 2],
   )
-  chosen = 1
+  assert.equal(choose(59_003, { service: 'queues' }), 0)
   assert.deepEqual([choose(60_000, take), choose(61_000, add)], [1, 1])
   workers[1]!.unanswered = 1
   assert.deepEqual([choose(61_001, add), choose(61_002, finish)], [2, 2])
+})
+
+test('a refusal that may be retried ends the turn of jobs, and a final one does not', () => {
+  const { workers, turns, choose } = forJobs()
+  const add = { service: 'enqueue', data: {} }
+  const after = (retriable: boolean) => {
+    turns.replied(workers[0]!, encode({ ...add, data: { status: 'erro', retriable } }))
+    return choose(1, add)
+  }
+  assert.deepEqual([choose(0, add), after(false), after(true)], [0, 0, 1])
 })

@@ -25,6 +25,20 @@ function withQueue(settings = {}, sizes = {}) {
   return { bench, add, take, finish, counts }
 }
 
+test('a take says when the next job did not fit into its lease', () => {
+  const { bench, add } = withQueue()
+  for (let i = 0; i < 5; i++) add({ payload: 'x'.repeat(100_000) })
+  const takes = [10, 1, 10].map((max) => bench.call('queue.take', { queue, max }))
+  assert.deepEqual(
+    takes.map(({ jobs, full = false }) => [jobs.length, full]),
+    [
+      [3, true],
+      [1, false],
+      [1, false],
+    ],
+  )
+})
+
 test('the back-off doubles, and a job is dead after about three hours by default', () => {
   const { bench, add, take, finish, counts } = withQueue()
   const n = add()
