@@ -27,7 +27,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: 'if (isOrphan(r.window, event.id))',
     replace: 'if (false)',
     profile: 'pauses, queues',
-    seeds: 60,
+    seeds: 200,
   },
   {
     name: 'queues: a batch, and so a seal, may end inside a chain',
