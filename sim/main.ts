@@ -1,8 +1,8 @@
 /**
  * `npm run sim -- --seeds 1000` runs seeds on all cores. `--from S` begins at seed S, `--hours H` stops after that time,
  * `--profile P` sets the weather, `--queues` gives every seed queues, `--cuts` gives it retention policies and
- * erasures, `--mixed` an upgrade, `--priorities` queues with all their features, and `--first` stops at the first
- * failure. `--rage MS` says how long the faults last.
+ * erasures, `--mixed` an upgrade, `--priorities` queues with all their features, `--terms` listeners and deletable
+ * channels, and `--first` stops at the first failure. `--rage MS` says how long the faults last.
  *
  * `--seed S` replays one seed and prints what led to its failure, if it fails. `--trace FILE` writes all of its events: for
  * the console's Lab if the name ends in `.json`, otherwise for ShiViz.
@@ -11,7 +11,7 @@ import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { type RunOptions, runSeed } from './cluster/cluster.ts'
 import { CUT_CASES } from './cuts/plan.ts'
-import { PRIORITY_CASES, QUEUE_CASES } from './queues/plan.ts'
+import { PRIORITY_CASES, QUEUE_CASES, TERM_CASES } from './queues/plan.ts'
 import { createRandom } from './random.ts'
 import { type Result, runOne, runSeeds } from './run.ts'
 import { SHIVIZ_PARSER } from './trace.ts'
@@ -20,7 +20,7 @@ import { VERSION_CASES } from './weather/versions.ts'
 import { drawWeather, isProfile, PROFILE_NAMES } from './weather/weather.ts'
 
 const USAGE =
-  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--rage MS] [--first] | --seed S [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--rage MS] [--trace FILE]'
+  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--rage MS] [--first] | --seed S [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--rage MS] [--trace FILE]'
 /** After this many seeds, every kind of fault must have happened. */
 const ENOUGH_SEEDS = 1000
 const TRACE_LINES = 80
@@ -42,17 +42,18 @@ async function main(): Promise<number> {
       cuts: { type: 'boolean' },
       mixed: { type: 'boolean' },
       priorities: { type: 'boolean' },
+      terms: { type: 'boolean' },
       first: { type: 'boolean' },
     },
   })
-  const { profile, queues, cuts, mixed, priorities } = values
+  const { profile, queues, cuts, mixed, priorities, terms } = values
   if (profile !== undefined && !isProfile(profile))
     throw new Error(
-      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues", ", cuts", ", mixed" and ", priorities" appended`,
+      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues", ", cuts", ", mixed", ", priorities" and ", terms" appended`,
     )
   const rage = values.rage === undefined ? {} : { rage: whole(values.rage, 1) }
   if (values.seed !== undefined)
-    return replay(whole(values.seed, 0), { profile, queues, cuts, mixed, priorities, ...rage }, values.trace)
+    return replay(whole(values.seed, 0), { profile, queues, cuts, mixed, priorities, terms, ...rage }, values.trace)
   if (values.trace !== undefined) throw new Error('--trace needs --seed: it writes the events of one seed')
   const hours = values.hours === undefined ? Number.POSITIVE_INFINITY : positive(values.hours)
   const seeds = whole(values.seeds, hours === Number.POSITIVE_INFINITY ? 100 : Number.MAX_SAFE_INTEGER)
@@ -66,6 +67,7 @@ async function main(): Promise<number> {
     cuts,
     mixed,
     priorities,
+    terms,
     limitMs: hours * HOUR_MS,
     stopAtFailure,
     ...jobs,
@@ -120,6 +122,8 @@ async function many(plan: Parameters<typeof runSeeds>[0]): Promise<number> {
     ...FAULT_KINDS,
     ...QUEUE_CASES,
     ...(plan.priorities ? PRIORITY_CASES : []),
+    ...(plan.terms ? TERM_CASES : []),
+    ...(plan.terms && plan.cuts && !plan.queues && !plan.priorities ? ['channel deleted by a program'] : []),
     ...(plan.cuts ? ofCuts : []),
     ...(plan.mixed ? VERSION_CASES : []),
   ]

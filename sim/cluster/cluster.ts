@@ -71,6 +71,7 @@ export type RunOptions = {
   /** Gives the seed an upgrade, whatever its profile. */
   mixed?: boolean | undefined
   priorities?: boolean | undefined
+  terms?: boolean | undefined
   /** How long the faults last, virtual ms, instead of the profile's own value. */
   rage?: number
   /** Keep the whole trace. */

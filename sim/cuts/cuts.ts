@@ -2,6 +2,7 @@
  * The compactions of one run. After the faults, every erasure must be completed, the files must shrink to what the
  * policies keep (K11), and all servers must reach the same snapshot.
  */
+import { LEVELS } from '../../src/protocol/levels.ts'
 import { checkOperations } from '../checks/operations.ts'
 import { EPOCH_MS } from '../cluster/machine.ts'
 import type { Cluster, CutRun, SimServer } from '../cluster/types.ts'
@@ -31,7 +32,7 @@ export function startCuts(cluster: Cluster): CutRun {
   const callers = createCallers(cluster)
   const guests: Guest[] = []
   for (let i = 0; i < GUESTS; i++) guests.push(startGuest(world, callers, guests))
-  const stranger = startStranger(world, callers, guests)
+  const stranger = startStranger(world, callers, guests, () => history.state.level >= LEVELS.terms)
   const operator = startOperator(cluster, judge, guests)
   const wanted = (): SimServer[] => servers.filter((server) => server.wanted)
 

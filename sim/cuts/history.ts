@@ -145,10 +145,17 @@ export class History {
       ms: Number(body.keep_ms),
       bytes: 0,
       ...(this.isSafe && { yields: true }),
+      ...(body.deletable === true && { deletable: true }),
     })
     const other = this.rules.get('default')
     if (this.isSafe && other && ageOf(policyOf(this.state.storage.policies, body.queue as string)) < ageOf(other))
       check.fail(`K13: ${id} has made a channel keep less than the default`)
+  }
+
+  #noteDeletion(id: string, channel: unknown): void {
+    countFault(this.#cluster.world, 'channel deleted by a program')
+    if (!this.rules.get(`channel ${channel}`)?.deletable || this.rules.has('default'))
+      this.#cluster.check.fail(`K13: ${id} deletes a channel that others may want to keep`)
   }
 
   #note({ n, id, origin, seq, body }: ParsedLine): void {
@@ -159,7 +166,8 @@ export class History {
       else this.rules.set(target, { ms: Number(body.ms ?? 0), bytes: Number(body.bytes ?? 0) })
       this.#ruledAt = n
     } else if (body.op === 'erase') {
-      const { op: _, now: __, ...subject } = body
+      const { op: _, now: __, asked, ...subject } = body
+      if (asked) this.#noteDeletion(id, body.channel)
       const [claimedAt, own] = [this.#claimedAt.get(body.user) ?? 0, body.own as Own | undefined]
       const knewClaim = claimedAt > 0 && (this.#madeAt.get(origin)?.[seq - 1] ?? 0) >= claimedAt
       if (!id.startsWith('order-') && knewClaim && (own?.since ?? 0) < claimedAt)

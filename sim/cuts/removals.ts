@@ -182,7 +182,7 @@ export class Removals {
     }
     const bySize = (rule: RetentionPolicy | undefined, key: string | null): string | null =>
       rule?.bytes && sizes.get(key)! > rule.bytes ? 'size' : null
-    if (file === 'cuts') return isRuled(cut.rules) ? 'follows' : null
+    if (file === 'cuts' || file === 'routes') return isRuled(cut.rules) ? 'follows' : null
     const ofFile = cut.rules.get(`file ${file}`)
     const found = bySize(ofFile, null) ?? byAge(ofFile)
     if (found !== null || owner === null) return found

@@ -1,7 +1,7 @@
 /**
  * The stranger has no key, and tries what K13 forbids. It claims the names of guests and erases them, asks for
- * policies, and makes queues in the middle of a channel. The simulator has no accounts, so it makes a claim's events
- * itself.
+ * policies, deletes channels, and makes queues in the middle of a channel. The simulator has no accounts, so it makes a
+ * claim's events itself.
  */
 import type { Data } from '../../src/protocol/envelope.ts'
 import { STORE_HASH } from '../../src/protocol/names.ts'
@@ -16,7 +16,12 @@ const THINK_MS = 150
 
 type Request = [service: string, data: Data]
 
-export function startStranger(world: World, callers: Callers, guests: readonly Guest[]): { isDone: boolean } {
+export function startStranger(
+  world: World,
+  callers: Callers,
+  guests: readonly Guest[],
+  hasTerms: () => boolean,
+): { isDone: boolean } {
   const { random, weather } = world
   const caller = callers.open('guest')
   const stranger = { isDone: false }
@@ -28,11 +33,20 @@ export function startStranger(world: World, callers: Callers, guests: readonly G
     ['publish', { user, channel: LOBBY, message: `text-0-${count}x` }],
     ['account.erase', { user, token: 'checked' }],
   ]
+  /** It also tries the channels of others. */
+  const makeAndDelete = (channel: string): Request[] => [
+    ['queue.set', { queue: channel, keep_ms: STORAGE_LIMITS.leastMs, deletable: random.chance(0.8) }],
+    ['enqueue', { channel, payload: `text-0-${count}x` }],
+    ['queue.delete', { queue: channel }],
+    ['channel.delete', { channel }],
+    ['channel.delete', { channel: random.pick([LOBBY, random.pick(guests).names.channel]) }],
+  ]
   const draw = (): Request[] => {
     const name = `stranger-${++count}x`
     // The ledger of a weather with queues knows only its own.
     if (weather.queues !== null || random.chance(0.4))
       return claimAndErase(random.chance(0.8) ? random.pick(guests).names.user : name, `hash-${count}`)
+    if (weather.terms && hasTerms() && random.chance(0.6)) return makeAndDelete(name)
     const settings = random.chance(0.3) ? { keep_ms: STORAGE_LIMITS.leastMs } : { channel: LOBBY, from: 1 }
     return [
       ['queue.set', { queue: name, ...settings }],

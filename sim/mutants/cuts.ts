@@ -115,6 +115,14 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     seeds: 100,
   },
   {
+    name: 'K13: a program deletes any channel',
+    file: 'services/storage/erase.js',
+    find: '!storage.policies.channels.get(channel)?.deletable || ',
+    replace: '',
+    profile: 'calm, cuts, terms',
+    seeds: 100,
+  },
+  {
     name: 'K13: a new queue cancels a cut',
     file: 'services/queues/set.js',
     find: 'state.level >= LEVELS.safeDeletion',

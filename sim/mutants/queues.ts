@@ -3,6 +3,7 @@ import type { Mutant } from './mutant.ts'
 
 const CALM = { profile: 'calm, queues', seeds: 30 }
 const URGENT = { profile: 'calm, queues, priorities', seeds: 60 }
+const TERMS = { profile: 'pauses, queues, terms', seeds: 100 }
 const COPIES = { profile: 'late copies, queues', seeds: 60 }
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
@@ -230,5 +231,41 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: 'const goesOn = old !== undefined &&',
     replace: 'const goesOn = false &&',
     ...URGENT,
+  },
+  {
+    name: 'terms: only the server that makes an event checks its term',
+    file: 'services/queues/index.js',
+    find: 'if (isOfOldTerm(body, state))',
+    replace: 'if (false)',
+    profile: 'late copies, queues, terms',
+    seeds: 300,
+  },
+  {
+    name: 'terms: a new term leaves the old leases running',
+    file: 'services/queues/listeners/leases.js',
+    find: 'if (jobs.length === 0)',
+    replace: 'if (true)',
+    ...TERMS,
+  },
+  {
+    name: 'terms: a renewal does not answer a challenge',
+    file: 'services/queues/listeners/hold.js',
+    find: 'state.term = { ...state.term, challengedAt: 0 };',
+    replace: '',
+    ...TERMS,
+  },
+  {
+    name: 'terms: a snapshot forgets which leases belong to the term',
+    file: 'services/queues/snapshot.js',
+    find: 'isOfTerm = true',
+    replace: 'isOfTerm = false',
+    ...TERMS,
+  },
+  {
+    name: "terms: a listener finishes a worker's job",
+    file: 'services/queues/finish.js',
+    find: ' && queue.leases.get(job.lease).isOfTerm',
+    replace: '',
+    ...TERMS,
   },
 ]

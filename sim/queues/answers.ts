@@ -6,9 +6,11 @@ import type { Call } from './callers.ts'
 import type { Oracle } from './oracle.ts'
 import { SERVED } from './plan.ts'
 
-/** Reads, empty answers and served calls are not in the order. */
-export const isOrdered = ({ service, reply }: Call): boolean =>
-  service === 'queue.take' ? reply?.lease !== null : !['queue.job', 'serve', SERVED].includes(service)
+/** Reads, empty answers, repeated challenges and served calls are not in the order. */
+export function isOrdered({ service, reply }: Call): boolean {
+  if (service === 'listener.hold') return reply?.held !== false
+  return service === 'queue.take' ? reply?.lease !== null : !['queue.job', 'serve', SERVED].includes(service)
+}
 
 export function checkAnswers(calls: readonly Call[], oracle: Oracle, { lines, fail }: Check): void {
   // Q1, Q2: an OK has had its effect once, and a refusal none. The oracle has checked whether refusals are true.
@@ -22,6 +24,10 @@ export function checkAnswers(calls: readonly Call[], oracle: Oracle, { lines, fa
   const whyWrong = ({ id, service, data, reply, code }: Call): string | null => {
     if (service === 'queue.job') return whyWrongStory(data, reply!, oracle)
     if (code !== null) return null
+    if (service === 'listener.hold' && reply!.held === true && data.term === undefined) {
+      const term = reply!.term as number
+      return oracle.terms.begun.has(term) && lines.get(term)!.id === id ? null : 'the term of another request (Q21)'
+    }
     if (service === 'enqueue' && data.jobs !== undefined) return whyWrongNumbers(id, data.jobs as Data[], reply!, lines)
     if (service === 'enqueue') return lines.get(reply!.n as number)?.id === id ? null : 'the number of another line'
     if (service !== 'queue.take' || reply!.lease === null) return null

@@ -22,6 +22,7 @@ type Entry = Handed & {
   /** Whether it has never been handed out, so that `due` is exact. */
   isNew: boolean
   deadline: number
+  isOfTerm?: boolean
 }
 type Rules = { lease_ms: number; attempts: number; serial: boolean; paused: boolean; limit: number }
 type Pace = { timeout_ms?: number; concurrency?: number; rate?: { max: number; per_ms: number } }
@@ -80,6 +81,7 @@ export class Ledger {
       const wrong = job === undefined ? 'Q2: it is not open' : this.#whyNotFree(job, now, handed)
       if (wrong !== null) this.#fail(`lease ${lease} gets job ${n}, against ${wrong}`)
       else if (attempt !== job!.attempt + 1) this.#fail(`attempt ${attempt} of job ${n} follows ${job!.attempt}`)
+      else if (n > Number(body.upto ?? n)) this.#fail(`lease ${lease} gets job ${n}, which is beyond its upto`)
       else if (body.busy === true && job!.hasRunOut && attempt >= this.rules.attempts)
         this.#fail(`Q7: a busy worker gets the suspect ${n}`)
       else
@@ -90,6 +92,7 @@ export class Ledger {
           until: Math.min(now + lease_ms, deadline),
           deadline,
           isNew: false,
+          isOfTerm: body.term !== undefined,
         })
     }
     if (handed.length === 0) return
@@ -160,15 +163,37 @@ export class Ledger {
   /** Q3: whether a `finish` must count now. */
   mayFinish({ lease, done = [], failed = [], released = [] }: Data): boolean {
     const named = [...(done as Handed[]), ...(failed as Handed[])].map(({ n }) => n)
-    return [...named, ...(released as number[])].every((n) => this.open.get(n)?.lease === lease)
+    const jobs = [...named, ...(released as number[])].map((n) => this.open.get(n))
+    return jobs.every((job) => (lease === undefined ? this.#ofTerm.includes(job!) : job?.lease === lease))
+  }
+
+  get #ofTerm(): Entry[] {
+    return [...this.open.values()].filter(({ isOfTerm, until }) => isOfTerm && until !== null)
+  }
+
+  /** Q20. */
+  endTerm(): void {
+    for (const job of this.#ofTerm) {
+      this.#judge.count('lease ended with its term')
+      this.#rest(Object.assign(job, { lease: 0, due: 0, hasRunOut: true }))
+    }
+  }
+
+  renewTerm(now: number): void {
+    for (const job of this.#ofTerm) {
+      this.#judge.count('lease of a term renewed')
+      job.until = Math.min(now + this.rules.lease_ms, job.deadline)
+    }
   }
 
   finish(body: Data): void {
     const { lease, now, done = [], failed = [], released = [] } = body
     if (!this.mayFinish(body)) return this.#fail(`Q2, Q3: lease ${lease} finishes a job that it does not have`)
+    if (new Set((done as Handed[]).map(({ n }) => this.open.get(n)!.lease)).size > 1)
+      this.#judge.count('finish of several leases')
     for (const { n } of done as Handed[]) {
       this.#judge.count(this.open.get(n)!.until === null ? 'job done late' : 'job done')
-      this.#close(n, lease as number)
+      this.#close(n, this.open.get(n)!.lease)
     }
     for (const { n, delay_ms = 0, final = false } of failed as { n: number; delay_ms?: number; final?: boolean }[])
       this.#rest(

@@ -6,13 +6,15 @@ import type { Data } from '../../src/protocol/envelope.ts'
 import { LEVELS } from '../../src/protocol/levels.ts'
 import { hasErased } from '../../src/services/queues/erased.ts'
 import { heldBy } from '../../src/services/queues/jobs.ts'
-import { DEAD, type Queue, type Queues } from '../../src/services/queues/types.ts'
+import { ROUTES_LOG } from '../../src/services/queues/listeners/logs.ts'
+import { DEAD, LEASED, type Queue, type Queues } from '../../src/services/queues/types.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { countFault } from '../world.ts'
 import type { Call } from './callers.ts'
 import { type Handed, type Judge, Ledger } from './ledger.ts'
 import { findUnreleased } from './released.ts'
 import { ScheduleLedger } from './schedules.ts'
+import { TermLedger } from './terms.ts'
 import { createWitness, type Witness } from './witness.ts'
 
 /** The state's bytes are checked at every so many positions. */
@@ -28,8 +30,9 @@ export class Oracle {
   /** For each `finish` or `enqueue` of many jobs that had an effect, the follow-ups that have not come yet. */
   readonly owed = new Map<string, Data[]>()
   readonly schedule: ScheduleLedger
+  readonly terms: TermLedger
   readonly #leastQuorum: number
-  readonly #hasPriorities: boolean
+  readonly #hasNewEvents: boolean
   readonly #dedupes: string[] = []
   readonly #witness: Witness
   readonly #judge: Judge
@@ -50,9 +53,10 @@ export class Oracle {
       count: (kind) => countFault(world, kind),
     }
     this.schedule = new ScheduleLedger(this.#judge)
+    this.terms = new TermLedger(this.#judge)
     // Servers may be taken away, down to one.
     this.#leastQuorum = world.weather.scaling > 0 ? 1 : 2
-    this.#hasPriorities = world.weather.priorities
+    this.#hasNewEvents = world.weather.priorities || world.weather.terms
     this.#lines = check.lines
     this.#calls = calls
   }
@@ -74,15 +78,27 @@ export class Oracle {
       // Each erased channel takes the place of one dedupe, to end its own.
       for (let left = this.#witness.state.channels.size; left < size; left++) this.#dedupes.push('')
       if (line.skipped !== null) this.#skipped(line)
+      else if (this.terms.isOld(line.body.term)) this.#judge.fail(`Q19: ${line.id} counts, although its term is over`)
+      else if (line.log === ROUTES_LOG) this.#ofListener(line)
       else if (line.log === 'publications') this.#published(line)
       else if (line.log === 'queues') this.#changed(line)
       if (line.n % BYTES_EVERY === 0) this.#checkBytes()
     }
   }
 
-  /** Only weather with priorities has events that earlier releases do not know, and only from their level on. */
+  #ofListener(line: ParsedLine): void {
+    const effect = this.terms.follow(line)
+    this.terms.compare(this.#witness.state)
+    for (const ledger of this.ledgers.values()) {
+      if (effect === 'end') ledger.endTerm()
+      if (effect === 'extend') ledger.renewTerm(line.body.now as number)
+      this.#compare(ledger, this.queues.byName.get(ledger.name)!)
+    }
+  }
+
+  /** Only weather with priorities or terms has events that earlier releases do not know, from their level on. */
   #checkBytes(): void {
-    if (this.#hasPriorities && this.level >= LEVELS.fullJobs) return
+    if (this.#hasNewEvents && this.level >= LEVELS.fullJobs) return
     const part = findUnreleased(this.queues)
     if (part !== null) this.#judge.fail(`Q17: earlier releases would write ${part} otherwise`)
   }
@@ -134,10 +150,14 @@ export class Oracle {
     const ledger = this.ledgers.get(data.queue as string)
     const isEarly = log === REFUSALS
     let isTrue = true
-    if (skipped === 'lease_lost' && service === 'queue.finish') {
+    if (skipped === 'lease_lost' && this.terms.isOld(data.term))
+      count(isEarly ? 'old term refused at once' : 'old term refused in the order')
+    else if (skipped === 'lease_lost' && service === 'queue.finish') {
       count(isEarly ? 'finish refused at once' : 'finish refused in the order')
-      isTrue = !ledger?.mayFinish(data)
-    } else if (skipped === 'lease_lost') isTrue = !ledger?.mayExtend(data.lease, (body.now as number | undefined) ?? 0)
+      // A job that was not the term's at the refusal may have been taken again before that was ordered.
+      isTrue = (isEarly && data.lease === undefined) || !ledger?.mayFinish(data)
+    } else if (skipped === 'lease_lost' && service !== 'queue.extend') isTrue = false
+    else if (skipped === 'lease_lost') isTrue = !ledger?.mayExtend(data.lease, (body.now as number | undefined) ?? 0)
     else if (skipped === 'full') {
       count('job refused as full')
       isTrue = isEarly || this.#isFull(data.channel, body.count as number | undefined)
@@ -208,6 +228,7 @@ export class Oracle {
       else if (job === undefined) fail(`Q1: queue ${name} has lost job ${entry.n}`)
       else if ((job.place === DEAD) !== ledger.isDead(entry))
         fail(`Q7: queue ${name} is wrong on whether ${job.n} is dead`)
+      else if (entry.until === null && job.place === LEASED) fail(`Q20: the lease of job ${job.n} has not ended`)
       else if (entry.until !== null && entry.until !== leases.get(job.lease)?.until)
         fail(`Q15: the lease of job ${job.n} does not end at ${entry.until}`)
       else inMemory++

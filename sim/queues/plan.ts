@@ -51,3 +51,15 @@ export const PRIORITY_CASES: readonly string[] = [
   ...['rate reached', 'concurrency reached', 'time limit reached', 'progress'],
   ...['schedule set again', 'schedule fired', 'schedule missed times', 'fire outrun'],
 ]
+
+/** What must happen in a thousand seeds with terms. */
+export const TERM_CASES: readonly string[] = [
+  ...['listener crashed', 'term after a restart', 'challenge answered', 'challenge won', 'term released', 'routes set'],
+  ...[
+    'old term refused at once',
+    'old term refused in the order',
+    'lease ended with its term',
+    'lease of a term renewed',
+  ],
+  ...['finish of several leases'],
+]

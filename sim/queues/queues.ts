@@ -9,6 +9,7 @@ import { showState } from '../checks/whole.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { checkAnswers } from './answers.ts'
 import { createCallers } from './callers.ts'
+import { startListener } from './listeners.ts'
 import { startOperator } from './operator.ts'
 import { Oracle } from './oracle.ts'
 import { checkOutages } from './outages.ts'
@@ -19,6 +20,7 @@ import { startWorker } from './workers.ts'
 
 const WORKERS = [FIRST, FIRST, FIRST, SECOND, SECOND, SERIAL, SERIAL, CHAT]
 const PRODUCERS = 2
+const LISTENERS = ['a', 'b']
 /** A broker asks again for its parked requests within this time. */
 const IDLE_MS = 1000
 /** Q11 allows a second, because a wake may be lost. Here none is. */
@@ -57,6 +59,8 @@ export function startQueues(cluster: Cluster): QueueRun {
   const workers = WORKERS.map(({ queue }) => startWorker(world, callers, queue, meet, hasPriorities))
   workers.push(...startServed(cluster, callers))
   for (let i = 0; i < PRODUCERS; i++) startProducer(world, callers.open('producer'), hasPriorities)
+  const hasTerms = (): boolean => oracle.level >= LEVELS.terms
+  for (const name of world.weather.terms ? LISTENERS : []) startListener(world, callers, name, hasTerms)
 
   const isDrained = (): boolean =>
     operator.isContent() && callers.busy === 0 && [...oracle.ledgers.values()].every(({ open }) => open.size === 0)

@@ -32,6 +32,8 @@ export type Weather = {
   mixed: boolean
   /** Whether the queues also get what level 9 has added: priorities, batches, limits on their pace, and purges. */
   priorities: boolean
+  /** Whether the run has what level 10 has added: listeners if it has queues, and deletable channels otherwise. */
+  terms: boolean
   servers: number
   clients: number
   /** How many of them only publish. Other clients also wait for the order, and make no events while it stands still. */
@@ -93,6 +95,7 @@ const CALM: Omit<Weather, 'profile' | 'moods' | 'batches' | 'servers' | 'slowLin
   cuts: null,
   mixed: false,
   priorities: false,
+  terms: false,
   clients: 3,
   publishers: 0,
   rage: 30_000,
@@ -348,20 +351,22 @@ const CUTS = ', cuts'
 /** Appended last: the same weather, with servers of two versions. No seed has this by itself. */
 const MIXED = ', mixed'
 const PRIORITIES = ', priorities'
+const TERMS = ', terms'
 
 const profileOf = (name: string): string =>
-  [MOODY, BATCHES, QUEUES, CUTS, MIXED, PRIORITIES].reduce((rest, one) => rest.replace(one, ''), name)
+  [MOODY, BATCHES, QUEUES, CUTS, MIXED, PRIORITIES, TERMS].reduce((rest, one) => rest.replace(one, ''), name)
 export const isProfile = (name: string): boolean => PROFILE_NAMES.includes(profileOf(name))
-export const nameOf = ({ profile, moods, batches, queues, cuts, mixed, priorities }: Weather): string =>
+export const nameOf = ({ profile, moods, batches, queues, cuts, mixed, priorities, terms }: Weather): string =>
   profile +
   (moods > 0 ? MOODY : '') +
   (batches ? BATCHES : '') +
   (queues ? QUEUES : '') +
   (cuts ? CUTS : '') +
   (mixed ? MIXED : '') +
-  (priorities ? PRIORITIES : '')
+  (priorities ? PRIORITIES : '') +
+  (terms ? TERMS : '')
 
-type Extras = Partial<Record<'queues' | 'cuts' | 'mixed' | 'priorities', boolean | undefined>>
+type Extras = Partial<Record<'queues' | 'cuts' | 'mixed' | 'priorities' | 'terms', boolean | undefined>>
 
 /**
  * @param forced a name as `nameOf` gives it: a kept seed then has the same weather even after profiles are added
@@ -371,7 +376,7 @@ export function drawWeather(
   seed: number,
   random: Random,
   forced?: string,
-  { queues, cuts, mixed, priorities }: Extras = {},
+  { queues, cuts, mixed, priorities, terms }: Extras = {},
 ): Weather {
   const drawn = random.pick(PROFILE_NAMES)
   const isMoody = forced === undefined ? seed % MOODY_SEEDS === 0 : forced.includes(MOODY)
@@ -390,6 +395,7 @@ export function drawWeather(
   const weather = { ...CALM, profile, moods: 0, batches, servers, think, ...rest, ...(isMoody ? MOODS : {}) }
   weather.mixed = mixed === true || forced?.includes(MIXED) === true
   weather.priorities = hasPriorities
+  weather.terms = terms === true || forced?.includes(TERMS) === true
   if (weather.scaling > 0) weather.servers = 3
   if (batches && profile === 'calm') weather.options = { ...weather.options, batchBytes: SPLITTING_BYTES }
   const name = (): string =>

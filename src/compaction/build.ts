@@ -8,7 +8,6 @@ import { agesAt } from '../protocol/calendar.ts'
 import { levelOf } from '../protocol/levels.ts'
 import type { Application } from '../protocol/service.ts'
 import {
-  CUTS_LOG,
   type Erasure,
   hasLimits,
   isLimit,
@@ -136,7 +135,7 @@ function isAging(limits: RetentionLimits, files: readonly [string, ArchivedLog][
   return files.some(([log, { pieces: segments, head }]) =>
     [...segments, head].some(
       ({ dead, owners }) =>
-        (dead > 0 && log !== CUTS_LOG) ||
+        (dead > 0 && !limits.catalog.of(log).onlyForState) ||
         owners.some(([name]) => hasAge(policyFor(limits, log, name)) || hasAge(policyFor(limits, log, ''))),
     ),
   )

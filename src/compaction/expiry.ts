@@ -6,7 +6,6 @@
 import type { Ages } from '../protocol/calendar.ts'
 import type { LogCatalog } from '../protocol/logs.ts'
 import {
-  CUTS_LOG,
   type Holds,
   isLimit,
   type PolicyFile,
@@ -26,7 +25,7 @@ export type RetentionLimits = Ages & {
   holds: Holds
   /** Whether a limit by size is met exactly. Otherwise no part is read for the sake of a small excess. */
   eager: boolean
-  /** How much `cuts.jsonl` keeps. Its events count only through the state. */
+  /** How much a file keeps whose events count only through the state, such as `cuts.jsonl`. */
   ownLogPolicy: RetentionPolicy | null
 }
 
@@ -51,7 +50,7 @@ export function policyFor(
   log: string,
   owner: string,
 ): RetentionPolicy | null {
-  if (owner === ALL) return log === CUTS_LOG ? ownLogPolicy : (policies.files[log as PolicyFile] ?? null)
+  if (owner === ALL) return catalog.of(log).onlyForState ? ownLogPolicy : (policies.files[log as PolicyFile] ?? null)
   const policy = policyOf(policies, owner)
   return log === catalog.publications || policy === null ? policy : { ms: policy.ms, bytes: 0 }
 }

@@ -15,6 +15,8 @@ export const LEVELS = {
   fairAttempts: 8,
   /** Q14 to Q18 there, with `meta`, time limits, progress and `queue.purge`. */
   fullJobs: 9,
+  /** Q19 to Q21 there, with routes, `upto`, `keep_bytes` and `channel.delete`. */
+  terms: 10,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

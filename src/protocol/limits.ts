@@ -42,6 +42,10 @@ export const LIMITS = {
   schedules: 10_000,
   scheduleBytes: 8 << 20,
   everyMs: { least: 1000, most: 400 * 86_400_000 },
+  /** A listener that has not answered a challenge for this long loses its term. */
+  challengeMs: 2000,
+  /** The routes of a cluster, and the bytes of their JSON: together, in one request, and in one value. */
+  routes: { count: 120_000, bytes: 24 << 20, requestBytes: 128 * 1024, value: { bytes: 32 * 1024, depth: 8 } },
   /** Longest delay of a job. */
   delayMs: 400 * 86_400_000,
   /** A job's error is cut to so many UTF-16 code units. */

@@ -23,6 +23,8 @@ export type LogDeclaration = {
   messages?: 'of channels' | 'direct'
   /** Set if the lines are part of an account. A user then erases them from the login that set the password (K13). */
   isAccount?: true
+  /** Set if the lines count only through the state. While there is any policy, the file keeps only its newest ones. */
+  onlyForState?: true
   /** The fields by which queries find lines without reading the whole file. */
   indexed?: readonly string[]
   /** Where a line may have payloads, which readers must keep exact. */

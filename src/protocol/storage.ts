@@ -6,9 +6,16 @@ export const CUTS_LOG = 'cuts'
 /**
  * How long, and how many bytes of lines, a channel or a file keeps. 0 is no limit. `asked`: by `queue.set`. `yields`:
  * the default applies instead, if that may keep a line for longer (K13). It then has `leastMs`, the age that was asked
- * for, and its size removes no younger message.
+ * for, and its size removes no younger message. `deletable`: `channel.delete` may erase the channel.
  */
-export type RetentionPolicy = { ms: number; bytes: number; asked?: true; yields?: true; leastMs?: number }
+export type RetentionPolicy = {
+  ms: number
+  bytes: number
+  asked?: true
+  yields?: true
+  leastMs?: number
+  deletable?: true
+}
 
 /** The files that can have a policy of their own. */
 export const POLICY_FILES = ['messages', 'plays', 'skipped'] as const
@@ -29,6 +36,8 @@ export const STORAGE_LIMITS = {
   openErasures: 1000,
   receipts: 1000,
   leastMs: 3_600_000,
+  /** The least size that a program may ask for. Each quarter of it that is written causes a compaction. */
+  leastBytes: 1 << 20,
   mostMs: 100 * 365 * 86_400_000,
 } as const
 
@@ -57,7 +66,7 @@ export type Erasure = {
   subject: Subject | null
   /** Lines up to this position go. While it is 0, the subject is closed and awaits a compaction. */
   upTo: number
-  /** The user has asked for it, and not an operator. */
+  /** A user or a program has asked for it, and not an operator. */
   byUser?: true
 }
 
@@ -180,9 +189,13 @@ export const createStorage = (): Storage => ({
 export const isLimit = (policy: RetentionPolicy | null | undefined): policy is RetentionPolicy =>
   policy != null && policy.ms + policy.bytes > 0
 
+/** Whether a limit allows more than another. 0 is no limit. */
+const allowsMore = (limit: number, other: number): boolean => other > 0 && (limit === 0 || limit > other)
+
 export function policyOf({ channels, default: other }: RetentionPolicies, channel: string): RetentionPolicy | null {
   const own = channels.get(channel)
-  const isOutweighed = own?.yields && other !== null && (other.ms === 0 || other.ms > own.ms)
+  const isOutweighed =
+    own?.yields && other !== null && (allowsMore(other.ms, own.ms) || allowsMore(other.bytes, own.bytes))
   return isOutweighed ? { ...other, leastMs: own.ms } : (own ?? other)
 }
 

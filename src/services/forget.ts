@@ -6,9 +6,10 @@ import { isAscii, skeletonOf } from './look-alikes.ts'
 import type { MusicState } from './music/state.ts'
 import { trimTail } from './queues/feed.ts'
 import { forgetChannel, forgetKey, forgetMessage } from './queues/forget.ts'
+import { forgetRoutes, type RouteState } from './queues/listeners/state.ts'
 import type { QueueState } from './queues/types.ts'
 
-export type ErasableState = ChatState & MusicState & QueueState
+export type ErasableState = ChatState & MusicState & QueueState & RouteState
 
 /**
  * It is deterministic, and a repetition changes nothing. Sets of names are replaced, so a snapshot that is being
@@ -26,6 +27,7 @@ export function forget(state: ErasableState, subject: Subject, now: number): voi
     if (own === undefined) state.claims.delete(user)
   } else {
     forgetChannel(state, subject.channel)
+    forgetRoutes(state, subject.channel)
     state.channels = state.channels.without(subject.channel)
     state.storage.policies.channels.delete(subject.channel)
   }

@@ -41,9 +41,11 @@ import { type Plugin, readPlugins } from './plugins.ts'
 import { withinLimits } from './queues/full.ts'
 import { holdsOf } from './queues/holds.ts'
 import { QUEUES } from './queues/index.ts'
+import { LISTENERS } from './queues/listeners/index.ts'
+import { createListeners, type RouteState } from './queues/listeners/state.ts'
 import { withoutPolicies } from './queues/set.ts'
 import { createQueues } from './queues/snapshot.ts'
-import type { Queues } from './queues/types.ts'
+import type { Queues, Term } from './queues/types.ts'
 import { serve } from './served/serve.ts'
 import { listServed } from './served/services.ts'
 import { createServed, type ServedState } from './served/state.ts'
@@ -99,13 +101,20 @@ const REPLACEABLE: readonly Service<State>[] = [getHistory, privateHistory, onli
 /** Services that belong together. If a plug-in has one of their names or files, it wins, and the group is off. */
 export type Group = { name: string; services: readonly Service<State>[]; watch?: Watch<State> }
 
-const OPTIONAL: readonly Group[] = [QUEUES, { name: 'workers by name', services: [serve, listServed] }, STORAGE]
+const OPTIONAL: readonly Group[] = [
+  QUEUES,
+  { name: 'workers by name', services: [serve, listServed] },
+  STORAGE,
+  LISTENERS,
+]
 
 export type State = ChatState &
   MusicState &
+  RouteState &
   ServedState &
   StorageState & {
     queues: Queues
+    term: Term
     /** Plug-in's name → its state. */
     plugins: Record<string, unknown>
   }
@@ -164,6 +173,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
       ...createChat(),
       ...createMusic(),
       ...createServed(),
+      ...createListeners(),
       queues: createQueues(),
       storage: createStorage(),
       barrier: 0,
@@ -181,10 +191,9 @@ export function withInternal(app: Application<State>): Application<State> {
 
 /** Why a group is off, or null. */
 function clashOf(group: Group, ofPlugins: readonly Service<State>[]): string | null {
-  // A plug-in may be older than a service of the queues. It then replaces only that one.
-  const needed = group.services.filter(
-    (one) => group !== QUEUES || one.ack === 'stateless' || sinceOf(one) === LEVELS.first,
-  )
+  // A plug-in may be older than a service that its group has gained. It then replaces only that one.
+  const gainedSince = group === QUEUES ? LEVELS.first + 1 : group === STORAGE ? LEVELS.terms : Number.POSITIVE_INFINITY
+  const needed = group.services.filter((one) => one.ack === 'stateless' || sinceOf(one) < gainedSince)
   const service = ofPlugins.find((one) => needed.some(({ name }) => name === one.name))
   const log = logsOf(ofPlugins).find((one) => logsOf(group.services).includes(one))
   if (service === undefined && log === undefined) return null

@@ -4,6 +4,7 @@ import { CUSTOMARY, type LogCatalog, type LogDeclaration } from '../protocol/log
 import { CHAT_LOGS } from './chat/logs.ts'
 import { MUSIC_LOGS } from './music/logs.ts'
 import { PUBLICATIONS } from './publication.ts'
+import { LISTENER_LOGS } from './queues/listeners/logs.ts'
 import { JOB_LINES, QUEUE_LOGS, QUEUES_LOG } from './queues/logs.ts'
 import { SERVED_LOGS } from './served/logs.ts'
 import { STORAGE_LOGS } from './storage/logs.ts'
@@ -13,6 +14,7 @@ export const DECLARED_LOGS: ReadonlyMap<string, LogDeclaration> = new Map(
     ...CHAT_LOGS,
     ...MUSIC_LOGS,
     ...QUEUE_LOGS,
+    ...LISTENER_LOGS,
     ...SERVED_LOGS,
     ...STORAGE_LOGS,
     [RULES_LOG]: { authors: [] },

@@ -9,8 +9,9 @@ import type { Capture } from '../protocol/snapshot.ts'
 import type { StorageState } from '../protocol/storage.ts'
 import type { ChatState } from './chat/state.ts'
 import type { MusicState } from './music/state.ts'
+import type { RouteState } from './queues/listeners/state.ts'
 import { readQueues, showQueues } from './queues/snapshot.ts'
-import type { Queues } from './queues/types.ts'
+import type { Queues, Term } from './queues/types.ts'
 import type { ServedState } from './served/state.ts'
 import { type Codec, encoded, list, map, names, playlists, profiles, small, speltNames } from './snapshot-codecs.ts'
 import { readStorage, showStorage } from './storage/snapshot.ts'
@@ -22,12 +23,18 @@ import { readStorage, showStorage } from './storage/snapshot.ts'
 const FORMATS: readonly { since: number; last: keyof OwnState }[] = [
   { since: LEVELS.first, last: 'storage' },
   { since: LEVELS.safeDeletion, last: 'claims' },
+  { since: LEVELS.terms, last: 'routeBytes' },
 ]
 
 export const SNAPSHOT_FORMAT = FORMATS.length
 
 /** The state without that of plug-ins. */
-export type OwnState = ChatState & LevelState & MusicState & ServedState & StorageState & { queues: Queues }
+export type OwnState = ChatState &
+  LevelState &
+  MusicState &
+  RouteState &
+  ServedState &
+  StorageState & { queues: Queues; term: Term }
 
 const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   users: speltNames,
@@ -48,6 +55,9 @@ const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   level: small(),
   barrier: small(),
   claims: map(),
+  term: small(),
+  routes: map(),
+  routeBytes: small(),
 }
 
 export const SNAPSHOT_FIELDS = Object.keys(FIELDS) as (keyof OwnState)[]

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runSeed } from '../../sim/cluster/cluster.ts'
-import { PRIORITY_CASES, QUEUE_CASES } from '../../sim/queues/plan.ts'
+import { PRIORITY_CASES, QUEUE_CASES, TERM_CASES } from '../../sim/queues/plan.ts'
 
 const PROFILES = [
   'calm',
@@ -30,6 +30,17 @@ test('so do priorities, batches, limits on the pace and purges', () => {
     for (const profile of [...PROFILES, 'crashes, cuts, mixed']) {
       const { failures, faults } = runSeed(seed, { profile, priorities: true })
       assert.deepEqual(failures, [], `npm run sim -- --seed ${seed} --profile '${profile}' --priorities`)
+      for (const kind of faults.keys()) missing.delete(kind)
+    }
+  assert.deepEqual([...missing], [])
+})
+
+test('so do terms and routes', () => {
+  const missing = new Set(TERM_CASES)
+  for (let seed = 1; seed <= 20 && missing.size > 0; seed++)
+    for (const profile of ['pauses, queues', 'late copies, queues']) {
+      const { failures, faults } = runSeed(seed, { profile, terms: true })
+      assert.deepEqual(failures, [], `npm run sim -- --seed ${seed} --profile '${profile}' --terms`)
       for (const kind of faults.keys()) missing.delete(kind)
     }
   assert.deepEqual([...missing], [])

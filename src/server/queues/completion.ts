@@ -54,13 +54,14 @@ export type Completion = {
   /** Adds the age of each queue's oldest lease. */
   queues(page: QueuePage, now: number, position: number): Promise<QueuePage>
   /** @param lines for each job, the positions of the lines with its error, `take` and progress, if they are above 0 */
-  jobs(page: JobPage, lines: readonly JobLines[], previews: boolean, position: number): Promise<JobPage>
+  jobs(page: JobPage, lines: readonly JobLines[], wanted: OfMessages, position: number): Promise<JobPage>
   finished(queue: Queue, wanted: FinishedWanted, position: number): Promise<JobPage>
   /** @returns null if there is no such job */
   job(seen: JobStory, known: KnownJob, steps: StepsWanted | null, position: number): Promise<Data | null | 'erased'>
 }
 
 type JobLines = Pick<Job, 'failedAt' | 'lease' | 'namedAt'>
+type OfMessages = { previews: boolean; meta: boolean }
 type FinishedWanted = { older: string | null; limit: number; previews: boolean }
 /** `rights` are those of a limited key. */
 type StepsWanted = { after: number; rights: Rights | null }
@@ -181,9 +182,9 @@ export function createCompletion(files: Files, state: QueueState): Completion {
       })
       return { ...page, queues }
     },
-    async jobs(page, lines, previews, position) {
+    async jobs(page, lines, { previews, meta }, position) {
       const hidden = await hiddenAmong(numbersOf(page.jobs), position)
-      const messages = previews ? await messagesOf(numbersOf(page.jobs), position) : null
+      const messages = previews || meta ? await messagesOf(numbersOf(page.jobs), position) : null
       const positions = rising(lines.flatMap(({ failedAt, lease, namedAt }) => [failedAt, lease, namedAt]))
       const items = await itemsAt(QUEUES_LOG, positions, position)
       const jobs = page.jobs.map((job, index) => {
@@ -191,13 +192,15 @@ export function createCompletion(files: Files, state: QueueState): Completion {
         const take = items[positions.indexOf(lines[index]!.lease)]
         const report = items[positions.indexOf(lines[index]!.namedAt)]
         const error = job.error ?? (failure && errorIn(failure, job.n))
-        const message = messages?.get(job.n)
+        const found = messages?.get(job.n)
+        const message = found === 'hidden' ? null : found
         return {
           ...job,
           ...(error != null && { error }),
           ...(take && { since: take.now as number }),
           ...(report?.op === 'extend' && { progress: progressIn(report, job.n) }),
-          ...(message && message !== 'hidden' && { preview: previewOf(message) }),
+          ...(previews && message && { preview: previewOf(message) }),
+          ...(meta && message?.meta !== undefined && { meta: message.meta as Data }),
         }
       })
       return { ...page, jobs: jobs.filter(({ n }) => !hidden.includes(n)) }

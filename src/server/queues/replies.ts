@@ -216,7 +216,7 @@ export function createQueueReplies(
       const { failedAt = 0, lease = 0, namedAt = 0 } = queue.jobs.get(n) ?? {}
       return state === 'leased' ? { failedAt, lease, namedAt } : { failedAt, lease: 0, namedAt: 0 }
     })
-    complete(replyTo, stale, (upTo) => completion.jobs(page, lines, previews, upTo))
+    complete(replyTo, stale, (upTo) => completion.jobs(page, lines, { previews, meta: request.meta === true }, upTo))
   }
 
   return {

@@ -10,6 +10,7 @@ import { orderedService } from '../define.ts'
 import { untilLevel } from '../levels.ts'
 import { PUBLICATIONS, publicationOf } from '../publication.ts'
 import { name, omissible } from '../schema.ts'
+import { termField } from '../terms.ts'
 import { checkChain } from './chain.ts'
 import { findDedupe, isAtLimit, openJobs } from './feed.ts'
 import { listOf, mapOf } from './fields.ts'
@@ -29,21 +30,27 @@ const many = z.object({
   channel: channelField,
   user,
   jobs: jobs.refine(({ length }) => length > 0, 'must not be empty'),
+  term: termField,
 })
-const described = one.extend({ payload: job.payload.optional().describe('any value'), jobs: omissible(jobs) })
+const described = one.extend({
+  payload: job.payload.optional().describe('any value'),
+  jobs: omissible(jobs),
+  term: termField,
+})
 
 type Request = z.output<typeof one> | z.output<typeof many>
 
 /** A request has one of two forms, and each has its own errors. */
 const schema = Object.defineProperty(described, 'safeParse', {
   value(data: Data) {
-    if (data.jobs == null) return one.safeParse(data)
-    const stray = Object.keys(job).find((field) => data[field] != null)
-    if (stray === undefined) return many.safeParse(data)
-    return {
+    const refused = (field: string, message: string) => ({
       success: false,
-      error: { issues: [{ path: [stray], message: 'with jobs, it belongs into each of them' }] },
-    }
+      error: { issues: [{ path: [field], message }] },
+    })
+    // Only the event before a list of jobs can be refused for its term.
+    if (data.jobs == null) return data.term == null ? one.safeParse(data) : refused('term', 'needs jobs')
+    const stray = Object.keys(job).find((field) => data[field] != null)
+    return stray === undefined ? many.safeParse(data) : refused(stray, 'with jobs, it belongs into each of them')
   },
 }) as unknown as z.ZodType<Request, z.input<typeof described>>
 

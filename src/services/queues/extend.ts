@@ -10,7 +10,7 @@ import { awaitsSweep } from './erased.ts'
 import { findQueue, jobField, lacksQueue, leaseField, listOf, mapOf, noQueue, queueField } from './fields.ts'
 import { noteWorker } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
-import type { Queue, QueueEvent, QueueState } from './types.ts'
+import type { Lease, Queue, QueueEvent, QueueState } from './types.ts'
 
 const value = z
   .unknown()
@@ -47,13 +47,17 @@ export const extend = orderedService({
   },
 })
 
-export function applyExtend({ n, now, body }: QueueEvent, queue: Queue): ErrorCode | null {
-  const lease = queue.leases.get(body.lease as number)
-  if (lease === undefined || now >= lease.deadline) return 'lease_lost'
+export function prolong(queue: Queue, lease: Lease, now: number): void {
   queue.deadlines.remove(lease)
   lease.until = Math.min(now + queue.settings.lease_ms, lease.deadline)
   queue.deadlines.add(lease)
   noteWorker(queue, lease.worker, now)
+}
+
+export function applyExtend({ n, now, body }: QueueEvent, queue: Queue): ErrorCode | null {
+  const lease = queue.leases.get(body.lease as number)
+  if (lease === undefined || now >= lease.deadline) return 'lease_lost'
+  prolong(queue, lease, now)
   for (const report of Array.isArray(body.progress) ? body.progress : []) {
     const job = queue.jobs.get(report?.n)
     if (job !== undefined) job.namedAt = n

@@ -3,10 +3,12 @@
 import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { orderedService } from '../define.ts'
 import { omissible, payloadField, shown } from '../schema.ts'
+import { termField } from '../terms.ts'
 import { checkChain } from './chain.ts'
 import { followUpsOf } from './enqueue.ts'
 import { awaitsSweep } from './erased.ts'
@@ -23,7 +25,7 @@ const error = z
 
 const fields = z.object({
   queue: queueField,
-  lease: leaseField,
+  lease: omissible(leaseField),
   done: omissible(
     listOf(mapOf({ n: jobField, result: payloadField('result', 'any value').optional() }), 'the jobs that are done'),
   ),
@@ -40,6 +42,7 @@ const fields = z.object({
   ),
   released: omissible(listOf(jobField, 'the jobs to give back without using up an attempt')),
   send: omissible(listOf(mapOf(message), 'messages that are published if and only if this request counts')),
+  term: termField.describe("for a listener: its term; without lease, the jobs may be in any of the term's leases"),
 })
 
 type Request = z.output<typeof fields>
@@ -57,12 +60,19 @@ const hasRepeats = (numbers: readonly number[]): boolean =>
 const schema = fields.check(({ value, issues }) => {
   const numbers = numbersOf(value)
   const wrong = (message: string): void => void issues.push({ code: 'custom', input: value, message })
-  if (numbers.length === 0) wrong('name at least one job in done, failed or released')
+  if (value.lease == null && value.term == null) wrong('lease: is missing')
+  else if (numbers.length === 0) wrong('name at least one job in done, failed or released')
   else if (hasRepeats(numbers)) wrong('name each job only once')
 })
 
 const lost = ({ queue, lease }: Request, what = 'a job'): string =>
-  `${what} of queue ${quote(queue)} is not in lease ${lease}: it was finished, taken again, dropped or retried; nothing was changed`
+  `${what} of queue ${quote(queue)} is not in ${lease == null ? 'a lease of the term' : `lease ${lease}`}: it was finished, taken again, dropped or retried; nothing was changed`
+
+/** Q3. @param lease without one, the job must be in a running lease of the term */
+function mayFinish(queue: Queue, job: Job | undefined, lease: unknown): job is Job {
+  if (job === undefined) return false
+  return lease == null ? job.place === LEASED && queue.leases.get(job.lease)!.isOfTerm : job.lease === lease
+}
 
 const SWEEPING = refuse('unavailable', 'a user was erased, and this server is looking for their jobs; try again')
 
@@ -78,10 +88,12 @@ export const finish = orderedService({
   prepare(request, state: QueueState, occasion) {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
-    const gone = numbersOf(request).find((n) => queue.jobs.get(n)?.lease !== request.lease)
+    const numbers = numbersOf(request)
+    const gone = numbers.find((n) => !mayFinish(queue, queue.jobs.get(n), request.lease))
     if (gone !== undefined) return { refusal: refuse('lease_lost', lost(request, `job ${gone}`)) }
-    if (awaitsSweep(state, request.lease)) return { refusal: SWEEPING }
-    const body = bodyOf(request, queue, occasion.now)
+    const oldest = request.lease ?? Math.min(...numbers.map((n) => queue.jobs.get(n)!.lease))
+    if (awaitsSweep(state, oldest)) return { refusal: SWEEPING }
+    const body = bodyOf(request, queue, queue.leases.get(oldest)?.worker, occasion.now)
     const followUps = followUpsOf(request.send ?? [], state, occasion)
     if ('code' in followUps) return { refusal: followUps }
     const refusal = checkChain('the results, errors and follow-ups', body, followUps)
@@ -95,14 +107,19 @@ export const finish = orderedService({
 })
 
 /** The line also says who worked on the jobs, and in which attempt, because a `take` names none. */
-function bodyOf({ lease, done, failed, released }: Request, queue: Queue, now: number): Data {
+function bodyOf(
+  { lease, done, failed, released }: Request,
+  queue: Queue,
+  worker: string | undefined,
+  now: number,
+): Data {
   const attemptOf = (n: number): number => queue.jobs.get(n)!.attempt
   const body: Data = {
     op: 'finish',
     queue: queue.name,
     now,
-    lease,
-    worker: queue.leases.get(lease)?.worker || undefined,
+    lease: lease ?? undefined,
+    worker: worker || undefined,
   }
   if (released?.length) body.released = released
   if (failed?.length)
@@ -118,14 +135,13 @@ function bodyOf({ lease, done, failed, released }: Request, queue: Queue, now: n
   return body
 }
 
-export function applyFinish({ n, now, body }: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
-  const { lease, done = [], failed = [], released = [], worker } = body
-  if (!isMaps(done) || !isMaps(failed) || !Array.isArray(released) || !isCount(lease) || lease === 0)
-    return 'bad_request'
+export function applyFinish({ n, now, body }: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+  const { lease, term, done = [], failed = [], released = [], worker } = body
+  const isNamed = lease === undefined ? term !== undefined && level >= LEVELS.terms : isCount(lease) && lease > 0
+  if (!isMaps(done) || !isMaps(failed) || !Array.isArray(released) || !isNamed) return 'bad_request'
   const numbers = [...done.map((one) => one.n), ...failed.map((one) => one.n), ...released]
   const jobs = numbers.map((number) => queue.jobs.get(number as number))
-  // Q3.
-  if (jobs.some((job) => job === undefined || job.lease !== lease)) return 'lease_lost'
+  if (!jobs.every((job) => mayFinish(queue, job, lease))) return 'lease_lost'
   if (jobs.length === 0 || hasRepeats(numbers as number[])) return 'bad_request'
   if (typeof worker === 'string') noteWorker(queue, worker, now)
   queue.done += done.length

@@ -3,6 +3,7 @@
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { isCount, readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
+import { isOfOldTerm, withTerm } from '../terms.ts'
 import { applyAdd, enqueue } from './enqueue.ts'
 import { hasErased } from './erased.ts'
 import { applyExtend, extend } from './extend.ts'
@@ -20,18 +21,18 @@ import { applyTake, take } from './take.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
 export const QUEUE_SERVICES = [
-  strict(setQueue),
-  strict(enqueue),
-  strict(take),
-  strict(finish),
+  strict(withTerm(setQueue)),
+  strict(withTerm(enqueue)),
+  strict(withTerm(take)),
+  strict(withTerm(finish)),
   extend,
   readJob,
   listQueues,
   listJobs,
   retry,
   drop,
-  purge,
-  deleteQueue,
+  withTerm(purge),
+  withTerm(deleteQueue),
   strict(setSchedule),
   deleteSchedule,
   listSchedules,
@@ -62,6 +63,7 @@ const OF_CHANNELS = new Map<unknown, (event: QueueEvent, state: QueueState) => E
 function apply({ n, origin, body }: AppliedEvent, state: QueueState): ErrorCode | null {
   const { now, op } = body
   if (!isCount(now)) return 'bad_request'
+  if (isOfOldTerm(body, state)) return 'lease_lost'
   const event: QueueEvent = { n, rank: readOrigin(origin)!.rank, now, body }
   const all = state.queues
   const ofChannel = OF_CHANNELS.get(op)

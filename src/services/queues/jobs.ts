@@ -97,10 +97,11 @@ export function addLease(
   until: number,
   worker: string,
   deadline = Number.POSITIVE_INFINITY,
-): void {
-  const lease: Lease = { n, until, deadline, worker, jobs: [], held: 0, at: 0 }
+): Lease {
+  const lease: Lease = { n, until, deadline, worker, jobs: [], held: 0, isOfTerm: false, at: 0 }
   queue.leases.set(n, lease)
   queue.deadlines.add(lease)
+  return lease
 }
 
 function enterLease(queue: Queue, lease: Lease, job: Job): void {

@@ -3,6 +3,7 @@
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { orderedService } from '../define.ts'
+import { termField } from '../terms.ts'
 import { findQueue, jobField, lacksQueue, listOf, noQueue, queueField } from './fields.ts'
 import { closeJob, letWait } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
@@ -67,7 +68,7 @@ export function applyDrop(event: QueueEvent, queue: Queue, all: Queues): ErrorCo
 export const deleteQueue = orderedService({
   name: 'queue.delete',
   summary: 'Deletes a queue. Its channel and the messages stay.',
-  schema: z.object({ queue: queueField }),
+  schema: z.object({ queue: queueField, term: termField }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ manage: [queue] }),
   prepare(request, state: QueueState, { now }) {

@@ -2,6 +2,7 @@
 import { z } from 'zod'
 import { LEVELS } from '../../protocol/levels.ts'
 import { orderedService } from '../define.ts'
+import { termField } from '../terms.ts'
 import { setLoaded } from './feed.ts'
 import { findQueue, lacksQueue, noQueue, queueField } from './fields.ts'
 import { closeJob } from './jobs.ts'
@@ -13,7 +14,7 @@ export const purge = orderedService({
   name: 'queue.purge',
   summary: 'Drops all jobs of a queue that are not leased, however many they are.',
   since: LEVELS.fullJobs,
-  schema: z.object({ queue: queueField }),
+  schema: z.object({ queue: queueField, term: termField }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ manage: [queue] }),
   prepare(request, state: QueueState, { now }) {

@@ -62,12 +62,12 @@ const MOST_LOOKS = 25_000
 /** The most jobs in a page for which the server reads their lines, each of which may have a quarter of a megabyte. */
 const MOST_READ = 25
 
-type PageRequest = { [Field in 'previews' | 'finished']?: boolean | null | undefined } & {
+type PageRequest = { [Field in 'previews' | 'meta' | 'finished']?: boolean | null | undefined } & {
   limit?: number | null | undefined
 }
 
-export const jobsInPage = ({ limit, previews, finished }: PageRequest): number =>
-  Math.min(pageSize(limit), previews || finished ? MOST_READ : MOST_IN_PAGE)
+export const jobsInPage = ({ limit, previews, meta, finished }: PageRequest): number =>
+  Math.min(pageSize(limit), previews || meta || finished ? MOST_READ : MOST_IN_PAGE)
 
 /** With `finished`, `jobs` is empty, and the server adds the last two fields. */
 export type JobPage = { jobs: OpenJob[]; next: number | null; finished?: FinishedJob[]; older?: string | null }
@@ -92,18 +92,19 @@ export const listJobs = readService({
         (older) => older == null || OLDER.test(older),
         'must be the value of `older` in the previous page',
       ),
+      meta: flag(`whether each open job has its meta; a page then has at most ${MOST_READ}`),
     })
     .refine(({ finished, state, after }) => !finished || (state ?? after) == null, 'finished takes no state or after')
     .refine(({ finished, older }) => finished || older == null, 'older needs finished'),
   // A payload is a message of the channel.
-  needs: ({ queue, previews }, state: QueueState) => ({
-    read: previews ? [queue, findQueue(state, queue)?.channel.name ?? queue] : [queue],
+  needs: ({ queue, previews, meta }, state: QueueState) => ({
+    read: previews || meta ? [queue, findQueue(state, queue)?.channel.name ?? queue] : [queue],
   }),
   read(request, state: QueueState, now, rights): { data: JobPage } | Refused {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
     // `needs` may have seen an earlier state, in which the queue was missing or had another channel.
-    if (request.previews && rights !== undefined && !allows(rights, 'read', queue.channel.name))
+    if ((request.previews || request.meta) && rights !== undefined && !allows(rights, 'read', queue.channel.name))
       return { refusal: noRight(`the key lacks the right --read for ${JSON.stringify(queue.channel.name)}`) }
     if (request.finished) return { data: { jobs: [], next: null } }
     const jobs: OpenJob[] = []

@@ -7,12 +7,20 @@ import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Occasion, Prepared, Service } from '../../protocol/service.ts'
-import { followsDefault, type Keeps, mayExpire, policyOf, STORAGE_LIMITS } from '../../protocol/storage.ts'
+import {
+  followsDefault,
+  type Keeps,
+  mayExpire,
+  policyOf,
+  type RetentionPolicy,
+  STORAGE_LIMITS,
+} from '../../protocol/storage.ts'
 import { CLOSED, isClosed } from '../closed.ts'
 import { orderedService } from '../define.ts'
 import { untilLevel } from '../levels.ts'
 import { markOf } from '../look-alikes.ts'
 import { name, omissible, optional, shown, whole } from '../schema.ts'
+import { termField } from '../terms.ts'
 import { findQueue, flag, mapOf, queueField } from './fields.ts'
 import { addQueue, isWaiting, letWait } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
@@ -57,6 +65,9 @@ const schema = z.object({
       .describe('at most so many jobs are handed out in any such time, to all workers together'),
   ),
   concurrency: optional(0, Number.MAX_SAFE_INTEGER, 'at most so many jobs are leased at once; 0 for no limit'),
+  keep_bytes: optional(STORAGE_LIMITS.leastBytes, Number.MAX_SAFE_INTEGER, 'with keep_ms: the most bytes of its lines'),
+  deletable: flag('with keep_ms: whether channel.delete may erase the channel once it has no queue'),
+  term: termField,
 })
 
 type Request = z.output<typeof schema>
@@ -93,15 +104,24 @@ function check({ queues, channels }: QueueState, queue: Queue | undefined, chann
   return !channels.has(channel) && channels.hasTwin(channel) ? 'already_exists' : null
 }
 
-/** Why `keep_ms` is refused, or null. An operator's policy outweighs it, so a program can repeat its request. */
+/** The policy that a request asks for, if any. */
+function askedBy({ keep_ms: ms, keep_bytes: bytes, deletable }: Request, level: number): RetentionPolicy | null {
+  if (ms == null) return null
+  const policy: RetentionPolicy = { ms, bytes: 0, asked: true }
+  if (level >= LEVELS.safeDeletion) policy.yields = true
+  return level < LEVELS.terms ? policy : { ...policy, bytes: bytes ?? 0, ...(deletable && { deletable }) }
+}
+
+/** Why a policy is refused, or null. An operator's policy outweighs it, so a program can repeat its request. */
 function checkKeep(
   { channels, queues, storage: { policies } }: QueueState,
   channel: string,
-  ms: unknown,
+  asked: RetentionPolicy | null,
 ): ErrorCode | null {
-  if (ms == null) return null
+  if (asked === null) return null
   const policy = policies.channels.get(channel)
-  if (policy !== undefined) return policy.asked && policy.ms !== ms ? 'bad_request' : null
+  const isSame = policy?.ms === asked.ms && policy.bytes === asked.bytes && policy.deletable === asked.deletable
+  if (policy !== undefined) return policy.asked && !isSame ? 'bad_request' : null
   if (channels.has(channel) || queues.channels.has(channel)) return 'bad_request'
   return policies.channels.size >= STORAGE_LIMITS.askedPolicies ? 'too_large' : null
 }
@@ -119,19 +139,31 @@ export const setQueue = orderedService({
   implied: (request, state: QueueState) => ({ channel: channelOf(request, state) }),
   prepare(request, state: QueueState, { id, now }) {
     const newer = request.attempts === 0 ? 'attempts: 0' : OPTIONAL.find((name) => request[name] != null)
-    const early = newer === undefined ? null : untilLevel(state, LEVELS.fullJobs, newer)
+    const ofPolicy = request.keep_bytes != null ? 'keep_bytes' : request.deletable ? 'deletable' : undefined
+    if (ofPolicy !== undefined && request.keep_ms == null)
+      return { refusal: refuse('bad_request', `${ofPolicy}: needs keep_ms`) }
+    const early =
+      (newer && untilLevel(state, LEVELS.fullJobs, newer)) ??
+      (ofPolicy && untilLevel(state, LEVELS.terms, ofPolicy)) ??
+      null
     if (early !== null) return early
     const queue = request.queue.normalize()
     const existing = findQueue(state, queue)
     const channel = channelOf(request, state)
     if (isClosed(state.storage, QUEUES_LOG, { channel })) return CLOSED
-    const code = check(state, existing, channel) ?? checkKeep(state, channel, request.keep_ms)
+    const code = check(state, existing, channel) ?? checkKeep(state, channel, askedBy(request, state.level))
     if (code !== null) return { refusal: refuse(code, describe(code, request)) }
     const { from } = request
     if (existing === undefined && typeof from === 'number' && from > 0 && mayExpire(state.storage, channel, from))
       return { refusal: refuse('unavailable', 'old messages of this channel are being removed just now; try again') }
     const named = request.channel == null && channel === queue ? {} : { channel }
-    const given = { from: from ?? undefined, ...settingsOf(request), keep_ms: request.keep_ms ?? undefined }
+    const { keep_ms, keep_bytes, deletable } = request
+    const keeps = {
+      keep_ms: keep_ms ?? undefined,
+      keep_bytes: keep_bytes ?? undefined,
+      deletable: deletable || undefined,
+    }
+    const given = { from: from ?? undefined, ...settingsOf(request), ...keeps }
     const body = { op: 'set', queue, now, ...named, ...given }
     if (state.channels.has(channel)) return { body }
     return { body, followUps: [{ log: 'channels', body: { channel, ...markOf(channel), with: id } }] }
@@ -170,16 +202,18 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   if (request === undefined) return 'bad_request'
   const existing = state.queues.byName.get(request.queue)
   const channel = request.channel ?? existing?.channel.name ?? request.queue
-  const code = check(state, existing, channel) ?? checkKeep(state, channel, request.keep_ms)
+  const asked = askedBy(request, state.level)
+  const code = check(state, existing, channel) ?? checkKeep(state, channel, asked)
   if (code !== null) return code
+  // Its server did not know of the erasure yet, whose compaction would delete the queue again.
+  if (state.level >= LEVELS.terms && isClosed(state.storage, QUEUES_LOG, { channel })) return 'unavailable'
   if (existing !== undefined) return change(existing, settingsOf(request), now)
   const from = request.from === 'last' ? n : (request.from ?? 0)
   if (from > n) return 'bad_request'
   const { storage } = state
-  if (request.keep_ms != null && !storage.policies.channels.has(channel)) {
+  if (asked !== null && !storage.policies.channels.has(channel)) {
     beginPolicy(state, n, now)
-    const rule = { ms: request.keep_ms, bytes: 0, asked: true } as const
-    storage.policies.channels.set(channel, state.level < LEVELS.safeDeletion ? rule : { ...rule, yields: true })
+    storage.policies.channels.set(channel, asked)
   }
   const watched = state.queues.channels.get(channel) ?? { name: channel, queues: [], tail: [], skip: 0, tailAfter: n }
   const loaded = state.channels.has(channel) || watched.queues.length > 0 ? from : n

@@ -1,6 +1,6 @@
 /**
- * The state of all queues as bytes. Equal states have equal bytes, however their heaps are arranged. What level 9 has
- * added takes no bytes until it is used, so a state without it has those of earlier releases (Q17).
+ * The state of all queues as bytes. Equal states have equal bytes, however their heaps are arranged. What later levels
+ * have added takes no bytes until it is used, so a state without it has those of earlier releases (Q17).
  */
 
 import { LIMITS } from '../../protocol/limits.ts'
@@ -26,6 +26,8 @@ type Head = {
     leases: [n: number, until: number, worker: string, deadline?: number][]
     jobs: number
     handed?: Queue['handed']
+    /** The leases that belong to the term. */
+    ofTerm?: number[] | undefined
   }[]
   schedules?: StoredSchedules | undefined
 }
@@ -68,9 +70,15 @@ function headOf({ sizes, channels, byName, schedules }: Queues): Head {
       ),
       jobs: queue.jobs.size,
       ...(queue.handed.length > 0 && { handed: queue.handed }),
+      ofTerm: leasesOfTerm(queue),
     })),
     schedules: storeSchedules(schedules),
   }
+}
+
+function leasesOfTerm({ leases }: Queue): number[] | undefined {
+  const numbers = [...leases.values()].flatMap(({ n, isOfTerm }) => (isOfTerm ? n : []))
+  return numbers.length === 0 ? undefined : numbers
 }
 
 function countsOf(queue: Queue): Counts {
@@ -117,11 +125,12 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
   const all = createQueues(head.sizes)
   if (head.schedules !== undefined) all.schedules = restoreSchedules(head.schedules)
   const channels = new Map(head.channels.map((one): [string, Channel] => [one.name, { ...one, queues: [], skip: 0 }]))
-  for (const { name, channel, settings, counts, workers, leases, jobs, handed = [] } of head.queues) {
+  for (const { name, channel, settings, counts, workers, leases, jobs, handed = [], ofTerm = [] } of head.queues) {
     const queue = addQueue(all, name, channels.get(channel)!, settings, counts)
     queue.workers = new Map(workers)
     queue.handed = handed
     for (const lease of leases) addLease(queue, ...lease)
+    for (const n of ofTerm) queue.leases.get(n)!.isOfTerm = true
     for (let left = jobs; left > 0; left--) readJob(all, queue, next)
   }
   if (hasMore()) all.dedupe = new Dedupe(head.sizes.dedupe)

@@ -18,7 +18,7 @@ export type JobEvent = {
   stack?: string
 }
 
-export type JobStory = Omit<OpenJob, 'state' | 'timestamp' | 'preview'> & {
+export type JobStory = Omit<OpenJob, 'state' | 'timestamp' | 'preview' | 'meta'> & {
   state: OpenState | 'done' | 'dropped'
   channel: string
   result?: unknown

@@ -8,7 +8,9 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Item } from '../../protocol/service.ts'
 import { orderedService } from '../define.ts'
+import { untilLevel } from '../levels.ts'
 import { optional, optionalText } from '../schema.ts'
+import { termField } from '../terms.ts'
 import { findQueue, flag, lacksQueue, noQueue, queueField, waitField } from './fields.ts'
 import { addLease, backoffOf, hasAttempts, heldBy, isWaiting, letWait, mostAttempts, move, noteWorker } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
@@ -96,10 +98,14 @@ export const take = orderedService({
     wait_ms: waitField('for a job'),
     worker: optionalText(LIMITS.nameLength, 'a name for the worker, which people see'),
     busy: flag('whether the worker runs other jobs; it then gets none that must run alone'),
+    upto: optional(1, Number.MAX_SAFE_INTEGER, 'the lease ends before the first job with a higher number'),
+    term: termField,
   }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ work: [queue] }),
   prepare(request, state: QueueState, { id, now, previous }) {
+    const early = request.upto == null ? null : untilLevel(state, LEVELS.terms, 'upto')
+    if (early !== null) return early
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
     const nothing = (): { data: Data } => ({ data: { ...nothingFrom(queue, state), [UNRECORDED]: id } })
@@ -110,6 +116,7 @@ export const take = orderedService({
       now,
       max: request.max ?? 1,
       worker: request.worker ?? undefined,
+      upto: request.upto ?? undefined,
     }
     // At earlier levels, the event would end the spared leases too.
     if (state.level < LEVELS.fairAttempts) return overdueLeases(queue, now).spared.length > 0 ? nothing() : { body }
@@ -170,6 +177,7 @@ export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queue
   const { max, worker = '', ends, busy } = body
   if (!isCount(max) || max < 1 || max > LIMITS.leaseJobs || typeof worker !== 'string') return 'bad_request'
   if (queue.settings.paused) return null
+  const { upto = Number.POSITIVE_INFINITY, term }: Data = level >= LEVELS.terms ? body : {}
   queue.appetite = max
   noteWorker(queue, worker, now)
   if (level < LEVELS.fairAttempts) while (endLease(queue, queue.deadlines.first, now));
@@ -186,8 +194,9 @@ export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queue
     const isAlone = job.attempt + 1 >= mostAttempts(queue)
     bytes += HEAD_BYTES + job.bytes
     if (count > 0 && (isAlone || bytes > LIMITS.leaseBytes)) break
-    if (busy === true && isSuspect(queue, job)) break
-    if (count === 0) addLease(queue, n, Math.min(now + leaseMs, deadline), worker, deadline)
+    if (job.n > Number(upto) || (busy === true && isSuspect(queue, job))) break
+    if (count === 0)
+      addLease(queue, n, Math.min(now + leaseMs, deadline), worker, deadline).isOfTerm = term !== undefined
     job.lease = n
     job.attempt++
     move(queue, job, LEASED)

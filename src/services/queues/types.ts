@@ -48,6 +48,8 @@ export type Lease = {
   worker: string
   jobs: Job[]
   held: number
+  /** Whether it belongs to the current term (listeners/leases.ts). */
+  isOfTerm: boolean
   at: number
 }
 
@@ -163,7 +165,10 @@ export type Queues = {
   uptime: Uptime
 }
 
-export type QueueState = StorageState & { channels: SpeltNames; queues: Queues }
+/** The time of the active listener. `n` is the position at which it began, or 0. `challengedAt` is a time, or 0. */
+export type Term = { n: number; name: string; address: string; challengedAt: number }
+
+export type QueueState = StorageState & { channels: SpeltNames; queues: Queues; term: Term }
 
 /** An event of `queues.jsonl`. Its body may be anything, because a faulty server may have made it. */
 export type QueueEvent = { n: number; rank: number; now: number; body: Data }

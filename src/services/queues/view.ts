@@ -53,6 +53,7 @@ export type OpenJob = {
   progress?: unknown
   /** The beginning of its payload's JSON, or of its text. */
   preview?: string
+  meta?: Record<string, unknown>
 }
 
 export function viewJob(queue: Queue, job: Job, now: number): OpenJob {

@@ -2,6 +2,7 @@
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import {
   CUTS_LOG,
@@ -16,6 +17,7 @@ import { ownLinesOf } from '../claims.ts'
 import { orderedService, readService } from '../define.ts'
 import { type ErasableState, forget } from '../forget.ts'
 import { whole } from '../schema.ts'
+import { isOfOldTerm } from '../terms.ts'
 
 /** The files may have names that are no longer allowed, and those can be erased too. */
 const text = z.string().min(1).max(Math.max(LIMITS.nameLength, LIMITS.keyLength))
@@ -58,12 +60,23 @@ export const erase = orderedService({
   successAt: (n) => ({ status: 'OK', erasure: n }),
 })
 
+/** K13: why a program may not erase a channel, or null. Any default policy promises to keep its newest messages. */
+export function whyNotDeletable({ channels, queues, storage }: ErasableState, channel: string): ErrorCode | null {
+  if (!channels.has(channel)) return 'unknown_channel'
+  if (!storage.policies.channels.get(channel)?.deletable || storage.policies.default !== null) return 'unauthorised'
+  return queues.channels.has(channel) ? 'already_exists' : null
+}
+
 export function applyErase(n: number, now: number, body: Data, state: ErasableState): ErrorCode | null {
   const { data } = subject.safeParse(body)
   if (data === undefined || (data.kind === 'message' && data.message >= n)) return 'bad_request'
-  const byUser = data.kind === 'user' && data.own !== undefined
+  const isAsked = data.kind === 'channel' && body.asked === true && state.level >= LEVELS.terms
+  const code = isOfOldTerm(body, state) ? 'lease_lost' : isAsked ? whyNotDeletable(state, data.channel) : null
+  if (code !== null) return code
+  const isOwn = data.kind === 'user' && data.own !== undefined
+  const byUser = isOwn || isAsked
   // The account may have gone since the token was checked, as it has after another such erasure.
-  if (byUser && !(state.passwords.has(data.user) && ownLinesOf(state, data.user).from === data.own!.from))
+  if (isOwn && !(state.passwords.has(data.user) && ownLinesOf(state, data.user).from === data.own!.from))
     return 'unauthorised'
   if (!hasRoomFor(state.storage, byUser)) return 'full'
   state.storage.open.push({ n, time: now, kind: data.kind, subject: data, upTo: 0, ...(byUser && { byUser }) })

@@ -5,6 +5,7 @@ import type { AppliedEvent } from '../../protocol/service.ts'
 import type { ErasableState } from '../forget.ts'
 import { eraseAccount } from './account.ts'
 import { applyBuilt, applyProposal, compact } from './compactions.ts'
+import { deleteChannel } from './delete-channel.ts'
 import { applyErase, erase, erasure } from './erase.ts'
 import { applyKeep, keep } from './keep.ts'
 import { applyClean } from './receipts.ts'
@@ -13,7 +14,7 @@ import { applyTime, confirmTime } from './time.ts'
 /** @internal */
 export const STORAGE = {
   name: 'rules and erasures',
-  services: [erasure, eraseAccount, keep, erase, confirmTime, { ...compact, apply }],
+  services: [erasure, eraseAccount, deleteChannel, keep, erase, confirmTime, { ...compact, apply }],
 }
 
 function apply({ n, origin, body, time }: AppliedEvent, state: ErasableState): ErrorCode | null {

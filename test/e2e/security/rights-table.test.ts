@@ -35,6 +35,7 @@ const REQUESTS: Record<string, Data> = {
   'schedule.delete': { schedule: 'mine' },
   'queue.purge': { queue: 'mine' },
   'queue.delete': { queue: 'mine-too' },
+  'channel.delete': { channel: 'mine-never' },
 }
 const FOR_ALL = [
   'channels',
@@ -52,7 +53,7 @@ const FOR_ALL = [
 const FOR_FULL_KEYS = [
   ...['login', 'account', 'account.erase', 'erasure', 'users', 'online', 'message', 'private_history', 'publications'],
   ...['playlist.create', 'playlist.delete', 'playlist.add', 'playlist.remove', 'playlist.list', 'playlist.get'],
-  ...['profile.set', 'profile.get', 'play', 'plays', 'top'],
+  ...['profile.set', 'profile.get', 'play', 'plays', 'top', 'listener', 'listener.hold', 'routes', 'routes.set'],
 ]
 
 const manual = readFileSync(join(root, 'docs/security.md'), 'utf8')

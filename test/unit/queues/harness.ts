@@ -6,7 +6,7 @@ import { createWindow } from '../../../src/core/writes/window.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
-import { type Application, checkRequest } from '../../../src/protocol/service.ts'
+import { type Application, checkRequest, type WriteService } from '../../../src/protocol/service.ts'
 import { createApplication, type State, withInternal } from '../../../src/services/index.ts'
 import { createQueues, SIZES } from '../../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
@@ -19,7 +19,7 @@ export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
   // There are no outages, unless a test watches for them.
   state.queues.uptime.provenAt = Number.POSITIVE_INFINITY
   const r = { app, state, window: createWindow(16), position: 0 }
-  const bench = { state, now: START, apply, call, propose, cut, lines: [] as string[] }
+  const bench = { state, now: START, apply, call, prepare, propose, cut, lines: [] as string[] }
 
   function apply(log: string, body: Data) {
     const n = r.position + 1
@@ -49,6 +49,15 @@ export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
     const reply = service.successAt?.(r.position, checked.request, state) ?? service.success
     for (const { log, body } of made.followUps ?? []) apply(log, body)
     return reply
+  }
+
+  /** The event of a write, which is not applied. */
+  function prepare(name: string, data: Data) {
+    const service = app.services.get(name) as WriteService<unknown>
+    const { request } = checkRequest(service.schema, data) as { request: Data }
+    const made = service.prepare(request, state, { id: 'unapplied', now: bench.now })
+    if (!('body' in made)) throw new Error(`${name} makes no event`)
+    return { log: (made.service ?? service).log, body: made.body }
   }
 
   /** Proposes a compaction that takes up all erasures. */

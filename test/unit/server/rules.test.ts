@@ -24,6 +24,7 @@ const KNOWN: Record<number, object> = {
   7: { effects: '51dd030515c06833', erasures: 'bf4df7eb60a3f6d6' },
   8: { effects: '4d9a3f1458b94e86', erasures: 'd7dc42a1e808853d' },
   9: { effects: '8c2da87220fdcad1', erasures: '1d7e975bacbb2f82' },
+  10: { effects: '7168954e4b92a31b', erasures: '81df020bb5ba19a1' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
@@ -40,7 +41,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: 'a7e31746ee9db851',
+      requests: '319462c0a666940c',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
@@ -104,10 +105,11 @@ function effects(level: number): unknown {
   apply('profiles', { user: 'ana', about: 'x', city: 'y', genre: 'samba' })
   apply('profiles', { user: 'ana', about: null, city: 'z' })
   for (const name of ['resize', 'resize', 'Resize']) apply('services', { name, summary: '', schema: null })
-  logs.add('queues').add('cuts').add('_rules')
+  logs.add('queues').add('cuts').add('_rules').add('routes')
   outcomes.push(queues(level))
   if (level >= LEVELS.fairAttempts) outcomes.push(suspects(level), jobsInMemory(level))
   if (level >= LEVELS.fullJobs) outcomes.push(priorities(level), schedules(level))
+  if (level >= LEVELS.terms) outcomes.push(terms(level))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
@@ -156,6 +158,25 @@ function priorities(level: number): unknown {
     bench.now += i % 3 ? 5 : 700
     return taken
   })
+}
+
+/** Who gets a term, which jobs come back when one ends, and what routes and a deleted channel leave. */
+function terms(level: number): unknown {
+  const bench = createBench({}, level)
+  const { call } = bench
+  const policy = { keep_ms: 3_600_000, keep_bytes: 1 << 20, deletable: true }
+  for (const queue of ['a', 'b']) call('queue.set', { queue, attempts: 4, lease_ms: 3000, ...policy })
+  const taken = Array.from({ length: 40 }, (_, i) => {
+    const { term } = call('listener.hold', { name: `listener ${(i >> 2) % 2}` })
+    call('enqueue', { channel: 'a', jobs: [{ payload: i }], term })
+    call('routes.set', { term, channel: i % 2 ? 'b' : null, routes: [{ name: `${i % 7}`, value: i % 3 || null }] })
+    if (i % 5 === 0) call('listener.hold', { term, release: i % 15 === 0 })
+    bench.now += 900
+    return [term, call('queue.take', { queue: 'a', max: 3, term, upto: i % 4 ? null : 5 * i + 1 }).jobs]
+  })
+  call('queue.delete', { queue: 'b' })
+  call('channel.delete', { channel: 'b' })
+  return [taken, stateBytes(bench.state).toString('hex')]
 }
 
 /** Which events of schedules count, and what they leave. */

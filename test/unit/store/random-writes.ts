@@ -9,6 +9,9 @@ import { CATALOGUE } from '../../../src/services/music/tracks.ts'
 /** Plain names, two spellings of one name, twins, and texts that JSON must escape. */
 const NAMES = ['ana', 'rui', 'josé', 'jose\u0301', 'сосо', 'coco', 'a "b" \\', '__proto__', '🎻 viola']
 
+/** A queue that comes and goes with its channel. */
+const BRIEF = 'brief'
+
 const name = (random: Random): string => (random.chance(0.8) ? random.pick(NAMES) : `n-${random.text()}`)
 const track = (random: Random): string => random.pick(CATALOGUE.slice(0, 4)).id
 const text = (random: Random): string => 'é"\n'.repeat(random.between(1, 9))
@@ -55,20 +58,35 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
   }),
   play: (random) => ({ user: name(random), track: track(random) }),
   serve: (random) => ({ name: random.pick(['resize', 'mail']), summary: random.text(), schema: { type: 'object' } }),
-  'queue.set': (random) => ({
-    queue: queue(random),
-    channel: random.pick(NAMES.slice(0, 2)),
-    from: random.pick([0, 'last']),
-    lease_ms: 5000,
-    attempts: random.between(1, 3),
-    serial: random.chance(0.2),
-  }),
+  'queue.set'(random) {
+    if (random.chance(0.2)) return { queue: BRIEF, keep_ms: 3_600_000, deletable: true }
+    return {
+      queue: queue(random),
+      channel: random.pick(NAMES.slice(0, 2)),
+      from: random.pick([0, 'last']),
+      lease_ms: 5000,
+      attempts: random.between(1, 3),
+      serial: random.chance(0.2),
+    }
+  },
   enqueue(random) {
     const { channel, ...one } = { ...job(random), dedupe: random.pick([null, `d-${random.between(1, 12)}`]) } as Data
     const urgent = { ...one, key: null, priority: 2, meta: { a: 1, payload: random.text() } }
     return { channel, ...random.pick([one, one, urgent, { jobs: [one, urgent] }]) }
   },
-  'queue.take': (random) => ({ queue: queue(random), max: random.between(1, 3), worker: random.pick(NAMES) }),
+  'queue.take': (random, { term }) => ({
+    queue: queue(random),
+    max: random.between(1, 3),
+    worker: random.pick(NAMES),
+    term: random.pick([null, term.n || null]),
+  }),
+  'listener.hold': (random, { term }) => random.pick([{ name: random.pick(['a', 'b']) }, { term: term.n || 1 }]),
+  'routes.set': (random, { term }) => ({
+    term: term.n || 1,
+    channel: random.pick([null, NAMES[0]]),
+    routes: [{ name: name(random), value: random.pick([null, { text: text(random) }]) }],
+  }),
+  'channel.delete': () => ({ channel: BRIEF }),
   'queue.finish'(random, state) {
     const { queue, n, lease } = openJob(random, state)
     const outcome = random.pick([{ done: [{ n, result: 1 }] }, { failed: [{ n, error: 'no' }] }, { released: [n] }])
@@ -88,7 +106,7 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
   '(read clock)': () => ({ channel: NAMES[0] }),
   '(fire)': (random) => ({ schedule: queue(random), ranks: [1] }),
   'queue.purge': (random) => ({ queue: random.chance(0.1) ? queue(random) : 'none' }),
-  'queue.delete': (random) => ({ queue: random.chance(0.1) ? queue(random) : 'none' }),
+  'queue.delete': (random) => ({ queue: random.chance(0.1) ? queue(random) : BRIEF }),
   '(keep)': (random) => ({ channel: random.pick(NAMES), ms: random.between(1, 9) * 3_600_000 }),
   '(erase)': (random, state) =>
     random.pick([
@@ -98,7 +116,7 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
       { kind: 'user', user: random.chance(0.3) ? name(random) : 'nobody' },
     ]),
   'account.erase': (random) => ({ user: random.pick(NAMES.slice(4)), token: 'checked' }),
-  '(rules)': (random, { level }) => ({ level: Math.min(NEWEST_LEVEL, level + Number(random.chance(0.1))) }),
+  '(rules)': (random, { level }) => ({ level: Math.min(NEWEST_LEVEL, level + Number(random.chance(0.4))) }),
   '(time)': () => ({ time: 1_700_000_000_000 }),
   '(cut)': (_, { storage: { cuts, open } }) => {
     const terms = { after: 0, now: 1_700_000_000_000, ranks: [1], room: 1, piece: 1, eager: false }

@@ -123,6 +123,7 @@ const AFTER_FORMAT_1 = SNAPSHOT_FIELDS.slice(SNAPSHOT_FIELDS.indexOf('storage') 
 
 test('each format has a fixture, which this build reads and writes alike', async () => {
   assert.equal((await readFixture(1, '-storage', AFTER_FORMAT_1)).users.find('jose\u0301'), 'josé')
+  await readFixture(2, '-storage', ['term', 'routes', 'routeBytes'])
   await readFixture(SNAPSHOT_FORMAT, '-storage', [])
 })
 
@@ -135,7 +136,7 @@ async function readFixture(format: number, kind: string, emptyFields: string[]):
   if (process.env.UPDATE === '1' && !existsSync(path)) {
     const directory = newDirectory()
     const server = await start(directory, OFTEN)
-    await write(server, createRandom(1), 1000)
+    await write(server, createRandom(2), 1000)
     await server.stop()
     copyFileSync(stateCachePath(directory), path)
   }

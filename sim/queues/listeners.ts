@@ -1,0 +1,79 @@
+/**
+ * Listeners compete for the term while the faults last. They crash, and pause for longer than a challenge. The active
+ * one holds jobs of several leases, adds jobs, and sets routes. Afterwards they leave their jobs to the workers.
+ */
+import type { Data } from '../../src/protocol/envelope.ts'
+import { countFault, type World } from '../world.ts'
+import type { Callers } from './callers.ts'
+import { FIRST, SECOND } from './plan.ts'
+
+const THINK_MS = 120
+const STANDBY_MS = 500
+const LONGEST_PAUSE_MS = 4000
+const CHANCES = { crash: 0.04, pause: 0.05, release: 0.02 }
+
+type Request = [service: string, data: Data]
+
+export function startListener(world: World, callers: Callers, name: string, hasTerms: () => boolean): void {
+  const { random } = world
+  let caller = callers.open('listener')
+  let term: number | null = null
+  let held: number[] = []
+  let count = 0
+
+  const finish = (): Data => {
+    const jobs = held.splice(0, random.between(1, held.length))
+    const done = jobs.map((n) => ({ n }))
+    const failed = done.map((job) => ({ ...job, error: 'requeued', delay_ms: 0 }))
+    return random.pick<Data>([{ done }, { done }, { failed }, { released: jobs }])
+  }
+  const draw = (): Request => {
+    const { queue } = SECOND
+    const kind = random.next()
+    if (kind < 0.2) return ['listener.hold', {}]
+    if (kind < 0.3) return ['enqueue', { channel: FIRST.channel, jobs: [{ payload: { of: `${name}/${++count}` } }] }]
+    if (kind < 0.4) {
+      const route = () => ({ name: `route ${random.between(1, 5)}`, value: random.pick([null, { by: ++count }]) })
+      return ['routes.set', { routes: [route(), route()] }]
+    }
+    if (kind < 0.6 && held.length > 0) return ['queue.finish', { queue, ...finish() }]
+    const upto = random.chance(0.2) ? random.between(1, 400) : undefined
+    return ['queue.take', { queue, max: random.between(1, 3), wait_ms: 300, worker: name, upto }]
+  }
+  const ask = (): void =>
+    caller.call('listener.hold', { name, address: caller.name }, (reply) => {
+      term = reply.held === true ? (reply.term as number) : null
+      held = []
+      rest(term === null ? STANDBY_MS : THINK_MS)
+    })
+  const work = (): void => {
+    const [service, data] = draw()
+    caller.call(service, { ...data, term }, ({ code, jobs = [] }) => {
+      // A lease that ran out may have come back.
+      held = [...new Set([...held, ...(jobs as { n: number }[]).map(({ n }) => n)])]
+      // It learns only from this request that its term is over, so the others are made in old terms too.
+      if (service === 'listener.hold' && code !== undefined) term = null
+      rest(THINK_MS)
+    })
+  }
+  const crash = (): void => {
+    countFault(world, 'listener crashed')
+    caller.close()
+    caller = callers.open('listener')
+    term = null
+    rest(LONGEST_PAUSE_MS)
+  }
+  const next = (): void => {
+    if (!world.raging) return
+    if (!hasTerms()) rest(STANDBY_MS)
+    else if (term === null) ask()
+    else if (random.chance(CHANCES.pause)) rest(LONGEST_PAUSE_MS)
+    else if (random.chance(CHANCES.release)) caller.call('listener.hold', { term, release: true }, crash)
+    else {
+      work()
+      if (random.chance(CHANCES.crash)) caller.after(random.between(0, THINK_MS), crash)
+    }
+  }
+  const rest = (most: number): void => caller.after(random.between(0, most), next)
+  rest(STANDBY_MS)
+}

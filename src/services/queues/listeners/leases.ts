@@ -1,0 +1,28 @@
+/** A `take` that names a term gives a lease of that term. Such leases are extended together, and end together. */
+import { prolong } from '../extend.ts'
+import { refill } from '../feed.ts'
+import { hasAttempts, heldBy, letWait, move } from '../jobs.ts'
+import { DEAD, EXPIRED, type QueueEvent, type QueueState } from '../types.ts'
+
+export function extendLeasesOfTerm({ queues }: QueueState, now: number): void {
+  for (const queue of queues.byName.values())
+    for (const lease of queue.leases.values()) if (lease.isOfTerm) prolong(queue, lease, now)
+}
+
+/** Q20: the jobs are ready at once, in their old places. */
+export function endLeasesOfTerm(state: QueueState, { n, rank, now }: QueueEvent): void {
+  for (const queue of state.queues.byName.values()) {
+    const jobs = [...queue.leases.values()].flatMap((lease) => (lease.isOfTerm ? heldBy(lease) : []))
+    if (jobs.length === 0) continue
+    for (const job of jobs) {
+      if (hasAttempts(queue, job)) letWait(queue, job, 0, now)
+      else move(queue, job, DEAD)
+      job.failedAt = EXPIRED
+      job.lease = 0
+    }
+    queue.failed += jobs.length
+    queue.stirredAt = n
+    queue.stirredBy = rank
+    refill(state, queue, now)
+  }
+}

@@ -1,0 +1,101 @@
+/** A map that only the active listener writes. */
+import { z } from 'zod'
+import { type Data, isMap } from '../../../protocol/envelope.ts'
+import { type ErrorCode, refuse } from '../../../protocol/errors.ts'
+import { checkJson } from '../../../protocol/json-values.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { bytesOfJson } from '../../../protocol/payload/text.ts'
+import { orderedService, readService } from '../../define.ts'
+import { ANY_TYPE, name, omissible, optional, refusing, whole } from '../../schema.ts'
+import { withTerm } from '../../terms.ts'
+import { listOf, mapOf } from '../fields.ts'
+import type { QueueEvent } from '../types.ts'
+import { ROUTES_LOG } from './logs.ts'
+import { bytesOf, type ListenerState, type RouteState, removeRoute } from './state.ts'
+
+const { routes: MOST } = LIMITS
+
+const FULL = `a cluster keeps at most ${MOST.count} routes, with ${MOST.bytes} bytes together; nothing was changed`
+
+const value = z
+  .unknown()
+  .check(refusing((given) => (given == null ? null : checkJson('the value', given, MOST.value))))
+  .optional()
+  .meta({ description: 'any JSON value; nil removes the route', type: ANY_TYPE })
+
+type Change = { name: string; value?: unknown }
+
+const isChange = (one: unknown): one is Change => isMap(one) && typeof one.name === 'string'
+
+/** The JSON of each route after the changes, or null for one that goes. The last change of a name counts. */
+const jsonByName = (changes: readonly Change[]): Map<string, string | null> =>
+  new Map(changes.map(({ name, value }) => [name, value == null ? null : JSON.stringify(value)]))
+
+function fits({ routes, routeBytes }: RouteState, changed: ReadonlyMap<string, string | null>): boolean {
+  let [count, bytes] = [routes.size, routeBytes]
+  for (const [name, json] of changed) {
+    const old = routes.get(name)?.json
+    count += Number(json !== null) - Number(old !== undefined)
+    bytes += (json === null ? 0 : bytesOf(name, json)) - (old === undefined ? 0 : bytesOf(name, old))
+  }
+  return count <= MOST.count && bytes <= MOST.bytes
+}
+
+export const setRoutes = withTerm(
+  orderedService({
+    name: 'routes.set',
+    summary: 'Sets or removes routes of the active listener, all or none.',
+    since: LEVELS.terms,
+    schema: z.object({
+      term: whole(1, Number.MAX_SAFE_INTEGER, "the listener's term"),
+      channel: omissible(name('channel', 'the channel that these routes name; they go when it is erased or deleted')),
+      routes: listOf(mapOf({ name: name('name', "the route's name"), value }), 'the routes'),
+    }),
+    log: ROUTES_LOG,
+    prepare({ channel, routes }, state: ListenerState, { now }) {
+      const body = { op: 'set', now, channel: channel == null ? undefined : state.channels.spelt(channel), routes }
+      if (bytesOfJson(body) > MOST.requestBytes)
+        return { refusal: refuse('too_large', `the routes of a request must have at most ${MOST.requestBytes} bytes`) }
+      return fits(state, jsonByName(routes)) ? { body } : { refusal: refuse('full', FULL) }
+    },
+    describe: (code) => (code === 'full' ? FULL : code),
+  }),
+)
+
+export function applyRoutes({ n, body: { channel, routes } }: QueueEvent, state: RouteState): ErrorCode | null {
+  if (!Array.isArray(routes) || !routes.every(isChange)) return 'bad_request'
+  const changed = jsonByName(routes)
+  if (!fits(state, changed)) return 'full'
+  for (const [name, json] of changed) {
+    removeRoute(state, name)
+    if (json === null) continue
+    state.routes.set(name, typeof channel === 'string' ? { n, json, channel } : { n, json })
+    state.routeBytes += bytesOf(name, json)
+  }
+  return null
+}
+
+/** What a route takes in a page besides its name and value. */
+const ROW_BYTES = 100
+
+export const listRoutes = readService({
+  name: 'routes',
+  summary: 'The routes of the listeners, oldest first, in pages.',
+  since: LEVELS.terms,
+  largeReplies: true,
+  schema: z.object({ after: optional(0, Number.MAX_SAFE_INTEGER, 'the value of `next` in the previous page') }),
+  read({ after }, state: RouteState): { data: { routes: Data[]; next: number | null } } {
+    const routes: Data[] = []
+    let [last, bytes] = [after ?? 0, 0]
+    for (const [name, { n, json, channel }] of state.routes) {
+      if (n <= (after ?? 0)) continue
+      // A page has all routes of an event, so that its position says where the next page begins.
+      if (n > last && bytes >= MOST.requestBytes) return { data: { routes, next: last } }
+      routes.push({ name, channel, value: JSON.parse(json) })
+      bytes += ROW_BYTES + bytesOf(name, json)
+      last = n
+    }
+    return { data: { routes, next: null } }
+  },
+})

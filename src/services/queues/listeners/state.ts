@@ -1,0 +1,29 @@
+import type { QueueState, Term } from '../types.ts'
+
+export const NO_TERM: Term = { n: 0, name: '', address: '', challengedAt: 0 }
+
+/** `n` is the position of the event that has set it, and `json` its value. It goes when its channel is erased. */
+export type Route = { n: number; json: string; channel?: string }
+
+export type RouteState = {
+  /** By name, in the order of `n`. */
+  routes: Map<string, Route>
+  /** The sum of `bytesOf`. */
+  routeBytes: number
+}
+
+export type ListenerState = QueueState & RouteState
+
+export const createListeners = (): RouteState & { term: Term } => ({ term: NO_TERM, routes: new Map(), routeBytes: 0 })
+
+export const bytesOf = (name: string, json: string): number => Buffer.byteLength(name) + Buffer.byteLength(json)
+
+export function removeRoute(state: RouteState, name: string): void {
+  const route = state.routes.get(name)
+  if (route !== undefined) state.routeBytes -= bytesOf(name, route.json)
+  state.routes.delete(name)
+}
+
+export function forgetRoutes(state: RouteState, channel: string): void {
+  for (const [name, route] of state.routes) if (route.channel === channel) removeRoute(state, name)
+}
