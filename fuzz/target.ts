@@ -16,7 +16,7 @@ export type Target = {
 export type Targets = Record<string, () => Target>
 
 /** For a decoder that refuses by throwing. @returns undefined if it throws this kind of error */
-export function unless<T>(refusal: new (message: string) => Error, read: () => T): T | undefined {
+export function unless<T>(refusal: new (...args: never[]) => Error, read: () => T): T | undefined {
   try {
     return read()
   } catch (error) {

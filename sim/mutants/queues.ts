@@ -17,8 +17,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: an old lease can finish a job',
     file: 'services/queues/finish.js',
-    find: ' || job.lease !== lease',
-    replace: '',
+    find: ': job.lease === lease;',
+    replace: ': true;',
     profile: 'pauses, queues',
     seeds: 60,
   },

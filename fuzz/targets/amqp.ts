@@ -1,0 +1,93 @@
+/** What the AMQP listener reads: the properties of a message, and all that a client sends on a connection. */
+import assert from 'node:assert/strict'
+import { Duplex } from 'node:stream'
+import { setImmediate as turn } from 'node:timers/promises'
+import { Connection } from '../../src/listener/connection.ts'
+import { deadLetterOf } from '../../src/listener/queues/dead-letters.ts'
+import { jobOf, messageOf } from '../../src/listener/queues/jobs.ts'
+import { Term } from '../../src/listener/term.ts'
+import { Vhost } from '../../src/listener/vhost.ts'
+import { contentFrames, PROTOCOL_HEADER } from '../../src/listener/wire/frames.ts'
+import { methodFrame } from '../../src/listener/wire/methods.ts'
+import { propertiesOf, readProperties, writeProperties } from '../../src/listener/wire/properties.ts'
+import { Refusal } from '../../src/listener/wire/refusal.ts'
+import type { Data } from '../../src/protocol/envelope.ts'
+import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
+import { BYTES } from '../formats.ts'
+import { type Targets, unless } from '../target.ts'
+
+const body = Buffer.from('hello')
+const headers = { CC: ['q'], n: 5, big: 2 ** 40, half: 0.5, 'x-death': [{ queue: 'q', reason: 'expired', count: 1 }] }
+const PROPERTIES = [{ headers, priority: 1 }, { reply_to: 'q', expiration: '10', timestamp: 1 }, {}].map((plain) =>
+  writeProperties(propertiesOf(plain)),
+)
+
+const HANDSHAKE = Buffer.concat([
+  PROTOCOL_HEADER,
+  methodFrame(0, 'ConnectionStartOk', { clientProperties: {}, response: Buffer.from('\0guest\0guest') }),
+  methodFrame(0, 'ConnectionTuneOk', { frameMax: 4096 }),
+  methodFrame(0, 'ConnectionOpen'),
+  methodFrame(1, 'ChannelOpen'),
+])
+const on = (name: string, fields: object = {}): Buffer => methodFrame(1, name, fields)
+const declare = on('QueueDeclare', {
+  queue: 'q',
+  exclusive: true,
+  arguments: { 'x-max-length': 1, 'x-dead-letter-exchange': '' },
+})
+const publish = (exchange: string): Buffer[] => [
+  on('BasicPublish', { exchange, routingKey: 'q', mandatory: true }),
+  ...contentFrames(1, PROPERTIES[0]!, body, 4096),
+]
+const SESSIONS = [
+  [declare, on('ConfirmSelect'), ...publish(''), on('BasicGet'), on('BasicReject', { deliveryTag: 1, requeue: false })],
+  [declare, on('BasicConsume'), on('TxSelect'), ...publish(''), on('TxCommit'), on('BasicAck', { multiple: true })],
+  [
+    on('ExchangeDeclare', { exchange: 'x', type: 'headers', autoDelete: true }),
+    declare,
+    on('QueueBind', { exchange: 'x', arguments: { n: 5 } }),
+    ...publish('x'),
+    on('QueueDelete'),
+  ],
+]
+
+export const AMQP: Targets = {
+  'amqp properties': () => ({
+    format: BYTES,
+    samples: PROPERTIES,
+    read(raw) {
+      const properties = unless(Refusal, () => readProperties(raw))
+      if (properties === undefined) return false
+      const message = { exchange: '', routingKey: 'q', properties, raw, body }
+      const job = jobOf(message)
+      if (typeof job !== 'string') assert.deepEqual(messageOf(decode(encode(job)) as Data, 'q').raw, raw)
+      readProperties(deadLetterOf(message, 'q', { 'x-dead-letter-exchange': '' }, 'expired')!.message.raw)
+      return true
+    },
+  }),
+  'amqp connection': () => ({
+    format: BYTES,
+    samples: SESSIONS.map((frames) => Buffer.concat([HANDSHAKE, ...frames])),
+    async read(input) {
+      // This cluster takes no replicated queue.
+      const term = new Term(() => Promise.reject(new Refusal('PRECONDITION_FAILED', 'no cluster')), 1)
+      const complaints: string[] = []
+      const vhost = new Vhost(term, 'fuzz', (kind, fields) => complaints.push(`${kind} ${fields?.why}`))
+      const socket = new Duplex({ read() {}, write: (_, __, done) => done() })
+      const { ended } = new Connection(socket, vhost, async () => true)
+      for (const part of [input.subarray(0, input.length >> 1), input.subarray(input.length >> 1)]) socket.push(part)
+      await turn()
+      await turn()
+      socket.destroy()
+      await ended
+      vhost.close()
+      await term.release()
+      assert.doesNotMatch(complaints.join('\n'), /INTERNAL_ERROR|has failed/)
+      assert.ok(
+        [...vhost.queues.values()].every(({ owner }) => owner === null),
+        'an exclusive queue is left',
+      )
+      return complaints.length === 0
+    },
+  }),
+}

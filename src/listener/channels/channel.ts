@@ -1,0 +1,175 @@
+/** One channel: which frame may come next, which method waits for what, and transactions. */
+import { sizeOf } from '../message.ts'
+import { FRAME, type Frame } from '../wire/frames.ts'
+import type { Method, Methods } from '../wire/methods.ts'
+import { type Refusal, refuse } from '../wire/refusal.ts'
+import { Confirms } from './confirms.ts'
+import { Consuming, type Delivery, type Verdict } from './consuming.ts'
+import { Content } from './content.ts'
+import { ChannelContext, type Link } from './context.ts'
+import { bind, declareExchange, declareQueue, deleteExchange, deleteQueue, purgeQueue, unbind } from './declaring.ts'
+import { type Publication, publish, readPublication } from './publishing.ts'
+
+/** What waits for `tx.commit`. As in RabbitMQ, a commit is not atomic. */
+type Transaction = { publications: Publication[]; outcomes: [Delivery[], Verdict][] }
+
+export class Channel {
+  readonly #context: ChannelContext
+  readonly #consuming: Consuming
+  #content: Content | null = null
+  #confirms: Confirms | null = null
+  #transaction: Transaction | null = null
+  #closed: Promise<void> | null = null
+
+  constructor(link: Link, id: number, fail: (refusal: Refusal) => void) {
+    this.#context = new ChannelContext(link, id, fail)
+    this.#consuming = new Consuming(this.#context)
+  }
+
+  get isClosed(): boolean {
+    return this.#context.isClosed
+  }
+
+  /** Null if all its publishes and acks have their answers. */
+  get settled(): Promise<void> | null {
+    return this.#context.settled
+  }
+
+  /** Call this when the connection takes deliveries again. */
+  stir(): void {
+    this.#consuming.stir()
+  }
+
+  /** Resolves when all that the channel has published and acked is stored, and its other deliveries are ready again. */
+  close(): Promise<void> {
+    this.#closed ??= this.#close()
+    return this.#closed
+  }
+
+  async #close(): Promise<void> {
+    this.#context.isClosed = true
+    this.#dropContent()
+    this.#rollBack()
+    await this.#consuming.close()
+    await this.settled
+  }
+
+  /** @throws {Refusal} */
+  takeContent(frame: Frame): void {
+    const content = this.#content ?? refuse('UNEXPECTED_FRAME', 'expected a method, and got a content frame')
+    const isComplete = content.add(frame)
+    if (frame.type === FRAME.header) this.#context.link.holdUnfinished(content.bytes)
+    if (!isComplete) return
+    this.#dropContent()
+    const publication = readPublication(this.#context, content.fields, content.properties!, content.body)
+    if (this.#transaction === null) return publish(this.#context, publication, this.#confirms)
+    this.#transaction.publications.push(publication)
+    this.#context.link.holdUnfinished(sizeOf(publication.message))
+  }
+
+  /** @returns a promise if the next frame must wait  @throws {Refusal} */
+  take(method: Method): Promise<void> | null {
+    if (this.#content !== null) refuse('UNEXPECTED_FRAME', 'expected the content of basic.publish, and got a method')
+    const { name, fields } = method
+    if (name === 'BasicPublish') this.#content = new Content(fields)
+    else if (name === 'BasicAck') this.#end(fields, 'ack')
+    else if (name === 'BasicNack' || name === 'BasicReject') this.#end(fields, fields.requeue ? 'requeue' : 'reject')
+    else if (name === 'BasicRecoverAsync') this.#recover(fields)
+    else if (name !== 'BasicCancelOk') return this.#answer(method)
+    return null
+  }
+
+  /** A method with a reply waits for the channel's earlier work, so that a count or a get sees it. */
+  async #answer(method: Method): Promise<void> {
+    await this.settled
+    if (this.isClosed) return
+    const reply = await this.#carryOut(method)
+    if (reply !== null && !method.fields.nowait) this.#context.send(`${method.name}Ok`, reply ?? {})
+  }
+
+  /** @returns the fields of the reply, or null if that has been sent */
+  async #carryOut({ name, fields }: Method): Promise<object | null | undefined> {
+    const [context, consuming] = [this.#context, this.#consuming]
+    switch (name) {
+      case 'ExchangeDeclare':
+        return void (await declareExchange(context, fields))
+      case 'ExchangeDelete':
+        return void (await deleteExchange(context, fields))
+      case 'ExchangeBind':
+      case 'QueueBind':
+        return void (await bind(context, fields))
+      case 'ExchangeUnbind':
+      case 'QueueUnbind':
+        return void (await unbind(context, fields))
+      case 'QueueDeclare':
+        return declareQueue(context, fields)
+      case 'QueuePurge':
+        return purgeQueue(context, fields)
+      case 'QueueDelete':
+        return deleteQueue(context, fields)
+      case 'BasicQos':
+        return void consuming.setPrefetch(fields)
+      case 'BasicConsume':
+        return consuming.consume(fields).then(() => null)
+      case 'BasicCancel':
+        return consuming.cancel(fields.consumerTag).then(() => fields)
+      case 'BasicGet':
+        return consuming.get(fields).then(() => null)
+      case 'BasicRecover':
+        this.#recover(fields)
+        return undefined
+      case 'ConfirmSelect':
+        if (this.#transaction !== null) refuse('PRECONDITION_FAILED', 'cannot switch from tx to confirm mode')
+        this.#confirms ??= new Confirms(context)
+        return undefined
+      case 'TxSelect':
+        if (this.#confirms !== null) refuse('PRECONDITION_FAILED', 'cannot switch from confirm to tx mode')
+        this.#transaction ??= { publications: [], outcomes: [] }
+        return undefined
+      case 'TxCommit':
+      case 'TxRollback':
+        if (this.#transaction === null) refuse('PRECONDITION_FAILED', 'channel is not transactional')
+        return void (await (name === 'TxCommit' ? this.#commit(this.#transaction) : this.#rollBack()))
+      case 'ChannelFlow':
+        return fields.active ? fields : refuse('NOT_IMPLEMENTED', 'active=false; cancel the consumers instead')
+      case 'AccessRequest':
+        return { ticket: 1 }
+      default:
+        return refuse('COMMAND_INVALID', `a client does not send ${name} on a channel`)
+    }
+  }
+
+  #end({ deliveryTag, multiple }: Methods['BasicAck'], verdict: Verdict): void {
+    const deliveries = this.#consuming.collect(deliveryTag, multiple)
+    if (this.#transaction === null) this.#consuming.settle(deliveries, verdict)
+    else if (deliveries.length > 0) this.#transaction.outcomes.push([deliveries, verdict])
+  }
+
+  #recover({ requeue }: Methods['BasicRecover']): void {
+    if (!requeue) refuse('NOT_IMPLEMENTED', 'requeue=false')
+    this.#consuming.settle(this.#consuming.collect(0, true), 'requeue')
+  }
+
+  async #commit({ outcomes }: Transaction): Promise<void> {
+    for (const publication of this.#takePublications()) publish(this.#context, publication, null)
+    for (const outcome of outcomes.splice(0)) this.#consuming.settle(...outcome)
+    await this.settled
+  }
+
+  #rollBack(): void {
+    this.#takePublications()
+    const outcomes = this.#transaction?.outcomes.splice(0) ?? []
+    if (outcomes.length > 0) this.#consuming.restore(outcomes.flatMap(([deliveries]) => deliveries))
+  }
+
+  #takePublications(): Publication[] {
+    const publications = this.#transaction?.publications.splice(0) ?? []
+    for (const { message } of publications) this.#context.link.holdUnfinished(-sizeOf(message))
+    return publications
+  }
+
+  #dropContent(): void {
+    this.#context.link.holdUnfinished(-(this.#content?.bytes ?? 0))
+    this.#content = null
+  }
+}

@@ -1,0 +1,43 @@
+/** Publisher confirms. Those of one turn become one frame, as far as no earlier publish is still under way. */
+import type { ChannelContext } from './context.ts'
+
+export class Confirms {
+  readonly #channel: ChannelContext
+  #last = 0
+  /** Every publish before this one has its answer, and so have those in `#answered`. */
+  #oldest = 1
+  readonly #answered = new Set<number>()
+  #stored: number[] = []
+
+  constructor(channel: ChannelContext) {
+    this.#channel = channel
+  }
+
+  nextTag(): number {
+    return ++this.#last
+  }
+
+  ack(tag: number): void {
+    if (this.#stored.push(tag) > 1) return
+    this.#channel.track(Promise.resolve().then(() => this.#sendAcks()))
+  }
+
+  nack(tag: number): void {
+    this.#sendAcks()
+    this.#channel.send('BasicNack', { deliveryTag: tag, multiple: false, requeue: false })
+    this.#note(tag)
+  }
+
+  #note(tag: number): void {
+    if (tag !== this.#oldest) this.#answered.add(tag)
+    else for (this.#oldest++; this.#answered.delete(this.#oldest); ) this.#oldest++
+  }
+
+  #sendAcks(): void {
+    const tags = this.#stored.splice(0).sort((a, b) => a - b)
+    for (const tag of tags) this.#note(tag)
+    const early = tags.findLastIndex((tag) => tag < this.#oldest) + 1
+    if (early > 0) this.#channel.send('BasicAck', { deliveryTag: tags[early - 1], multiple: early > 1 })
+    for (const deliveryTag of tags.slice(early)) this.#channel.send('BasicAck', { deliveryTag, multiple: false })
+  }
+}

@@ -1,0 +1,194 @@
+/** The consumers of a channel, and the deliveries that it has not acked. */
+import { LISTENER_LIMITS } from '../limits.ts'
+import { headersOf, type Message, sizeOf, withHeaders } from '../message.ts'
+import type { Consumer } from '../queues/consumers.ts'
+import type { Queue } from '../queues/queue.ts'
+import type { Entry } from '../queues/store.ts'
+import type { Methods } from '../wire/methods.ts'
+import { refuse } from '../wire/refusal.ts'
+import { longField, without } from '../wire/tables.ts'
+import { type ChannelContext, REPLY_TO } from './context.ts'
+import { uniqueName } from './declaring.ts'
+
+type Subscription = Consumer & { queue: Queue; held: number }
+
+/** `bytes` is what it takes of the budget for unacked messages. `from` is null for `basic.get`. */
+export type Delivery = { tag: number; queue: Queue; entry: Entry; from: Subscription | null; bytes: number }
+export type Verdict = 'ack' | 'requeue' | 'reject'
+
+const MOST = LISTENER_LIMITS.unacked
+const REPLY_QUEUE = { durable: false, exclusive: true, auto_delete: true, arguments: {} }
+const NO_BYTES = Buffer.alloc(0)
+const FORGOTTEN: Message = { exchange: '', routingKey: '', properties: {}, raw: NO_BYTES, body: NO_BYTES }
+
+export class Consuming {
+  readonly #channel: ChannelContext
+  readonly #consumers = new Map<string, Subscription>()
+  /** In the order of their tags. */
+  #unacked = new Map<number, Delivery>()
+  #lastTag = 0
+  /** The prefetch for each later consumer, and for all together; 0 is no limit. */
+  #prefetch = { each: 0, all: 0 }
+  /** The unacked deliveries to consumers, and those of `basic.get`. */
+  #held = { consumers: 0, gets: 0 }
+  #awaitsRoom = false
+
+  constructor(channel: ChannelContext) {
+    this.#channel = channel
+  }
+
+  /** Call this when the consumers may have gained credit. */
+  readonly stir = (): void => {
+    for (const { queue } of this.#consumers.values()) queue.stir()
+  }
+
+  setPrefetch({ prefetchSize, prefetchCount, global }: Methods['BasicQos']): void {
+    if (prefetchSize !== 0) refuse('NOT_IMPLEMENTED', `prefetch_size!=0 (${prefetchSize}); use prefetch_count`)
+    this.#prefetch[global ? 'all' : 'each'] = prefetchCount
+    this.stir()
+  }
+
+  /** It sends its own reply, which must come before the first delivery. */
+  async consume(fields: Methods['BasicConsume']): Promise<void> {
+    const channel = this.#channel
+    const { noAck, exclusive } = fields
+    const consumerTag = fields.consumerTag || uniqueName('amq.ctag-')
+    if (this.#consumers.has(consumerTag)) refuse('NOT_ALLOWED', `attempt to reuse consumer tag '${consumerTag}'`)
+    const unknown = Object.keys(fields.arguments).find((name) => name.startsWith('x-'))
+    if (unknown !== undefined) refuse('PRECONDITION_FAILED', `${unknown}: Compasso supports no arguments of consumers`)
+    const queue = fields.queue === REPLY_TO ? await this.#openReplies(noAck) : channel.queue(fields.queue)
+    const most = this.#prefetch.each || MOST
+    const consumer: Subscription = {
+      queue,
+      held: 0,
+      isExclusive: exclusive,
+      credit: () => this.#credit(queue, noAck ? MOST : Math.min(most - consumer.held, this.#sharedCredit())),
+      deliver: (entry) => this.#hand('BasicDeliver', { consumerTag }, queue, entry, noAck ? undefined : consumer),
+      onCancelled: () => {
+        if (this.#forget(consumerTag, consumer) && channel.link.hearsCancels)
+          channel.send('BasicCancel', { consumerTag, nowait: true })
+      },
+    }
+    queue.addConsumer(consumer)
+    this.#consumers.set(consumerTag, consumer)
+    channel.link.addConsumers(1)
+    if (!fields.nowait) channel.send('BasicConsumeOk', { consumerTag })
+  }
+
+  async cancel(tag: string): Promise<void> {
+    const consumer = this.#consumers.get(tag)
+    if (consumer === undefined) return
+    const removed = consumer.queue.removeConsumer(consumer)
+    this.#forget(tag, consumer)
+    await removed
+  }
+
+  async get({ queue: name, noAck }: Methods['BasicGet']): Promise<void> {
+    const queue = this.#channel.queue(name)
+    const isFull = this.#held.gets >= MOST || (keepsMessages(queue) && this.#channel.vhost.unacked.room !== null)
+    if (isFull && !noAck)
+      refuse('PRECONDITION_FAILED', 'too many messages are unacked; ack some before the next basic.get')
+    const found = await queue.get()
+    if (found === null) this.#channel.send('BasicGetEmpty')
+    else if (this.#channel.isClosed) await queue.requeue(found.entry)
+    else this.#hand('BasicGetOk', { messageCount: found.left }, queue, found.entry, noAck ? undefined : null)
+  }
+
+  /** Takes deliveries out of the unacked ones. They still count for the prefetch. @throws {Refusal} */
+  collect(tag: number, multiple = false): Delivery[] {
+    const named = this.#unacked.get(tag)
+    if (named === undefined && !(multiple && tag === 0)) refuse('PRECONDITION_FAILED', `unknown delivery tag ${tag}`)
+    const deliveries: Delivery[] = []
+    for (const delivery of multiple ? this.#unacked.values() : [named!]) {
+      deliveries.push(delivery)
+      this.#unacked.delete(delivery.tag)
+      if (delivery === named) break
+    }
+    return deliveries
+  }
+
+  /** Undoes `collect`, for a rollback. */
+  restore(deliveries: readonly Delivery[]): void {
+    const all = [...this.#unacked.values(), ...deliveries].sort((a, b) => a.tag - b.tag)
+    this.#unacked = new Map(all.map((delivery) => [delivery.tag, delivery]))
+  }
+
+  settle(deliveries: readonly Delivery[], verdict: Verdict): void {
+    for (const { queue, entry, from, bytes } of deliveries) {
+      this.#channel.track(verdict === 'reject' ? queue.drop(entry, 'rejected') : queue[verdict](entry))
+      this.#channel.vhost.unacked.add(-bytes)
+      this.#held[from === null ? 'gets' : 'consumers']--
+      if (from === null) continue
+      from.held--
+      queue.stir()
+    }
+    if (this.#prefetch.all > 0) this.stir()
+  }
+
+  /** For a channel that has closed. Its consumers have no credit, so none of them gets a message again. */
+  async close(): Promise<void> {
+    this.settle(this.collect(0, true), 'requeue')
+    await Promise.all([...this.#consumers.keys()].map((tag) => this.cancel(tag)))
+  }
+
+  #sharedCredit(): number {
+    return this.#prefetch.all === 0 ? MOST : this.#prefetch.all - this.#held.consumers
+  }
+
+  #credit(queue: Queue, byPrefetch: number): number {
+    const { isClosed, link, vhost } = this.#channel
+    const room = keepsMessages(queue) ? vhost.unacked.room : null
+    if (room !== null && !this.#awaitsRoom) {
+      this.#awaitsRoom = true
+      void room.then(() => {
+        this.#awaitsRoom = false
+        this.stir()
+      })
+    }
+    return isClosed || link.isFull || room !== null ? 0 : Math.max(0, byPrefetch)
+  }
+
+  /** @param from undefined if the client sends no ack */
+  #hand(method: string, fields: object, queue: Queue, entry: Entry, from: Subscription | null | undefined): void {
+    const channel = this.#channel
+    const { message, attempt } = entry
+    const { exchange, routingKey } = message
+    const tag = ++this.#lastTag
+    const isCounted = attempt > 1 && queue.settings.arguments['x-queue-type'] === 'quorum'
+    const sent = isCounted ? withDeliveryCount(message, attempt - 1) : message
+    channel.send(method, { ...fields, deliveryTag: tag, redelivered: attempt > 1, exchange, routingKey }, sent)
+    if (from === undefined) return channel.track(queue.ack(entry))
+    const bytes = keepsMessages(queue) ? sizeOf(message) : 0
+    channel.vhost.unacked.add(bytes)
+    const kept = queue.store.isShared && bytes === 0 ? { ...entry, message: FORGOTTEN } : entry
+    this.#unacked.set(tag, { tag, queue, entry: kept, from, bytes })
+    this.#held[from === null ? 'gets' : 'consumers']++
+    if (from !== null) from.held++
+  }
+
+  #forget(tag: string, consumer: Subscription): boolean {
+    if (this.#consumers.get(tag) !== consumer) return false
+    this.#consumers.delete(tag)
+    this.#channel.link.addConsumers(-1)
+    if (consumer.queue.name === this.#channel.replyQueue) this.#channel.replyQueue = null
+    return true
+  }
+
+  #openReplies(noAck: boolean): Promise<Queue> {
+    const channel = this.#channel
+    if (!noAck) refuse('PRECONDITION_FAILED', 'reply consumer cannot acknowledge')
+    if (channel.replyQueue !== null) refuse('PRECONDITION_FAILED', 'reply consumer already set')
+    channel.replyQueue = uniqueName(`${REPLY_TO}.`)
+    return channel.vhost.declareQueue(channel.replyQueue, REPLY_QUEUE, channel.link)
+  }
+}
+
+/** The cluster has the message of a replicated queue. So the listener keeps it only to make a dead letter of it. */
+const keepsMessages = ({ store, settings }: Queue): boolean =>
+  store.isShared && settings.arguments['x-dead-letter-exchange'] !== undefined
+
+const withDeliveryCount = (message: Message, count: number): Message =>
+  withHeaders(message, [
+    ...without(headersOf(message), 'x-delivery-count'),
+    ['x-delivery-count', longField('l', count)],
+  ])

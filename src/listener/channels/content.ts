@@ -1,0 +1,36 @@
+/** Puts a published message together from its frames. */
+import { LISTENER_LIMITS } from '../limits.ts'
+import { FRAME, type Frame, readContentHeader } from '../wire/frames.ts'
+import type { Methods } from '../wire/methods.ts'
+import { refuse } from '../wire/refusal.ts'
+
+export class Content {
+  readonly fields: Methods['BasicPublish']
+  properties: Buffer | null = null
+  body: Buffer = Buffer.alloc(0)
+  #filled = 0
+
+  constructor(fields: Methods['BasicPublish']) {
+    this.fields = fields
+  }
+
+  get bytes(): number {
+    return (this.properties?.length ?? 0) + this.body.length
+  }
+
+  /** @returns whether the message is complete  @throws {Refusal} */
+  add({ type, payload }: Frame): boolean {
+    const expected = this.properties === null ? 'header' : 'body'
+    if (type !== FRAME[expected]) refuse('UNEXPECTED_FRAME', `expected the content ${expected} of basic.publish`)
+    if (this.properties === null) {
+      const { size, properties } = readContentHeader(payload)
+      if (size > LISTENER_LIMITS.bodyBytes)
+        refuse('PRECONDITION_FAILED', `message size ${size} is larger than max size ${LISTENER_LIMITS.bodyBytes}`)
+      this.properties = properties
+      this.body = Buffer.allocUnsafe(size)
+    } else if (this.#filled + payload.length > this.body.length)
+      refuse('FRAME_ERROR', 'a body is longer than its header says')
+    else this.#filled += payload.copy(this.body, this.#filled)
+    return this.#filled === this.body.length
+  }
+}

@@ -1,0 +1,131 @@
+/** The methods that declare, bind and delete. Each returns the fields of its reply. */
+import { randomBytes } from 'node:crypto'
+import { comparable, readSettings } from '../queues/settings.ts'
+import { argumentsOf, type Binding, EXCHANGE_TYPES, type ExchangeSettings } from '../routing/exchange.ts'
+import type { Arguments, Methods } from '../wire/methods.ts'
+import { refuse } from '../wire/refusal.ts'
+import { type ChannelContext, REPLY_TO, refuseLocked, withoutBreaks } from './context.ts'
+
+export const uniqueName = (prefix: string): string => prefix + randomBytes(16).toString('base64url')
+
+function checkSame(what: string, known: Arguments, given: Arguments): void {
+  const name = Object.keys(known).find((one) => known[one] !== given[one])
+  if (name === undefined) return
+  const [current, received] = [known[name], given[name]].map((value) => (value == null ? 'none' : `'${value}'`))
+  refuse(
+    'PRECONDITION_FAILED',
+    `inequivalent arg '${name}' for ${what} in vhost '/': received ${received} but current is ${current}`,
+  )
+}
+
+function checkNotReserved(what: string, name: string): void {
+  if (name.startsWith('amq.')) refuse('ACCESS_REFUSED', `${what} name '${name}' contains reserved prefix 'amq.*'`)
+}
+
+function exchangeName(given: string): string {
+  return withoutBreaks(given) || refuse('ACCESS_REFUSED', 'operation not permitted on the default exchange')
+}
+
+function readExchange({
+  type,
+  durable,
+  autoDelete,
+  internal,
+  arguments: given,
+}: Methods['ExchangeDeclare']): ExchangeSettings {
+  const { 'alternate-exchange': alternate = null } = given
+  const unknown = Object.keys(given).find((name) => name.startsWith('x-'))
+  if (unknown !== undefined)
+    refuse('PRECONDITION_FAILED', `${unknown}: Compasso does not support this argument; leave it out`)
+  if (alternate !== null && (typeof alternate !== 'string' || Buffer.byteLength(alternate) > 255))
+    refuse('PRECONDITION_FAILED', 'alternate-exchange: must be the name of an exchange')
+  return { type, durable, auto_delete: autoDelete, internal, alternate }
+}
+
+export async function declareExchange(channel: ChannelContext, fields: Methods['ExchangeDeclare']): Promise<void> {
+  const { vhost } = channel
+  if (!fields.passive && !EXCHANGE_TYPES.includes(fields.type))
+    refuse('COMMAND_INVALID', `unknown exchange type '${fields.type}'; Compasso has ${EXCHANGE_TYPES.join(', ')}`)
+  const name = exchangeName(fields.exchange)
+  if (fields.passive) return void channel.exchange(name)
+  const settings = readExchange(fields)
+  if (vhost.exchanges.get(name) === undefined) checkNotReserved('exchange', name)
+  checkSame(`exchange '${name}'`, (await vhost.declareExchange(name, settings)).settings, settings)
+}
+
+export async function deleteExchange({ vhost }: ChannelContext, fields: Methods['ExchangeDelete']): Promise<void> {
+  const name = exchangeName(fields.exchange)
+  if (name.startsWith('amq.'))
+    refuse('ACCESS_REFUSED', `deletion of system exchange '${name}' in vhost '/' not allowed`)
+  const exchange = vhost.exchanges.get(name)
+  if (exchange === undefined) return
+  if (fields.ifUnused && exchange.bindings.size > 0)
+    refuse('PRECONDITION_FAILED', `exchange '${name}' in vhost '/' in use`)
+  await vhost.deleteExchange(exchange)
+}
+
+export async function declareQueue(channel: ChannelContext, fields: Methods['QueueDeclare']): Promise<object> {
+  const { vhost, link } = channel
+  // A server asks so whether the client that waits for its reply is still there.
+  if (fields.queue.startsWith(REPLY_TO)) {
+    if (fields.queue !== REPLY_TO && !vhost.queues.has(fields.queue)) channel.queue(fields.queue)
+    return { queue: fields.queue, messageCount: 0, consumerCount: 1 }
+  }
+  let queue = fields.passive ? channel.queue(fields.queue) : null
+  if (queue === null) {
+    const settings = readSettings(fields)
+    const given = withoutBreaks(fields.queue)
+    checkNotReserved('queue', vhost.queues.has(given) ? '' : given)
+    queue = await vhost.declareQueue(given || uniqueName('amq.gen-'), settings, link)
+    if (queue.owner !== (settings.exclusive ? link : null)) refuseLocked(queue)
+    checkSame(`queue '${queue.name}'`, comparable(queue.settings), comparable(settings))
+  }
+  queue.touch()
+  channel.lastQueue = queue.name
+  return { queue: queue.name, messageCount: await queue.count(), consumerCount: queue.consumers.size }
+}
+
+export async function purgeQueue(channel: ChannelContext, fields: Methods['QueuePurge']): Promise<object> {
+  return { messageCount: await channel.queue(fields.queue).purge() }
+}
+
+export async function deleteQueue(channel: ChannelContext, fields: Methods['QueueDelete']): Promise<object> {
+  const queue = channel.findQueue(fields.queue)
+  if (queue === undefined) return { messageCount: 0 }
+  const messageCount = await queue.count()
+  const what = `queue '${queue.name}' in vhost '/'`
+  if (fields.ifEmpty && messageCount > 0) refuse('PRECONDITION_FAILED', `${what} not empty`)
+  if (fields.ifUnused && queue.consumers.size > 0) refuse('PRECONDITION_FAILED', `${what} in use`)
+  await channel.vhost.deleteQueue(queue)
+  return { messageCount }
+}
+
+type BindFields = Methods['QueueBind'] | Methods['ExchangeBind']
+
+function bindingOf(channel: ChannelContext, fields: BindFields): Binding {
+  const rest = { key: fields.routingKey, arguments: argumentsOf(fields.arguments) }
+  if ('source' in fields)
+    return {
+      source: exchangeName(fields.source),
+      to: 'exchange',
+      destination: exchangeName(fields.destination),
+      ...rest,
+    }
+  const destination = channel.queueName(fields.queue)
+  // Without a queue and a key, the last queue's name is the key too.
+  if (fields.queue === '' && rest.key === '') rest.key = destination
+  return { source: exchangeName(fields.exchange), to: 'queue', destination, ...rest }
+}
+
+export function bind(channel: ChannelContext, fields: BindFields): Promise<void> {
+  const binding = bindingOf(channel, fields)
+  channel.exchange(binding.source)
+  channel[binding.to](binding.destination)
+  return channel.vhost.bind(binding)
+}
+
+export function unbind(channel: ChannelContext, fields: BindFields): Promise<void> {
+  const binding = bindingOf(channel, fields)
+  if (binding.to === 'queue') channel.findQueue(binding.destination)
+  return channel.vhost.unbind(binding)
+}

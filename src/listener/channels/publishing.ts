@@ -1,0 +1,71 @@
+/** Checks a published message, and gives it to its queues. */
+import { headersOf, keysIn, type Message, readExpiration, sizeOf, withHeaders, withProperties } from '../message.ts'
+import { OVERFLOW } from '../queues/queue.ts'
+import type { Methods } from '../wire/methods.ts'
+import { readProperties } from '../wire/properties.ts'
+import { Refusal, refuse } from '../wire/refusal.ts'
+import { without } from '../wire/tables.ts'
+import type { Confirms } from './confirms.ts'
+import { type ChannelContext, REPLY_TO } from './context.ts'
+
+export type Publication = { message: Message; keys: string[]; isMandatory: boolean }
+
+const NO_ROUTE = { replyCode: 312, replyText: 'NO_ROUTE' }
+
+/** @throws {Refusal} */
+export function readPublication(
+  channel: ChannelContext,
+  { exchange, routingKey, mandatory, immediate }: Methods['BasicPublish'],
+  raw: Buffer,
+  body: Buffer,
+): Publication {
+  const properties = readProperties(raw)
+  if (immediate) refuse('NOT_IMPLEMENTED', 'immediate=true; use x-message-ttl of 0 instead')
+  if (exchange !== '' && channel.exchange(exchange).settings.internal)
+    refuse('ACCESS_REFUSED', `cannot publish to internal exchange '${exchange}' in vhost '/'`)
+  const [claimed, { user }] = [properties.user_id?.toString(), channel.link]
+  if (claimed !== undefined && claimed !== user)
+    refuse('PRECONDITION_FAILED', `user_id property set to '${claimed}' but authenticated user was '${user}'`)
+  if (readExpiration(properties.expiration?.toString()) === null)
+    refuse('PRECONDITION_FAILED', `invalid expiration '${properties.expiration}': it must be a number of ms`)
+  let message: Message = { exchange, routingKey, properties, raw, body }
+  if (properties.reply_to?.toString() === REPLY_TO) {
+    const queue = channel.replyQueue ?? refuse('PRECONDITION_FAILED', 'fast reply consumer does not exist')
+    message = withProperties(message, { reply_to: Buffer.from(queue) })
+  }
+  const keys = [routingKey, ...keysIn(message, 'CC'), ...keysIn(message, 'BCC')]
+  if (properties.headers?.includes('BCC')) message = withHeaders(message, without(headersOf(message), 'BCC'))
+  return { message, keys, isMandatory: mandatory }
+}
+
+/** A message is confirmed when all its copies are stored. @throws {Refusal} before any is */
+export function publish(
+  channel: ChannelContext,
+  { message, keys, isMandatory }: Publication,
+  confirms: Confirms | null,
+): void {
+  const queues = channel.vhost.route(message, keys)
+  for (const { name, store } of queues) {
+    const why = store.whyNot(message)
+    if (why !== null) refuse('PRECONDITION_FAILED', `message for queue '${name}': ${why}`)
+  }
+  const { exchange, routingKey } = message
+  if (queues.length === 0 && isMandatory) channel.send('BasicReturn', { ...NO_ROUTE, exchange, routingKey }, message)
+  const [tag, size] = [confirms?.nextTag() ?? 0, sizeOf(message)]
+  let left = queues.length + 1
+  let failure: string | null = null
+  const onStored = (why: string | null): void => {
+    if (why !== null && (failure === null || failure === OVERFLOW)) failure = why
+    if (--left > 0) return
+    channel.link.unconfirmed.add(-size)
+    if (confirms !== null) confirms[failure === null ? 'ack' : 'nack'](tag)
+    // Without confirms, only this tells the publisher.
+    else if (failure !== null && failure !== OVERFLOW)
+      channel.fail(new Refusal('PRECONDITION_FAILED', `a message was not stored: ${failure}`))
+    channel.end()
+  }
+  channel.begin()
+  channel.link.unconfirmed.add(size)
+  for (const queue of queues) queue.put(message, onStored)
+  onStored(null)
+}

@@ -1,0 +1,314 @@
+/**
+ * One client's connection. It takes the frames one after the other, and reads no further while one of them has to wait:
+ * for the cluster, for memory, or for the client to read. So a client cannot make the listener buffer without bound.
+ */
+import type { Duplex } from 'node:stream'
+import { Budget } from './budget.ts'
+import { Channel } from './channels/channel.ts'
+import type { Link } from './channels/context.ts'
+import { type Admit, Handshake } from './handshake.ts'
+import { LISTENER_LIMITS } from './limits.ts'
+import type { Message } from './message.ts'
+import type { Vhost } from './vhost.ts'
+import { contentFrames, FRAME, type Frame, FrameReader, HEARTBEAT_FRAME, PROTOCOL_HEADER } from './wire/frames.ts'
+import { closing, type Method, methodFrame, readMethod } from './wire/methods.ts'
+import { Outlet } from './wire/outlet.ts'
+import { Refusal, refuse } from './wire/refusal.ts'
+
+/**
+ * With so many unsent bytes, a client gets no deliveries, and its frames are not read. The second leaves room for the
+ * largest delivery, because a client may write on before it reads.
+ */
+const UNSENT = { deliveries: 512 * 1024, reading: LISTENER_LIMITS.bodyBytes + (4 << 20) }
+/** The bytes of one connection's publishes that are not stored yet. */
+const UNCONFIRMED_BYTES = 8 << 20
+/** A publisher that has waited for this long is told that it is blocked. */
+const BLOCKED_MS = 1000
+/** How long a client has to answer `connection.close`. */
+const CLOSING_MS = 3000
+
+export class Connection implements Link {
+  readonly vhost: Vhost
+  readonly unconfirmed = new Budget(UNCONFIRMED_BYTES)
+  /** Resolves when the socket has closed, and all that the connection had is given back. */
+  readonly ended: Promise<void>
+  readonly #socket: Duplex
+  readonly #frames = new FrameReader()
+  readonly #outlet: Outlet
+  readonly #handshake: Handshake
+  readonly #channels = new Map<number, Channel>()
+  /** `closing`: it waits for the answer to its `connection.close`. `closed`: it reads no more frames. */
+  #state: 'new' | 'open' | 'closing' | 'closed' = 'new'
+  #isWaiting = false
+  #isDisconnected = false
+  /** Ends a wait that is pointless once the client has gone, or has read enough. */
+  #wake: (() => void) | null = null
+  #wasFull = false
+  #onEnded = (): void => {}
+  #cleared: Promise<void> | null = null
+  /** The time limit of the handshake or of closing, or else the heartbeat. */
+  #timer: NodeJS.Timeout
+  #silentBeats = 0
+  #methodId = 0
+  #unfinishedBytes = 0
+  #consumers = 0
+
+  constructor(socket: Duplex, vhost: Vhost, admit: Admit) {
+    this.vhost = vhost
+    this.#socket = socket
+    this.#outlet = new Outlet(socket, () => this.#noteWritten())
+    this.#handshake = new Handshake((name, fields) => this.send(0, name, fields), admit)
+    this.#timer = setTimeout(() => socket.destroy(), LISTENER_LIMITS.handshakeMs)
+    this.ended = new Promise((resolve) => {
+      this.#onEnded = resolve
+    })
+    socket.on('data', (chunk: Buffer) => {
+      this.#silentBeats = 0
+      if (this.#state !== 'closed') this.#frames.add(chunk)
+      this.#read()
+    })
+    // An error closes the socket. Whatever was read until then still counts.
+    socket.on('error', () => {})
+    socket.on('close', () => {
+      this.#isDisconnected = true
+      this.#wake?.()
+      this.#read()
+    })
+  }
+
+  get user(): string {
+    return this.#handshake.user
+  }
+
+  get hearsCancels(): boolean {
+    return this.#handshake.clientHas('consumer_cancel_notify')
+  }
+
+  get isFull(): boolean {
+    this.#wasFull ||= this.#outlet.unsent >= UNSENT.deliveries
+    return this.#wasFull || this.#isDisconnected
+  }
+
+  send(channel: number, name: string, fields?: object, message?: Message): void {
+    this.#outlet.add(methodFrame(channel, name, fields))
+    if (message === undefined) return
+    for (const piece of contentFrames(channel, message.raw, message.body, this.#handshake.frameBytes))
+      this.#outlet.add(piece)
+  }
+
+  holdUnfinished(bytes: number): void {
+    const most = LISTENER_LIMITS.unfinishedBytes
+    this.#unfinishedBytes += bytes
+    if (bytes > 0 && this.#unfinishedBytes > most)
+      refuse('PRECONDITION_FAILED', `a connection may have ${most} bytes in transactions and incomplete messages`)
+  }
+
+  addConsumers(count: number): void {
+    const most = LISTENER_LIMITS.consumers
+    this.#consumers += count
+    if (count > 0 && this.#consumers > most)
+      refuse('PRECONDITION_FAILED', `a connection may have at most ${most} consumers`)
+  }
+
+  /** Tells the client why, and closes the connection. */
+  close(refusal: Refusal, methodId = 0): void {
+    if (this.#state !== 'open') return void (this.#state === 'new' && this.#socket.destroy())
+    this.#state = 'closing'
+    void this.#clear()
+    this.send(0, 'ConnectionClose', closing(refusal, methodId))
+    this.#limitTo(CLOSING_MS)
+    this.#wake?.()
+  }
+
+  #read(): void {
+    while (!this.#isWaiting && this.#state !== 'closed') {
+      let frame: Frame | null = null
+      try {
+        frame = this.#nextFrame()
+        if (frame === null) break
+        this.#waitFor(this.#take(frame), frame.channel)
+      } catch (error) {
+        this.#fail(error, frame?.channel ?? 0)
+        // After a broken frame, the next one cannot be found.
+        if (frame === null) this.#hangUp()
+      }
+    }
+    if (this.#isWaiting || !this.#isDisconnected) return
+    this.#state = 'closed'
+    clearTimeout(this.#timer)
+    void this.#clear().then(this.#onEnded)
+  }
+
+  #nextFrame(): Frame | null {
+    if (this.#state === 'new') {
+      const header = this.#frames.take(PROTOCOL_HEADER.length)
+      if (header === null) return null
+      if (!header.equals(PROTOCOL_HEADER)) {
+        this.#outlet.add(PROTOCOL_HEADER)
+        this.#hangUp()
+        return null
+      }
+      this.#state = 'open'
+      this.#handshake.start()
+    }
+    return this.#frames.next(this.#handshake.frameBytes)
+  }
+
+  #waitFor(work: Promise<unknown> | null, channel: number): void {
+    const waited = work ?? (this.#outlet.unsent >= UNSENT.reading && this.#isReading ? this.#untilWoken(null) : null)
+    if (waited === null) return
+    this.#isWaiting = true
+    this.#socket.pause()
+    void waited
+      .catch((error) => this.#fail(error, channel))
+      .then(() => {
+        this.#isWaiting = false
+        this.#socket.resume()
+        this.#waitFor(null, channel)
+        this.#read()
+      })
+  }
+
+  /** Whether more frames may come that count. */
+  get #isReading(): boolean {
+    return !this.#isDisconnected && this.#state === 'open'
+  }
+
+  #untilWoken(room: Promise<void> | null): Promise<void> {
+    return new Promise<void>((resolve) => {
+      this.#wake = resolve
+      void room?.then(resolve)
+    })
+  }
+
+  #take(frame: Frame): Promise<unknown> | null {
+    const { type, channel: id } = frame
+    const method = type === FRAME.method ? readMethod(frame.payload) : null
+    this.#methodId = method?.id ?? this.#methodId
+    if (id === 0 && method !== null) return this.#takeOwn(method)
+    if (this.#state === 'closing' || (type === FRAME.heartbeat && id === 0)) return null
+    if (method === null && type !== FRAME.header && type !== FRAME.body)
+      refuse('FRAME_ERROR', `unexpected frame of type ${type}`)
+    if (id === 0 || !this.#handshake.isDone) refuse('UNEXPECTED_FRAME', 'expected a method of the connection')
+    if (method?.name === 'ChannelOpen') return this.#open(id)
+    const channel = this.#channels.get(id)
+    // Both sides may have closed the channel at once.
+    if (channel === undefined && method?.name === 'ChannelCloseOk') return null
+    if (channel === undefined) refuse('CHANNEL_ERROR', "expected 'channel.open'")
+    if (method?.name === 'ChannelClose') return this.#closeChannel(id, channel, true)
+    if (channel.isClosed) return method?.name === 'ChannelCloseOk' ? this.#closeChannel(id, channel, false) : null
+    if (method !== null) return channel.take(method) ?? (method.name === 'BasicPublish' ? this.#awaitMemory() : null)
+    channel.takeContent(frame)
+    return null
+  }
+
+  #takeOwn(method: Method): Promise<unknown> | null {
+    const { name } = method
+    if (name === 'ConnectionClose') return this.#closeOnRequest()
+    if (this.#state === 'closing') {
+      if (name === 'ConnectionCloseOk') this.#hangUp()
+    } else if (!this.#handshake.isDone)
+      return this.#handshake.take(method).then(() => this.#handshake.isDone && this.#beat())
+    else if (name === 'ConnectionUpdateSecret') this.send(0, 'ConnectionUpdateSecretOk')
+    else refuse('COMMAND_INVALID', `unexpected ${name} on channel 0`)
+    return null
+  }
+
+  #open(id: number): null {
+    const most = this.#handshake.channels
+    if (id > most) refuse('NOT_ALLOWED', `the number of a channel must be at most the negotiated channel_max (${most})`)
+    if (this.#channels.has(id)) refuse('CHANNEL_ERROR', "second 'channel.open' seen")
+    const channel: Channel = new Channel(this, id, (refusal) => channel.isClosed || this.#fail(refusal, id))
+    this.#channels.set(id, channel)
+    this.send(id, 'ChannelOpenOk', { channelId: Buffer.alloc(0) })
+    return null
+  }
+
+  /** @param isAsked whether the client closes it, and does not merely answer */
+  async #closeChannel(id: number, channel: Channel, isAsked: boolean): Promise<void> {
+    // The last confirms are still sent.
+    await channel.settled
+    await channel.close()
+    this.#channels.delete(id)
+    if (isAsked) this.send(id, 'ChannelCloseOk')
+  }
+
+  async #closeOnRequest(): Promise<void> {
+    await Promise.all([...this.#channels.values()].map(({ settled }) => settled))
+    await this.#clear()
+    this.send(0, 'ConnectionCloseOk')
+    this.#hangUp()
+  }
+
+  /** A publisher waits before its next message, while the listener has too many of its own or of all. */
+  #awaitMemory(): Promise<void> | null {
+    const roomOf = (): Promise<void> | null => this.vhost.memory.room ?? this.unconfirmed.room
+    if (roomOf() === null) return null
+    const tell = (name: string, fields?: object): void => {
+      if (this.#handshake.clientHas('connection.blocked') && this.#state === 'open') this.send(0, name, fields)
+    }
+    let isTold = false
+    const timer = setTimeout(() => {
+      isTold = true
+      tell('ConnectionBlocked', { reason: this.vhost.memory.room ? 'low on memory' : 'the cluster takes no writes' })
+    }, BLOCKED_MS)
+    const wait = async (): Promise<void> => {
+      while (roomOf() !== null && this.#isReading) await this.#untilWoken(roomOf())
+      clearTimeout(timer)
+      if (isTold) tell('ConnectionUnblocked')
+    }
+    return wait()
+  }
+
+  #noteWritten(): void {
+    if (this.#outlet.unsent >= UNSENT.deliveries / 2) return
+    this.#wake?.()
+    if (!this.#wasFull) return
+    this.#wasFull = false
+    for (const channel of this.#channels.values()) channel.stir()
+  }
+
+  /** A client is dead after two silent periods, but not while the listener does not read. */
+  #beat(): void {
+    const { heartbeatSeconds } = this.#handshake
+    clearTimeout(this.#timer)
+    if (heartbeatSeconds === 0) return
+    this.#timer = setInterval(() => {
+      const isUnread = this.#outlet.unsent >= UNSENT.reading
+      if ((this.#isWaiting && !isUnread) || ++this.#silentBeats <= 4) return this.#outlet.add(HEARTBEAT_FRAME)
+      this.vhost.complain('closed a connection that has missed its heartbeats', { user: this.user })
+      this.#socket.destroy()
+    }, heartbeatSeconds * 500)
+  }
+
+  #fail(error: unknown, id: number): void {
+    if (this.#state !== 'open') return
+    const refusal = error instanceof Refusal ? error : new Refusal('INTERNAL_ERROR', String(error))
+    const channel = refusal.closesChannel ? this.#channels.get(id) : undefined
+    this.vhost.complain(`closed a ${channel ? 'channel' : 'connection'} with ${refusal.code}`, { why: refusal.message })
+    if (channel === undefined) return this.close(refusal, this.#methodId)
+    if (channel.isClosed) return
+    channel.close().catch(() => {})
+    this.send(id, 'ChannelClose', closing(refusal, this.#methodId))
+  }
+
+  #hangUp(): void {
+    this.#state = 'closed'
+    this.#outlet.flush()
+    this.#socket.end()
+    this.#limitTo(CLOSING_MS)
+  }
+
+  #limitTo(ms: number): void {
+    clearTimeout(this.#timer)
+    this.#timer = setTimeout(() => this.#socket.destroy(), ms)
+  }
+
+  /** Gives back the unacked messages, and deletes the exclusive queues. It fails only if the term has ended. */
+  #clear(): Promise<void> {
+    this.#cleared ??= Promise.allSettled([...this.#channels.values()].map((channel) => channel.close())).then(() =>
+      this.vhost.deleteQueuesOf(this),
+    )
+    return this.#cleared
+  }
+}

@@ -1,0 +1,28 @@
+/** The limits of the listener. */
+const [KIB, MIB] = [1 << 10, 1 << 20]
+
+export const LISTENER_LIMITS = {
+  connections: 4096,
+  /** Of one connection. */
+  channels: 2047,
+  consumers: 10_000,
+  frameBytes: 128 * KIB,
+  handshakeMs: 10_000,
+  /** Body and properties of a message for a replicated queue. As Base64, the body must fit into a payload. */
+  replicatedBytes: 180 * KIB,
+  /** The body of any other. */
+  bodyBytes: 16 * MIB,
+  /** What one connection may have in messages that are incomplete or wait for a commit. */
+  unfinishedBytes: 32 * MIB,
+  /** With so much in memory queues or on its way to the cluster, publishers are blocked. */
+  memoryBytes: 256 * MIB,
+  /** Of one consumer, and of the `basic.get` of one channel. */
+  unacked: 65_535,
+  memoryQueues: 10_000,
+  exchanges: 10_000,
+  bindings: 100_000,
+  /** The arguments of a binding, as JSON. */
+  bindingArguments: { bytes: 2 * KIB, depth: 4 },
+  /** The nesting of a message's headers. */
+  tableDepth: 32,
+} as const

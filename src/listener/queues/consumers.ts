@@ -1,0 +1,69 @@
+/** The consumers of a queue, which get its messages in turn. */
+import { refuse } from '../wire/refusal.ts'
+import type { Entry } from './store.ts'
+
+export type Consumer = {
+  readonly isExclusive: boolean
+  /** How many more messages it takes now. */
+  credit(): number
+  deliver(entry: Entry): void
+  /** Its queue was deleted. */
+  onCancelled(): void
+}
+
+export class Consumers {
+  /** The one whose turn it is comes first. */
+  readonly #all = new Set<Consumer>()
+  readonly #hasSingleActive: boolean
+
+  /** @param hasSingleActive whether only the oldest consumer gets messages */
+  constructor(hasSingleActive: boolean) {
+    this.#hasSingleActive = hasSingleActive
+  }
+
+  get size(): number {
+    return this.#all.size
+  }
+
+  /** @param queue its name, for the refusal */
+  add(consumer: Consumer, queue: string): void {
+    const [first] = this.#all
+    if (consumer.isExclusive && this.#hasSingleActive)
+      refuse('ACCESS_REFUSED', `queue '${queue}' has a single active consumer, and so no exclusive one`)
+    if (first !== undefined && (first.isExclusive || consumer.isExclusive))
+      refuse('ACCESS_REFUSED', `queue '${queue}' in vhost '/' in exclusive use`)
+    this.#all.add(consumer)
+  }
+
+  remove(consumer: Consumer): boolean {
+    return this.#all.delete(consumer)
+  }
+
+  cancelAll(): void {
+    for (const consumer of this.#all) consumer.onCancelled()
+    this.#all.clear()
+  }
+
+  /** The credit of all, up to `most`. Consumers that share a limit may take fewer. */
+  credit(most: number): number {
+    let credit = 0
+    for (const consumer of this.#all) {
+      credit += consumer.credit()
+      if (credit >= most || this.#hasSingleActive) break
+    }
+    return Math.min(credit, most)
+  }
+
+  /** @returns false if no consumer has credit */
+  deal(entry: Entry): boolean {
+    for (const consumer of this.#all) {
+      if (consumer.credit() > 0) {
+        if (!this.#hasSingleActive && this.#all.size > 1 && this.#all.delete(consumer)) this.#all.add(consumer)
+        consumer.deliver(entry)
+        return true
+      }
+      if (this.#hasSingleActive) break
+    }
+    return false
+  }
+}

@@ -1,0 +1,100 @@
+/** Makes the dead letter of a message, with RabbitMQ's headers. */
+import { headersOf, keysIn, type Message, withHeaders, withProperties } from '../message.ts'
+import { Refusal } from '../wire/refusal.ts'
+import {
+  type Field,
+  fieldIn,
+  fieldOf,
+  listField,
+  longField,
+  plainOf,
+  readList,
+  readTable,
+  type Table,
+  tableField,
+  without,
+} from '../wire/tables.ts'
+import type { QueueArguments } from './settings.ts'
+
+export type Reason = 'rejected' | 'expired' | 'maxlen' | 'delivery_limit'
+
+export type DeadLetter = {
+  message: Message
+  keys: string[]
+  /** Whether it may go to a queue: a cycle needs a rejection, because it would otherwise never end. */
+  mayEnter(queue: string): boolean
+}
+
+const valueIn = (death: Table, name: string): unknown => plainOf(fieldIn(death, name) ?? fieldOf(null))
+
+/** @returns null if the queue has no exchange for dead letters */
+export function deadLetterOf(
+  message: Message,
+  queue: string,
+  settings: QueueArguments,
+  reason: Reason,
+): DeadLetter | null {
+  const { 'x-dead-letter-exchange': exchange, 'x-dead-letter-routing-key': ownKey } = settings
+  if (exchange === undefined) return null
+  const keys = [message.routingKey, ...copiesOf(message)]
+  const headers = headersOf(message)
+  const earlier = fieldIn(headers, 'x-death')
+  const deaths = earlier?.type === 'A' ? readList(earlier.bytes).flatMap(tableIn) : []
+  const same = deaths.find((one) => valueIn(one, 'queue') === queue && valueIn(one, 'reason') === reason)
+  const all = [
+    same === undefined ? firstDeath(message, queue, reason, keys) : again(same),
+    ...deaths.filter((one) => one !== same),
+  ]
+  const first = Object.entries(deaths.length > 0 ? {} : { exchange: message.exchange, queue, reason })
+  const added: Table = [
+    ['x-death', listField(all.map(tableField))],
+    ...first.map(([name, value]): Table[number] => [`x-first-death-${name}`, fieldOf(value)]),
+  ]
+  const kept = without(headers, ...added.map(([name]) => name), ...(ownKey === undefined ? [] : ['CC']))
+  const dead = withProperties(withHeaders(message, [...kept, ...added]), { expiration: undefined })
+  return {
+    message: { ...dead, exchange, routingKey: ownKey ?? message.routingKey },
+    keys: ownKey === undefined ? keys : [ownKey],
+    mayEnter(target) {
+      const last = all.findIndex((one) => valueIn(one, 'queue') === target)
+      return last === -1 || all.slice(0, last + 1).some((one) => valueIn(one, 'reason') === 'rejected')
+    },
+  }
+}
+
+const tableIn = ({ type, bytes }: Field): Table[] => (type === 'F' ? [readTable(bytes)] : [])
+
+/** A native producer may have stored a `CC` that is no list. */
+function copiesOf(message: Message): string[] {
+  try {
+    return keysIn(message, 'CC')
+  } catch (error) {
+    if (error instanceof Refusal) return []
+    throw error
+  }
+}
+
+function firstDeath(
+  { exchange, properties: { expiration } }: Message,
+  queue: string,
+  reason: Reason,
+  keys: string[],
+): Table {
+  const death: Table = [
+    ['count', longField('l', 1)],
+    ['reason', fieldOf(reason)],
+    ['queue', fieldOf(queue)],
+    ['time', longField('T', Math.floor(Date.now() / 1000))],
+    ['exchange', fieldOf(exchange)],
+    ['routing-keys', fieldOf(keys)],
+  ]
+  return expiration === undefined ? death : [...death, ['original-expiration', { type: 'S', bytes: expiration }]]
+}
+
+function again(death: Table): Table {
+  const count = valueIn(death, 'count')
+  return [
+    ['count', longField('l', Number.isSafeInteger(count) ? (count as number) + 1 : 2)],
+    ...without(death, 'count'),
+  ]
+}

@@ -1,0 +1,54 @@
+/** Finds or makes the native queue of a replicated one. */
+import { createHash } from 'node:crypto'
+import { checkName } from '../../protocol/names.ts'
+import type { Keeps } from '../../protocol/storage.ts'
+import { isRefused, type Term } from '../term.ts'
+
+export type Native = { queue: string; channel: string }
+
+/** An age alone would not bound the disk: an acked message of 100 bytes leaves several hundred. */
+const SETTINGS = {
+  from: 'last',
+  attempts: 0,
+  backoff_ms: 0,
+  keep_ms: 86_400_000,
+  keep_bytes: 100_000_000,
+  deletable: true,
+}
+const PREFIX = 'amqp.'
+
+/** Two such names are never two spellings of one. */
+const isPlain = (name: string): boolean =>
+  name === name.normalize() && /^[\p{Script=Latin}!-~]+( [\p{Script=Latin}!-~]+)*$/u.test(name)
+
+const keepsName = (name: string): boolean =>
+  checkName(name, 'name') === null && isPlain(name) && !name.startsWith(PREFIX)
+
+function hashed(name: string): string {
+  const hash = createHash('sha256').update(name).digest('hex').slice(0, 16)
+  return `${PREFIX}${name.replace(/[^!-~]/g, '_').slice(0, 42)}~${hash}`
+}
+
+/** @throws {CallError} if the cluster has no room for another queue */
+export async function openNative(term: Term, name: string): Promise<Native> {
+  const own = keepsName(name) ? await tryName(term, name) : null
+  if (own !== null) return own
+  const queue = hashed(name)
+  await term.write('queue.set', { queue, ...SETTINGS })
+  return { queue, channel: queue }
+}
+
+/** @returns null if the name belongs to a channel without this queue, so that a chat never turns into jobs */
+async function tryName(term: Term, queue: string): Promise<Native | null> {
+  const [existing] = (await term.readFresh('queues', { queue })).queues as Native[]
+  if (existing !== undefined) return { queue, channel: existing.channel }
+  try {
+    const { keeps } = await term.write('queue.set', { queue, ...SETTINGS })
+    // A request for a policy succeeds on a channel for which an operator has set one.
+    if ((keeps as Keeps | undefined)?.by !== 'operator') return { queue, channel: queue }
+    await term.write('queue.delete', { queue })
+  } catch (error) {
+    if (!isRefused(error, 'bad_request', 'already_exists')) throw error
+  }
+  return null
+}

@@ -1,0 +1,321 @@
+/**
+ * A queue, of either kind. One loop makes all takes, so that deliveries keep their order. Each *pass* of it serves the
+ * consumers, drops what is too many or too old, and then runs the methods that have waited for it.
+ */
+import { pause } from '../../platform/base/waiting.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import type { Message } from '../message.ts'
+import { Alarm } from './alarm.ts'
+import { type Consumer, Consumers } from './consumers.ts'
+import { type DeadLetter, deadLetterOf, type Reason } from './dead-letters.ts'
+import type { QueueSettings } from './settings.ts'
+import { type Dated, type Entry, type Forward, putAll, type Store, type Stored, type StoreEvents } from './store.ts'
+
+/** The failure of a message for a full queue with `reject-publish`. */
+export const OVERFLOW = 'the queue has reached its x-max-length'
+
+const NEVER = Number.POSITIVE_INFINITY
+/** A queue whose consumers keep it moving looks for expired messages only this often, ms. */
+const LOOK_MS = 100
+/** The pause after an error, and after takes that should have waited and did not. */
+const AGAIN_MS = 250
+
+export type QueueHost = {
+  /** Aborted when the listener's term ends. */
+  ended: AbortSignal
+  targetsOf(letter: DeadLetter): Queue[]
+  /** Deletes a queue that has expired, has lost its last consumer, or is gone from the cluster. It never rejects. */
+  retire(queue: Queue): Promise<unknown>
+  onError(queue: Queue, error: Error): void
+}
+
+export class Queue {
+  readonly name: string
+  readonly settings: QueueSettings
+  /** The connection of an exclusive queue. */
+  readonly owner: object | null
+  readonly store: Store
+  readonly consumers: Consumers
+  readonly #host: QueueHost
+  readonly #unused = new Alarm(() => void this.#host.retire(this))
+  #isGone = false
+
+  #isStirred = false
+  #isRunning = false
+  #methods: { run(): Promise<void>; fail(error: unknown): void }[] = []
+  /** Ends the wait of the take that is under way. */
+  #hurry: AbortController | null = null
+  #emptyTakes = 0
+  /** The last message on its way back. The next take waits for it, or would overtake it. */
+  #returning: Promise<unknown> | null = null
+  /** Since when a consumer has been waiting. A message that came later has not waited at all, whatever its TTL. */
+  #wantedSince = NEVER
+
+  /** Whether a ready message may have a time to live, and whether the first ones may have changed since the last look. */
+  #mayExpire: boolean
+  #isHeadNew = true
+  #wasEmpty = false
+  readonly #expiry = new Alarm(() => {
+    this.#isLookDue = true
+    this.stir()
+  })
+  #isLookDue = false
+  #isLookSoon = false
+
+  constructor(
+    host: QueueHost,
+    { name, settings, owner }: Pick<Queue, 'name' | 'settings' | 'owner'>,
+    open: (events: StoreEvents) => Store,
+  ) {
+    this.name = name
+    this.settings = settings
+    this.owner = owner
+    this.#host = host
+    this.consumers = new Consumers(settings.arguments['x-single-active-consumer'] === true)
+    this.store = open({ onArrived: (message) => this.#noteArrival(message), onGone: () => void host.retire(this) })
+    this.#mayExpire = this.store.isShared
+    this.touch()
+    this.stir()
+  }
+
+  /** Lets the loop make another pass. Call it when a consumer has gained credit. */
+  stir(): void {
+    this.#isStirred = true
+    if (this.#wantedSince === NEVER && this.consumers.credit(1) > 0) this.#wantedSince = this.store.now()
+    if (!this.#isRunning) void this.#run()
+  }
+
+  /** Says that the queue is in use, for `x-expires`. */
+  touch(): void {
+    this.#unused.set(this.consumers.size > 0 || this.#isGone ? NEVER : (this.settings.arguments['x-expires'] ?? NEVER))
+  }
+
+  put(message: Message, then: Stored): void {
+    if (!this.#isFull()) return this.store.put(message, then)
+    // The length may be a guess, which a count corrects.
+    if (this.#methods.length === 0) this.count().catch(() => {})
+    const forwards = this.settings.arguments['x-overflow'] === 'reject-publish' ? [] : this.#forwards(message, 'maxlen')
+    void putAll(forwards).then(() => then(OVERFLOW))
+  }
+
+  addConsumer(consumer: Consumer): void {
+    this.consumers.add(consumer, this.name)
+    this.touch()
+    this.stir()
+  }
+
+  /** Resolves when no take is under way for the consumer any more. */
+  async removeConsumer(consumer: Consumer): Promise<void> {
+    const wasLast = await this.#afterPass(async () => this.consumers.remove(consumer) && this.consumers.size === 0)
+    this.touch()
+    if (wasLast && this.settings.auto_delete && this.consumers.size === 0) await this.#host.retire(this)
+  }
+
+  count(): Promise<number> {
+    return this.#afterPass(async () => (this.#isGone ? 0 : this.store.count()))
+  }
+
+  /** @returns the next message and how many are left, or null */
+  get(): Promise<{ entry: Entry; left: number } | null> {
+    this.touch()
+    return this.#afterPass(async () => {
+      for (;;) {
+        const [entry] = this.#isGone ? [] : await this.#take(1)
+        if (entry === undefined) return null
+        const reason = this.#whyDead(entry, this.store.now() + 1)
+        if (reason === null) return { entry, left: await this.store.count() }
+        await this.drop(entry, reason)
+      }
+    })
+  }
+
+  /** @returns how many messages it has removed */
+  purge(): Promise<number> {
+    return this.#afterPass(async () => {
+      const count = this.#isGone ? 0 : await this.store.count()
+      if (count > 0) await this.store.purge()
+      return count
+    })
+  }
+
+  ack({ n }: Entry): Promise<void> {
+    return this.store.finish(n, { how: 'done' })
+  }
+
+  requeue(entry: Entry): Promise<void> {
+    const limit = this.settings.arguments['x-delivery-limit'] ?? NEVER
+    return entry.attempt > limit ? this.drop(entry, 'delivery_limit') : this.#giveBack(entry, 'requeued')
+  }
+
+  drop({ n, message }: Entry, reason: Reason): Promise<void> {
+    const forwards = this.#isGone ? [] : this.#forwards(message, reason)
+    return this.store.finish(n, { how: 'done', result: reason, forwards })
+  }
+
+  /** Stops the loop and the timers. The store stays as it is. */
+  close(): void {
+    this.#isGone = true
+    this.consumers.cancelAll()
+    this.#unused.set(NEVER)
+    this.#expiry.set(NEVER)
+    this.#hurry?.abort()
+  }
+
+  #isFull(): boolean {
+    const { 'x-max-length': most, 'x-overflow': overflow = 'drop-head' } = this.settings.arguments
+    if (most === undefined || overflow === 'drop-head') return false
+    // Messages that a consumer is about to get do not count.
+    return Math.max(0, this.store.length - this.consumers.credit(this.store.length)) >= most
+  }
+
+  #forwards(message: Message, reason: Reason): Forward[] {
+    const letter = deadLetterOf(message, this.name, this.settings.arguments, reason)
+    const targets = letter === null ? [] : this.#host.targetsOf(letter)
+    return targets.flatMap((queue) => (queue.#isFull() ? [] : { store: queue.store, message: letter!.message }))
+  }
+
+  #giveBack({ n }: Entry, how: 'requeued' | 'released'): Promise<void> {
+    const finished = this.store.finish(n, { how })
+    this.#returning = Promise.all([this.#returning, finished])
+    this.#isHeadNew = true
+    this.#mayExpire = true
+    this.stir()
+    return finished
+  }
+
+  #noteArrival({ properties }: Message): void {
+    const { 'x-message-ttl': ttl, 'x-max-priority': mostPriority } = this.settings.arguments
+    this.#mayExpire ||= ttl !== undefined || properties.expiration !== undefined
+    this.#isHeadNew ||= this.#wasEmpty || mostPriority !== undefined
+    this.stir()
+  }
+
+  /** Runs a method at the end of a pass that begins after this call, while no take is under way. */
+  #afterPass<Result>(method: () => Promise<Result>): Promise<Result> {
+    return new Promise((resolve, fail) => {
+      this.#methods.push({ run: () => method().then(resolve, fail), fail })
+      this.#hurry?.abort()
+      this.stir()
+    })
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true
+    // Whatever else the frames at hand say comes first.
+    await null
+    while (this.#isStirred) {
+      this.#isStirred = false
+      const methods = this.#methods.splice(0)
+      try {
+        this.#host.ended.throwIfAborted()
+        if (!this.#isGone) await this.#pass(methods.length > 0)
+        for (const { run } of methods) await run()
+      } catch (error) {
+        for (const { fail } of methods) fail(error)
+        if (this.#host.ended.aborted) continue
+        this.#host.onError(this, error as Error)
+        await pause(AGAIN_MS, this.#host.ended)
+        this.#isStirred = true
+      }
+      // A method may have changed who gets messages, and has ended the wait for them.
+      this.#isStirred ||= methods.length > 0 && !this.#isGone
+    }
+    this.#isRunning = false
+  }
+
+  /** @param isAwaited whether methods wait for this pass */
+  async #pass(isAwaited: boolean): Promise<void> {
+    if (this.consumers.credit(1) > 0) await this.#serve(isAwaited)
+    if (this.consumers.credit(1) > 0) return
+    this.#wantedSince = NEVER
+    await this.#awaitReturns()
+    await this.#trim()
+    await this.#expire(isAwaited)
+  }
+
+  async #awaitReturns(): Promise<void> {
+    const returning = this.#returning
+    this.#returning = null
+    await returning
+  }
+
+  async #take(max: number, options?: Parameters<Store['take']>[1]): Promise<Entry[]> {
+    await this.#awaitReturns()
+    const entries = await this.store.take(Math.min(max, LIMITS.leaseJobs), options)
+    this.#isHeadNew ||= entries.length > 0
+    return entries
+  }
+
+  async #serve(isAwaited: boolean): Promise<void> {
+    const waits = this.store.isShared && !isAwaited && this.#methods.length === 0
+    const hurry = waits ? new AbortController() : null
+    this.#hurry = hurry
+    const entries = await this.#take(this.consumers.credit(LIMITS.leaseJobs), hurry ? { hurry: hurry.signal } : {})
+    this.#hurry = null
+    const drops: Promise<void>[] = []
+    let isTaken = true
+    for (const entry of entries) {
+      const reason = this.#whyDead(entry, Math.min(this.#wantedSince, this.store.now()))
+      // No message may overtake one that is given back.
+      if (reason === null) isTaken &&= this.consumers.deal(entry)
+      if (reason !== null) drops.push(this.drop(entry, reason))
+      else if (!isTaken) void this.#giveBack(entry, 'released')
+    }
+    await Promise.all(drops)
+    this.#isStirred ||= entries.length > 0 || this.store.isShared
+    this.#emptyTakes = entries.length === 0 && hurry?.signal.aborted === false ? this.#emptyTakes + 1 : 0
+    if (this.#emptyTakes > 3) await pause(AGAIN_MS, this.#host.ended)
+  }
+
+  #endOf({ time, ttl }: Dated): number {
+    return time + Math.min(ttl, this.settings.arguments['x-message-ttl'] ?? NEVER)
+  }
+
+  /** @param wantedAt the time until which the message has waited */
+  #whyDead(entry: Entry, wantedAt: number): Reason | null {
+    // The attempts of a listener that has died count too.
+    if (entry.attempt - 1 > (this.settings.arguments['x-delivery-limit'] ?? NEVER)) return 'delivery_limit'
+    return entry.time < wantedAt && this.#endOf(entry) <= wantedAt ? 'expired' : null
+  }
+
+  async #dropFirst(max: number, reason: Reason, options?: { upto: number }): Promise<number> {
+    const entries = await this.#take(max, options)
+    await Promise.all(entries.map((entry) => this.drop(entry, reason)))
+    return entries.length
+  }
+
+  async #trim(): Promise<void> {
+    const { 'x-max-length': most = NEVER, 'x-overflow': overflow = 'drop-head' } = this.settings.arguments
+    if (overflow !== 'drop-head' || this.store.length <= most) return
+    for (let excess = (await this.store.count()) - most; excess > 0; ) {
+      const dropped = await this.#dropFirst(excess, 'maxlen')
+      excess = dropped === 0 ? 0 : excess - dropped
+    }
+  }
+
+  /** As in RabbitMQ, only messages at the head expire. The timer is set for the first one that has not. */
+  async #expire(isAwaited: boolean): Promise<void> {
+    if (!this.#mayExpire || !(this.#isHeadNew || this.#isLookDue)) return
+    if (!isAwaited && !this.#isLookDue && this.consumers.size > 0) {
+      if (!this.#isLookSoon) this.#expiry.set(LOOK_MS)
+      this.#isLookSoon = true
+      return
+    }
+    for (let left = LIMITS.leaseJobs; left > 0 && !this.#isGone; ) {
+      // Whatever arrives during the look sets these again.
+      this.#isHeadNew = this.#isLookDue = this.#isLookSoon = this.#mayExpire = false
+      this.#wasEmpty = true
+      const [head, now] = [await this.store.head(), this.store.now()]
+      this.#wasEmpty = head.length === 0
+      this.#mayExpire ||= head.length > 0
+      const fresh = head.findIndex((one) => this.#endOf(one) > now)
+      const expired = fresh === -1 ? head : head.slice(0, fresh)
+      if (expired.length === 0) return this.#expiry.set(fresh === -1 ? NEVER : this.#endOf(head[0]!) - now + 1)
+      const dropped = await this.#dropFirst(expired.length, 'expired', { upto: expired.at(-1)!.n })
+      // A younger message with a priority may be in the way.
+      if (dropped === 0) return this.#expiry.set(4 * AGAIN_MS)
+      left -= dropped
+    }
+    this.#isStirred = true
+  }
+}

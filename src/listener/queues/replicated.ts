@@ -1,0 +1,111 @@
+/**
+ * Makes and deletes the native queues of replicated ones, and their routes. The changes for one name happen one after
+ * the other.
+ *
+ * A deleted queue leaves its channel at first. Deleting that closes the name until a compaction has read all files,
+ * which a client that declares the queue again would have to wait for. So channels are deleted later, many together.
+ */
+import { pause } from '../../platform/base/waiting.ts'
+import type { Complain } from '../../platform/logger/complaints.ts'
+import type { Saved, SavedRoutes } from '../routing/saved.ts'
+import { isRefused, type Term } from '../term.ts'
+import type { ClusterStore } from './cluster-store.ts'
+import { type Native, openNative } from './native.ts'
+import type { QueueSettings } from './settings.ts'
+
+/** The channels of deleted queues go after this time, or when there are so many. */
+const SWEEP = { everyMs: 3_600_000, count: 200 }
+
+type Deleted = Extract<Saved, { kind: 'deleted' }>
+
+export class ReplicatedQueues {
+  readonly #term: Term
+  readonly #saved: SavedRoutes
+  readonly #complain: Complain
+  readonly #changes = new Map<string, Promise<unknown>>()
+  readonly #deleted = new Map<string, Deleted>()
+  #sweepNow = (): void => {}
+
+  constructor(term: Term, saved: SavedRoutes, complain: Complain) {
+    this.#term = term
+    this.#saved = saved
+    this.#complain = complain
+  }
+
+  /** Takes what an earlier term has saved. @returns the queues whose native ones still exist */
+  async load(all: readonly Saved[]): Promise<Extract<Saved, { kind: 'queue' }>[]> {
+    const existing = new Set<string>()
+    for (let after: unknown; after !== null; ) {
+      const { queues, next } = await this.#term.readFresh('queues', { after })
+      for (const { queue } of queues as Native[]) existing.add(queue)
+      after = next
+    }
+    for (const saved of all) {
+      if (saved.kind === 'deleted') this.#deleted.set(saved.name, saved)
+      else if (saved.kind === 'queue' && !existing.has(saved.queue)) await this.#noteDeleted(saved.name, saved.channel)
+    }
+    void this.#sweepRegularly()
+    return all.flatMap((saved) => (saved.kind === 'queue' && existing.has(saved.queue) ? saved : []))
+  }
+
+  /** @throws {CallError} */
+  create(name: string, settings: QueueSettings): Promise<Native> {
+    return this.#inTurn(name, async () => {
+      const native = await openNative(this.#term, name)
+      await this.#saved.set({ kind: 'queue', name, settings, ...native }, native.channel)
+      this.#deleted.delete(name)
+      return native
+    })
+  }
+
+  /** The native queue goes first. If the listener dies after that, the next one finds it missing. */
+  delete(name: string, store: ClusterStore): Promise<void> {
+    return this.#inTurn(name, async () => {
+      await store.destroy()
+      await this.#noteDeleted(name, store.native.channel)
+    })
+  }
+
+  async #noteDeleted(name: string, channel: string): Promise<void> {
+    const deleted: Deleted = { kind: 'deleted', name, channel }
+    await this.#saved.set(deleted, channel)
+    if (this.#deleted.set(name, deleted).size >= SWEEP.count) this.#sweepNow()
+  }
+
+  #inTurn<Result>(name: string, change: () => Promise<Result>): Promise<Result> {
+    const result = (this.#changes.get(name) ?? Promise.resolve()).then(change)
+    const forget = (): unknown => this.#changes.get(name) === settled && this.#changes.delete(name)
+    const settled: Promise<unknown> = result.then(forget, forget)
+    this.#changes.set(name, settled)
+    return result
+  }
+
+  async #sweepRegularly(): Promise<void> {
+    const { ended } = this.#term
+    while (!ended.aborted) {
+      await pause(SWEEP.everyMs, ended, (release) => {
+        this.#sweepNow = release
+      })
+      await Promise.all(
+        [...this.#deleted.keys()].map((name) => this.#inTurn(name, () => this.#deleteChannel(name))),
+      ).catch(
+        ({ message }: Error) =>
+          ended.aborted || this.#complain('cannot delete the channel of a queue', { why: message }),
+      )
+    }
+  }
+
+  async #deleteChannel(name: string): Promise<void> {
+    const deleted = this.#deleted.get(name)
+    if (deleted === undefined) return
+    try {
+      // This removes the route too.
+      await this.#term.write('channel.delete', { channel: deleted.channel })
+    } catch (error) {
+      // The channel is somebody else's, or an operator wants to keep it.
+      if (!isRefused(error, 'unauthorised', 'already_exists', 'unknown_channel')) throw error
+      await this.#saved.remove([deleted])
+    }
+    this.#deleted.delete(name)
+  }
+}

@@ -1,0 +1,87 @@
+/** What a `queue.declare` says about its queue. An argument that Compasso would not act on is refused by name. */
+import { LONGEST_TTL_MS } from '../message.ts'
+import type { Arguments, Methods } from '../wire/methods.ts'
+import { refuse } from '../wire/refusal.ts'
+
+export type QueueArguments = {
+  'x-message-ttl'?: number
+  'x-expires'?: number
+  'x-dead-letter-exchange'?: string
+  'x-dead-letter-routing-key'?: string
+  'x-dead-letter-strategy'?: string
+  'x-max-length'?: number
+  'x-overflow'?: string
+  'x-delivery-limit'?: number
+  'x-single-active-consumer'?: boolean
+  'x-max-priority'?: number
+  'x-queue-type'?: string
+  'x-queue-mode'?: string
+}
+
+export type QueueSettings = { durable: boolean; exclusive: boolean; auto_delete: boolean; arguments: QueueArguments }
+
+/** What a value must be, and whether it is. */
+type Rule = [what: string, fits: (value: unknown) => boolean]
+
+const between = (least: number, most: number): Rule => [
+  `a whole number from ${least} to ${most}`,
+  (value) => Number.isInteger(value) && (value as number) >= least && (value as number) <= most,
+]
+const oneOf = (...values: unknown[]): Rule => [values.join(' or '), (value) => values.includes(value)]
+const NAME: Rule = [
+  'a text of at most 255 bytes',
+  (value) => typeof value === 'string' && Buffer.byteLength(value) <= 255,
+]
+
+const RULES: Record<keyof QueueArguments, Rule> = {
+  'x-message-ttl': between(0, LONGEST_TTL_MS),
+  'x-expires': between(1, LONGEST_TTL_MS),
+  'x-dead-letter-exchange': NAME,
+  'x-dead-letter-routing-key': NAME,
+  'x-dead-letter-strategy': oneOf('at-most-once', 'at-least-once'),
+  'x-max-length': between(0, Number.MAX_SAFE_INTEGER),
+  'x-overflow': oneOf('drop-head', 'reject-publish', 'reject-publish-dlx'),
+  'x-delivery-limit': between(0, Number.MAX_SAFE_INTEGER),
+  'x-single-active-consumer': oneOf(true, false),
+  'x-max-priority': between(0, 255),
+  'x-queue-type': oneOf('classic', 'quorum'),
+  'x-queue-mode': oneOf('default', 'lazy'),
+}
+const NAMES = Object.keys(RULES) as (keyof QueueArguments)[]
+
+function whyUnknown(name: string): string {
+  return name === 'x-max-length-bytes'
+    ? 'Compasso limits only the number; use x-max-length'
+    : 'Compasso does not support this argument; leave it out'
+}
+
+/** @throws {Refusal} */
+export function readSettings({
+  durable,
+  exclusive,
+  autoDelete,
+  arguments: given,
+}: Methods['QueueDeclare']): QueueSettings {
+  const known: Arguments = {}
+  for (const [name, value] of Object.entries(given)) {
+    if (!name.startsWith('x-')) continue
+    const [what, fits] =
+      RULES[name as keyof QueueArguments] ?? refuse('PRECONDITION_FAILED', `${name}: ${whyUnknown(name)}`)
+    if (!fits(value)) refuse('PRECONDITION_FAILED', `${name}: Compasso needs ${what}`)
+    known[name] = value
+  }
+  if ('x-dead-letter-routing-key' in known && !('x-dead-letter-exchange' in known))
+    refuse('PRECONDITION_FAILED', 'x-dead-letter-routing-key: needs x-dead-letter-exchange')
+  if (known['x-queue-type'] === 'quorum' && (!durable || exclusive || autoDelete))
+    refuse('PRECONDITION_FAILED', 'x-queue-type: a quorum queue must be durable, and neither exclusive nor auto-delete')
+  return { durable: durable && !exclusive, exclusive, auto_delete: autoDelete, arguments: known }
+}
+
+export const isReplicated = ({ durable, exclusive, auto_delete }: QueueSettings): boolean =>
+  !exclusive && (durable || !auto_delete)
+
+/** The settings that two declarations of a queue must agree on, by their names. */
+export function comparable({ durable, auto_delete, arguments: given }: QueueSettings): Arguments {
+  const all: QueueArguments = { 'x-queue-type': 'classic', ...given }
+  return { durable, auto_delete, ...Object.fromEntries(NAMES.map((name) => [name, all[name]])) }
+}

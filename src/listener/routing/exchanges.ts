@@ -1,0 +1,95 @@
+/** All exchanges and bindings, in memory. It knows queues only by their names. */
+import { LISTENER_LIMITS } from '../limits.ts'
+import type { Message } from '../message.ts'
+import { refuse } from '../wire/refusal.ts'
+import { Address, type Binding, EXCHANGE_TYPES, Exchange, type ExchangeSettings, idOf } from './exchange.ts'
+
+const BUILT_IN = { durable: true, auto_delete: false, internal: false, alternate: null }
+
+/** What a change has removed. An auto-delete exchange goes with its last binding, and takes its own bindings along. */
+export type Removed = { exchanges: Exchange[]; bindings: Binding[] }
+
+export class Exchanges {
+  readonly #byName = new Map<string, Exchange>()
+  readonly #incoming = { queue: new Map<string, Set<Binding>>(), exchange: new Map<string, Set<Binding>>() }
+  #bindings = 0
+
+  constructor() {
+    for (const type of EXCHANGE_TYPES) this.add(`amq.${type}`, { type, ...BUILT_IN })
+    this.add('amq.match', { type: 'headers', ...BUILT_IN })
+  }
+
+  /** The default exchange is not among them. */
+  get(name: string): Exchange | undefined {
+    return this.#byName.get(name)
+  }
+
+  add(name: string, settings: ExchangeSettings): Exchange {
+    if (this.#byName.size >= LISTENER_LIMITS.exchanges)
+      refuse('PRECONDITION_FAILED', `Compasso allows at most ${LISTENER_LIMITS.exchanges} exchanges`)
+    const exchange = new Exchange(name, settings)
+    this.#byName.set(name, exchange)
+    return exchange
+  }
+
+  /** The source must exist. @returns false if the binding exists already */
+  bind(binding: Binding): boolean {
+    const source = this.#byName.get(binding.source)!
+    if (source.bindings.has(idOf(binding))) return false
+    if (this.#bindings >= LISTENER_LIMITS.bindings)
+      refuse('PRECONDITION_FAILED', `Compasso allows at most ${LISTENER_LIMITS.bindings} bindings`)
+    source.add(binding)
+    const incoming = this.#incoming[binding.to]
+    incoming.set(binding.destination, (incoming.get(binding.destination) ?? new Set<Binding>()).add(binding))
+    this.#bindings++
+    return true
+  }
+
+  unbind(binding: Binding): Removed {
+    const known = this.#byName.get(binding.source)?.bindings.get(idOf(binding))
+    return this.#remove([], known === undefined ? [] : [known])
+  }
+
+  unbindQueue(name: string): Removed {
+    return this.#remove([], [...(this.#incoming.queue.get(name) ?? [])])
+  }
+
+  delete(exchange: Exchange): Removed {
+    return this.#remove([exchange], [])
+  }
+
+  #remove(first: readonly Exchange[], firstBindings: readonly Binding[]): Removed {
+    const [exchanges, bindings] = [new Set(first), new Set<Binding>()]
+    const remove = (binding: Binding): void => {
+      const [source, incoming] = [this.#byName.get(binding.source)!, this.#incoming[binding.to]]
+      const others = incoming.get(binding.destination)!
+      if (others.delete(binding) && others.size === 0) incoming.delete(binding.destination)
+      source.remove(binding)
+      bindings.add(binding)
+      if (source.settings.auto_delete && source.bindings.size === 0) exchanges.add(source)
+    }
+    for (const binding of firstBindings) remove(binding)
+    // The loop also visits the exchanges that are added meanwhile.
+    for (const { name, bindings: outgoing } of exchanges)
+      for (const binding of new Set([...outgoing.values(), ...(this.#incoming.exchange.get(name) ?? [])]))
+        remove(binding)
+    for (const { name } of exchanges) this.#byName.delete(name)
+    this.#bindings -= bindings.size
+    return { exchanges: [...exchanges], bindings: [...bindings] }
+  }
+
+  /** The names of the queues for a message. @param keys its routing key, and those of `CC` and `BCC` */
+  route(message: Message, keys: readonly string[]): Set<string> {
+    const [address, queues] = [new Address(message, keys), new Set<string>()]
+    const reached = new Set([message.exchange])
+    for (const name of reached) {
+      if (name === '') for (const key of keys) queues.add(key)
+      const exchange = this.#byName.get(name)
+      if (exchange === undefined) continue
+      const bindings = exchange.matching(address)
+      for (const { to, destination } of bindings) (to === 'queue' ? queues : reached).add(destination)
+      if (bindings.length === 0 && exchange.settings.alternate !== null) reached.add(exchange.settings.alternate)
+    }
+    return queues
+  }
+}

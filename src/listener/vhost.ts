@@ -1,0 +1,206 @@
+/**
+ * The virtual host `/` during one term: its queues, exchanges and bindings. A change takes effect in memory at once, and
+ * its method is answered when the part that must outlive the listener is saved.
+ */
+import type { Complain } from '../platform/logger/complaints.ts'
+import { Budget } from './budget.ts'
+import { LISTENER_LIMITS } from './limits.ts'
+import type { Message } from './message.ts'
+import { ClusterStore } from './queues/cluster-store.ts'
+import { MemoryStore } from './queues/memory-store.ts'
+import type { Native } from './queues/native.ts'
+import { Queue, type QueueHost } from './queues/queue.ts'
+import { ReplicatedQueues } from './queues/replicated.ts'
+import { isReplicated, type QueueSettings } from './queues/settings.ts'
+import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
+import { Exchanges, type Removed } from './routing/exchanges.ts'
+import { type Saved, SavedRoutes } from './routing/saved.ts'
+import { isRefused, type Term } from './term.ts'
+import { Refusal, refuse } from './wire/refusal.ts'
+
+export class Vhost {
+  readonly exchanges = new Exchanges()
+  readonly queues = new Map<string, Queue>()
+  /** For the messages in memory queues, and those on their way to the cluster. */
+  readonly memory = new Budget(LISTENER_LIMITS.memoryBytes)
+  /** For unacked messages of replicated queues, which are kept if they may become dead letters. */
+  readonly unacked = new Budget(LISTENER_LIMITS.memoryBytes)
+  readonly complain: Complain
+  readonly #term: Term
+  readonly #worker: string
+  readonly #saved: SavedRoutes
+  readonly #replicated: ReplicatedQueues
+  readonly #host: QueueHost
+  readonly #creating = new Map<string, Promise<Queue>>()
+  readonly #owned = new Map<object, Set<Queue>>()
+  /** The bindings that are routes too. */
+  readonly #savedBindings = new WeakSet<Binding>()
+  #memoryQueues = 0
+
+  /** @param worker the listener's name, under which it takes jobs */
+  constructor(term: Term, worker: string, complain: Complain) {
+    this.complain = complain
+    this.#term = term
+    this.#worker = worker
+    this.#saved = new SavedRoutes(term)
+    this.#replicated = new ReplicatedQueues(term, this.#saved, complain)
+    const onError = ({ name }: Queue, { message }: Error): void => {
+      if (!term.ended.aborted) complain('a queue has failed', { queue: name, why: message })
+    }
+    this.#host = {
+      ended: term.ended,
+      targetsOf: ({ message, keys, mayEnter }) => this.route(message, keys).filter(({ name }) => mayEnter(name)),
+      retire: (queue) => this.deleteQueue(queue).catch((error) => onError(queue, error)),
+      onError,
+    }
+  }
+
+  /** Reads what earlier terms have saved. */
+  async load(): Promise<void> {
+    const all = await this.#saved.read()
+    const queues = await this.#replicated.load(all)
+    for (const saved of all) if (saved.kind === 'exchange') this.exchanges.add(saved.name, saved.settings)
+    // All queues and bindings are added in one turn, because a queue may begin with dead letters for others.
+    const added = queues.map(({ name, settings, queue, channel }) =>
+      this.#addReplicated(name, settings, { queue, channel }),
+    )
+    const dangling: Saved[] = []
+    for (const saved of all) {
+      if (saved.kind !== 'binding') continue
+      const hasEnds =
+        this.exchanges.get(saved.source) && (saved.to === 'queue' ? this.queues : this.exchanges).get(saved.destination)
+      if (hasEnds && this.exchanges.bind(saved)) this.#savedBindings.add(saved)
+      else dangling.push(saved)
+    }
+    await this.#saved.remove(dangling)
+    await Promise.all(added.map((queue) => queue.settings.arguments['x-max-length'] === undefined || queue.count()))
+  }
+
+  /** For the end of the term. */
+  close(): void {
+    for (const queue of this.queues.values()) queue.close()
+  }
+
+  route(message: Message, keys: readonly string[]): Queue[] {
+    return [...this.exchanges.route(message, keys)].flatMap((name) => this.queues.get(name) ?? [])
+  }
+
+  /** @returns the queue with this name, which may have other settings, or else a new one */
+  async declareQueue(name: string, settings: QueueSettings, connection: object): Promise<Queue> {
+    const known = this.queues.get(name) ?? this.#creating.get(name)
+    if (known !== undefined) return known
+    if (!isReplicated(settings)) return this.#addInMemory(name, settings, settings.exclusive ? connection : null)
+    const creating = this.#replicated
+      .create(name, settings)
+      .then((native) => this.#addReplicated(name, settings, native), asRefusal)
+      .finally(() => this.#creating.delete(name))
+    this.#creating.set(name, creating)
+    return creating
+  }
+
+  async deleteQueue(queue: Queue): Promise<void> {
+    const { name, store, owner } = queue
+    if (this.queues.get(name) !== queue) return
+    this.queues.delete(name)
+    queue.close()
+    if (owner !== null) this.#owned.get(owner)?.delete(queue)
+    if (!store.isShared) this.#memoryQueues--
+    const destroyed = store instanceof ClusterStore ? this.#replicated.delete(name, store) : store.destroy()
+    await Promise.all([destroyed, this.#forget(this.exchanges.unbindQueue(name))])
+  }
+
+  /** Deletes the exclusive queues of a connection that has closed. */
+  async deleteQueuesOf(connection: object): Promise<void> {
+    const queues = [...(this.#owned.get(connection) ?? [])]
+    this.#owned.delete(connection)
+    await Promise.all(queues.map(this.#host.retire))
+  }
+
+  /** @returns the exchange with this name, which may have other settings, or else a new one */
+  async declareExchange(name: string, settings: ExchangeSettings): Promise<Exchange> {
+    const known = this.exchanges.get(name)
+    const exchange = known ?? this.exchanges.add(name, settings)
+    if (!exchange.settings.durable) return exchange
+    if (known !== undefined) await this.#saved.written
+    else await this.#save({ kind: 'exchange', name, settings }, undefined, () => this.exchanges.delete(exchange))
+    return exchange
+  }
+
+  deleteExchange(exchange: Exchange): Promise<void> {
+    return this.#forget(this.exchanges.delete(exchange))
+  }
+
+  /** Both ends must exist. */
+  async bind(binding: Binding): Promise<void> {
+    const { source, to, destination } = binding
+    const store = to === 'queue' ? this.queues.get(destination)!.store : null
+    const isLasting = store === null ? this.exchanges.get(destination)!.settings.durable : store.isShared
+    const isNew = this.exchanges.bind(binding)
+    if (!isLasting || !this.exchanges.get(source)!.settings.durable) return
+    if (!isNew) return void (await this.#saved.written)
+    this.#savedBindings.add(binding)
+    const channel = store instanceof ClusterStore ? store.native.channel : undefined
+    await this.#save({ kind: 'binding', ...binding }, channel, () => this.exchanges.unbind(binding))
+  }
+
+  unbind(binding: Binding): Promise<void> {
+    return this.#forget(this.exchanges.unbind(binding))
+  }
+
+  async #save(saved: Saved, channel: string | undefined, undo: () => Removed): Promise<void> {
+    try {
+      await this.#saved.set(saved, channel)
+    } catch (error) {
+      await this.#forget(undo())
+      asRefusal(error)
+    }
+  }
+
+  async #forget({ exchanges, bindings }: Removed): Promise<void> {
+    const routes: Saved[] = [
+      ...bindings.filter((one) => this.#savedBindings.has(one)).map((one): Saved => ({ kind: 'binding', ...one })),
+      ...exchanges.flatMap(({ name, settings }): Saved[] =>
+        settings.durable ? [{ kind: 'exchange', name, settings }] : [],
+      ),
+    ]
+    if (routes.length > 0) await this.#saved.remove(routes)
+  }
+
+  #addInMemory(name: string, settings: QueueSettings, owner: object | null): Queue {
+    const most = LISTENER_LIMITS.memoryQueues
+    if (this.#memoryQueues >= most) refuse('PRECONDITION_FAILED', `Compasso allows at most ${most} queues in memory`)
+    const mostPriority = settings.arguments['x-max-priority'] ?? 0
+    const queue = new Queue(
+      this.#host,
+      { name, settings, owner },
+      (events) => new MemoryStore(this.memory, mostPriority, events),
+    )
+    this.#memoryQueues++
+    if (owner !== null) this.#owned.set(owner, (this.#owned.get(owner) ?? new Set<Queue>()).add(queue))
+    this.queues.set(name, queue)
+    return queue
+  }
+
+  #addReplicated(name: string, settings: QueueSettings, native: Native): Queue {
+    const mostPriority = settings.arguments['x-max-priority'] ?? 0
+    const options = {
+      term: this.#term,
+      budget: this.memory,
+      complain: this.complain,
+      worker: this.#worker,
+      name,
+      native,
+      mostPriority,
+    }
+    const queue = new Queue(this.#host, { name, settings, owner: null }, (events) => new ClusterStore(options, events))
+    this.queues.set(name, queue)
+    return queue
+  }
+}
+
+/** A limit of the cluster closes only the channel. */
+function asRefusal(error: unknown): never {
+  throw isRefused(error, 'too_large', 'full', 'bad_request')
+    ? new Refusal('PRECONDITION_FAILED', error.description)
+    : error
+}

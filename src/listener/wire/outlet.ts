@@ -1,0 +1,39 @@
+/** Writes the frames of one turn to a socket together, and says how much the client has not read. */
+import type { Duplex } from 'node:stream'
+
+/** Smaller pieces are joined, because each write costs more than copying them. */
+const JOINED_BYTES = 256 * 1024
+
+export class Outlet {
+  readonly #socket: Duplex
+  readonly #onWritten: () => void
+  #pieces: Buffer[] = []
+  #bytes = 0
+
+  /** @param onWritten called whenever some bytes have left */
+  constructor(socket: Duplex, onWritten: () => void) {
+    this.#socket = socket
+    this.#onWritten = onWritten
+  }
+
+  get unsent(): number {
+    return this.#bytes + this.#socket.writableLength
+  }
+
+  add(piece: Buffer): void {
+    if (this.#pieces.push(piece) === 1) process.nextTick(() => this.flush())
+    this.#bytes += piece.length
+  }
+
+  flush(): void {
+    const [pieces, bytes] = [this.#pieces, this.#bytes]
+    this.#pieces = []
+    this.#bytes = 0
+    if (bytes === 0 || !this.#socket.writable) return
+    const all = bytes <= JOINED_BYTES ? [Buffer.concat(pieces, bytes)] : pieces
+    this.#socket.cork()
+    for (const piece of all.slice(0, -1)) this.#socket.write(piece)
+    this.#socket.write(all.at(-1)!, this.#onWritten)
+    this.#socket.uncork()
+  }
+}

@@ -1,0 +1,37 @@
+/** RabbitMQ's behaviour is the specification. `SEEDS=FIRST-LAST` chooses other sequences. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { startCluster } from '../../support/cluster.ts'
+import { rabbitIsMissing, startRabbit } from '../../support/rabbitmq.ts'
+import { startTestListener } from './harness.ts'
+import { runSequence } from './sequences.ts'
+
+const [FIRST, LAST] = (process.env.SEEDS ?? '1-100').split('-').map(Number) as [number, number]
+const AT_ONCE = 8
+
+test('random sequences of methods get the same answers as from RabbitMQ', { skip: rabbitIsMissing() }, async (t) => {
+  const [rabbit, cluster] = await Promise.all([startRabbit(), startCluster({ bots: 0 })])
+  await cluster.ready
+  const listener = await startTestListener(cluster.config.brokerUrls)
+  t.after(async () => {
+    await listener.stop()
+    await Promise.all([rabbit.stop(), cluster.stop()])
+  })
+  await listener.active()
+  const differences: string[] = []
+  let next = FIRST
+  const compareNext = async () => {
+    for (let seed = next++; seed <= LAST; seed = next++) {
+      const [ours, theirs] = await Promise.all([runSequence(listener.url, seed), runSequence(rabbit.url, seed)])
+      try {
+        for (const [index, answer] of ours.entries())
+          assert.deepEqual({ index, answer }, { index, answer: theirs[index] })
+      } catch (error) {
+        const { actual, expected } = error as assert.AssertionError
+        differences.push(`seed ${seed}\n  Compasso ${JSON.stringify(actual)}\n  RabbitMQ ${JSON.stringify(expected)}`)
+      }
+    }
+  }
+  await Promise.all(Array.from({ length: AT_ONCE }, compareNext))
+  assert.equal(differences.length, 0, differences.join('\n'))
+})

@@ -1,0 +1,303 @@
+/** What the comparison with RabbitMQ cannot show: the files, native workers, time, faults, and the limits. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { connect as connectTo } from 'node:net'
+import { join } from 'node:path'
+import { after, before, type TestContext, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Channel, connect as connectAmqp, type Message } from 'amqplib'
+import { type Client, connect } from '../../../src/client/client.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { startTestListener, type TestListener } from './harness.ts'
+
+let cluster: Cluster
+let client: Client
+let listener: TestListener
+
+before(async () => {
+  cluster = await startCluster({ bots: 0 })
+  await cluster.ready
+  client = connect({ broker: cluster.config.brokerUrls })
+  listener = await startTestListener(cluster.config.brokerUrls)
+  await listener.active()
+})
+after(async () => {
+  await listener.stop()
+  await client.close(0)
+  await cluster.stop()
+})
+
+async function open(t: TestContext) {
+  const connection = await connectAmqp(listener.url, { noDelay: true })
+  const channel = await connection.createConfirmChannel()
+  for (const one of [connection, channel]) one.on('error', () => {})
+  t.after(() => connection.close().catch(() => {}))
+  const send = (queue: string, ...texts: unknown[]) => {
+    for (const text of texts) channel.sendToQueue(queue, Buffer.from(`${text}`))
+    return channel.waitForConfirms()
+  }
+  return { connection, channel, send }
+}
+
+/** @returns a function that waits until so many messages have come in all */
+async function collect(channel: Channel, queue: string, options = {}) {
+  const messages: Message[] = []
+  await channel.consume(queue, (message) => message && messages.push(message), options)
+  return async (count: number) => {
+    await waitFor(() => messages.length >= count, `${count} messages of ${queue}`, 60_000)
+    return messages
+  }
+}
+
+const textsOf = (messages: Message[]) =>
+  messages.map(({ content, fields }) => `${content}${fields.redelivered ? '*' : ''}`)
+const range = (length: number) => Array.from({ length }, (_, i) => `${i}`)
+const position = async () => (await client.call('history', { channel: 'shared', limit: 1 })).position
+const KINDS = { replicated: {}, 'in memory': { durable: false, autoDelete: true } }
+
+test('a confirmed message is a line that grep finds, and native workers share the queue', async (t) => {
+  const { channel } = await open(t)
+  await channel.assertQueue('shared')
+  channel.sendToQueue('shared', Buffer.from('{"a": 10}'), { correlationId: '2f34', headers: { task: 'add' } })
+  await channel.waitForConfirms()
+  const meta = '"meta":{"exchange":"","routing_key":"shared","headers":{"task":"add"},"correlation_id":"2f34"}'
+  const file = join(cluster.dataDir, 'server-1', 'publications.jsonl')
+  await waitFor(() => readFileSync(file, 'utf8').includes(`${meta},"payload":"{\\"a\\": 10}"}`), 'the line')
+  const { jobs, lease } = await client.call('queue.take', { queue: 'shared', wait_ms: 20_000 })
+  assert.equal(jobs[0]!.payload, '{"a": 10}')
+  await client.call('queue.finish', { queue: 'shared', lease, done: [{ n: jobs[0]!.n }] })
+  const arrived = await collect(channel, 'shared', { noAck: true })
+  await client.call('enqueue', { channel: 'shared', payload: { b: 5 } })
+  const [{ content, properties }] = (await arrived(1)) as [Message]
+  assert.deepEqual([`${content}`, properties.contentType], ['{"b":5}', 'application/json'])
+})
+
+test('a name that the cluster cannot give gets a hashed form, and a chat does not turn into jobs', async (t) => {
+  const { channel, send } = await open(t)
+  await client.call('channel', { channel: 'chat' })
+  const names = ['chat', 'replica-work', 'x'.repeat(255), 'serviço', 'servic\u0327o']
+  for (const name of names) await channel.assertQueue(name).then(() => send(name, name))
+  for (const name of names) assert.equal(`${((await channel.get(name, { noAck: true })) as Message).content}`, name)
+  const native = (await client.call('queues', {})).queues.map(({ queue }) => queue.replace(/~\w{16}$/, '~'))
+  const expected = [
+    'amqp.chat~',
+    'amqp.replica-work~',
+    'amqp.servic_o~',
+    `amqp.${'x'.repeat(42)}~`,
+    'serviço',
+    'shared',
+  ]
+  assert.deepEqual(native, expected)
+})
+
+test('queues in memory, repeated declarations and waiting consumers make no events', async (t) => {
+  const { channel, send } = await open(t)
+  const declare = async () => {
+    await channel.assertExchange('calm', 'topic')
+    await channel.assertQueue('calm', { messageTtl: 1000 })
+    await channel.bindQueue('calm', 'calm', '#')
+  }
+  await declare()
+  await collect(channel, 'calm')
+  await sleep(300)
+  const before = await position()
+  await declare()
+  const { queue } = await channel.assertQueue('', { exclusive: true })
+  await channel.bindQueue(queue, 'calm', 'x')
+  await send(queue, 1, 2)
+  await (await collect(channel, queue))(2)
+  await sleep(1200)
+  assert.equal(await position(), before)
+})
+
+for (const [kind, options] of Object.entries(KINDS)) {
+  test(`consumers get messages in turn, within a prefetch for their channel (${kind})`, async (t) => {
+    const { channel, send } = await open(t)
+    const { queue } = await channel.assertQueue(`turns ${kind}`, options)
+    await channel.prefetch(4, true)
+    const [first, second] = [await collect(channel, queue), await collect(channel, queue)]
+    await send(queue, ...range(6))
+    assert.equal((await channel.checkQueue(queue)).messageCount, 2)
+    channel.nack((await first(2))[0]!)
+    assert.deepEqual([textsOf(await first(3)), textsOf(await second(2))].join(' '), '0,2,0* 1,3')
+  })
+
+  test(`messages expire without a consumer, and pass a chain of queues as dead letters (${kind})`, async (t) => {
+    const { channel } = await open(t)
+    const [first, second, last] = ['first', 'second', 'last'].map((name) => `${name} ${kind}`) as [
+      string,
+      string,
+      string,
+    ]
+    await channel.assertQueue(first, { ...options, deadLetterExchange: '', deadLetterRoutingKey: second })
+    await channel.assertQueue(second, {
+      ...options,
+      messageTtl: 50,
+      deadLetterExchange: '',
+      deadLetterRoutingKey: last,
+    })
+    await channel.assertQueue(last, { ...options, messageTtl: 0 })
+    const arrived = await collect(channel, last)
+    for (const text of range(60)) channel.sendToQueue(first, Buffer.from(text), { expiration: '100' })
+    channel.sendToQueue(first, Buffer.from('stays'))
+    const messages = await arrived(60)
+    assert.deepEqual(textsOf(messages), range(60))
+    const { expiration, headers } = messages[0]!.properties
+    const deaths = headers!['x-death']!.map((death) => [death.queue, death.reason, death['original-expiration']])
+    assert.deepEqual([expiration, ...deaths], [undefined, [second, 'expired', undefined], [first, 'expired', '100']])
+    assert.equal((await channel.checkQueue(first)).messageCount, 1)
+  })
+
+  test(`a message is dead after its delivery limit, and an unused queue expires (${kind})`, async (t) => {
+    const { connection, channel, send } = await open(t)
+    const { queue: dead } = await channel.assertQueue('', { exclusive: true })
+    const limited = { deadLetterExchange: '', deadLetterRoutingKey: dead, arguments: { 'x-delivery-limit': 2 } }
+    const { queue } = await channel.assertQueue(`limited ${kind}`, { ...options, ...limited })
+    let deliveries = 0
+    await channel.consume(queue, (message) => ++deliveries && channel.nack(message!))
+    await send(queue, 'poison')
+    const [letter] = await (await collect(channel, dead))(1)
+    assert.deepEqual([deliveries, letter!.properties.headers!['x-first-death-reason']], [3, 'delivery_limit'])
+    const brief = await channel.assertQueue(`brief ${kind}`, { ...options, expires: 50 })
+    await waitFor(async () => {
+      await sleep(100)
+      const other = (await connection.createChannel()).on('error', () => {})
+      return other.checkQueue(brief.queue).then(
+        () => false,
+        ({ code }) => code === 404,
+      )
+    }, 'the queue to expire')
+  })
+}
+
+test('a reply reaches the channel that has asked through direct reply-to', async (t) => {
+  const [caller, { channel }] = [await open(t), await open(t)]
+  const replyTo = 'amq.rabbitmq.reply-to'
+  await channel.assertQueue('double')
+  await channel.consume(
+    'double',
+    (call) => channel.sendToQueue(call!.properties.replyTo, Buffer.from(`${2 * +call!.content}`)),
+    { noAck: true },
+  )
+  const arrived = await collect(caller.channel, replyTo, { noAck: true })
+  caller.channel.sendToQueue('double', Buffer.from('21'), { replyTo })
+  assert.deepEqual(textsOf(await arrived(1)), ['42'])
+})
+
+test('what is not supported, or is too large, is refused by name', async (t) => {
+  const publish = (queue: string, bytes: number) => async (channel: Channel) => {
+    channel.sendToQueue(queue, Buffer.alloc(bytes))
+    await channel.checkExchange('amq.direct')
+  }
+  const declare = (args: object) => (channel: Channel) => channel.assertQueue('refused', { arguments: args })
+  const cases: [(channel: Channel) => Promise<unknown>, RegExp][] = [
+    [declare({ 'x-max-length-bytes': 1 }), /406 .*x-max-length-bytes: Compasso limits only the number/],
+    [declare({ 'x-queue-type': 'stream' }), /406 .*x-queue-type: Compasso needs classic or quorum/],
+    [declare({ 'x-message-ttl': '1' }), /406 .*x-message-ttl: Compasso needs a whole number/],
+    [(channel) => channel.assertExchange('refused', 'x-delayed-message'), /503 .*'x-delayed-message'/],
+    [(channel) => channel.consume('shared', () => {}, { priority: 1 }), /406 .*x-priority/],
+    [publish('shared', 180 * 1024), /406 .*a replicated queue takes at most 184320/],
+    [publish('none', (16 << 20) + 1), /406 .*larger than max size 16777216/],
+  ]
+  for (const [attempt, expected] of cases) {
+    const { connection, channel } = await open(t)
+    const told = new Promise<Error>((resolve) => [connection.on('close', resolve), channel.on('error', resolve)])
+    await assert.rejects(attempt(channel))
+    assert.match((await told).message, expected)
+  }
+  await assert.rejects(connectAmqp(`${listener.url}/other`), /ConnectionClose/)
+  await assert.rejects(connectAmqp(listener.url.replace(':guest', ':wrong')), /403/)
+  const socket = connectTo(listener.port, '127.0.0.1').end('AMQP\0\x01\0\0')
+  assert.equal(`${await once(socket, 'data')}`, 'AMQP\0\0\x09\x01')
+})
+
+test('the largest messages arrive whole, and a consumer that does not read leaves the others in the queue', async (t) => {
+  const [{ channel }, slow] = [await open(t), await open(t)]
+  const body = Buffer.alloc(180 * 1024 - 6, 0xfe)
+  await channel.assertQueue('large')
+  const arrived = await collect(slow.channel, 'large')
+  const { stream } = slow.connection.connection as unknown as { stream: { read(): unknown; emit(event: string): void } }
+  const deaf = t.mock.method(stream, 'read', () => null)
+  for (let i = 0; i < 120; i++) channel.sendToQueue('large', body)
+  await channel.waitForConfirms()
+  assert.ok((await channel.checkQueue('large')).messageCount > 0)
+  deaf.mock.restore()
+  stream.emit('readable')
+  assert.ok((await arrived(120)).every(({ content }) => content.equals(body)))
+})
+
+test('a queue that an operator deletes cancels its consumers, and can be declared again', async (t) => {
+  const { channel, send } = await open(t)
+  await channel.assertQueue('doomed')
+  const cancelled = new Promise((resolve) => channel.consume('doomed', resolve))
+  await channel.checkQueue('doomed')
+  await client.call('queue.delete', { queue: 'doomed' })
+  assert.equal(await cancelled, null)
+  await channel.assertQueue('doomed')
+  await send('doomed', 'again')
+  assert.equal((await channel.checkQueue('doomed')).messageCount, 1)
+})
+
+test('messages keep their order, and none is lost or doubled, while a server is killed', async (t) => {
+  const { channel, send } = await open(t)
+  await channel.assertQueue('ordered')
+  const arrived = await collect(channel, 'ordered', { noAck: true })
+  const starts = cluster.starts('server-1')
+  const sent = send('ordered', ...range(5000))
+  await arrived(1)
+  cluster.kill('server-1', 'SIGKILL')
+  await sent
+  assert.deepEqual(textsOf(await arrived(5000)), range(5000))
+  await cluster.back('server-1', starts)
+})
+
+test('a lease lasts for as long as a consumer holds its message', async (t) => {
+  const { channel, send } = await open(t)
+  await client.call('queue.set', { queue: 'held', lease_ms: 2000, backoff_ms: 0 })
+  await channel.assertQueue('held')
+  await send('held', 'slow')
+  const message = (await channel.get('held')) as Message
+  assert.deepEqual((await client.call('queue.take', { queue: 'held', wait_ms: 3000 })).jobs, [])
+  channel.ack(message)
+  await channel.close()
+  assert.equal((await client.call('queues', { queue: 'held' })).queues[0]!.done, 1)
+})
+
+test('the channels of deleted queues go when there are many', async (t) => {
+  const { connection } = await open(t)
+  const names = range(200).map((i) => `passing-${i}`)
+  const channel = await connection.createChannel()
+  for (const name of names) await channel.assertQueue(name).then(() => channel.deleteQueue(name))
+  const left = async () => JSON.stringify([await client.call('channels', {}), await client.call('routes', {})])
+  await waitFor(async () => (await left()).split('passing-').length < 20, 'the channels to go', 60_000)
+  await channel.assertQueue(names[0]!)
+})
+
+test("the next listener has the durable routes, and the dead one's unacked messages in their places", async (t) => {
+  const old = await open(t)
+  await old.channel.assertExchange('lasting', 'topic')
+  await old.channel.assertExchange('fleeting', 'fanout', { durable: false })
+  await old.channel.assertQueue('survivor', { maxLength: 10 })
+  await old.channel.bindQueue('survivor', 'lasting', 'a.*')
+  await old.send('survivor', ...range(4))
+  await old.channel.prefetch(2)
+  old.channel.ack((await (await collect(old.channel, 'survivor'))(2))[1]!)
+  await old.channel.checkQueue('survivor')
+  const dead = listener
+  const closed = once(old.connection, 'close')
+  listener = await startTestListener(cluster.config.brokerUrls, 'second')
+  await sleep(2600)
+  assert.equal(listener.term, null, 'the active listener answers the challenges')
+  dead.isCut = true
+  await listener.active()
+  old.channel.sendToQueue('survivor', Buffer.from('of an old term'))
+  dead.isCut = false
+  assert.match(`${await closed.catch((error) => error)}`, /320|541/)
+  await dead.stop()
+  const { channel } = await open(t)
+  channel.publish('lasting', 'a.b', Buffer.from('routed'))
+  await channel.assertQueue('survivor', { maxLength: 10 })
+  assert.deepEqual(textsOf(await (await collect(channel, 'survivor'))(4)), ['0*', '2*', '3', 'routed'])
+  await assert.rejects(channel.checkExchange('fleeting'), /404/)
+})

@@ -1,0 +1,87 @@
+/** A message as a job and back, and the patterns of topics. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createRandom } from '../../../sim/random.ts'
+import { jobOf, messageOf } from '../../../src/listener/queues/jobs.ts'
+import { matchesTopic, wordsOf } from '../../../src/listener/routing/topic.ts'
+import { methodFrame, readMethod } from '../../../src/listener/wire/methods.ts'
+import { type Properties, plainProperties, writeProperties } from '../../../src/listener/wire/properties.ts'
+import { fieldOf, type Table, tableField } from '../../../src/listener/wire/tables.ts'
+import type { Data } from '../../../src/protocol/envelope.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
+
+function messageWith(properties: Properties, body: Buffer = Buffer.from('x')) {
+  return { exchange: 'e', routingKey: 'k', properties, raw: writeProperties(properties), body }
+}
+const headers = (table: Table): Properties => ({ headers: tableField(table).bytes })
+const field = (type: string, hex: string) => ({ type, bytes: Buffer.from(hex, 'hex') })
+
+test("amqplib's codec is where the listener loads it from", () => {
+  const { name, fields } = readMethod(methodFrame(1, 'BasicGet', { queue: 'é', noAck: true }).subarray(7, -1))
+  assert.deepEqual([name, fields], ['BasicGet', { ticket: 0, queue: 'é', noAck: true }])
+})
+
+test('properties come back byte for byte, and need their bytes in the job only if JSON would change them', () => {
+  const deep = fieldOf([[[[[[[1]]]]]]])
+  const cases: [Properties, isRaw: boolean][] = [
+    [
+      { correlation_id: Buffer.from('ç'), ...headers([['task', fieldOf({ n: 5, list: [2 ** 40, 0.5, null] })]]) },
+      false,
+    ],
+    [{ correlation_id: Buffer.of(0xff) }, true],
+    [headers([['short', field('b', '05')]]), true],
+    [headers([['whole float', field('d', '4000000000000000')]]), true],
+    [headers([['large', field('l', '7fffffffffffffff')]]), true],
+    [headers([['not a number', field('f', '7fc00000')]]), true],
+    [headers([['__proto__', fieldOf(1)]]), true],
+    [headers(['b', '1', 'b'].map((name) => [name, fieldOf(name)])), true],
+    [headers([['deep', deep]]), true],
+  ]
+  for (const [properties, isRaw] of cases) {
+    const message = messageWith(properties)
+    const job = decode(encode(jobOf(message))) as Data
+    assert.deepEqual([messageOf(job, 'q').raw, 'raw' in (job.meta as Data)], [message.raw, isRaw])
+  }
+})
+
+test('a body is text if it is UTF-8 and fits as JSON, and a message just above a limit is refused', () => {
+  const payloadOf = (body: Buffer) => typeof (jobOf(messageWith({}, body)) as Data).payload
+  const most = 180 * 1024 - 2
+  assert.deepEqual(
+    [Buffer.from('\ufeffé'), Buffer.of(0xe9), Buffer.alloc(most, 'a'), Buffer.alloc(most)].map(payloadOf),
+    ['string', 'object', 'string', 'object'],
+  )
+  assert.match(`${jobOf(messageWith({}, Buffer.alloc(most + 1)))}`, /at most 184320$/)
+  assert.match(`${jobOf(messageWith(headers([['h', fieldOf('x'.repeat(16_384))]])))}`, /properties do not fit/)
+})
+
+test("a native job's meta becomes the headers, and a payload that is no text becomes JSON", () => {
+  const seen = (job: Data) => {
+    const { properties, body, routingKey } = messageOf(job, 'q')
+    return [routingKey, plainProperties(properties), `${body}`]
+  }
+  assert.deepEqual(seen({ payload: { id: 2n ** 60n }, meta: { trace: 'a' } }), [
+    'q',
+    { content_type: 'application/json', headers: { trace: 'a' }, delivery_mode: 2 },
+    '{"id":1152921504606846976}',
+  ])
+  assert.deepEqual(seen({ message: 'olá' }), ['q', { delivery_mode: 2 }, 'olá'])
+  const wrong = { exchange: '', routing_key: 'k', raw: '!', priority: 300, type: 'x'.repeat(256), app_id: 'a' }
+  assert.deepEqual(seen({ payload: '', meta: wrong }), ['k', { app_id: 'a' }, ''])
+})
+
+test('a topic matches as the definition says, and a pattern of many # takes no exponential time', () => {
+  const byDefinition = ([first, ...rest]: string[], words: string[]): boolean => {
+    if (first === undefined) return words.length === 0
+    if (first === '#' && byDefinition(rest, words)) return true
+    const fits = words.length > 0 && ['#', '*', words[0]].includes(first)
+    return fits && byDefinition(first === '#' ? [first, ...rest] : rest, words.slice(1))
+  }
+  const random = createRandom(1)
+  const draw = (words: string[]) => Array.from({ length: random.between(0, 5) }, () => random.pick(words))
+  for (let i = 0; i < 20_000; i++) {
+    const [pattern, words] = [draw(['a', '', '*', '#']), draw(['a', 'b', '', '#'])]
+    assert.equal(matchesTopic(pattern, words), byDefinition(pattern, words), `${pattern} and ${words}`)
+  }
+  assert.equal(matchesTopic(wordsOf(`${'#.a.'.repeat(60)}b`), wordsOf(`${'a.'.repeat(120)}c`)), false)
+})
