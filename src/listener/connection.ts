@@ -110,14 +110,16 @@ export class Connection implements Link {
       refuse('PRECONDITION_FAILED', `a connection may have at most ${most} consumers`)
   }
 
-  /** Tells the client why, and closes the connection. */
-  close(refusal: Refusal, methodId = 0): void {
-    if (this.#state !== 'open') return void (this.#state === 'new' && this.#socket.destroy())
-    this.#state = 'closing'
-    void this.#clear()
-    this.send(0, 'ConnectionClose', closing(refusal, methodId))
-    this.#limitTo(CLOSING_MS)
-    this.#wake?.()
+  /** Tells the client why, and closes the connection. Resolves when its publishes and acks are stored. It never rejects. */
+  close(refusal: Refusal, methodId = 0): Promise<void> {
+    if (this.#state === 'new') this.#socket.destroy()
+    if (this.#state === 'open') {
+      this.#state = 'closing'
+      this.send(0, 'ConnectionClose', closing(refusal, methodId))
+      this.#limitTo(CLOSING_MS)
+      this.#wake?.()
+    }
+    return this.#clear()
   }
 
   #read(): void {
@@ -226,15 +228,14 @@ export class Connection implements Link {
 
   /** @param isAsked whether the client closes it, and does not merely answer */
   async #closeChannel(id: number, channel: Channel, isAsked: boolean): Promise<void> {
-    // The last confirms are still sent.
-    await channel.settled
+    await channel.drain()
     await channel.close()
     this.#channels.delete(id)
     if (isAsked) this.send(id, 'ChannelCloseOk')
   }
 
   async #closeOnRequest(): Promise<void> {
-    await Promise.all([...this.#channels.values()].map(({ settled }) => settled))
+    await Promise.all([...this.#channels.values()].map((channel) => channel.drain()))
     await this.#clear()
     this.send(0, 'ConnectionCloseOk')
     this.#hangUp()
@@ -286,7 +287,7 @@ export class Connection implements Link {
     const refusal = error instanceof Refusal ? error : new Refusal('INTERNAL_ERROR', String(error))
     const channel = refusal.closesChannel ? this.#channels.get(id) : undefined
     this.vhost.complain(`closed a ${channel ? 'channel' : 'connection'} with ${refusal.code}`, { why: refusal.message })
-    if (channel === undefined) return this.close(refusal, this.#methodId)
+    if (channel === undefined) return void this.close(refusal, this.#methodId)
     if (channel.isClosed) return
     channel.close().catch(() => {})
     this.send(id, 'ChannelClose', closing(refusal, this.#methodId))
@@ -304,7 +305,7 @@ export class Connection implements Link {
     this.#timer = setTimeout(() => this.#socket.destroy(), ms)
   }
 
-  /** Gives back the unacked messages, and deletes the exclusive queues. It fails only if the term has ended. */
+  /** Gives back the unacked messages, and deletes the exclusive queues. */
   #clear(): Promise<void> {
     this.#cleared ??= Promise.allSettled([...this.#channels.values()].map((channel) => channel.close())).then(() =>
       this.vhost.deleteQueuesOf(this),

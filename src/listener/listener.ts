@@ -1,6 +1,7 @@
 /** Gets a term, serves AMQP connections until that term ends, and then asks for the next. */
 import type { Duplex } from 'node:stream'
 import type { Requests } from '../client/requests.ts'
+import { isDoneWithin } from '../platform/base/done-within.ts'
 import { aborted, endedBy, pause } from '../platform/base/waiting.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
 import { Connection } from './connection.ts'
@@ -12,6 +13,8 @@ import { Refusal } from './wire/refusal.ts'
 
 /** The pause between two requests for a term, ms. */
 const ASK_MS = 250
+/** How long a listener that stops waits for the publishes and acks that it has read, ms. */
+const LAST_WRITES_MS = 2000
 
 export type ListenerOptions = {
   /** That of a client whose key has all rights. */
@@ -48,7 +51,9 @@ export function startListener({ call, name, admit, complain, onTerm }: ListenerO
       active = null
       onTerm(null)
       const why = stopping.signal.aborted ? 'the listener stops' : 'another listener has taken over'
-      for (const connection of connections) connection.close(new Refusal('CONNECTION_FORCED', why))
+      vhost.keepQueues()
+      const closed = [...connections].map((connection) => connection.close(new Refusal('CONNECTION_FORCED', why)))
+      await isDoneWithin(Promise.all(closed), LAST_WRITES_MS)
     } finally {
       over.abort()
       vhost.close()

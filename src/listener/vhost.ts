@@ -36,6 +36,7 @@ export class Vhost {
   /** The bindings that are routes too. */
   readonly #savedBindings = new WeakSet<Binding>()
   #memoryQueues = 0
+  #keepsQueues = false
 
   /** @param worker the listener's name, under which it takes jobs */
   constructor(term: Term, worker: string, complain: Complain) {
@@ -50,7 +51,7 @@ export class Vhost {
     this.#host = {
       ended: term.ended,
       targetsOf: ({ message, keys, mayEnter }) => this.route(message, keys).filter(({ name }) => mayEnter(name)),
-      retire: (queue) => this.deleteQueue(queue).catch((error) => onError(queue, error)),
+      retire: async (queue) => this.#keepsQueues || this.deleteQueue(queue).catch((error) => onError(queue, error)),
       onError,
     }
   }
@@ -74,6 +75,11 @@ export class Vhost {
     }
     await this.#saved.remove(dangling)
     await Promise.all(added.map((queue) => queue.settings.arguments['x-max-length'] === undefined || queue.count()))
+  }
+
+  /** Call this before the listener closes its connections, so that no durable queue goes with its last consumer. */
+  keepQueues(): void {
+    this.#keepsQueues = true
   }
 
   /** For the end of the term. */

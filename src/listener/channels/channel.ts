@@ -30,9 +30,10 @@ export class Channel {
     return this.#context.isClosed
   }
 
-  /** Null if all its publishes and acks have their answers. */
-  get settled(): Promise<void> | null {
-    return this.#context.settled
+  /** Ends the deliveries, and resolves when the last confirms are sent. */
+  async drain(): Promise<void> {
+    this.#context.isClosing = true
+    await this.#context.settled
   }
 
   /** Call this when the connection takes deliveries again. */
@@ -47,11 +48,12 @@ export class Channel {
   }
 
   async #close(): Promise<void> {
+    this.#context.isClosing = true
     this.#context.isClosed = true
     this.#dropContent()
     this.#rollBack()
     await this.#consuming.close()
-    await this.settled
+    await this.#context.settled
   }
 
   /** @throws {Refusal} */
@@ -81,7 +83,7 @@ export class Channel {
 
   /** A method with a reply waits for the channel's earlier work, so that a count or a get sees it. */
   async #answer(method: Method): Promise<void> {
-    await this.settled
+    await this.#context.settled
     if (this.isClosed) return
     const reply = await this.#carryOut(method)
     if (reply !== null && !method.fields.nowait) this.#context.send(`${method.name}Ok`, reply ?? {})
@@ -153,7 +155,7 @@ export class Channel {
   async #commit({ outcomes }: Transaction): Promise<void> {
     for (const publication of this.#takePublications()) publish(this.#context, publication, null)
     for (const outcome of outcomes.splice(0)) this.#consuming.settle(...outcome)
-    await this.settled
+    await this.#context.settled
   }
 
   #rollBack(): void {

@@ -18,8 +18,8 @@ export class Confirms {
   }
 
   ack(tag: number): void {
-    if (this.#stored.push(tag) > 1) return
-    this.#channel.track(Promise.resolve().then(() => this.#sendAcks()))
+    // This comes before the reply to a method that has waited for the publish.
+    if (this.#stored.push(tag) === 1) queueMicrotask(() => this.#sendAcks())
   }
 
   nack(tag: number): void {

@@ -127,8 +127,16 @@ export class Consuming {
 
   /** For a channel that has closed. Its consumers have no credit, so none of them gets a message again. */
   async close(): Promise<void> {
-    this.settle(this.collect(0, true), 'requeue')
-    await Promise.all([...this.#consumers.keys()].map((tag) => this.cancel(tag)))
+    const deliveries = this.collect(0, true)
+    const requeue = (isAutoDelete: boolean): void =>
+      this.settle(
+        deliveries.filter(({ queue }) => queue.settings.auto_delete === isAutoDelete),
+        'requeue',
+      )
+    requeue(false)
+    await Promise.allSettled([...this.#consumers.keys()].map((tag) => this.cancel(tag)))
+    // A queue that goes with its last consumer must not overflow first, which would make dead letters.
+    requeue(true)
   }
 
   #sharedCredit(): number {
@@ -136,7 +144,7 @@ export class Consuming {
   }
 
   #credit(queue: Queue, byPrefetch: number): number {
-    const { isClosed, link, vhost } = this.#channel
+    const { isClosing, link, vhost } = this.#channel
     const room = keepsMessages(queue) ? vhost.unacked.room : null
     if (room !== null && !this.#awaitsRoom) {
       this.#awaitsRoom = true
@@ -145,7 +153,7 @@ export class Consuming {
         this.stir()
       })
     }
-    return isClosed || link.isFull || room !== null ? 0 : Math.max(0, byPrefetch)
+    return isClosing || link.isFull || room !== null ? 0 : Math.max(0, byPrefetch)
   }
 
   /** @param from undefined if the client sends no ack */

@@ -25,6 +25,17 @@ export type Link = {
   addConsumers(count: number): void
 }
 
+/** The work that has begun since the last wait. `done` resolves when `isLast` is set and all of it has ended. */
+type Work = { count: number; isLast: boolean; done: Promise<void>; end(): void }
+
+function createWork(): Work {
+  const work = { count: 0, isLast: false } as Work
+  work.done = new Promise((resolve) => {
+    work.end = () => void (--work.count === 0 && work.isLast && resolve())
+  })
+  return work
+}
+
 export class ChannelContext {
   readonly link: Link
   readonly vhost: Vhost
@@ -34,10 +45,12 @@ export class ChannelContext {
   lastQueue: string | null = null
   /** The queue for direct replies, while the channel consumes them. */
   replyQueue: string | null = null
+  /** Whether the client has asked to close it. It then gets no deliveries, but still its last confirms. */
+  isClosing = false
   isClosed = false
   readonly #id: number
-  #pending = 0
-  #onSettled: (() => void)[] = []
+  #work = createWork()
+  #earlier: Promise<unknown> | null = null
 
   constructor(link: Link, id: number, fail: (refusal: Refusal) => void) {
     this.link = link
@@ -46,24 +59,31 @@ export class ChannelContext {
     this.#id = id
   }
 
-  /** Null if no publish or outcome of this channel is under way. A method with a reply waits for those. */
-  get settled(): Promise<void> | null {
-    return this.#pending === 0 ? null : new Promise((resolve) => this.#onSettled.push(resolve))
+  /**
+   * Resolves when the publishes and outcomes so far have their answers; null if they have. It does not wait for later
+   * ones, because a consumer without acks makes them for as long as there are messages.
+   */
+  get settled(): Promise<unknown> | null {
+    const work = this.#work
+    if (work.count === 0) return this.#earlier
+    this.#work = createWork()
+    const earlier: Promise<unknown> = Promise.all([this.#earlier, work.done]).then(() => {
+      if (this.#earlier === earlier) this.#earlier = null
+    })
+    this.#earlier = earlier
+    work.isLast = true
+    return earlier
   }
 
-  /** Call `end` once for each call of this. */
-  begin(): void {
-    this.#pending++
-  }
-
-  readonly end = (): void => {
-    if (--this.#pending === 0) for (const resolve of this.#onSettled.splice(0)) resolve()
+  /** @returns a function to call once, when the work has ended */
+  begin(): () => void {
+    this.#work.count++
+    return this.#work.end
   }
 
   /** @param work it must not reject */
   track(work: Promise<unknown>): void {
-    this.begin()
-    void work.then(this.end)
+    void work.then(this.begin())
   }
 
   send(name: string, fields?: object, message?: Message): void {

@@ -52,6 +52,7 @@ export function publish(
   const { exchange, routingKey } = message
   if (queues.length === 0 && isMandatory) channel.send('BasicReturn', { ...NO_ROUTE, exchange, routingKey }, message)
   const [tag, size] = [confirms?.nextTag() ?? 0, sizeOf(message)]
+  const end = channel.begin()
   let left = queues.length + 1
   let failure: string | null = null
   const onStored = (why: string | null): void => {
@@ -62,9 +63,8 @@ export function publish(
     // Without confirms, only this tells the publisher.
     else if (failure !== null && failure !== OVERFLOW)
       channel.fail(new Refusal('PRECONDITION_FAILED', `a message was not stored: ${failure}`))
-    channel.end()
+    end()
   }
-  channel.begin()
   channel.link.unconfirmed.add(size)
   for (const queue of queues) queue.put(message, onStored)
   onStored(null)

@@ -1,4 +1,5 @@
 /** The messages of a replicated queue, which are the jobs of a native one. */
+import { randomUUID } from 'node:crypto'
 import { CallError } from '../../client/error.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -96,8 +97,13 @@ export class ClusterStore implements Store {
 
   async take(max: number, { upto, hurry }: TakeOptions = {}): Promise<Entry[]> {
     const { term, name, worker } = this.#options
-    const request = { queue: this.native.queue, max, upto, worker, wait_ms: hurry === undefined ? 0 : WAIT_MS }
-    const reply = await this.#unlessGone(term.write('queue.take', request, { hurry }))
+    if (hurry?.aborted) return []
+    const [request, id] = [{ queue: this.native.queue, max, upto, worker }, randomUUID()]
+    const waiting = term.write('queue.take', { ...request, wait_ms: hurry === undefined ? 0 : WAIT_MS }, { id, hurry })
+    // A call that is hurried gives up soon. It may have got jobs all the same, which would stay in the term's lease.
+    const again = (error: unknown): Promise<Data> =>
+      error instanceof CallError && error.retriable ? term.write('queue.take', request, { id }) : Promise.reject(error)
+    const reply = await this.#unlessGone(waiting.catch(again))
     const jobs = (reply?.jobs ?? []) as (Data & { n: number; attempt: number; timestamp: number })[]
     if (jobs.length > 0) this.#hold(jobs.length, reply!.lease_ms as number)
     this.length = Math.max(0, this.length - jobs.length)
@@ -127,7 +133,7 @@ export class ClusterStore implements Store {
 
   async head(): Promise<Dated[]> {
     const request = { queue: this.native.queue, state: 'waiting', meta: true }
-    const page = await this.#unlessGone(this.#options.term.read('queue.jobs', request))
+    const page = await this.#unlessGone(this.#options.term.readFresh('queue.jobs', request))
     return ((page?.jobs ?? []) as { n: number; timestamp: number; meta?: Data }[]).map(({ n, timestamp, meta }) => {
       const expiration =
         meta?.routing_key !== undefined && typeof meta.expiration === 'string' ? meta.expiration : undefined

@@ -68,9 +68,9 @@ export class MemoryStore implements Store {
     if (kept === undefined) return
     this.#taken.delete(n)
     if (ending.how === 'released') kept.attempt--
-    if (ending.how !== 'done') return this.#ready.add(kept)
+    if (ending.how !== 'done' && !this.#isGone) return this.#ready.add(kept)
     this.#budget.add(-sizeOf(kept.message))
-    if (ending.forwards !== undefined) await putAll(ending.forwards)
+    if (ending.how === 'done' && ending.forwards !== undefined) await putAll(ending.forwards)
   }
 
   async head(): Promise<Dated[]> {
@@ -90,8 +90,7 @@ export class MemoryStore implements Store {
 
   async destroy(): Promise<void> {
     this.#isGone = true
-    for (const { message } of this.#taken.values()) this.#budget.add(-sizeOf(message))
-    this.#taken.clear()
+    // The messages that are taken still count, because their channels keep them.
     await this.purge()
   }
 }

@@ -1,5 +1,6 @@
 /** Finds or makes the native queue of a replicated one. */
 import { createHash } from 'node:crypto'
+import type { Data } from '../../protocol/envelope.ts'
 import { checkName } from '../../protocol/names.ts'
 import type { Keeps } from '../../protocol/storage.ts'
 import { isRefused, type Term } from '../term.ts'
@@ -7,14 +8,8 @@ import { isRefused, type Term } from '../term.ts'
 export type Native = { queue: string; channel: string }
 
 /** An age alone would not bound the disk: an acked message of 100 bytes leaves several hundred. */
-const SETTINGS = {
-  from: 'last',
-  attempts: 0,
-  backoff_ms: 0,
-  keep_ms: 86_400_000,
-  keep_bytes: 100_000_000,
-  deletable: true,
-}
+const POLICY = { keep_ms: 86_400_000, keep_bytes: 100_000_000, deletable: true }
+const SETTINGS = { from: 'last', attempts: 0, backoff_ms: 0 }
 const PREFIX = 'amqp.'
 
 /** Two such names are never two spellings of one. */
@@ -29,12 +24,22 @@ function hashed(name: string): string {
   return `${PREFIX}${name.replace(/[^!-~]/g, '_').slice(0, 42)}~${hash}`
 }
 
+/** Under an operator's default policy no channel can be deleted, so policies may run out. The default then applies. */
+async function makeQueue(term: Term, queue: string): Promise<Data> {
+  try {
+    return await term.write('queue.set', { queue, ...SETTINGS, ...POLICY })
+  } catch (error) {
+    if (!isRefused(error, 'too_large')) throw error
+    return term.write('queue.set', { queue, ...SETTINGS })
+  }
+}
+
 /** @throws {CallError} if the cluster has no room for another queue */
 export async function openNative(term: Term, name: string): Promise<Native> {
   const own = keepsName(name) ? await tryName(term, name) : null
   if (own !== null) return own
   const queue = hashed(name)
-  await term.write('queue.set', { queue, ...SETTINGS })
+  await makeQueue(term, queue)
   return { queue, channel: queue }
 }
 
@@ -43,7 +48,7 @@ async function tryName(term: Term, queue: string): Promise<Native | null> {
   const [existing] = (await term.readFresh('queues', { queue })).queues as Native[]
   if (existing !== undefined) return { queue, channel: existing.channel }
   try {
-    const { keeps } = await term.write('queue.set', { queue, ...SETTINGS })
+    const { keeps } = await makeQueue(term, queue)
     // A request for a policy succeeds on a channel for which an operator has set one.
     if ((keeps as Keeps | undefined)?.by !== 'operator') return { queue, channel: queue }
     await term.write('queue.delete', { queue })

@@ -134,6 +134,7 @@ export class Queue {
     return this.#afterPass(async () => {
       const count = this.#isGone ? 0 : await this.store.count()
       if (count > 0) await this.store.purge()
+      this.#isHeadNew = true
       return count
     })
   }
@@ -171,7 +172,11 @@ export class Queue {
   #forwards(message: Message, reason: Reason): Forward[] {
     const letter = deadLetterOf(message, this.name, this.settings.arguments, reason)
     const targets = letter === null ? [] : this.#host.targetsOf(letter)
-    return targets.flatMap((queue) => (queue.#isFull() ? [] : { store: queue.store, message: letter!.message }))
+    return targets.flatMap((queue) => {
+      const why = queue.store.whyNot(letter!.message)
+      if (why !== null) this.#host.onError(queue, new Error(`a dead letter is lost: ${why}`))
+      return why !== null || queue.#isFull() ? [] : { store: queue.store, message: letter!.message }
+    })
   }
 
   #giveBack({ n }: Entry, how: 'requeued' | 'released'): Promise<void> {
@@ -250,12 +255,13 @@ export class Queue {
     const waits = this.store.isShared && !isAwaited && this.#methods.length === 0
     const hurry = waits ? new AbortController() : null
     this.#hurry = hurry
+    const askedAt = performance.now()
     const entries = await this.#take(this.consumers.credit(LIMITS.leaseJobs), hurry ? { hurry: hurry.signal } : {})
     this.#hurry = null
     const drops: Promise<void>[] = []
     let isTaken = true
     for (const entry of entries) {
-      const reason = this.#whyDead(entry, Math.min(this.#wantedSince, this.store.now()))
+      const reason = this.#whyDead(entry, Math.min(entry.attempt > 1 ? NEVER : this.#wantedSince, this.store.now()))
       // No message may overtake one that is given back.
       if (reason === null) isTaken &&= this.consumers.deal(entry)
       if (reason !== null) drops.push(this.drop(entry, reason))
@@ -263,7 +269,8 @@ export class Queue {
     }
     await Promise.all(drops)
     this.#isStirred ||= entries.length > 0 || this.store.isShared
-    this.#emptyTakes = entries.length === 0 && hurry?.signal.aborted === false ? this.#emptyTakes + 1 : 0
+    const isEarly = entries.length === 0 && hurry?.signal.aborted === false && performance.now() - askedAt < AGAIN_MS
+    this.#emptyTakes = isEarly ? this.#emptyTakes + 1 : 0
     if (this.#emptyTakes > 3) await pause(AGAIN_MS, this.#host.ended)
   }
 
@@ -278,18 +285,24 @@ export class Queue {
     return entry.time < wantedAt && this.#endOf(entry) <= wantedAt ? 'expired' : null
   }
 
-  async #dropFirst(max: number, reason: Reason, options?: { upto: number }): Promise<number> {
-    const entries = await this.#take(max, options)
-    await Promise.all(entries.map((entry) => this.drop(entry, reason)))
-    return entries.length
+  /** @returns how many of them had expired; another message may have come back since the look at the head */
+  async #dropExpired(head: readonly Dated[]): Promise<number> {
+    const entries = await this.#take(head.length, { upto: head.at(-1)!.n })
+    const now = this.store.now()
+    const hasExpired = (entry: Entry): boolean => this.#endOf(entry) <= now
+    await Promise.all(
+      entries.map((entry) => (hasExpired(entry) ? this.drop(entry, 'expired') : this.#giveBack(entry, 'released'))),
+    )
+    return entries.filter(hasExpired).length
   }
 
   async #trim(): Promise<void> {
     const { 'x-max-length': most = NEVER, 'x-overflow': overflow = 'drop-head' } = this.settings.arguments
     if (overflow !== 'drop-head' || this.store.length <= most) return
     for (let excess = (await this.store.count()) - most; excess > 0; ) {
-      const dropped = await this.#dropFirst(excess, 'maxlen')
-      excess = dropped === 0 ? 0 : excess - dropped
+      const entries = await this.#take(excess)
+      await Promise.all(entries.map((entry) => this.drop(entry, 'maxlen')))
+      excess = entries.length === 0 ? 0 : excess - entries.length
     }
   }
 
@@ -311,9 +324,9 @@ export class Queue {
       const fresh = head.findIndex((one) => this.#endOf(one) > now)
       const expired = fresh === -1 ? head : head.slice(0, fresh)
       if (expired.length === 0) return this.#expiry.set(fresh === -1 ? NEVER : this.#endOf(head[0]!) - now + 1)
-      const dropped = await this.#dropFirst(expired.length, 'expired', { upto: expired.at(-1)!.n })
-      // A younger message with a priority may be in the way.
-      if (dropped === 0) return this.#expiry.set(4 * AGAIN_MS)
+      const dropped = await this.#dropExpired(expired)
+      // A younger message with a priority is in the way. Each try is an event, so they become rarer.
+      if (dropped === 0) return this.#expiry.set(Math.max(AGAIN_MS, now - this.#endOf(expired[0]!)))
       left -= dropped
     }
     this.#isStirred = true

@@ -104,6 +104,8 @@ export class ReplicatedQueues {
     } catch (error) {
       // The channel is somebody else's, or an operator wants to keep it.
       if (!isRefused(error, 'unauthorised', 'already_exists', 'unknown_channel')) throw error
+      if (error.code === 'unauthorised')
+        this.#complain('the channel of a deleted queue stays', { why: error.description })
       await this.#saved.remove([deleted])
     }
     this.#deleted.delete(name)

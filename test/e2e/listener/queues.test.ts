@@ -149,6 +149,22 @@ for (const [kind, options] of Object.entries(KINDS)) {
     assert.equal((await channel.checkQueue(first)).messageCount, 1)
   })
 
+  test(`a requeued message expires, and so does one that follows a purge (${kind})`, async (t) => {
+    const { channel, send } = await open(t)
+    const { queue: dead } = await channel.assertQueue('', { exclusive: true })
+    const letters = await collect(channel, dead)
+    const toDead = { ...options, deadLetterExchange: '', deadLetterRoutingKey: dead }
+    const { queue } = await channel.assertQueue(`again ${kind}`, { ...toDead, messageTtl: 50 })
+    await channel.consume(queue, (message) => setTimeout(() => channel.nack(message!), 60))
+    await send(queue, 'requeued')
+    await letters(1)
+    const { queue: purged } = await channel.assertQueue(`purged ${kind}`, toDead)
+    channel.sendToQueue(purged, Buffer.from('long'), { expiration: '3600000' })
+    await channel.purgeQueue(purged)
+    channel.sendToQueue(purged, Buffer.from('short'), { expiration: '50' })
+    assert.deepEqual(textsOf(await letters(2)), ['requeued', 'short'])
+  })
+
   test(`a message is dead after its delivery limit, and an unused queue expires (${kind})`, async (t) => {
     const { connection, channel, send } = await open(t)
     const { queue: dead } = await channel.assertQueue('', { exclusive: true })
@@ -250,6 +266,33 @@ test('messages keep their order, and none is lost or doubled, while a server is 
   await sent
   assert.deepEqual(textsOf(await arrived(5000)), range(5000))
   await cluster.back('server-1', starts)
+})
+
+test('a consumer without acks can be cancelled in the middle of a backlog', async (t) => {
+  const { channel, send } = await open(t)
+  await channel.assertQueue('backlog')
+  await send('backlog', ...range(12_000))
+  const arrived = await collect(channel, 'backlog', { noAck: true, consumerTag: 'early' })
+  await channel.cancel('early')
+  const [{ length }, { messageCount }] = [await arrived(0), await channel.checkQueue('backlog')]
+  assert.deepEqual([length + messageCount, messageCount > 0], [12_000, true])
+  assert.doesNotMatch(listener.complaints.join(), /a queue has failed/)
+})
+
+test('a listener that stops stores what it has read, and keeps an auto-delete queue that is durable', async (t) => {
+  const { channel } = await open(t)
+  await channel.assertQueue('last words', { autoDelete: true })
+  await channel.prefetch(1)
+  await collect(channel, 'last words')
+  const { queue } = await channel.assertQueue('', { exclusive: true })
+  const read = new Promise((resolve) => channel.consume(queue, resolve))
+  for (const text of range(3000)) channel.sendToQueue('last words', Buffer.from(text))
+  channel.sendToQueue(queue, Buffer.from('all are read'))
+  await read
+  await listener.stop()
+  listener = await startTestListener(cluster.config.brokerUrls)
+  await listener.active()
+  assert.equal((await (await open(t)).channel.checkQueue('last words')).messageCount, 3000)
 })
 
 test('a lease lasts for as long as a consumer holds its message', async (t) => {

@@ -1,0 +1,54 @@
+/** A queue in memory, at moments that a client cannot choose. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Budget } from '../../../src/listener/budget.ts'
+import { MemoryStore } from '../../../src/listener/queues/memory-store.ts'
+import { Queue } from '../../../src/listener/queues/queue.ts'
+import { propertiesOf, writeProperties } from '../../../src/listener/wire/properties.ts'
+
+function inMemory(budget = new Budget(1 << 20)) {
+  const host = { ended: new AbortController().signal, targetsOf: () => [], retire: async () => {}, onError() {} }
+  const settings = { durable: false, exclusive: true, auto_delete: false, arguments: {} }
+  const queue = new Queue(host, { name: 'q', settings, owner: null }, (events) => new MemoryStore(budget, 0, events))
+  const put = (text: string, plain = {}) => {
+    const properties = propertiesOf(plain)
+    const message = {
+      exchange: '',
+      routingKey: 'q',
+      properties,
+      raw: writeProperties(properties),
+      body: Buffer.from(text),
+    }
+    queue.put(message, assert.ifError)
+  }
+  return { queue, put }
+}
+
+test('a message that comes back during the look at the head does not expire in place of another', async (t) => {
+  const { queue, put } = inMemory()
+  put('lasting')
+  const { entry } = (await queue.get())!
+  const head = queue.store.head.bind(queue.store)
+  const requeueMeanwhile = async () => {
+    const seen = await head()
+    await queue.requeue(entry)
+    return seen
+  }
+  t.mock.method(queue.store, 'head', requeueMeanwhile, { times: 1 })
+  put('expired', { expiration: '0' })
+  await queue.count()
+  assert.equal(`${(await queue.get())?.entry.message.body}`, 'lasting')
+  queue.close()
+})
+
+test('an unacked message of a deleted queue takes memory until its channel lets go of it', async () => {
+  const budget = new Budget(5000)
+  const { queue, put } = inMemory(budget)
+  put('x'.repeat(5000))
+  const { entry } = (await queue.get())!
+  queue.close()
+  await queue.store.destroy()
+  assert.notEqual(budget.room, null)
+  await queue.requeue(entry)
+  assert.equal(budget.room, null)
+})
