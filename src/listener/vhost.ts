@@ -14,7 +14,7 @@ import { ReplicatedQueues } from './queues/replicated.ts'
 import { isReplicated, type QueueSettings } from './queues/settings.ts'
 import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
 import { Exchanges, type Removed } from './routing/exchanges.ts'
-import { type Saved, SavedRoutes } from './routing/saved.ts'
+import { type Saved, SavedRoutes } from './saved.ts'
 import { isRefused, type Term } from './term.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
 

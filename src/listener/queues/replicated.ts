@@ -7,7 +7,7 @@
  */
 import { pause } from '../../platform/base/waiting.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
-import type { Saved, SavedRoutes } from '../routing/saved.ts'
+import type { Saved, SavedRoutes } from '../saved.ts'
 import { isRefused, type Term } from '../term.ts'
 import type { ClusterStore } from './cluster-store.ts'
 import { type Native, openNative } from './native.ts'

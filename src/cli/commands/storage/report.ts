@@ -18,6 +18,7 @@ const KEEPS: ReadonlyMap<string, string> = new Map([
   ['publications', 'as its channels'],
   ['queues', 'as its channels'],
   ['cuts', 'what the servers need'],
+  ['routes', 'what the servers need'],
 ])
 
 const HELP = `

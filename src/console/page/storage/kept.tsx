@@ -80,7 +80,7 @@ export function Files({ files }: { files: FileReport[] }) {
   const shown = files.filter((file) => file.bytes > 0 || file.rule !== null).sort((a, b) => b.bytes - a.bytes)
   if (shown.length === 0) return null
   const keeps = ({ file, rule: policy }: FileReport): string => {
-    if (file === 'cuts')
+    if (file === 'cuts' || file === 'routes')
       return t('its newest lines, once there are policies', 'as linhas mais novas, se houver políticas')
     const hasChannels = ['publications', 'queues', 'skipped'].includes(file)
     return policy === null && hasChannels ? t('as each channel does', 'como cada canal') : policyNamed(policy)

@@ -1,8 +1,8 @@
 /** What outlives the listener: durable exchanges, replicated queues, and the bindings among them, as routes. */
 import { createHash } from 'node:crypto'
-import type { QueueSettings } from '../queues/settings.ts'
-import type { Term } from '../term.ts'
-import { type Binding, type ExchangeSettings, idOf } from './exchange.ts'
+import type { QueueSettings } from './queues/settings.ts'
+import { type Binding, type ExchangeSettings, idOf } from './routing/exchange.ts'
+import type { Term } from './term.ts'
 
 /** `queue` and `channel` are the native names. A queue that is `deleted` has left its channel behind. */
 export type Saved =
