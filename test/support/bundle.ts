@@ -12,8 +12,13 @@ export function runBundle(folder: string): Promise<void> {
   const cachedData = existsSync(compiled) ? readFileSync(compiled) : undefined
   const script = new Script(readFileSync(filename, 'utf8'), { filename, cachedData })
   // The programs tune V8 for a long life. In a test, that costs a quarter of all CPU time for optimizing code that soon
-  // ends. Besides, V8 accepts compiled code only under the flags with which it was stored.
-  require('node:v8').setFlagsFromString = (): void => {}
+  // ends. Besides, V8 accepts compiled code only under the flags with which it was stored. One flag is no
+  // tuning: a server needs it to free its buffers.
+  const v8: typeof import('node:v8') = require('node:v8')
+  const setFlags = v8.setFlagsFromString
+  v8.setFlagsFromString = (flags: string): void => {
+    if (flags === '--expose-gc') setFlags(flags)
+  }
   if (process.env.KEEP_COMPILED === '1') {
     process.on('exit', () => {
       writeFileSync(compiled, script.createCachedData())
