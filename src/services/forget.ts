@@ -6,8 +6,8 @@ import { isAscii, skeletonOf } from './look-alikes.ts'
 import type { MusicState } from './music/state.ts'
 import { trimTail } from './queues/feed.ts'
 import { forgetChannel, forgetKey, forgetMessage } from './queues/forget.ts'
-import { forgetRoutes, type RouteState } from './queues/listeners/state.ts'
-import type { QueueState } from './queues/types.ts'
+import { forgetRoutes } from './queues/listeners/state.ts'
+import type { QueueState, RouteState } from './queues/types.ts'
 
 export type ErasableState = ChatState & MusicState & QueueState & RouteState
 

@@ -168,6 +168,16 @@ export type Queues = {
 /** The time of the active listener. `n` is the position at which it began, or 0. `challengedAt` is a time, or 0. */
 export type Term = { n: number; name: string; address: string; challengedAt: number }
 
+/** `n` is the position of the event that has set it, and `json` its value. It goes when its channel is erased. */
+export type Route = { n: number; json: string; channel?: string }
+
+export type RouteState = {
+  /** By name, in the order of `n`. */
+  routes: Map<string, Route>
+  /** The bytes of all names and values. */
+  routeBytes: number
+}
+
 export type QueueState = StorageState & { channels: SpeltNames; queues: Queues; term: Term }
 
 /** An event of `queues.jsonl`. Its body may be anything, because a faulty server may have made it. */

@@ -10,9 +10,9 @@ import { orderedService, readService } from '../../define.ts'
 import { ANY_TYPE, name, omissible, optional, refusing, whole } from '../../schema.ts'
 import { withTerm } from '../../terms.ts'
 import { listOf, mapOf } from '../fields.ts'
-import type { QueueEvent } from '../types.ts'
+import type { QueueEvent, RouteState } from '../types.ts'
 import { ROUTES_LOG } from './logs.ts'
-import { bytesOf, type ListenerState, type RouteState, removeRoute } from './state.ts'
+import { bytesOf, type ListenerState, removeRoute } from './state.ts'
 
 const { routes: MOST } = LIMITS
 

@@ -1,16 +1,6 @@
-import type { QueueState, Term } from '../types.ts'
+import type { QueueState, RouteState, Term } from '../types.ts'
 
 export const NO_TERM: Term = { n: 0, name: '', address: '', challengedAt: 0 }
-
-/** `n` is the position of the event that has set it, and `json` its value. It goes when its channel is erased. */
-export type Route = { n: number; json: string; channel?: string }
-
-export type RouteState = {
-  /** By name, in the order of `n`. */
-  routes: Map<string, Route>
-  /** The sum of `bytesOf`. */
-  routeBytes: number
-}
 
 export type ListenerState = QueueState & RouteState
 
