@@ -10,7 +10,7 @@ import { FIRST, SECOND } from './plan.ts'
 const THINK_MS = 120
 const STANDBY_MS = 500
 const LONGEST_PAUSE_MS = 4000
-const CHANCES = { crash: 0.04, pause: 0.05, release: 0.02 }
+const CHANCES = { crash: 0.04, pause: 0.05, release: 0.02, burst: 0.5 }
 
 type Request = [service: string, data: Data]
 
@@ -46,14 +46,17 @@ export function startListener(world: World, callers: Callers, name: string, hasT
       held = []
       rest(term === null ? STANDBY_MS : THINK_MS)
     })
-  const work = (): void => {
-    const [service, data] = draw()
+  const work = ([service, data]: Request = draw()): void => {
     caller.call(service, { ...data, term }, ({ code, jobs = [] }) => {
       // A lease that ran out may have come back.
       held = [...new Set([...held, ...(jobs as { n: number }[]).map(({ n }) => n)])]
       // It learns only from this request that its term is over, so the others are made in old terms too.
       if (service === 'listener.hold' && code !== undefined) term = null
-      rest(THINK_MS)
+      if (service !== 'queue.take' || held.length === 0 || !world.raging || !random.chance(CHANCES.burst))
+        rest(THINK_MS)
+      // Like a consumer with a prefetch, it takes again at once, and then finishes the jobs of both leases together.
+      else if (data.max !== 1) work([service, { ...data, max: 1 }])
+      else work(['queue.finish', { queue: data.queue, done: held.splice(0).map((n) => ({ n })) }])
     })
   }
   const crash = (): void => {
