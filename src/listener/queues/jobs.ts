@@ -51,9 +51,9 @@ function metaOf({ exchange, routingKey, properties, raw }: Message): Data | null
 }
 
 /**
- * A job of a native producer has any `meta`, which becomes the headers. Text and bytes stay as they are, and any other
- * payload becomes JSON.
- * @param queue the routing key of such a job
+ * If a native producer added the job, its `meta` becomes the message's headers. A payload of text or bytes becomes the
+ * body unchanged, and any other payload is written as JSON.
+ * @param queue the routing key for a native producer's job
  */
 export function messageOf({ meta, payload, message }: Data, queue: string): Message {
   const given = isMap(meta) ? meta : {}
