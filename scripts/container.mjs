@@ -21,7 +21,7 @@ const path = role === 'compasso' ? 'cli/main.js' : `${role}/main.js`
 const program = new URL(`../dist/src/${path}`, import.meta.url)
 if (!/^[a-z]+$/.test(role) || !existsSync(program)) {
   process.stderr.write(
-    `compasso: there is no role "${role}"; choose one of ref, broker, proxy, server, client, console, amqp, cluster, compasso\n`,
+    `compasso: there is no role "${role}"; choose one of ref, broker, proxy, server, client, console, amqp, listener, cluster, compasso\n`,
   )
   process.exit(1)
 }

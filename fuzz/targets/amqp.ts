@@ -74,7 +74,7 @@ export const AMQP: Targets = {
       const complaints: string[] = []
       const vhost = new Vhost(term, 'fuzz', (kind, fields) => complaints.push(`${kind} ${fields?.why}`))
       const socket = new Duplex({ read() {}, write: (_, __, done) => done() })
-      const { ended } = new Connection(socket, vhost, async () => true)
+      const { ended } = new Connection(socket, vhost, async (user) => ({ user, rights: null, client: null! }))
       for (const part of [input.subarray(0, input.length >> 1), input.subarray(input.length >> 1)]) socket.push(part)
       await turn()
       await turn()

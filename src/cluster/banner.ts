@@ -3,7 +3,7 @@
 import { relative, resolve } from 'node:path'
 import { commandName, packageFile } from '../platform/base/installation.ts'
 import { type Config, withoutPassword } from '../platform/config/config.ts'
-import { addressRows, block } from '../platform/process/banner.ts'
+import { addressRows, block, listenerRow } from '../platform/process/banner.ts'
 import { shellWord } from '../platform/text/shell.ts'
 import { table } from '../platform/text/table.ts'
 import { type ProcessPlan, reachable } from './plan.ts'
@@ -16,6 +16,7 @@ export function addresses(config: Config, plans: readonly ProcessPlan[]): Record
     proxy: `tcp://${host}:${config.proxyOutPort}`,
     ref: `tcp://${host}:${config.refPort}`,
     http: `http://${host}:${config.httpPort}`,
+    ...(config.amqpPort !== null && { listener: listenerRow(config, `${host}:${config.amqpPort}`)[1] }),
     data: config.dataDir,
     health: Object.fromEntries(plans.map(({ name, healthPort }) => [name, `http://${host}:${healthPort}/healthz`])),
   }
@@ -36,6 +37,7 @@ export function banner(config: Config, hasEnter: boolean): string {
       broker: `tcp://${host}:${config.brokerPort}`,
       proxy: `tcp://${host}:${config.proxyOutPort}`,
     }),
+    ...(config.amqpPort === null ? [] : [listenerRow(config, `${host}:${config.amqpPort}`)]),
     ...(config.amqpUrl === null
       ? []
       : [['amqp', withoutPassword(config.amqpUrl), `RabbitMQ, see ${packageFile('docs/rabbitmq.md')}`]]),

@@ -6,6 +6,7 @@ import { StartError } from '../platform/base/start-error.ts'
 import type { Config } from '../platform/config/config.ts'
 import { DirectoryInUse, type DirectoryLock, lockDirectory } from '../platform/disk/lock.ts'
 import { ignoreInGit } from '../platform/keys/git.ts'
+import { AMQP_PORT_IN_USE } from '../platform/process/open-ports.ts'
 import { type ProcessPlan, portsOf } from './plan.ts'
 
 /**
@@ -48,6 +49,8 @@ async function checkPorts(config: Config, plans: readonly ProcessPlan[]): Promis
     if (other !== undefined) throw new StartError(`port ${port} is configured twice: ${other}; ${owner}`)
     taken.set(port, owner)
     const code = await tryPort(config.bindHost, port)
+    if (code === 'EADDRINUSE' && port === config.amqpPort)
+      throw new StartError(`port ${port} (${owner}) ${AMQP_PORT_IN_USE}`)
     if (code !== null) throw new StartError(`port ${port} (${owner}) ${WHY[code] ?? `cannot be used: ${code}`}`)
   }
 }

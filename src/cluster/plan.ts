@@ -4,7 +4,7 @@ import { portsOfRole, type Role } from '../platform/process/open-ports.ts'
 import { PORTS } from '../protocol/ports.ts'
 
 export type ProcessPlan = {
-  /** ref, broker, proxy, console, amqp, server-1 …, bot-1 … */
+  /** ref, broker, proxy, console, amqp, listener, server-1 …, bot-1 … */
   name: string
   /** Also the name of the folder with the process's main program. */
   role: Role
@@ -14,14 +14,14 @@ export type ProcessPlan = {
 
 /** The order in which the groups stop, so that no process loses another one that it still needs. */
 export const STOP_ORDER: readonly (readonly ProcessPlan['role'][])[] = [
-  ['client', 'console', 'amqp'],
+  ['client', 'console', 'amqp', 'listener'],
   ['server'],
   ['broker', 'proxy'],
   ['ref'],
 ]
 
-// Health ports are counted from the first: ref +0, broker +1, proxy +2, console +3, amqp +4, servers from +11, bots from +31 (higher
-// with more than 20 servers).
+// Health ports are counted from the first: ref +0, broker +1, proxy +2, console +3, amqp +4, listener +5, servers
+// from +11, bots from +31 (higher with more than 20 servers).
 const FIRST_SERVER = 11
 const SERVERS_LEFT_ROOM = 20
 
@@ -59,6 +59,7 @@ export function planCluster(config: Config, env: Environment): ProcessPlan[] {
     plan('proxy', 'proxy', 2),
     plan('console', 'console', 3),
     ...(config.amqpUrl === null ? [] : [plan('amqp', 'amqp', 4)]),
+    ...(config.amqpPort === null ? [] : [plan('listener', 'listener', 5)]),
     ...Array.from({ length: config.replicas }, (_, index) => server(index)),
     ...Array.from({ length: config.bots }, (_, index) => bot(index)),
   ]
@@ -70,7 +71,7 @@ export function planCluster(config: Config, env: Environment): ProcessPlan[] {
 /** Every port that the cluster will bind, and its owner. The servers' own ports are missing: they use any free ones. */
 export function portsOf(config: Config, plans: readonly ProcessPlan[]): { port: number; owner: string }[] {
   return [
-    ...(['broker', 'proxy', 'ref', 'console'] as const).flatMap((role) => portsOfRole(role, config)),
+    ...(['broker', 'proxy', 'ref', 'console', 'listener'] as const).flatMap((role) => portsOfRole(role, config)),
     ...plans.map(({ healthPort, name }) => ({ port: healthPort, owner: `health of ${name}` })),
   ]
 }

@@ -3,10 +3,12 @@
  * for the cluster, for memory, or for the client to read. So a client cannot make the listener buffer without bound.
  */
 import type { Duplex } from 'node:stream'
+import { onAbort } from '../platform/base/waiting.ts'
+import type { Admit, Login } from './access/logins.ts'
 import { Budget } from './budget.ts'
 import { Channel } from './channels/channel.ts'
 import type { Link } from './channels/context.ts'
-import { type Admit, Handshake } from './handshake.ts'
+import { Handshake } from './handshake.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
 import type { Vhost } from './vhost.ts'
@@ -74,10 +76,12 @@ export class Connection implements Link {
       this.#wake?.()
       this.#read()
     })
+    socket.resume()
   }
 
-  get user(): string {
-    return this.#handshake.user
+  /** Only channels ask for it, and they come after the handshake. */
+  get login(): Login {
+    return this.#handshake.login!
   }
 
   get hearsCancels(): boolean {
@@ -210,10 +214,16 @@ export class Connection implements Link {
     if (this.#state === 'closing') {
       if (name === 'ConnectionCloseOk') this.#hangUp()
     } else if (!this.#handshake.isDone)
-      return this.#handshake.take(method).then(() => this.#handshake.isDone && this.#beat())
-    else if (name === 'ConnectionUpdateSecret') this.send(0, 'ConnectionUpdateSecretOk')
+      return this.#handshake.take(method).then(() => this.#handshake.isDone && this.#noteOpen())
+    else if (name === 'ConnectionUpdateSecret') return this.#handshake.updateSecret(method.fields)
     else refuse('COMMAND_INVALID', `unexpected ${name} on channel 0`)
     return null
+  }
+
+  #noteOpen(): void {
+    this.#beat()
+    const close = (): void => void this.close(new Refusal('CONNECTION_FORCED', 'the key was changed or removed'))
+    void this.ended.then(onAbort(this.login.revoked, close))
   }
 
   #open(id: number): null {
@@ -277,7 +287,7 @@ export class Connection implements Link {
     this.#timer = setInterval(() => {
       const isUnread = this.#outlet.unsent >= UNSENT.reading
       if ((this.#isWaiting && !isUnread) || ++this.#silentBeats <= 4) return this.#outlet.add(HEARTBEAT_FRAME)
-      this.vhost.complain('closed a connection that has missed its heartbeats', { user: this.user })
+      this.vhost.complain('closed a connection that has missed its heartbeats', { user: this.login.user })
       this.#socket.destroy()
     }, heartbeatSeconds * 500)
   }

@@ -1,6 +1,7 @@
 /** The methods with which a connection begins: start, tune and open. */
 import { version } from '../platform/base/version.ts'
 import { isMap } from '../protocol/envelope.ts'
+import type { Admit, Login } from './access/logins.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import type { Method, Methods } from './wire/methods.ts'
 import { refuse } from './wire/refusal.ts'
@@ -13,12 +14,10 @@ const CAPABILITIES = [
   ...['connection.blocked', 'authentication_failure_close', 'per_consumer_qos', 'direct_reply_to'],
 ]
 
-/** Whether a user may log in with a password. */
-export type Admit = (user: string, password: string) => Promise<boolean>
-
 /** What both sides have agreed on so far. */
 export class Handshake {
-  user = ''
+  /** Null until the client has logged in. */
+  login: Login | null = null
   channels: number = LISTENER_LIMITS.channels
   frameBytes: number = LISTENER_LIMITS.frameBytes
   heartbeatSeconds = 0
@@ -62,6 +61,13 @@ export class Handshake {
     }
   }
 
+  /** The connection keeps the rights of its first login. @throws {Refusal} */
+  async updateSecret({ newSecret }: Methods['ConnectionUpdateSecret']): Promise<void> {
+    if ((await this.#admit(this.login!.user, newSecret.toString())) === null)
+      refuse('NOT_ALLOWED', 'New secret was refused')
+    this.#send('ConnectionUpdateSecretOk')
+  }
+
   async #logIn({
     clientProperties: { capabilities },
     mechanism,
@@ -69,9 +75,9 @@ export class Handshake {
   }: Methods['ConnectionStartOk']): Promise<void> {
     if (isMap(capabilities)) this.#capabilities = capabilities
     const [user = '', password = ''] = credentialsIn(mechanism, response)
-    if (!(await this.#admit(user, password)))
+    this.login =
+      (await this.#admit(user, password)) ??
       refuse('ACCESS_REFUSED', `Login was refused using authentication mechanism ${mechanism}`)
-    this.user = user
     this.#expected = 'ConnectionTuneOk'
     this.#send('ConnectionTune', { channelMax: this.channels, frameMax: this.frameBytes, heartbeat: HEARTBEAT_SECONDS })
   }

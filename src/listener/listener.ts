@@ -1,91 +1,182 @@
-/** Gets a term, serves AMQP connections until that term ends, and then asks for the next. */
+/** Stands by while another listener is active. Otherwise it gets a term, and serves AMQP connections until that ends. */
+import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Requests } from '../client/requests.ts'
 import { isDoneWithin } from '../platform/base/done-within.ts'
 import { aborted, endedBy, pause } from '../platform/base/waiting.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
+import type { Data } from '../protocol/envelope.ts'
+import type { Admit } from './access/logins.ts'
 import { Connection } from './connection.ts'
-import type { Admit } from './handshake.ts'
-import { LISTENER_LIMITS } from './limits.ts'
+import { type Active, follow, letFollow, Relays } from './standby.ts'
 import { Term } from './term.ts'
 import { Vhost } from './vhost.ts'
 import { Refusal } from './wire/refusal.ts'
 
-/** The pause between two requests for a term, ms. */
-const ASK_MS = 250
+/** The pause between two requests during a challenge, and after a challenge that was answered or has failed, ms. */
+const ASK_MS = { soon: 50, later: 500 }
+const DEADLINE_MS = 5000
+/** How long a new client waits for a listener to become active, ms. */
+const LOBBY_MS = 5000
 /** How long a listener that stops waits for the publishes and acks that it has read, ms. */
-const LAST_WRITES_MS = 2000
+const LAST_WRITES_MS = 900
+
+export type Standing =
+  | { is: 'waiting'; why: string }
+  | { is: 'standby'; active: Active }
+  | { is: 'active'; term: Term; vhost: Vhost }
 
 export type ListenerOptions = {
   /** That of a client whose key has all rights. */
   call: Requests['call']
   /** It stays the same when the listener restarts. */
   name: string
+  /** Where other listeners reach this one, as `host:port`, and what they send first. */
+  address: string
+  greeting: Buffer
+  /** Adds TLS to a client's socket, if the listener has a certificate. */
+  open(socket: Socket): Duplex
   admit: Admit
   complain: Complain
-  /** Called with the term when the listener begins to serve, and with null when it ends. */
-  onTerm(term: number | null): void
+  onChange(standing: Standing): void
 }
 
-export type Listener = {
-  /** Serves a client, or closes its socket if the listener is not active. */
-  accept(socket: Duplex): void
+export class Listener {
+  standing: Standing = { is: 'waiting', why: 'the cluster has not been asked yet' }
+  readonly connections = new Set<Connection>()
+  readonly relays = new Relays()
+  readonly #options: ListenerOptions
+  readonly #stopping = new AbortController()
+  /** The clients that have come while no listener was known to be active, with their time limits. */
+  readonly #lobby = new Map<Socket, NodeJS.Timeout>()
+  /** It is set before the standing is `active`, because loading takes a while. */
+  #term: Term | null = null
+  #running: Promise<void> | null = null
+
+  constructor(options: ListenerOptions) {
+    this.#options = options
+  }
+
+  start(): void {
+    this.#running = this.#run()
+  }
+
+  acceptClient(socket: Socket): void {
+    const { standing } = this
+    if (socket.destroyed || this.#stopping.signal.aborted) socket.destroy()
+    else if (standing.is === 'standby') this.relays.add(socket, standing.active)
+    else if (standing.is === 'active') {
+      const connection = new Connection(this.#options.open(socket), standing.vhost, this.#options.admit)
+      this.connections.add(connection)
+      void connection.ended.then(() => this.connections.delete(connection))
+    } else {
+      const turnAway = (): void => {
+        this.#lobby.delete(socket.destroy())
+        this.#options.complain('refused a client, because no listener is active', { why: standing.why })
+      }
+      this.#lobby.set(socket, setTimeout(turnAway, LOBBY_MS))
+    }
+  }
+
+  acceptStandby(socket: Socket): void {
+    if (this.#term === null) socket.destroy()
+    else letFollow(socket, this.#term)
+  }
+
   /** Closes all connections, and gives up the term. */
-  stop(): Promise<void>
-}
+  async stop(): Promise<void> {
+    this.#stopping.abort()
+    await this.#running
+    this.relays.keepOnly(null)
+    this.#emptyLobby()
+  }
 
-export function startListener({ call, name, admit, complain, onTerm }: ListenerOptions): Listener {
-  const stopping = new AbortController()
-  const connections = new Set<Connection>()
-  let active: Vhost | null = null
+  #become(standing: Standing): void {
+    this.standing = standing
+    this.#options.onChange(standing)
+    if (standing.is !== 'waiting') this.#emptyLobby()
+  }
 
-  const serve = async (term: Term): Promise<void> => {
-    const vhost = new Vhost(term, name, complain)
-    const over = endedBy(term.ended, stopping.signal)
+  #emptyLobby(): void {
+    for (const [socket, timer] of this.#lobby) {
+      clearTimeout(timer)
+      this.#lobby.delete(socket)
+      this.acceptClient(socket)
+    }
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#stopping
+    while (!signal.aborted) {
+      try {
+        const known = await this.#ask('listener', {})
+        const wasReached = known.term !== null && (await this.#standBy(known as Active))
+        const term = await this.#challenge(known.term)
+        if (typeof term === 'number') await this.#serve(new Term(this.#options.call, term))
+        else if (term === 'answered' && !wasReached) {
+          const why = `${known.name} is active, but does not answer at ${known.address}; check its ADVERTISE_HOST`
+          await this.#wait(why)
+        }
+      } catch (error) {
+        if (!signal.aborted) await this.#wait((error as Error).message)
+      }
+    }
+  }
+
+  async #wait(why: string): Promise<void> {
+    this.#become({ is: 'waiting', why })
+    await pause(ASK_MS.later, this.#stopping.signal)
+  }
+
+  #ask(service: string, data: Data): Promise<Data> {
+    return this.#options.call(service, data, { deadlineMs: DEADLINE_MS, signal: this.#stopping.signal })
+  }
+
+  /** @returns whether the active listener has answered */
+  async #standBy({ term, name, address }: Active): Promise<boolean> {
+    const active = { term, name, address }
+    const wasReached = await follow(active, this.#options.greeting, this.#stopping.signal, () => {
+      this.relays.keepOnly(term)
+      this.#become({ is: 'standby', active })
+    })
+    if (wasReached) this.#become({ is: 'waiting', why: `${name} has fallen silent` })
+    return wasReached
+  }
+
+  /** @param old the term that may be over  @returns the new term, or why this listener does not get one */
+  async #challenge(old: unknown): Promise<number | 'answered' | 'overtaken'> {
+    const { name, address } = this.#options
+    for (let isFirst = true; ; isFirst = false) {
+      const { term, challenged } = await this.#ask('listener', {})
+      if (term !== null && term !== old) return 'overtaken'
+      if (term !== null && !challenged && !isFirst) return 'answered'
+      const reply = await this.#ask('listener.hold', { name, address })
+      if (reply.held === true) return reply.term as number
+      await pause(ASK_MS.soon, this.#stopping.signal)
+    }
+  }
+
+  async #serve(term: Term): Promise<void> {
+    const { signal } = this.#stopping
+    const vhost = new Vhost(term, this.#options.name, this.#options.complain)
+    const over = endedBy(term.ended, signal)
+    this.#term = term
+    this.relays.keepOnly(null)
     try {
       await Promise.race([vhost.load(), aborted(over.signal)])
       if (over.signal.aborted) return
-      active = vhost
-      onTerm(term.n)
+      this.#become({ is: 'active', term, vhost })
       await aborted(over.signal)
-      active = null
-      onTerm(null)
-      const why = stopping.signal.aborted ? 'the listener stops' : 'another listener has taken over'
+      const why = signal.aborted ? 'the listener stops' : 'another listener has taken over'
+      this.#become({ is: 'waiting', why })
       vhost.keepQueues()
-      const closed = [...connections].map((connection) => connection.close(new Refusal('CONNECTION_FORCED', why)))
+      const closed = [...this.connections].map((connection) => connection.close(new Refusal('CONNECTION_FORCED', why)))
       await isDoneWithin(Promise.all(closed), LAST_WRITES_MS)
     } finally {
       over.abort()
       vhost.close()
+      this.#term = null
       await term.release()
     }
-  }
-  const run = async (): Promise<void> => {
-    const { signal } = stopping
-    while (!signal.aborted) {
-      try {
-        const { held, term } = await call('listener.hold', { name }, { deadlineMs: Infinity, signal })
-        if (held === true) await serve(new Term(call, term as number))
-      } catch (error) {
-        if (!signal.aborted) complain('the listener cannot become active', { why: (error as Error).message })
-      }
-      await pause(ASK_MS, signal)
-    }
-  }
-  const running = run()
-  return {
-    accept(socket) {
-      if (connections.size >= LISTENER_LIMITS.connections)
-        complain(`refused a connection: the listener takes at most ${LISTENER_LIMITS.connections}`)
-      if (active === null || connections.size >= LISTENER_LIMITS.connections) return void socket.destroy()
-      const connection = new Connection(socket, active, admit)
-      connections.add(connection)
-      void connection.ended.then(() => connections.delete(connection))
-    },
-    async stop() {
-      stopping.abort()
-      await running
-      await Promise.all([...connections].map(({ ended }) => ended))
-    },
   }
 }

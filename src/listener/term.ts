@@ -6,7 +6,7 @@ import type { Data } from '../protocol/envelope.ts'
 
 /** How often the active listener looks for a challenge, ms. */
 const LOOK_MS = 500
-const RELEASE_MS = 1000
+const RELEASE_MS = 400
 const STALE_MS = 100
 
 export class Term {
@@ -19,6 +19,7 @@ export class Term {
   /** No lease of the term has begun or was renewed before this time. */
   #renewedAt = 0
   #clockAheadMs = 0
+  #answeredAt = performance.now()
 
   constructor(call: Requests['call'], n: number) {
     this.#call = call
@@ -31,6 +32,11 @@ export class Term {
     return this.#ending.signal
   }
 
+  /** The time since the cluster last answered. */
+  get silentMs(): number {
+    return performance.now() - this.#answeredAt
+  }
+
   /** The servers' time, by which jobs are dated. */
   now(): number {
     return Date.now() + this.#clockAheadMs
@@ -40,6 +46,7 @@ export class Term {
   async read(service: string, data: Data, options: WaitOptions = {}): Promise<Data> {
     const reply = await this.#call(service, data, { ...options, deadlineMs: Infinity, signal: this.ended })
     this.#clockAheadMs = (reply.timestamp as number) - Date.now()
+    this.#answeredAt = performance.now()
     return reply
   }
 

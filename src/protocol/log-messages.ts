@@ -91,6 +91,11 @@ export type LogFields = {
   'the cluster answers': None
   'connected to RabbitMQ': { url: string; version: string }
   [text: `${string} works again`]: None
+  // The AMQP listener
+  'taking AMQP clients': { url: string }
+  'the listener is active': { term: number; queues: number }
+  'the listener stands by': { active: string; address: string }
+  'the term has ended': { term: number }
   // Bots
   'logged in': { user: string }
   subscribed: { topic: string }

@@ -27,7 +27,7 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   gateway: [...SHARED, 'client', 'rpc'],
   console: [...SHARED, ...STORAGE, 'client', 'rpc', 'services', 'gateway'],
   amqp: [...SHARED, 'client', 'rpc', 'services'],
-  listener: [...SHARED, 'client', 'services'],
+  listener: [...SHARED, 'client', 'rpc', 'services', 'amqp'],
   cluster: [...SHARED, 'core'],
   testing: [...SHARED, 'cluster', 'ref', 'broker', 'proxy', 'server'],
   conformance: SHARED,

@@ -1,4 +1,5 @@
 /** What the parts of a channel share. */
+import type { Login } from '../access/logins.ts'
 import type { Budget } from '../budget.ts'
 import type { Message } from '../message.ts'
 import type { Queue } from '../queues/queue.ts'
@@ -12,7 +13,7 @@ export const REPLY_TO = 'amq.rabbitmq.reply-to'
 /** What a channel needs of its connection. The object itself owns exclusive queues. */
 export type Link = {
   readonly vhost: Vhost
-  readonly user: string
+  readonly login: Login
   /** Whether the client understands a `basic.cancel` from the server. */
   readonly hearsCancels: boolean
   /** Whether the client has so much to read that it gets no deliveries. */

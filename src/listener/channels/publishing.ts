@@ -23,7 +23,7 @@ export function readPublication(
   if (immediate) refuse('NOT_IMPLEMENTED', 'immediate=true; use x-message-ttl of 0 instead')
   if (exchange !== '' && channel.exchange(exchange).settings.internal)
     refuse('ACCESS_REFUSED', `cannot publish to internal exchange '${exchange}' in vhost '/'`)
-  const [claimed, { user }] = [properties.user_id?.toString(), channel.link]
+  const [claimed, { user }] = [properties.user_id?.toString(), channel.link.login]
   if (claimed !== undefined && claimed !== user)
     refuse('PRECONDITION_FAILED', `user_id property set to '${claimed}' but authenticated user was '${user}'`)
   if (readExpiration(properties.expiration?.toString()) === null)

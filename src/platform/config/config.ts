@@ -53,6 +53,10 @@ export type Config = {
   amqpUrl: string | null
   /** Undefined unless that URL begins with `amqps`. */
   amqpTls: TlsFiles | undefined
+  /** The port of the AMQP listener; null if there is no listener. */
+  amqpPort: number | null
+  /** The listener's own certificate; undefined if its clients connect without TLS. */
+  listenerTls: TlsFiles | undefined
   brokerUrls: string[]
   brokerBackUrls: string[]
   proxyInUrls: string[]
@@ -160,7 +164,7 @@ function envFile(): EnvFile {
   }
 }
 
-const whole = (least: number, most: number, fallback: number): Variable<number> =>
+const whole = <F extends number | null>(least: number, most: number, fallback: F): Variable<number | F> =>
   variable((text) => {
     const isWithin = /^\d{1,9}$/.test(text) && Number(text) >= least && Number(text) <= most
     demand(isWithin, `a whole number from ${least} to ${most}`)
@@ -288,6 +292,9 @@ const VARIABLES = {
   AMQP_CA_FILE: path,
   AMQP_CERT_FILE: path,
   AMQP_KEY_FILE: path,
+  AMQP_PORT: whole(1, 65535, null),
+  LISTENER_CERT_FILE: path,
+  LISTENER_KEY_FILE: path,
   BROKER_URL: urls,
   BROKER_BACK_URL: urls,
   PROXY_IN_URL: urls,
@@ -338,7 +345,8 @@ const NAMES: Names = {
 }
 
 function assemble(given: Given): Config {
-  const at = (name: keyof Given & `${string}_PORT`): number => shifted(name, given[name], given.PORT_OFFSET)
+  const at = (name: Exclude<keyof Given, 'AMQP_PORT'> & `${string}_PORT`): number =>
+    shifted(name, given[name], given.PORT_OFFSET)
   const local = (number: number): string =>
     `tcp://${given.BIND_HOST === '0.0.0.0' ? '127.0.0.1' : given.BIND_HOST}:${number}`
   const brokerPort = at('BROKER_PORT')
@@ -371,6 +379,8 @@ function assemble(given: Given): Config {
     httpRate: given.HTTP_RATE,
     amqpUrl: given.AMQP_URL,
     amqpTls: tlsFiles(given, 'AMQP', given.AMQP_URL),
+    amqpPort: given.AMQP_PORT === null ? null : shifted('AMQP_PORT', given.AMQP_PORT, given.PORT_OFFSET),
+    listenerTls: listenerTls(given),
     brokerUrls: given.BROKER_URL ?? given.KEY_FILE?.broker ?? [local(brokerPort)],
     brokerBackUrls: given.BROKER_BACK_URL ?? [local(brokerBackPort)],
     proxyInUrls: given.PROXY_IN_URL ?? [local(proxyInPort)],
@@ -410,7 +420,7 @@ function assemble(given: Given): Config {
 }
 
 /** @returns undefined if there is no URL, or if it is one without TLS */
-function tlsFiles(given: Given, prefix: TlsFiles['prefix'], url: string | null): TlsFiles | undefined {
+function tlsFiles(given: Given, prefix: 'LOG' | 'AMQP', url: string | null): TlsFiles | undefined {
   if (url === null) return undefined
   const names = [`${prefix}_CA_FILE`, `${prefix}_CERT_FILE`, `${prefix}_KEY_FILE`] as const
   const scheme = url.slice(0, url.indexOf(':'))
@@ -423,6 +433,12 @@ function tlsFiles(given: Given, prefix: TlsFiles['prefix'], url: string | null):
   const [ca = null, cert = null, key = null] = names.map((name) => given[name] && resolve(given[name]))
   if (cert === null && key !== null) throw new ConfigError(`${names[1]} must be set, because ${names[2]} is`)
   return { prefix, ca, cert, key }
+}
+
+function listenerTls({ LISTENER_CERT_FILE: cert, LISTENER_KEY_FILE: key }: Given): TlsFiles | undefined {
+  if (cert !== undefined) return { prefix: 'LISTENER', ca: null, cert: resolve(cert), key: key ? resolve(key) : null }
+  if (key !== undefined) throw new ConfigError('LISTENER_CERT_FILE must be set, because LISTENER_KEY_FILE is')
+  return undefined
 }
 
 /** A port plus the offset. 0 stays 0, "any free port". */

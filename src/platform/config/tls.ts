@@ -2,11 +2,11 @@
 
 /** Absolute paths. */
 export type TlsFiles = {
-  /** The variables are PREFIX_URL, PREFIX_CA_FILE, PREFIX_CERT_FILE and PREFIX_KEY_FILE. */
-  prefix: 'LOG' | 'AMQP'
+  /** The variables are PREFIX_CERT_FILE and PREFIX_KEY_FILE, and for a client PREFIX_URL and PREFIX_CA_FILE. */
+  prefix: 'LOG' | 'AMQP' | 'LISTENER'
   /** Null to trust the authorities that Node trusts. */
   ca: string | null
-  /** The client certificate; null if there is none. */
+  /** This side's certificate; null if there is none. */
   cert: string | null
   /** Null if the key is in the certificate's file. */
   key: string | null

@@ -78,7 +78,7 @@ function auditChanges(list: KeyList, audit: Audit): void {
 /** @returns undefined if clients need no keys @throws {StartError} */
 export async function shareKeys(
   { config, clusterKey, logger, audit }: Owner,
-  role: 'broker' | 'proxy' | 'console' | 'server',
+  role: 'broker' | 'proxy' | 'console' | 'server' | 'listener',
 ): Promise<SharedKeys | undefined> {
   if (config.access !== 'keys') return undefined
   const list = readList(config.keysDir)

@@ -47,5 +47,12 @@ export const addressRows = ({ http, broker, proxy }: Addresses): string[][] => [
   ['events', proxy, 'proxy: SUB, topic = channel or user'],
 ]
 
+/** @param address as `host:port` */
+export const listenerRow = ({ listenerTls }: Config, address: string): string[] => [
+  'listener',
+  `${listenerTls ? 'amqps' : 'amqp'}://${address}`,
+  `for RabbitMQ's clients, see ${packageFile('docs/rabbitmq.md')}`,
+]
+
 export const block = (lines: readonly string[]): string =>
   `\n${lines.map((line) => `  ${line}`.trimEnd()).join('\n')}\n\n`

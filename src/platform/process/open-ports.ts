@@ -5,7 +5,7 @@ import { commandName } from '../base/installation.ts'
 import { type Config, ConfigError } from '../config/config.ts'
 import type { Logger } from '../logger/logger.ts'
 
-export type Role = 'ref' | 'broker' | 'proxy' | 'server' | 'client' | 'console' | 'amqp'
+export type Role = 'ref' | 'broker' | 'proxy' | 'server' | 'client' | 'console' | 'amqp' | 'listener'
 type Port = { port: number; owner: string }
 
 /** The ports of a role, except the one for `/healthz`. Port 0 means any free port. */
@@ -28,11 +28,16 @@ export function portsOfRole(role: Role, config: Config): Port[] {
       return [{ port: config.httpPort, owner: 'console' }]
     case 'server':
       return [{ port: config.peerPort, owner: 'server, for others' }]
+    case 'listener':
+      return config.amqpPort === null ? [] : [{ port: config.amqpPort, owner: 'listener' }]
     case 'amqp':
     case 'client':
       return []
   }
 }
+
+/** Why the listener's port is most likely taken. */
+export const AMQP_PORT_IN_USE = 'is in use, perhaps by RabbitMQ; stop that, or choose another AMQP_PORT'
 
 export const isLoopback = (host: string): boolean => host.startsWith('127.')
 

@@ -3,26 +3,21 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startCluster } from '../../support/cluster.ts'
 import { rabbitIsMissing, startRabbit } from '../../support/rabbitmq.ts'
-import { startTestListener } from './harness.ts'
 import { runSequence } from './sequences.ts'
 
 const [FIRST, LAST] = (process.env.SEEDS ?? '1-100').split('-').map(Number) as [number, number]
 const AT_ONCE = 8
 
 test('random sequences of methods get the same answers as from RabbitMQ', { skip: rabbitIsMissing() }, async (t) => {
-  const [rabbit, cluster] = await Promise.all([startRabbit(), startCluster({ bots: 0 })])
+  const [rabbit, cluster] = await Promise.all([startRabbit(), startCluster({ env: { AMQP_PORT: '5672' } })])
+  t.after(() => Promise.all([rabbit.stop(), cluster.stop()]))
   await cluster.ready
-  const listener = await startTestListener(cluster.config.brokerUrls)
-  t.after(async () => {
-    await listener.stop()
-    await Promise.all([rabbit.stop(), cluster.stop()])
-  })
-  await listener.active()
+  const url = `amqp://127.0.0.1:${cluster.config.amqpPort}`
   const differences: string[] = []
   let next = FIRST
   const compareNext = async () => {
     for (let seed = next++; seed <= LAST; seed = next++) {
-      const [ours, theirs] = await Promise.all([runSequence(listener.url, seed), runSequence(rabbit.url, seed)])
+      const [ours, theirs] = await Promise.all([runSequence(url, seed), runSequence(rabbit.url, seed)])
       try {
         for (const [index, answer] of ours.entries())
           assert.deepEqual({ index, answer }, { index, answer: theirs[index] })

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Channel, connect as connectAmqp, type Message } from 'amqplib'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { startTestListener, type TestListener } from './harness.ts'
+import { startListener, type TestListener } from '../../support/listener.ts'
 
 let cluster: Cluster
 let client: Client
@@ -19,8 +19,8 @@ before(async () => {
   cluster = await startCluster({ bots: 0 })
   await cluster.ready
   client = connect({ broker: cluster.config.brokerUrls })
-  listener = await startTestListener(cluster.config.brokerUrls)
-  await listener.active()
+  listener = await startListener(cluster)
+  await listener.becomes('active')
 })
 after(async () => {
   await listener.stop()
@@ -276,7 +276,7 @@ test('a consumer without acks can be cancelled in the middle of a backlog', asyn
   await channel.cancel('early')
   const [{ length }, { messageCount }] = [await arrived(0), await channel.checkQueue('backlog')]
   assert.deepEqual([length + messageCount, messageCount > 0], [12_000, true])
-  assert.doesNotMatch(listener.complaints.join(), /a queue has failed/)
+  assert.doesNotMatch(listener.log(), /a queue has failed/)
 })
 
 test('a listener that stops stores what it has read, and keeps an auto-delete queue that is durable', async (t) => {
@@ -290,8 +290,8 @@ test('a listener that stops stores what it has read, and keeps an auto-delete qu
   channel.sendToQueue(queue, Buffer.from('all are read'))
   await read
   await listener.stop()
-  listener = await startTestListener(cluster.config.brokerUrls)
-  await listener.active()
+  listener.start()
+  await listener.becomes('active')
   assert.equal((await (await open(t)).channel.checkQueue('last words')).messageCount, 3000)
 })
 
@@ -329,13 +329,12 @@ test("the next listener has the durable routes, and the dead one's unacked messa
   await old.channel.checkQueue('survivor')
   const dead = listener
   const closed = once(old.connection, 'close')
-  listener = await startTestListener(cluster.config.brokerUrls, 'second')
-  await sleep(2600)
-  assert.equal(listener.term, null, 'the active listener answers the challenges')
-  dead.isCut = true
-  await listener.active()
+  listener = await startListener(cluster)
+  await listener.becomes('standby')
+  dead.child.kill('SIGSTOP')
+  await listener.becomes('active')
   old.channel.sendToQueue('survivor', Buffer.from('of an old term'))
-  dead.isCut = false
+  dead.child.kill('SIGCONT')
   assert.match(`${await closed.catch((error) => error)}`, /320|541/)
   await dead.stop()
   const { channel } = await open(t)

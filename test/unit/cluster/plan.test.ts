@@ -45,5 +45,8 @@ test('no two processes share a port, however many there are', () => {
 })
 
 test('the stop order includes every role', () => {
-  assert.deepEqual(new Set(STOP_ORDER.flat()), new Set(plan({ AMQP_URL: 'amqp://localhost' }).map(({ role }) => role)))
+  assert.deepEqual(
+    new Set(STOP_ORDER.flat()),
+    new Set(plan({ AMQP_URL: 'amqp://localhost', AMQP_PORT: '5672' }).map(({ role }) => role)),
+  )
 })

@@ -1,0 +1,105 @@
+/** Who may log in: `guest` unless clients need keys, a user with a password, and the name of a key with its token. */
+import { createHmac, randomBytes } from 'node:crypto'
+import { CallError, type Client } from '../../client/client.ts'
+import type { ClusterKey } from '../../platform/keys/cluster-key.ts'
+import type { KeyList } from '../../platform/keys/list.ts'
+import type { Credentials } from '../../platform/keys/pair.ts'
+import { credentialsOfToken, isKeyToken } from '../../platform/keys/tokens.ts'
+import type { Audit } from '../../platform/logger/audit.ts'
+import type { Rights } from '../../protocol/rights.ts'
+import { refuse } from '../wire/refusal.ts'
+
+export type Login = {
+  user: string
+  /** Null for all rights. */
+  rights: Rights | null
+  /** It makes the calls that the user sends to `compasso.rpc` or to an old queue. */
+  client: Client
+  /** Aborted when the key is changed or removed. */
+  revoked?: AbortSignal
+}
+
+/** @returns null if the password is wrong  @throws {Refusal} if that cannot be told now */
+export type Admit = (user: string, password: string) => Promise<Login | null>
+
+export type LoginOptions = {
+  client: Client
+  audit: Audit
+  /** Null if clients need no keys. */
+  keys: { list: KeyList; clusterKey: ClusterKey; connectWith(credentials: Credentials): Client } | null
+}
+
+/** Clients connect often, and each check of a password is a hash and an event. */
+const REMEMBERED = { ms: 60_000, count: 10_000 }
+const DEADLINE_MS = 5000
+
+export function createLogins({ client, audit, keys }: LoginOptions): Admit {
+  const isPassword = createPasswordCheck(client)
+  const admitKey = keys && createKeyLogins(keys, audit)
+  return async (user, password) => {
+    if (admitKey !== null && isKeyToken(password)) return admitKey(user, password)
+    const isRight = user === 'guest' && password === 'guest' ? keys === null : await isPassword(user, password)
+    return isRight ? { user, rights: null, client } : null
+  }
+}
+
+function createPasswordCheck(client: Client): (user: string, password: string) => Promise<boolean> {
+  const secret = randomBytes(32)
+  const checks = new Map<string, { until: number; isRight: Promise<boolean> }>()
+  const ask = async (user: string, password: string): Promise<boolean> => {
+    try {
+      // Without `claim`, this would give a name its first password.
+      await client.call('login', { user, password, claim: false }, { deadlineMs: DEADLINE_MS })
+      return true
+    } catch (error) {
+      if (!(error instanceof CallError)) throw error
+      return error.retriable && refuse('CONNECTION_FORCED', `the password cannot be checked now: ${error.description}`)
+    }
+  }
+  return async (user, password) => {
+    // For `login`, an empty password is none, and it would create the user.
+    if (password === '') return false
+    const id = createHmac('sha256', secret)
+      .update(JSON.stringify([user, password]))
+      .digest('base64')
+    const known = checks.get(id)
+    if (known !== undefined && performance.now() < known.until) return known.isRight
+    checks.delete(id)
+    if (checks.size >= REMEMBERED.count) checks.delete(checks.keys().next().value!)
+    const isRight = ask(user, password)
+    checks.set(id, { until: performance.now() + REMEMBERED.ms, isRight })
+    const forget = (): boolean => checks.delete(id)
+    isRight.then((was) => was || forget(), forget)
+    return isRight
+  }
+}
+
+function createKeyLogins(
+  { list, clusterKey, connectWith }: NonNullable<LoginOptions['keys']>,
+  audit: Audit,
+): (name: string, token: string) => Login | null {
+  /** By public key. */
+  const logins = new Map<string, { login: Login; end(): void }>()
+  list.onChange(({ publicKey }) => {
+    logins.get(publicKey.toString('hex'))?.end()
+    logins.delete(publicKey.toString('hex'))
+  })
+  return (name, token) => {
+    const credentials = credentialsOfToken(clusterKey, token)
+    const key = list.find(credentials.publicKey)
+    if (key?.name !== name) {
+      audit('token_refused', 'refused the token of a key over AMQP')
+      return null
+    }
+    const hex = key.publicKey.toString('hex')
+    if (!logins.has(hex)) {
+      const [client, revoking] = [connectWith(credentials), new AbortController()]
+      const end = (): void => {
+        revoking.abort()
+        void client.close(0)
+      }
+      logins.set(hex, { login: { user: name, rights: key.rights ?? null, client, revoked: revoking.signal }, end })
+    }
+    return logins.get(hex)!.login
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * What passes between listeners. A standby *follows* the active one on a connection on which that repeats its term, and
+ * meanwhile passes its own clients' bytes to it, unopened. It passes on no new client without such a connection, so
+ * two standbys never send a client in a circle.
+ */
+import { connect, type Socket } from 'node:net'
+import { createInterface } from 'node:readline'
+import { onAbort } from '../platform/base/waiting.ts'
+import type { Term } from './term.ts'
+
+const BEAT_MS = 150
+/** A standby challenges a listener that is silent for this long. If that one lives, the challenge costs two events. */
+const SILENCE_MS = 500
+/** The active listener falls silent when the cluster has not answered it for this long, so that another may try. */
+const CUT_OFF_MS = 3000
+
+/** `address` is `host:port`. */
+export type Active = { term: number; name: string; address: string }
+
+function connectTo(address: string): Socket {
+  const colon = address.lastIndexOf(':')
+  const port = Number(address.slice(colon + 1))
+  // Any client with all rights can have stored the address. No connection to port 0 succeeds.
+  const isPort = Number.isInteger(port) && port > 0 && port < 65_536
+  return connect({ host: address.slice(0, colon), port: isPort ? port : 0, noDelay: true }).on('error', () => {})
+}
+
+/** The active listener's side of the connection. It ends with the term. */
+export function letFollow(socket: Socket, term: Term): void {
+  const beat = (): unknown => term.silentMs > CUT_OFF_MS || socket.writableNeedDrain || socket.write(`${term.n}\n`)
+  const timer = setInterval(beat, BEAT_MS)
+  const forget = onAbort(term.ended, () => socket.destroy())
+  socket.resume().once('close', () => {
+    clearInterval(timer)
+    forget()
+  })
+  beat()
+}
+
+/**
+ * Follows until the active listener is silent or gone, or the signal is aborted.
+ * @param onReached called when it first names its term
+ * @returns whether it has done so
+ */
+export function follow(active: Active, greeting: Buffer, signal: AbortSignal, onReached: () => void): Promise<boolean> {
+  const socket = connectTo(active.address)
+  let [isReached, heardAt] = [false, 0]
+  // After a pause of this process, the timer comes before the beats that have arrived meanwhile.
+  const timer = setTimeout(
+    () => setImmediate(() => performance.now() - heardAt < SILENCE_MS / 2 || socket.destroy()),
+    SILENCE_MS,
+  )
+  const forget = onAbort(signal, () => socket.destroy())
+  socket.write(greeting)
+  createInterface({ input: socket })
+    .on('error', () => {})
+    .on('line', (line) => {
+      if (line !== String(active.term) || socket.destroyed) return void socket.destroy()
+      heardAt = performance.now()
+      timer.refresh()
+      if (!isReached) onReached()
+      isReached = true
+    })
+  return new Promise((resolve) =>
+    socket.once('close', () => {
+      clearTimeout(timer)
+      forget()
+      resolve(isReached)
+    }),
+  )
+}
+
+/** The clients that a standby has passed on. */
+export class Relays {
+  /** Each with the term of the listener that it has reached. */
+  readonly #all = new Map<Socket, number>()
+
+  get size(): number {
+    return this.#all.size
+  }
+
+  add(client: Socket, { term, address }: Active): void {
+    const upstream = connectTo(address)
+    this.#all.set(upstream, term)
+    client.pipe(upstream).pipe(client)
+    // What one side has sent before it closed still reaches the other.
+    client.once('close', () => upstream.resume().destroySoon())
+    upstream.once('close', () => {
+      this.#all.delete(upstream)
+      client.resume().destroySoon()
+    })
+  }
+
+  /** A listener that is paused or cut off cannot close its connections when its term has ended. */
+  keepOnly(term: number | null): void {
+    for (const [upstream, its] of this.#all) if (its !== term) upstream.destroy()
+  }
+}
