@@ -1,7 +1,8 @@
 # Start the cluster: docker compose up --build
 # Add servers while it runs: docker compose up -d --scale server=5 --no-recreate
 # With a second broker and a second proxy: docker compose --profile redundant up --build
-# With RabbitMQ, for its clients (docs/rabbitmq.md): docker compose --profile rabbitmq up --build
+# With two listeners for RabbitMQ's clients (docs/rabbitmq.md): docker compose --profile amqp up --build
+# With a RabbitMQ for those clients instead: docker compose --profile rabbitmq up --build
 # Delete all data: docker compose down && docker compose run --rm ref compasso reset
 # Variables come from the environment or .env; .env.example lists them, and says which are not for Docker.
 #
@@ -79,6 +80,8 @@ x-environment: &environment
   LOG_CA_FILE: ${LOG_CA_FILE:+/tls/ca.pem}
   LOG_CERT_FILE: ${LOG_CERT_FILE:+/tls/cert.pem}
   LOG_KEY_FILE: ${LOG_KEY_FILE:+/tls/key.pem}
+  LISTENER_CERT_FILE: ${LISTENER_CERT_FILE:+/tls/listener-cert.pem}
+  LISTENER_KEY_FILE: ${LISTENER_KEY_FILE:+/tls/listener-key.pem}
   REPLICA_ROUTE: ${REPLICA_ROUTE:-}
   REQUEST_TIMEOUT_MS: ${REQUEST_TIMEOUT_MS:-}
   JOBS_IN_MEMORY: ${JOBS_IN_MEMORY:-}
@@ -101,6 +104,7 @@ x-environment: &environment
   COMPOSE_HTTP_PORT: ${HTTP_HOST_PORT:-8080}
   COMPOSE_BROKER_PORT: ${BROKER_HOST_PORT:-5555}
   COMPOSE_PROXY_OUT_PORT: ${PROXY_OUT_HOST_PORT:-5558}
+  COMPOSE_AMQP_PORT: ${AMQP_HOST_PORT:-5672}
 
 x-data: &data
   type: bind
@@ -137,6 +141,16 @@ x-log-key: &log-key
   <<: *log-ca
   source: ${LOG_KEY_FILE:-/dev/null}
   target: /tls/key.pem
+
+# The files for the listeners' TLS. A listener runs as the owner of its key, or as user 1000 if that is root.
+x-listener-cert: &listener-cert
+  <<: *log-ca
+  source: ${LISTENER_CERT_FILE:-/dev/null}
+  target: /tls/listener-cert.pem
+x-listener-key: &listener-key
+  <<: *log-ca
+  source: ${LISTENER_KEY_FILE:-/dev/null}
+  target: /tls/listener-key.pem
 
 # No service waits for another to be healthy, because on a busy machine Compose would give up. Each process waits by itself.
 services:
@@ -207,7 +221,7 @@ services:
       HTTP_TRUSTED_PROXY: ${HTTP_TRUSTED_PROXY:-}
       # The port is open only to this machine, whose programs come from the address of Docker's bridge.
       HTTP_RATE: ${HTTP_RATE:-0}
-    # One name for console and amqp, so that the console never looks up a name that does not exist.
+    # One name for console, amqp and the listeners, so that the console never looks up a name that does not exist.
     networks: &gateways
       default: { aliases: [gateways] }
     depends_on: [broker, proxy]
@@ -220,6 +234,33 @@ services:
     depends_on: [broker, proxy]
     deploy:
       replicas: ${BOTS:-2}
+
+  # One of these two is active, and the other passes its clients on to it. So both ports work.
+  listener: &listener
+    <<: *process
+    profiles: [amqp]
+    command: [listener]
+    volumes: [*keys, *plugins, *listener-cert, *listener-key]
+    environment: &listening
+      <<: *environment
+      AMQP_PORT: 5672
+      SERVER_NAME: listener-1
+      ADVERTISE_HOST: listener
+    # Messages and buffers may take about 1 GB before clients are held back.
+    mem_limit: 2g
+    # A standby needs two sockets for each of its 4,096 clients.
+    ulimits: { nofile: 16384 }
+    networks: *gateways
+    depends_on: [broker, proxy]
+    ports: ['127.0.0.1:${AMQP_HOST_PORT:-5672}:5672']
+
+  listener2:
+    <<: *listener
+    environment:
+      <<: *listening
+      SERVER_NAME: listener-2
+      ADVERTISE_HOST: listener2
+    ports: ['127.0.0.1:${AMQP2_HOST_PORT:-5673}:5672']
 
   amqp:
     <<: *process

@@ -31,7 +31,7 @@ const resets = role === 'compasso' && process.argv[3] === 'reset'
 if (KEYS_DIR && !resets) await takeClusterKey(resolve(KEYS_DIR))
 const changesKeys = KEYS_DIR && role === 'compasso' && process.argv[3] === 'keys'
 if (process.getuid() === 0 && !changesKeys) {
-  const { uid, gid } = existsSync(DATA) ? ownerOfData() : IMAGE_USER
+  const { uid, gid } = existsSync(DATA) ? ownerOfData() : (ownerOfTlsKey() ?? IMAGE_USER)
   process.setgroups([gid])
   process.setgid(gid)
   // reset deletes the data as its owner, and the keys as root.
@@ -62,6 +62,14 @@ function ownerOfData() {
     // Some shared folders have no owners, and let everybody write.
   }
   return owner
+}
+
+/** A private key is usually readable only by its owner. A listener faces clients, so it never stays root for that. */
+function ownerOfTlsKey() {
+  const file = process.env.LISTENER_KEY_FILE || process.env.LISTENER_CERT_FILE
+  if (role !== 'listener' || !file || !existsSync(file)) return null
+  const owner = statSync(file)
+  return owner.uid === 0 ? null : owner
 }
 
 async function takeClusterKey(directory) {

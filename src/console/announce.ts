@@ -1,7 +1,7 @@
 /** Says once that the cluster is ready. Under Docker Compose no launcher does that, and the console sees all processes. */
 import { pause } from '../platform/base/waiting.ts'
 import type { Compose } from '../platform/config/compose.ts'
-import { composeBanner, hostAddresses } from '../platform/process/banner.ts'
+import { composeBanner, hostAddresses, hostListenerRow } from '../platform/process/banner.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import type { LiveProcess } from '../protocol/console/live.ts'
 
@@ -42,6 +42,8 @@ export async function announceCluster(
 ): Promise<void> {
   const servers = await awaitCluster(look, config.replicas, signal)
   if (servers === null) return
-  if (config.logFormat === 'json') logger.tell('info', 'cluster ready', { ...hostAddresses(compose), servers })
-  else process.stdout.write(composeBanner(config, compose, servers))
+  const hasListener = (await look()).some(({ role }) => role === 'listener')
+  const listener = hasListener ? { listener: hostListenerRow(config, compose)[1] } : {}
+  if (config.logFormat !== 'json') process.stdout.write(composeBanner(config, compose, servers, hasListener))
+  else logger.tell('info', 'cluster ready', { ...hostAddresses(compose), ...listener, servers })
 }

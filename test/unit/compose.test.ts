@@ -55,6 +55,7 @@ const HOST = {
   COMPOSE_HTTP_PORT: '18080',
   COMPOSE_BROKER_PORT: '15555',
   COMPOSE_PROXY_OUT_PORT: '15558',
+  COMPOSE_AMQP_PORT: '15672',
 }
 
 test("the ready message under Compose has the host's ports, needs only Docker, and fits 100 columns", () => {
@@ -66,6 +67,17 @@ test("the ready message under Compose has the host's ports, needs only Docker, a
     assert.doesNotMatch(text, /npx|npm/)
     for (const line of text.split('\n')) assert.ok(`client_auto-1  | ${line}`.length <= 100, line)
   }
+})
+
+test("the ready message names the listener's address only if one runs", () => {
+  const banner = (env: Record<string, string>, hasListener: boolean): string =>
+    composeBanner(loadConfig(env), readCompose({ ...HOST, ...env })!, 3, hasListener)
+  assert.doesNotMatch(banner({}, false), /amqp/)
+  assert.match(banner({}, true), /listener +amqp:\/\/127\.0\.0\.1:15672 .*compose --profile amqp down/s)
+  assert.match(banner({ COMPOSE_AMQP_PORT: '0' }, true), /listener +docker compose ps listener /)
+  const secure = banner({ LISTENER_CERT_FILE: 'cert.pem' }, true)
+  assert.match(secure, /listener +amqps:/)
+  for (const line of secure.split('\n')) assert.ok(`client_auto-1  | ${line}`.length <= 100, line)
 })
 
 test('the ready message reports missing servers, and names no port that Docker chooses', () => {

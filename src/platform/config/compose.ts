@@ -6,6 +6,8 @@ export type Compose = {
   httpPort: number | null
   brokerPort: number | null
   proxyOutPort: number | null
+  /** That of the first listener, if there is one. */
+  amqpPort: number | null
   /** The data folder, as the user wrote it. */
   dataDir: string
   /** The number of this container among those of its service. */
@@ -20,6 +22,7 @@ export function readCompose(env: Environment = process.env): Compose | null {
     httpPort: port(env.COMPOSE_HTTP_PORT),
     brokerPort: port(env.COMPOSE_BROKER_PORT),
     proxyOutPort: port(env.COMPOSE_PROXY_OUT_PORT),
+    amqpPort: port(env.COMPOSE_AMQP_PORT),
     dataDir: env.COMPOSE_DATA_DIR,
     number: Number(env.COMPOSE_NUMBER || 1),
   }

@@ -18,8 +18,15 @@ export function hostAddresses({ httpPort, brokerPort, proxyOutPort }: Compose): 
   }
 }
 
+/** The same for the first listener, as a row of the block. */
+export function hostListenerRow(config: Config, { amqpPort }: Compose): string[] {
+  const [name, url, remark] = listenerRow(config, `127.0.0.1:${amqpPort}`)
+  return [name!, amqpPort === null ? 'docker compose ps listener' : url!, remark!]
+}
+
 /** The block under Docker Compose, which puts up to 17 columns before each line. The commands need only Docker. */
-export function composeBanner({ access, replicas }: Config, compose: Compose, servers: number): string {
+export function composeBanner(config: Config, compose: Compose, servers: number, hasListener = false): string {
+  const { access, replicas } = config
   const inside = 'docker compose exec ref compasso'
   const commands = [
     ['try', inside, 'a prompt for all commands'],
@@ -32,12 +39,12 @@ export function composeBanner({ access, replicas }: Config, compose: Compose, se
   return block([
     `The cluster is ready, with ${count} ${count === 1 ? 'server' : 'servers'}.`,
     '',
-    ...table(addressRows(hostAddresses(compose))),
+    ...table([...addressRows(hostAddresses(compose)), ...(hasListener ? [hostListenerRow(config, compose)] : [])]),
     `data      ${compose.dataDir}`,
     '',
     ...table(commands),
     '',
-    'docker compose down stops the cluster, and keeps its data.',
+    `docker compose ${hasListener ? '--profile amqp ' : ''}down stops the cluster, and keeps its data.`,
   ])
 }
 
