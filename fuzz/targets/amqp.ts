@@ -11,6 +11,7 @@ import { contentFrames, PROTOCOL_HEADER } from '../../src/listener/wire/frames.t
 import { methodFrame } from '../../src/listener/wire/methods.ts'
 import { propertiesOf, readProperties, writeProperties } from '../../src/listener/wire/properties.ts'
 import { Refusal } from '../../src/listener/wire/refusal.ts'
+import type { Complain } from '../../src/platform/logger/complaints.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
 import { BYTES } from '../formats.ts'
@@ -72,9 +73,11 @@ export const AMQP: Targets = {
       // This cluster takes no replicated queue.
       const term = new Term(() => Promise.reject(new Refusal('PRECONDITION_FAILED', 'no cluster')), 1)
       const complaints: string[] = []
-      const vhost = new Vhost(term, 'fuzz', (kind, fields) => complaints.push(`${kind} ${fields?.why}`))
+      const complain: Complain = (kind, fields) => complaints.push(`${kind} ${fields?.why}`)
+      const answers = { client: null!, idSecret: body, handlerOf: () => async () => ({ text: 'reply' }) }
+      const vhost = new Vhost(term, { name: 'fuzz', complain, answers })
       const socket = new Duplex({ read() {}, write: (_, __, done) => done() })
-      const { ended } = new Connection(socket, vhost, async (user) => ({ user, rights: null, client: null! }))
+      const { ended } = new Connection(socket, vhost, async (user) => ({ user, guard: null, client: null! }))
       for (const part of [input.subarray(0, input.length >> 1), input.subarray(input.length >> 1)]) socket.push(part)
       await turn()
       await turn()

@@ -23,8 +23,7 @@ const CLASSIC = { durable: true, arguments: { 'x-queue-type': 'classic' } }
 
 const STANDBY_MS = 1000
 /** The pause between two reads. It doubles while nothing is published. */
-const SOONEST_POLL_MS = 20
-const LATEST_POLL_MS = 250
+export const POLL_MS: Record<'soonest' | 'latest', number> = { soonest: 20, latest: 250 }
 
 export type EventsOptions = { client: Client; logger: Logger; stopping: AbortSignal; onReady(): void }
 
@@ -52,7 +51,7 @@ export const copyEvents = (
     await channel.consume(LOCK_QUEUE, onMessage, { exclusive: true, noAck: true })
 
     let newest = await read(null)
-    while (newest.stale) newest = await pause(LATEST_POLL_MS, signal).then(() => read(null))
+    while (newest.stale) newest = await pause(POLL_MS.latest, signal).then(() => read(null))
     // A saved position beyond the newest one belongs to a cluster whose data was deleted.
     let position = Math.min((await loadPosition(channel)) ?? Infinity, newest.upTo)
     await savePosition(channel, position)
@@ -61,7 +60,7 @@ export const copyEvents = (
     const checkFloor = watchFloor((after, floor) =>
       logger.warn({ after, floor }, `some publications have expired before they were copied to ${EVENTS_EXCHANGE}`),
     )
-    for (let pollMs = SOONEST_POLL_MS; ; ) {
+    for (let pollMs = POLL_MS.soonest; ; ) {
       const page = await read(position)
       checkFloor(page, position)
       const { items, upTo, more } = page
@@ -76,18 +75,23 @@ export const copyEvents = (
         )
       position = upTo
       if (items.length > 0) await savePosition(channel, position)
-      pollMs = items.length > 0 ? SOONEST_POLL_MS : Math.min(2 * pollMs, LATEST_POLL_MS)
+      pollMs = items.length > 0 ? POLL_MS.soonest : Math.min(2 * pollMs, POLL_MS.latest)
       if (!more) await pause(pollMs, signal)
     }
   })
 
-const publishEvent = (channel: ConfirmChannel, item: Item): Promise<boolean> =>
-  publish(channel, EVENTS_EXCHANGE, String(item.channel), valueToJson({ type: 'publication', ...item }), {
-    contentType: JSON_TYPE,
-    // Positions alone would repeat in a cluster that starts again without its data.
-    messageId: `${item.n}@${item.timestamp}`,
-    persistent: true,
-  })
+export const eventOf = (item: Item): Record<'routingKey' | 'text' | 'contentType' | 'messageId', string> => ({
+  routingKey: String(item.channel),
+  text: valueToJson({ type: 'publication', ...item }),
+  contentType: JSON_TYPE,
+  // Positions alone would repeat in a cluster that starts again without its data.
+  messageId: `${item.n}@${item.timestamp}`,
+})
+
+function publishEvent(channel: ConfirmChannel, item: Item): Promise<boolean> {
+  const { routingKey, text, ...properties } = eventOf(item)
+  return publish(channel, EVENTS_EXCHANGE, routingKey, text, { ...properties, persistent: true })
+}
 
 async function loadPosition(channel: ConfirmChannel): Promise<number | null> {
   await channel.assertQueue(POSITION_QUEUE, { ...CLASSIC, maxLength: 1 })

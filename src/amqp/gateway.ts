@@ -62,6 +62,11 @@ export function runAmqpGateway(options: AmqpGatewayOptions): Promise<void> {
   const part = `RabbitMQ at ${url}`
   return keepRunning(options, part, stopping, async (onReady) => {
     const connection = await connectRabbit(options.url, options.tls)
+    if (connection.connection.serverProperties.product === 'Compasso') {
+      await whileOpen(connection, async () => {})
+      // Its requests would be stored with their passwords, and each saved position would be another event.
+      throw new Error("it is Compasso's own listener, which needs no gateway; remove AMQP_URL")
+    }
     logger.tell('info', 'connected to RabbitMQ', { url, version: connection.connection.serverProperties.version })
     connection.on('blocked', (reason) => {
       const problem = `RabbitMQ takes no messages, so replies wait: ${reason}`

@@ -25,7 +25,7 @@ const STOP_LIMIT_MS: Readonly<Record<ProcessPlan['role'], number>> = {
   client: 1500,
   console: 1500,
   amqp: 1500,
-  listener: 1500,
+  listener: 2200,
   server: KILL_LIMIT_MS,
   broker: 1200,
   proxy: 1200,

@@ -8,6 +8,10 @@ export class Budget {
     this.#limit = limit
   }
 
+  get used(): number {
+    return this.#used
+  }
+
   /** Null unless the budget is used up. It resolves when a tenth is free. */
   get room(): Promise<void> | null {
     return this.#room?.promise ?? null

@@ -6,8 +6,10 @@ import type { Duplex } from 'node:stream'
 import { onAbort } from '../platform/base/waiting.ts'
 import type { Admit, Login } from './access/logins.ts'
 import { Budget } from './budget.ts'
+import type { Holder } from './buffers.ts'
 import { Channel } from './channels/channel.ts'
 import type { Link } from './channels/context.ts'
+import { counts } from './counts.ts'
 import { Handshake } from './handshake.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
@@ -29,7 +31,7 @@ const BLOCKED_MS = 1000
 /** How long a client has to answer `connection.close`. */
 const CLOSING_MS = 3000
 
-export class Connection implements Link {
+export class Connection implements Link, Holder {
   readonly vhost: Vhost
   readonly unconfirmed = new Budget(UNCONFIRMED_BYTES)
   /** Resolves when the socket has closed, and all that the connection had is given back. */
@@ -46,6 +48,7 @@ export class Connection implements Link {
   /** Ends a wait that is pointless once the client has gone, or has read enough. */
   #wake: (() => void) | null = null
   #wasFull = false
+  #awaitsRoom = false
   #onEnded = (): void => {}
   #cleared: Promise<void> | null = null
   /** The time limit of the handshake or of closing, or else the heartbeat. */
@@ -89,7 +92,15 @@ export class Connection implements Link {
   }
 
   get isFull(): boolean {
-    this.#wasFull ||= this.#outlet.unsent >= UNSENT.deliveries
+    const { room } = this.vhost.buffers
+    if (room !== null && !this.#awaitsRoom) {
+      this.#awaitsRoom = true
+      void room.then(() => {
+        this.#awaitsRoom = false
+        this.#noteWritten()
+      })
+    }
+    this.#wasFull ||= room !== null || this.#outlet.unsent >= UNSENT.deliveries
     return this.#wasFull || this.#isDisconnected
   }
 
@@ -98,6 +109,7 @@ export class Connection implements Link {
     if (message === undefined) return
     for (const piece of contentFrames(channel, message.raw, message.body, this.#handshake.frameBytes))
       this.#outlet.add(piece)
+    this.#account()
   }
 
   holdUnfinished(bytes: number): void {
@@ -107,9 +119,21 @@ export class Connection implements Link {
       refuse('PRECONDITION_FAILED', `a connection may have ${most} bytes in transactions and incomplete messages`)
   }
 
+  evict(bytes: number): void {
+    const why = `it holds ${bytes} bytes that are incomplete or unread, and all together have too many`
+    this.vhost.complain('closed a connection', { why, user: this.#handshake.login?.user })
+    if (this.#state === 'open') this.send(0, 'ConnectionClose', closing(new Refusal('RESOURCE_ERROR', why), 0))
+    this.#state = 'closed'
+    this.#outlet.flush()
+    this.#socket.destroy()
+  }
+
   addConsumers(count: number): void {
     const most = LISTENER_LIMITS.consumers
     this.#consumers += count
+    counts.now.consumers += count
+    if (count > 0 && counts.now.consumers > LISTENER_LIMITS.all.consumers)
+      refuse('PRECONDITION_FAILED', `Compasso allows at most ${LISTENER_LIMITS.all.consumers} consumers`)
     if (count > 0 && this.#consumers > most)
       refuse('PRECONDITION_FAILED', `a connection may have at most ${most} consumers`)
   }
@@ -139,10 +163,21 @@ export class Connection implements Link {
         if (frame === null) this.#hangUp()
       }
     }
+    this.#account()
     if (this.#isWaiting || !this.#isDisconnected) return
     this.#state = 'closed'
     clearTimeout(this.#timer)
-    void this.#clear().then(this.#onEnded)
+    void this.#clear().then(() => {
+      counts.now.channels -= this.#channels.size
+      this.#channels.clear()
+      this.#onEnded()
+    })
+  }
+
+  /** A connection that reads no more frames ends within seconds, so it is not worth closing. */
+  #account(): void {
+    const isOver = this.#state === 'closed' || this.#socket.destroyed
+    this.vhost.buffers.set(this, isOver ? 0 : this.#frames.length + this.#unfinishedBytes + this.#outlet.unsent)
   }
 
   #nextFrame(): Frame | null {
@@ -230,8 +265,11 @@ export class Connection implements Link {
     const most = this.#handshake.channels
     if (id > most) refuse('NOT_ALLOWED', `the number of a channel must be at most the negotiated channel_max (${most})`)
     if (this.#channels.has(id)) refuse('CHANNEL_ERROR', "second 'channel.open' seen")
+    if (counts.now.channels >= LISTENER_LIMITS.all.channels)
+      refuse('NOT_ALLOWED', `Compasso allows at most ${LISTENER_LIMITS.all.channels} channels of all connections`)
     const channel: Channel = new Channel(this, id, (refusal) => channel.isClosed || this.#fail(refusal, id))
     this.#channels.set(id, channel)
+    counts.now.channels++
     this.send(id, 'ChannelOpenOk', { channelId: Buffer.alloc(0) })
     return null
   }
@@ -240,7 +278,7 @@ export class Connection implements Link {
   async #closeChannel(id: number, channel: Channel, isAsked: boolean): Promise<void> {
     await channel.drain()
     await channel.close()
-    this.#channels.delete(id)
+    if (this.#channels.delete(id)) counts.now.channels--
     if (isAsked) this.send(id, 'ChannelCloseOk')
   }
 
@@ -253,7 +291,9 @@ export class Connection implements Link {
 
   /** A publisher waits before its next message, while the listener has too many of its own or of all. */
   #awaitMemory(): Promise<void> | null {
-    const roomOf = (): Promise<void> | null => this.vhost.memory.room ?? this.unconfirmed.room
+    const { memory, buffers, requests } = this.vhost
+    const roomOf = (): Promise<void> | null =>
+      memory.room ?? buffers.room ?? requests.waiting.room ?? this.unconfirmed.room
     if (roomOf() === null) return null
     const tell = (name: string, fields?: object): void => {
       if (this.#handshake.clientHas('connection.blocked') && this.#state === 'open') this.send(0, name, fields)
@@ -261,17 +301,23 @@ export class Connection implements Link {
     let isTold = false
     const timer = setTimeout(() => {
       isTold = true
-      tell('ConnectionBlocked', { reason: this.vhost.memory.room ? 'low on memory' : 'the cluster takes no writes' })
+      counts.now.blocked++
+      const reason = memory.room || buffers.room ? 'low on memory' : 'the cluster takes no writes'
+      this.vhost.complain('publishers are blocked', { reason })
+      tell('ConnectionBlocked', { reason })
     }, BLOCKED_MS)
     const wait = async (): Promise<void> => {
       while (roomOf() !== null && this.#isReading) await this.#untilWoken(roomOf())
       clearTimeout(timer)
-      if (isTold) tell('ConnectionUnblocked')
+      if (!isTold) return
+      counts.now.blocked--
+      tell('ConnectionUnblocked')
     }
     return wait()
   }
 
   #noteWritten(): void {
+    this.#account()
     if (this.#outlet.unsent >= UNSENT.deliveries / 2) return
     this.#wake?.()
     if (!this.#wasFull) return

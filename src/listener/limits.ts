@@ -6,6 +6,8 @@ export const LISTENER_LIMITS = {
   /** Of one connection. */
   channels: 2047,
   consumers: 10_000,
+  /** Of all connections together. */
+  all: { channels: 50_000, consumers: 100_000 },
   frameBytes: 128 * KIB,
   handshakeMs: 10_000,
   /** Body and properties of a message for a replicated queue. As Base64, the body must fit into a payload. */
@@ -14,8 +16,12 @@ export const LISTENER_LIMITS = {
   bodyBytes: 16 * MIB,
   /** What one connection may have in messages that are incomplete or wait for a commit. */
   unfinishedBytes: 32 * MIB,
+  /** What all connections may have in those, and in what their clients have not read. */
+  bufferBytes: 128 * MIB,
   /** With so much in memory queues or on its way to the cluster, publishers are blocked. */
   memoryBytes: 256 * MIB,
+  /** The same for requests that wait for `compasso.rpc` or an old queue. */
+  requestBytes: 32 * MIB,
   /** Of one consumer, and of the `basic.get` of one channel. */
   unacked: 65_535,
   memoryQueues: 10_000,

@@ -4,13 +4,13 @@ import type { Duplex } from 'node:stream'
 import type { Requests } from '../client/requests.ts'
 import { isDoneWithin } from '../platform/base/done-within.ts'
 import { aborted, endedBy, pause } from '../platform/base/waiting.ts'
-import type { Complain } from '../platform/logger/complaints.ts'
 import type { Data } from '../protocol/envelope.ts'
 import type { Admit } from './access/logins.ts'
 import { Connection } from './connection.ts'
+import { counts } from './counts.ts'
 import { type Active, follow, letFollow, Relays } from './standby.ts'
 import { Term } from './term.ts'
-import { Vhost } from './vhost.ts'
+import { Vhost, type VhostOptions } from './vhost.ts'
 import { Refusal } from './wire/refusal.ts'
 
 /** The pause between two requests during a challenge, and after a challenge that was answered or has failed, ms. */
@@ -19,25 +19,23 @@ const DEADLINE_MS = 5000
 /** How long a new client waits for a listener to become active, ms. */
 const LOBBY_MS = 5000
 /** How long a listener that stops waits for the publishes and acks that it has read, ms. */
-const LAST_WRITES_MS = 900
+const LAST_WRITES_MS = 1500
 
 export type Standing =
   | { is: 'waiting'; why: string }
   | { is: 'standby'; active: Active }
   | { is: 'active'; term: Term; vhost: Vhost }
 
-export type ListenerOptions = {
+/** `name` stays the same when the listener restarts. */
+export type ListenerOptions = VhostOptions & {
   /** That of a client whose key has all rights. */
   call: Requests['call']
-  /** It stays the same when the listener restarts. */
-  name: string
   /** Where other listeners reach this one, as `host:port`, and what they send first. */
   address: string
   greeting: Buffer
   /** Adds TLS to a client's socket, if the listener has a certificate. */
   open(socket: Socket): Duplex
   admit: Admit
-  complain: Complain
   onChange(standing: Standing): void
 }
 
@@ -68,7 +66,11 @@ export class Listener {
     else if (standing.is === 'active') {
       const connection = new Connection(this.#options.open(socket), standing.vhost, this.#options.admit)
       this.connections.add(connection)
-      void connection.ended.then(() => this.connections.delete(connection))
+      counts.total.opened++
+      void connection.ended.then(() => {
+        this.connections.delete(connection)
+        counts.total.closed++
+      })
     } else {
       const turnAway = (): void => {
         this.#lobby.delete(socket.destroy())
@@ -158,7 +160,7 @@ export class Listener {
 
   async #serve(term: Term): Promise<void> {
     const { signal } = this.#stopping
-    const vhost = new Vhost(term, this.#options.name, this.#options.complain)
+    const vhost = new Vhost(term, this.#options)
     const over = endedBy(term.ended, signal)
     this.#term = term
     this.relays.keepOnly(null)

@@ -6,10 +6,14 @@ import { createComplaints } from '../platform/logger/complaints.ts'
 import { ownClock } from '../platform/net/ask.ts'
 import { shareKeys } from '../platform/net/share-keys.ts'
 import { AMQP_PORT_IN_USE, isLoopback } from '../platform/process/open-ports.ts'
+import { loadServices } from '../platform/process/plugins.ts'
 import { runRole } from '../platform/process/role.ts'
 import { LIMITS } from '../protocol/limits.ts'
+import { createMethods } from '../rpc/methods.ts'
+import { createApplication, NO_HOST } from '../services/index.ts'
 import { createLogins } from './access/logins.ts'
 import { Listener } from './listener.ts'
+import { createAnswers } from './own/requests.ts'
 import { createTls, openPort } from './port.ts'
 import { createReport } from './report.ts'
 
@@ -21,10 +25,12 @@ runRole('listener', async (context) => {
     fatal(`with ACCESS=keys and BIND_HOST=${host}, set LISTENER_CERT_FILE, or passwords would travel in the clear`)
   const complain = createComplaints(logger)
   const open = listenerTls && createTls(listenerTls, complain)
+  const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const options = { broker: config.brokerUrls, log: logger, [SHARED_CLOCK]: ownClock }
   const client = connect({ ...options, key: clientKey })
   // The calls of users have clients of their own, because JSON-RPC passes payloads on as they are.
   const connectWith = (key: Credentials | undefined): Client => connect({ ...options, key, exactPayloads: true })
+  const forUsers = connectWith(clientKey)
   setClock(() => client.clock)
   const keys = await shareKeys(context, 'listener')
 
@@ -38,10 +44,11 @@ runRole('listener', async (context) => {
     greeting,
     open: open ?? ((socket) => socket),
     admit: createLogins({
-      client: connectWith(clientKey),
+      client: forUsers,
       audit,
       keys: keys ? { list: keys.list, clusterKey, connectWith } : null,
     }),
+    answers: createAnswers(forUsers, createMethods(app.services), clusterKey.secretFor('amqp ids'), complain),
     complain,
     onChange: (standing) => report(standing),
   })

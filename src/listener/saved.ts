@@ -10,13 +10,16 @@ export type Saved =
   | { kind: 'queue'; name: string; settings: QueueSettings; queue: string; channel: string }
   | { kind: 'deleted'; name: string; channel: string }
   | ({ kind: 'binding' } & Binding)
+  /** The publications up to `n` are copied to this exchange. */
+  | { kind: 'position'; name: string; n: number }
 
 /** So many removals fit into a request. */
 const MOST_REMOVED = 1000
 
 /** A hash, so that the line which removes a route names nothing that may have to be erased. */
 function nameOf(saved: Saved): string {
-  const identity = saved.kind === 'binding' ? idOf(saved) : `${saved.kind === 'exchange'} ${saved.name}`
+  const kind = saved.kind === 'deleted' ? 'queue' : saved.kind
+  const identity = saved.kind === 'binding' ? idOf(saved) : `${kind} ${saved.name}`
   return createHash('sha256').update(identity).digest('base64url').slice(0, 22)
 }
 

@@ -2,10 +2,14 @@
  * The virtual host `/` during one term: its queues, exchanges and bindings. A change takes effect in memory at once, and
  * its method is answered when the part that must outlive the listener is saved.
  */
+import { EVENTS_EXCHANGE } from '../amqp/events.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
 import { Budget } from './budget.ts'
+import { Buffers } from './buffers.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
+import { EventCopier } from './own/events.ts'
+import { type Answers, OWN_QUEUES, OwnRequests } from './own/requests.ts'
 import { ClusterStore } from './queues/cluster-store.ts'
 import { MemoryStore } from './queues/memory-store.ts'
 import type { Native } from './queues/native.ts'
@@ -13,10 +17,13 @@ import { Queue, type QueueHost } from './queues/queue.ts'
 import { ReplicatedQueues } from './queues/replicated.ts'
 import { isReplicated, type QueueSettings } from './queues/settings.ts'
 import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
-import { Exchanges, type Removed } from './routing/exchanges.ts'
+import { BUILT_IN, Exchanges, type Removed } from './routing/exchanges.ts'
 import { type Saved, SavedRoutes } from './saved.ts'
 import { isRefused, type Term } from './term.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
+
+/** The listener takes jobs under its `name`. */
+export type VhostOptions = { name: string; complain: Complain; answers: Answers }
 
 export class Vhost {
   readonly exchanges = new Exchanges()
@@ -25,11 +32,14 @@ export class Vhost {
   readonly memory = new Budget(LISTENER_LIMITS.memoryBytes)
   /** For unacked messages of replicated queues, which are kept if they may become dead letters. */
   readonly unacked = new Budget(LISTENER_LIMITS.memoryBytes)
+  readonly buffers = new Buffers()
+  readonly requests: OwnRequests
   readonly complain: Complain
   readonly #term: Term
   readonly #worker: string
   readonly #saved: SavedRoutes
   readonly #replicated: ReplicatedQueues
+  readonly #events: EventCopier
   readonly #host: QueueHost
   readonly #creating = new Map<string, Promise<Queue>>()
   readonly #owned = new Map<object, Set<Queue>>()
@@ -38,13 +48,15 @@ export class Vhost {
   #memoryQueues = 0
   #keepsQueues = false
 
-  /** @param worker the listener's name, under which it takes jobs */
-  constructor(term: Term, worker: string, complain: Complain) {
+  constructor(term: Term, { name: worker, complain, answers }: VhostOptions) {
     this.complain = complain
     this.#term = term
     this.#worker = worker
     this.#saved = new SavedRoutes(term)
     this.#replicated = new ReplicatedQueues(term, this.#saved, complain)
+    this.requests = new OwnRequests(this, answers, term.ended)
+    this.#events = new EventCopier(this, term, this.#saved, answers.client)
+    this.exchanges.add(EVENTS_EXCHANGE, { type: 'topic', ...BUILT_IN })
     const onError = ({ name }: Queue, { message }: Error): void => {
       if (!term.ended.aborted) complain('a queue has failed', { queue: name, why: message })
     }
@@ -54,6 +66,11 @@ export class Vhost {
       retire: async (queue) => this.#keepsQueues || this.deleteQueue(queue).catch((error) => onError(queue, error)),
       onError,
     }
+  }
+
+  /** The others are replicated. */
+  get queuesInMemory(): number {
+    return this.#memoryQueues
   }
 
   /** Reads what earlier terms have saved. */
@@ -73,6 +90,7 @@ export class Vhost {
       if (hasEnds && this.exchanges.bind(saved)) this.#savedBindings.add(saved)
       else dangling.push(saved)
     }
+    this.#events.resume(all)
     await this.#saved.remove(dangling)
     await Promise.all(added.map((queue) => queue.settings.arguments['x-max-length'] === undefined || queue.count()))
   }
@@ -89,6 +107,17 @@ export class Vhost {
 
   route(message: Message, keys: readonly string[]): Queue[] {
     return [...this.exchanges.route(message, keys)].flatMap((name) => this.queues.get(name) ?? [])
+  }
+
+  /** The names of the queues for a message that Compasso answers itself. */
+  ownQueuesOf({ exchange }: Message, keys: readonly string[]): string[] {
+    const isOwn = (key: string, at: number): boolean =>
+      OWN_QUEUES.has(key) && !this.queues.has(key) && keys.indexOf(key) === at
+    return exchange === '' ? keys.filter(isOwn) : []
+  }
+
+  hasSavedBinding(source: string): boolean {
+    return [...this.exchanges.get(source)!.bindings.values()].some((binding) => this.#savedBindings.has(binding))
   }
 
   /** @returns the queue with this name, which may have other settings, or else a new one */
@@ -138,6 +167,11 @@ export class Vhost {
 
   /** Both ends must exist. */
   async bind(binding: Binding): Promise<void> {
+    await this.#bind(binding)
+    if (binding.source === EVENTS_EXCHANGE) await this.#events.noteBinding()
+  }
+
+  async #bind(binding: Binding): Promise<void> {
     const { source, to, destination } = binding
     const store = to === 'queue' ? this.queues.get(destination)!.store : null
     const isLasting = store === null ? this.exchanges.get(destination)!.settings.durable : store.isShared

@@ -6,13 +6,13 @@ import type { KeyList } from '../../platform/keys/list.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { credentialsOfToken, isKeyToken } from '../../platform/keys/tokens.ts'
 import type { Audit } from '../../platform/logger/audit.ts'
-import type { Rights } from '../../protocol/rights.ts'
 import { refuse } from '../wire/refusal.ts'
+import { Guard } from './rights.ts'
 
 export type Login = {
   user: string
   /** Null for all rights. */
-  rights: Rights | null
+  guard: Guard | null
   /** It makes the calls that the user sends to `compasso.rpc` or to an old queue. */
   client: Client
   /** Aborted when the key is changed or removed. */
@@ -39,7 +39,7 @@ export function createLogins({ client, audit, keys }: LoginOptions): Admit {
   return async (user, password) => {
     if (admitKey !== null && isKeyToken(password)) return admitKey(user, password)
     const isRight = user === 'guest' && password === 'guest' ? keys === null : await isPassword(user, password)
-    return isRight ? { user, rights: null, client } : null
+    return isRight ? { user, guard: null, client } : null
   }
 }
 
@@ -98,7 +98,8 @@ function createKeyLogins(
         revoking.abort()
         void client.close(0)
       }
-      logins.set(hex, { login: { user: name, rights: key.rights ?? null, client, revoked: revoking.signal }, end })
+      const guard = key.rights === undefined ? null : new Guard(name, key.rights, audit)
+      logins.set(hex, { login: { user: name, guard, client, revoked: revoking.signal }, end })
     }
     return logins.get(hex)!.login
   }

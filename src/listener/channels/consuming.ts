@@ -1,4 +1,5 @@
 /** The consumers of a channel, and the deliveries that it has not acked. */
+import { counts } from '../counts.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { headersOf, type Message, sizeOf, withHeaders } from '../message.ts'
 import type { Consumer } from '../queues/consumers.ts'
@@ -56,7 +57,7 @@ export class Consuming {
     if (this.#consumers.has(consumerTag)) refuse('NOT_ALLOWED', `attempt to reuse consumer tag '${consumerTag}'`)
     const unknown = Object.keys(fields.arguments).find((name) => name.startsWith('x-'))
     if (unknown !== undefined) refuse('PRECONDITION_FAILED', `${unknown}: Compasso supports no arguments of consumers`)
-    const queue = fields.queue === REPLY_TO ? await this.#openReplies(noAck) : channel.queue(fields.queue)
+    const queue = fields.queue === REPLY_TO ? await this.#openReplies(noAck) : channel.queue(fields.queue, 'work')
     const most = this.#prefetch.each || MOST
     const consumer: Subscription = {
       queue,
@@ -84,7 +85,7 @@ export class Consuming {
   }
 
   async get({ queue: name, noAck }: Methods['BasicGet']): Promise<void> {
-    const queue = this.#channel.queue(name)
+    const queue = this.#channel.queue(name, 'work')
     const isFull = this.#held.gets >= MOST || (keepsMessages(queue) && this.#channel.vhost.unacked.room !== null)
     if (isFull && !noAck)
       refuse('PRECONDITION_FAILED', 'too many messages are unacked; ack some before the next basic.get')
@@ -114,6 +115,7 @@ export class Consuming {
   }
 
   settle(deliveries: readonly Delivery[], verdict: Verdict): void {
+    if (verdict === 'ack') counts.total.acked += deliveries.length
     for (const { queue, entry, from, bytes } of deliveries) {
       this.#channel.track(verdict === 'reject' ? queue.drop(entry, 'rejected') : queue[verdict](entry))
       this.#channel.vhost.unacked.add(-bytes)
@@ -162,6 +164,7 @@ export class Consuming {
     const { message, attempt } = entry
     const { exchange, routingKey } = message
     const tag = ++this.#lastTag
+    counts.total.delivered++
     const isCounted = attempt > 1 && queue.settings.arguments['x-queue-type'] === 'quorum'
     const sent = isCounted ? withDeliveryCount(message, attempt - 1) : message
     channel.send(method, { ...fields, deliveryTag: tag, redelivered: attempt > 1, exchange, routingKey }, sent)

@@ -1,5 +1,8 @@
 /** What the parts of a channel share. */
+import { RPC_QUEUE } from '../../amqp/rpc-handler.ts'
+import type { Right } from '../../protocol/rights.ts'
 import type { Login } from '../access/logins.ts'
+import type { Guard } from '../access/rights.ts'
 import type { Budget } from '../budget.ts'
 import type { Message } from '../message.ts'
 import type { Queue } from '../queues/queue.ts'
@@ -40,6 +43,7 @@ function createWork(): Work {
 export class ChannelContext {
   readonly link: Link
   readonly vhost: Vhost
+  readonly guard: Guard | null
   /** Closes the channel because of work that has failed after its method. */
   readonly fail: (refusal: Refusal) => void
   /** It stands for a queue whose name is left empty. */
@@ -56,6 +60,7 @@ export class ChannelContext {
   constructor(link: Link, id: number, fail: (refusal: Refusal) => void) {
     this.link = link
     this.vhost = link.vhost
+    this.guard = link.login.guard
     this.fail = fail
     this.#id = id
   }
@@ -95,14 +100,17 @@ export class ChannelContext {
     return given === '' ? (this.lastQueue ?? refuse('NOT_FOUND', 'no previously declared queue')) : withoutBreaks(given)
   }
 
-  /** @returns undefined if there is no such queue  @throws {Refusal} if it belongs to another connection */
-  findQueue(given: string): Queue | undefined {
-    const queue = this.vhost.queues.get(this.queueName(given))
+  /** @returns undefined if there is no such queue  @throws {Refusal} without the right, or if another connection has it */
+  findQueue(given: string, right: Right | 'any'): Queue | undefined {
+    const name = this.queueName(given)
+    if (name === RPC_QUEUE) refuse('ACCESS_REFUSED', `queue '${name}' is Compasso's own, and only takes requests`)
+    const queue = this.vhost.queues.get(name)
+    this.guard?.demandOnQueue(right, name, queue)
     return queue === undefined || queue.owner === null || queue.owner === this.link ? queue : refuseLocked(queue)
   }
 
-  queue(given: string): Queue {
-    return this.findQueue(given) ?? refuse('NOT_FOUND', `no queue '${this.queueName(given)}' in vhost '/'`)
+  queue(given: string, right: Right | 'any'): Queue {
+    return this.findQueue(given, right) ?? refuse('NOT_FOUND', `no queue '${this.queueName(given)}' in vhost '/'`)
   }
 
   exchange(name: string): Exchange {

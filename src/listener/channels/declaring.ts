@@ -1,7 +1,10 @@
 /** The methods that declare, bind and delete. Each returns the fields of its reply. */
 import { randomBytes } from 'node:crypto'
-import { comparable, readSettings } from '../queues/settings.ts'
-import { argumentsOf, type Binding, EXCHANGE_TYPES, type ExchangeSettings } from '../routing/exchange.ts'
+import { EVENTS_EXCHANGE } from '../../amqp/events.ts'
+import { RPC_QUEUE } from '../../amqp/rpc-handler.ts'
+import { EVERY_NAME } from '../access/rights.ts'
+import { comparable, type QueueSettings, readSettings } from '../queues/settings.ts'
+import { argumentsOf, type Binding, EXCHANGE_TYPES, type ExchangeSettings, idOf } from '../routing/exchange.ts'
 import type { Arguments, Methods } from '../wire/methods.ts'
 import { refuse } from '../wire/refusal.ts'
 import { type ChannelContext, REPLY_TO, refuseLocked, withoutBreaks } from './context.ts'
@@ -43,19 +46,28 @@ function readExchange({
 }
 
 export async function declareExchange(channel: ChannelContext, fields: Methods['ExchangeDeclare']): Promise<void> {
-  const { vhost } = channel
+  const { vhost, guard } = channel
   if (!fields.passive && !EXCHANGE_TYPES.includes(fields.type))
     refuse('COMMAND_INVALID', `unknown exchange type '${fields.type}'; Compasso has ${EXCHANGE_TYPES.join(', ')}`)
   const name = exchangeName(fields.exchange)
+  if (fields.passive || vhost.exchanges.get(name) !== undefined) guard?.demandAny(name)
   if (fields.passive) return void channel.exchange(name)
   const settings = readExchange(fields)
-  if (vhost.exchanges.get(name) === undefined) checkNotReserved('exchange', name)
+  if (vhost.exchanges.get(name) === undefined) {
+    checkNotReserved('exchange', name)
+    guard?.demand('manage', name)
+    guard?.demandForwarding(settings.alternate)
+  }
   checkSame(`exchange '${name}'`, (await vhost.declareExchange(name, settings)).settings, settings)
 }
 
-export async function deleteExchange({ vhost }: ChannelContext, fields: Methods['ExchangeDelete']): Promise<void> {
+export async function deleteExchange(
+  { vhost, guard }: ChannelContext,
+  fields: Methods['ExchangeDelete'],
+): Promise<void> {
   const name = exchangeName(fields.exchange)
-  if (name.startsWith('amq.'))
+  guard?.demand('manage', name)
+  if (name.startsWith('amq.') || name === EVENTS_EXCHANGE)
     refuse('ACCESS_REFUSED', `deletion of system exchange '${name}' in vhost '/' not allowed`)
   const exchange = vhost.exchanges.get(name)
   if (exchange === undefined) return
@@ -64,19 +76,29 @@ export async function deleteExchange({ vhost }: ChannelContext, fields: Methods[
   await vhost.deleteExchange(exchange)
 }
 
+function checkMayDeclare({ vhost, guard }: ChannelContext, name: string, settings: QueueSettings): void {
+  if (guard === null) return
+  const known = vhost.queues.get(name)
+  if (known !== undefined) return guard.demandOnQueue('any', name, known)
+  if (settings.exclusive) guard.demandOnQueue('manage', name, undefined)
+  else guard.demand('manage', name)
+  guard.demandForwarding(settings.arguments['x-dead-letter-exchange'], settings.arguments['x-dead-letter-routing-key'])
+}
+
 export async function declareQueue(channel: ChannelContext, fields: Methods['QueueDeclare']): Promise<object> {
   const { vhost, link } = channel
   // A server asks so whether the client that waits for its reply is still there.
-  if (fields.queue.startsWith(REPLY_TO)) {
-    if (fields.queue !== REPLY_TO && !vhost.queues.has(fields.queue)) channel.queue(fields.queue)
+  if (fields.queue.startsWith(`${REPLY_TO}.`) && !vhost.queues.has(fields.queue)) channel.queue(fields.queue, 'any')
+  if (fields.queue.startsWith(REPLY_TO) || withoutBreaks(fields.queue) === RPC_QUEUE)
     return { queue: fields.queue, messageCount: 0, consumerCount: 1 }
-  }
-  let queue = fields.passive ? channel.queue(fields.queue) : null
+  let queue = fields.passive ? channel.queue(fields.queue, 'any') : null
   if (queue === null) {
     const settings = readSettings(fields)
     const given = withoutBreaks(fields.queue)
     checkNotReserved('queue', vhost.queues.has(given) ? '' : given)
-    queue = await vhost.declareQueue(given || uniqueName('amq.gen-'), settings, link)
+    const name = given || uniqueName('amq.gen-')
+    checkMayDeclare(channel, name, settings)
+    queue = await vhost.declareQueue(name, settings, link)
     if (queue.owner !== (settings.exclusive ? link : null)) refuseLocked(queue)
     checkSame(`queue '${queue.name}'`, comparable(queue.settings), comparable(settings))
   }
@@ -86,11 +108,11 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
 }
 
 export async function purgeQueue(channel: ChannelContext, fields: Methods['QueuePurge']): Promise<object> {
-  return { messageCount: await channel.queue(fields.queue).purge() }
+  return { messageCount: await channel.queue(fields.queue, 'manage').purge() }
 }
 
 export async function deleteQueue(channel: ChannelContext, fields: Methods['QueueDelete']): Promise<object> {
-  const queue = channel.findQueue(fields.queue)
+  const queue = channel.findQueue(fields.queue, 'manage')
   if (queue === undefined) return { messageCount: 0 }
   const messageCount = await queue.count()
   const what = `queue '${queue.name}' in vhost '/'`
@@ -119,13 +141,22 @@ function bindingOf(channel: ChannelContext, fields: BindFields): Binding {
 
 export function bind(channel: ChannelContext, fields: BindFields): Promise<void> {
   const binding = bindingOf(channel, fields)
-  channel.exchange(binding.source)
-  channel[binding.to](binding.destination)
+  const { source, to, destination } = binding
+  const isNew = channel.vhost.exchanges.get(source)?.bindings.has(idOf(binding)) !== true
+  if (isNew) channel.guard?.demand('read', source === EVENTS_EXCHANGE ? EVERY_NAME : source)
+  channel.exchange(source)
+  if (to === 'queue') channel.queue(destination, isNew ? 'send' : 'any')
+  else {
+    if (isNew) channel.guard?.demand('send', destination)
+    else channel.guard?.demandAny(destination)
+    channel.exchange(destination)
+  }
   return channel.vhost.bind(binding)
 }
 
 export function unbind(channel: ChannelContext, fields: BindFields): Promise<void> {
   const binding = bindingOf(channel, fields)
-  if (binding.to === 'queue') channel.findQueue(binding.destination)
+  if (binding.to === 'queue') channel.findQueue(binding.destination, 'manage')
+  else channel.guard?.demand('manage', binding.destination)
   return channel.vhost.unbind(binding)
 }

@@ -1,4 +1,6 @@
 /** Checks a published message, and gives it to its queues. */
+import type { Guard } from '../access/rights.ts'
+import { counts } from '../counts.ts'
 import { headersOf, keysIn, type Message, readExpiration, sizeOf, withHeaders, withProperties } from '../message.ts'
 import { OVERFLOW } from '../queues/queue.ts'
 import type { Methods } from '../wire/methods.ts'
@@ -35,7 +37,17 @@ export function readPublication(
   }
   const keys = [routingKey, ...keysIn(message, 'CC'), ...keysIn(message, 'BCC')]
   if (properties.headers?.includes('BCC')) message = withHeaders(message, without(headersOf(message), 'BCC'))
+  if (channel.guard !== null) checkMaySend(channel, channel.guard, message, keys)
   return { message, keys, isMandatory: mandatory }
+}
+
+/** The cluster checks the calls that a request for one of Compasso's own queues makes. */
+function checkMaySend({ vhost }: ChannelContext, guard: Guard, message: Message, keys: readonly string[]): void {
+  if (message.exchange !== '') return guard.demand('send', message.exchange)
+  const own = vhost.ownQueuesOf(message, keys)
+  const replyTo = own.length === 0 ? undefined : message.properties.reply_to?.toString()
+  for (const name of [...keys.filter((key) => !own.includes(key)), ...(replyTo ? [replyTo] : [])])
+    guard.demandOnQueue('send', name, vhost.queues.get(name))
 }
 
 /** A message is confirmed when all its copies are stored. @throws {Refusal} before any is */
@@ -44,28 +56,34 @@ export function publish(
   { message, keys, isMandatory }: Publication,
   confirms: Confirms | null,
 ): void {
-  const queues = channel.vhost.route(message, keys)
+  const { vhost, link } = channel
+  const [queues, own] = [vhost.route(message, keys), vhost.ownQueuesOf(message, keys)]
   for (const { name, store } of queues) {
     const why = store.whyNot(message)
     if (why !== null) refuse('PRECONDITION_FAILED', `message for queue '${name}': ${why}`)
   }
   const { exchange, routingKey } = message
-  if (queues.length === 0 && isMandatory) channel.send('BasicReturn', { ...NO_ROUTE, exchange, routingKey }, message)
+  counts.total.published++
+  if (queues.length + own.length === 0 && isMandatory) {
+    counts.total.returned++
+    channel.send('BasicReturn', { ...NO_ROUTE, exchange, routingKey }, message)
+  }
   const [tag, size] = [confirms?.nextTag() ?? 0, sizeOf(message)]
   const end = channel.begin()
-  let left = queues.length + 1
+  let left = queues.length + own.length + 1
   let failure: string | null = null
   const onStored = (why: string | null): void => {
     if (why !== null && (failure === null || failure === OVERFLOW)) failure = why
     if (--left > 0) return
-    channel.link.unconfirmed.add(-size)
+    link.unconfirmed.add(-size)
     if (confirms !== null) confirms[failure === null ? 'ack' : 'nack'](tag)
     // Without confirms, only this tells the publisher.
     else if (failure !== null && failure !== OVERFLOW)
       channel.fail(new Refusal('PRECONDITION_FAILED', `a message was not stored: ${failure}`))
     end()
   }
-  channel.link.unconfirmed.add(size)
+  link.unconfirmed.add(size)
   for (const queue of queues) queue.put(message, onStored)
+  for (const name of own) vhost.requests.put(name, message, link.login.client, onStored)
   onStored(null)
 }

@@ -4,7 +4,12 @@ import type { Message } from '../message.ts'
 import { refuse } from '../wire/refusal.ts'
 import { Address, type Binding, EXCHANGE_TYPES, Exchange, type ExchangeSettings, idOf } from './exchange.ts'
 
-const BUILT_IN = { durable: true, auto_delete: false, internal: false, alternate: null }
+export const BUILT_IN: Omit<ExchangeSettings, 'type'> = {
+  durable: true,
+  auto_delete: false,
+  internal: false,
+  alternate: null,
+}
 
 /** What a change has removed. An auto-delete exchange goes with its last binding, and takes its own bindings along. */
 export type Removed = { exchanges: Exchange[]; bindings: Binding[] }

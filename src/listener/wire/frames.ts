@@ -19,6 +19,11 @@ export class FrameReader {
   #later: Buffer[] = []
   #length = 0
 
+  /** The bytes that have arrived and are not taken. */
+  get length(): number {
+    return this.#length
+  }
+
   add(chunk: Buffer): void {
     if (this.#length === 0) this.#bytes = chunk
     // Each piece takes far more memory than a byte.

@@ -3,21 +3,27 @@ import type { Duplex } from 'node:stream'
 
 /** Smaller pieces are joined, because each write costs more than copying them. */
 const JOINED_BYTES = 256 * 1024
+/** About what a write that has not left takes besides its bytes. */
+const WRITE_BYTES = 1024
 
 export class Outlet {
   readonly #socket: Duplex
   readonly #onWritten: () => void
   #pieces: Buffer[] = []
   #bytes = 0
+  #writes = 0
 
   /** @param onWritten called whenever some bytes have left */
   constructor(socket: Duplex, onWritten: () => void) {
     this.#socket = socket
-    this.#onWritten = onWritten
+    this.#onWritten = () => {
+      this.#writes--
+      onWritten()
+    }
   }
 
   get unsent(): number {
-    return this.#bytes + this.#socket.writableLength
+    return this.#bytes + this.#socket.writableLength + this.#writes * WRITE_BYTES
   }
 
   add(piece: Buffer): void {
@@ -31,6 +37,7 @@ export class Outlet {
     this.#bytes = 0
     if (bytes === 0 || !this.#socket.writable) return
     const all = bytes <= JOINED_BYTES ? [Buffer.concat(pieces, bytes)] : pieces
+    this.#writes++
     this.#socket.cork()
     for (const piece of all.slice(0, -1)) this.#socket.write(piece)
     this.#socket.write(all.at(-1)!, this.#onWritten)
