@@ -4,6 +4,7 @@
  */
 import { parseArgs } from 'node:util'
 import { isMissing } from '../test/support/hostile/tools.ts'
+import { runAmqpChaos } from './amqp/run.ts'
 import { runChaos } from './chaos.ts'
 import type { Fault } from './fault.ts'
 import { outage } from './pipeline/outage.ts'
@@ -11,7 +12,11 @@ import { killAndWait } from './server-faults.ts'
 import { FAULTS } from './storm.ts'
 
 const USAGE = `usage: npm run chaos -- [--minutes 5 | --jobs 100000] [--seed S] [--servers 3] [--faults "kill,pause"] [--keep-all]
+       npm run chaos -- --amqp [--minutes 5] [--seed S] [--servers 3] [--faults "kill,pause"]
 faults: ${FAULTS.map(({ kind }) => kind).join(', ')}`
+
+/** With `--amqp`, these come beside the faults of listeners and brokers. */
+const AMQP_KINDS = ['kill', 'pause', 'kill all servers', 'pause all servers']
 
 async function main(): Promise<number> {
   const { values } = parseArgs({
@@ -22,17 +27,20 @@ async function main(): Promise<number> {
       servers: { type: 'string' },
       faults: { type: 'string' },
       'keep-all': { type: 'boolean' },
+      amqp: { type: 'boolean' },
     },
   })
   if (values.jobs !== undefined && values.minutes !== undefined) throw new Error(`give --jobs or --minutes\n${USAGE}`)
+  if (values.jobs !== undefined && values.amqp) throw new Error(`give --jobs or --amqp\n${USAGE}`)
   const jobs = values.jobs === undefined ? null : Math.floor(number(values.jobs, 1, 500_000))
   const minutes = jobs === null ? number(values.minutes ?? '5', 0.05, 24 * 60) : Number.POSITIVE_INFINITY
   const seed = number(values.seed ?? String(Date.now() % 1_000_000), 0, 2 ** 31)
   const servers = number(values.servers ?? '3', 1, 9)
-  const kinds = values.faults?.split(',') ?? FAULTS.map(({ kind }) => kind)
+  const kinds = values.faults?.split(',') ?? (values.amqp ? AMQP_KINDS : FAULTS.map(({ kind }) => kind))
   const faults = jobs !== null && values.faults === undefined ? [killAndWait, outage] : usable(kinds)
   const stop = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => stop.abort())
+  if (values.amqp) return (await runAmqpChaos({ minutes, seed, servers, faults, signal: stop.signal })) ? 0 : 1
   const forgets = values['keep-all'] !== true
   return (await runChaos({ minutes, jobs, seed, servers, faults, forgets, signal: stop.signal })) ? 0 : 1
 }

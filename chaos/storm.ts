@@ -65,6 +65,11 @@ export async function runStorm(options: StormOptions): Promise<Storm> {
   return storm
 }
 
+export function describeStorm({ fired, missed }: Storm): string {
+  const list = (counts: Map<string, number>): string => [...counts].map(([kind, n]) => `${kind} ${n}`).join(', ')
+  return `faults injected: ${list(fired)}\nwithout effect: ${list(missed) || 'none'}`
+}
+
 /** Draws every kind of fault once in random order, then every kind again, so that none is missing for long. */
 function createBag(faults: readonly Fault[], chance: Chance): () => Fault {
   let bag: Fault[] = []

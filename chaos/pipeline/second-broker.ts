@@ -1,15 +1,17 @@
-/** A second broker beside that of the launcher, and a fault that kills one of the two. */
+/** A second broker beside that of the launcher, and faults that kill or pause one of the two. */
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { testKeysDir } from '../../test/support/keys.ts'
 import { freePorts } from '../../test/support/ports.ts'
-import type { Fault } from '../fault.ts'
+import { type Fault, seconds } from '../fault.ts'
 import { supervise } from './supervised.ts'
 
 export type SecondBroker = {
   url: string
   backUrl: string
   killEither: Fault
+  pauseEither: Fault
   failures: string[]
   stop(): Promise<void>
 }
@@ -37,5 +39,20 @@ export async function startSecondBroker(): Promise<SecondBroker> {
       return { what: 'broker', fired }
     },
   }
-  return { url: `tcp://127.0.0.1:${front}`, backUrl: `tcp://127.0.0.1:${back}`, killEither, failures, stop }
+  const pauseEither: Fault = {
+    kind: 'pause a broker',
+    tools: [],
+    scope: 'infrastructure',
+    async strike({ cluster }, _, chance) {
+      const [name, ms] = [chance.pick(['broker', 'broker-2']), chance.between(200, 5000)]
+      const fired = name === 'broker' ? await cluster.isReady(name) : signal('SIGSTOP')
+      if (fired && name === 'broker') cluster.kill(name, 'SIGSTOP')
+      await sleep(ms)
+      if (name === 'broker-2') signal('SIGCONT')
+      else if (fired) cluster.kill(name, 'SIGCONT')
+      return { what: `${name} for ${seconds(ms)}`, fired }
+    },
+  }
+  const [url, backUrl] = [`tcp://127.0.0.1:${front}`, `tcp://127.0.0.1:${back}`]
+  return { url, backUrl, killEither, pauseEither, failures, stop }
 }

@@ -47,13 +47,18 @@ const simulate =
   (...options: string[]): Search['command'] =>
   (minutes, seed) => ['sim', '--', '--from', `${seed}`, '--hours', (minutes / 60).toPrecision(3), ...options]
 
+const chaos =
+  (...options: string[]): Search['command'] =>
+  (minutes, seed) => ['chaos', '--', ...options, '--seed', `${seed}`, '--minutes', minutes.toFixed(2)]
+
 /** The simulator is first, because it finds a broken core soonest, and last, because it keeps to its time best. */
 export const SEARCHES: readonly Search[] = [
   { share: 3, command: simulate('--queues') },
   { share: 2, command: simulate('--cuts') },
   { share: 1, command: simulate('--cuts', '--mixed') },
   { share: 1, command: (minutes, seed) => ['fuzz', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },
-  { share: 4, command: (minutes, seed) => ['chaos', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },
+  { share: 4, command: chaos() },
+  { share: 2, command: chaos('--amqp') },
   { share: 6, command: simulate() },
 ]
 

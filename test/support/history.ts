@@ -36,7 +36,7 @@ export type Findings = {
   misplaced: string[]
 }
 
-type Line = Record<string, unknown> & { n: number; clock: number; origin: string; seq: number; id: string }
+export type Line = Record<string, unknown> & { n: number; clock: number; origin: string; seq: number; id: string }
 
 /** Every line of every public file of a server, in the order of positions. */
 export function orderedLines(files: PublicFiles, server: string): Line[] {

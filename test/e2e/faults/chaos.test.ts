@@ -51,6 +51,17 @@ test('a short chaos run with retention policies and erasures passes', async (t) 
   assert.match(run.text(), /^files equal: yes\nverdict: clean$/m)
 })
 
+test('a short chaos run with AMQP clients passes', async (t) => {
+  const run = chaos(t, '--amqp', '--minutes', '0.15', '--seed', '1')
+  assert.equal(await run.code(), 0, run.text())
+  assert.match(
+    run.text(),
+    /^in a calm cluster, the standby delivers [\d.]+ s after kill -9, and [\d.]+ s after SIGSTOP$/m,
+  )
+  assert.match(run.text(), /^answers: [1-9]\d* acked, [1-9]\d* requeued/m)
+  assert.match(run.text(), /^violations: A1 0, A2 0, A3 0, A4 0, A5 0\nverdict: clean$/m)
+})
+
 test('Ctrl-C ends all faults and prints a verdict on the run so far', { skip: leftToSoak }, async (t) => {
   const run = chaos(t, '--minutes', '60', '--faults', 'pause')
   await waitFor(
@@ -68,6 +79,7 @@ test('an invalid option is explained in one line', async (t) => {
     [['--faults', 'rain'], /^there is no fault "rain"$/m],
     [['--minutes', 'ten'], /^"ten" is not a number from 0\.05 to 1440$/m],
     [['--jobs', '0'], /^"0" is not a number from 1 to 500000$/m],
+    [['--jobs', '1', '--amqp'], /^give --jobs or --amqp$/m],
     [['--servers', '0'], /^"0" is not a number from 1 to 9$/m],
   ]
   for (const [words, message] of wrong) {
