@@ -25,6 +25,8 @@ export type Cluster = System & {
   /** Whether the server is a member and takes requests. */
   isReady(server: string): Promise<boolean>
   healthUrl(server: string): string
+  /** Only for a version with `amqp`. */
+  amqpUrl(): string
   /** Resolves when `ref` answers and all servers are members. */
   becomesWhole(): Promise<void>
   /** The highest number of a view in the log so far. */
@@ -37,18 +39,23 @@ const OTHERS = ['ref', 'broker', 'proxy', 'console']
 /** The cluster counts as whole until `ref` has noticed a kill, ms. */
 const NOTICE_MS = 500
 
-/** `root` is a compiled checkout. With `key`, the cluster has ACCESS=keys, and the load uses such a key. */
-export type Version = { name: string; root: string; key?: 'limited' | 'full' }
+/**
+ * `root` is a compiled checkout. With `key`, the cluster has ACCESS=keys, and the load uses such a key. With `amqp`, it
+ * has a listener.
+ */
+export type Version = { name: string; root: string; key?: 'limited' | 'full'; amqp?: true }
 
 /** @param log the log that the servers follow. Its nodes count as processes of the cluster. */
-export async function createCluster({ name, root, key }: Version, servers: number, log?: TestLog): Promise<Cluster> {
+export async function createCluster(version: Version, servers: number, log?: TestLog): Promise<Cluster> {
+  const { name, root, key, amqp } = version
+  const listener = amqp && { AMQP_PORT: '5672' }
   const dataDir = mkdtempSync(join(tmpdir(), 'compasso-bench-'))
   atEnd(() => rmSync(dataDir, { recursive: true, force: true }))
-  const portOffset = await freeOffset({ REPLICAS: String(servers), BOTS: '0' })
+  const portOffset = await freeOffset({ REPLICAS: String(servers), BOTS: '0', ...listener })
   const at = (port: number): string => `tcp://127.0.0.1:${port + portOffset}`
   const names = Array.from({ length: servers }, (_, i) => `server-${i + 1}`)
   const nodes = Object.fromEntries(log?.nodes.map((node, index) => [`${name}-${index + 1}`, node.pid()]) ?? [])
-  const env = { LOG_LEVEL: 'info', LOG_URL: log?.url ?? '', ...(key && { ACCESS: 'keys' }) }
+  const env = { LOG_LEVEL: 'info', LOG_URL: log?.url ?? '', ...(key && { ACCESS: 'keys' }), ...listener }
   /** Null while the cluster is stopped. */
   let launched: Launched | null = null
   const stop = async (): Promise<void> => {
@@ -58,7 +65,9 @@ export async function createCluster({ name, root, key }: Version, servers: numbe
   atEnd(stop)
   const pids = (): Record<string, number> => {
     if (launched === null) return {}
-    const children = [...OTHERS, ...names].map((child) => [child, launched!.pid(child)!] as const)
+    const children = [...OTHERS, ...(amqp ? ['listener'] : []), ...names].map(
+      (child) => [child, launched!.pid(child)!] as const,
+    )
     const running = Object.fromEntries(children.filter(([, pid]) => isThere(pid)))
     return { ...running, ...nodes, launcher: launched.launcherPid }
   }
@@ -99,6 +108,7 @@ export async function createCluster({ name, root, key }: Version, servers: numbe
     stop,
     isReady,
     healthUrl: (server) => launched!.healthUrl(server),
+    amqpUrl: () => `amqp://guest:guest@127.0.0.1:${launched!.config.amqpPort}`,
     becomesWhole,
     newestView: () => newestView,
     async expose({ withRef }, server) {

@@ -49,12 +49,12 @@ export async function catchUp(cluster: Cluster, round: number): Promise<number> 
 /** @returns the memory of the largest server, MB */
 export async function memory(cluster: Cluster): Promise<number> {
   const pids = cluster.pids()
-  const held = cluster.servers.map((name) => {
-    const status = readFileSync(`/proc/${pids[name]}/status`, 'utf8')
-    return (Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1]) * 1024) / 1e6
-  })
-  return Math.max(...held)
+  return Math.max(...cluster.servers.map((name) => memoryOf(pids[name]!)))
 }
+
+/** @returns the resident memory of a process, MB */
+export const memoryOf = (pid: number): number =>
+  (Number(/VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) * 1024) / 1e6
 
 /** @returns the CPU time of all processes without any requests, in percent of one core */
 export async function idleCpu(cluster: Cluster): Promise<number> {

@@ -1,12 +1,14 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from 'node:util'
-import { BACKLOG_WORKS, FAILOVER_WORKS, JOB_WORKS, RETENTION_WORKS, WORKS } from './works.ts'
+import { AMQP_WORKS, BACKLOG_WORKS, FAILOVER_WORKS, JOB_WORKS, RETENTION_WORKS, STEADY_WORKS, WORKS } from './works.ts'
 
 export const USAGE = `usage: npm run bench -- [options]
 
   --work publish,sum-1,…   what to measure; by default all works below;
                            failover stands for ${FAILOVER_WORKS.join(', ')};
                            all-jobs stands for all works that begin with jobs or drain;
+                           amqp stands for ${AMQP_WORKS.join(', ')};
+                           amqp-steady stands for all works that begin with amqp-steady-;
                            backlog stands for ${BACKLOG_WORKS.join(', ')};
                            retention stands for all works that begin with retention-
   --against REVISION       also measures another version of this repository, in turns; prints ratios
@@ -54,6 +56,8 @@ const KEYED_WORKS = ['publish', 'jobs']
 const GROUPS = new Map([
   ['failover', FAILOVER_WORKS],
   ['all-jobs', JOB_WORKS],
+  ['amqp', AMQP_WORKS],
+  ['amqp-steady', STEADY_WORKS],
   ['backlog', BACKLOG_WORKS],
   ['retention', RETENTION_WORKS],
 ])

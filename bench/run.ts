@@ -1,4 +1,5 @@
 /** Runs the benchmark: every work in every setting, on all systems. */
+import { measureSteady } from './amqp/steady.ts'
 import { isEnding } from './cleanup.ts'
 import type { Cluster } from './cluster.ts'
 import { fill, MILLION, startClusters, type Version } from './clusters.ts'
@@ -11,7 +12,7 @@ import { measureRetention } from './retention/run.ts'
 import { buildRevision, root } from './revision.ts'
 import { measureWork, type Sample, unitOf } from './rounds.ts'
 import type { System } from './system.ts'
-import { BACKLOG_WORKS, forgets, isLone, type LoneWork, ownBytesOf, usesQueues, WORKS } from './works.ts'
+import { BACKLOG_WORKS, forgets, isLone, type LoneWork, ownBytesOf, STEADY_WORKS, usesQueues, WORKS } from './works.ts'
 
 export type Listener = {
   /** Takes messages about progress. */
@@ -79,12 +80,14 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
     return rows
   }
   for (const setting of settingsOf(options)) {
-    for (const key of queueWorks.filter((one) => !BACKLOG_WORKS.includes(one))) {
+    for (const key of queueWorks.filter((one) => !('figure' in WORKS[one]!))) {
       const own = settingFor(key, setting, options)
       if (own !== null) await attempt(key, () => measureQueueLoad(key, own, bench).then(rowsIn))
     }
     if (queueWorks.some((key) => BACKLOG_WORKS.includes(key)))
       await attempt('backlog', () => measureBacklogWorks(setting, bench).then(rowsIn))
+    if (queueWorks.some((key) => STEADY_WORKS.includes(key)))
+      await attempt('amqp-steady', () => measureSteady(setting, bench).then(rowsIn))
     if (options.works.some(forgets)) await attempt('retention', () => measureRetention(setting, bench).then(rowsIn))
   }
   return outcome

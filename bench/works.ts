@@ -26,6 +26,8 @@ export type LoadWork = {
   bytes?: number
   /** Whether it makes a queue, and so needs a cluster of its own. */
   queues?: true
+  /** Whether Compasso gets the load through its AMQP listener, from RabbitMQ's driver. */
+  amqp?: true
   /** For a work with queues: the work without queues that it is compared with. */
   base?: string
 }
@@ -63,7 +65,16 @@ export type RetentionWork = {
   forgets: true
 }
 
-export type Work = LoadWork | LifeWork | LoneWork | FailoverWork | BacklogWork | RetentionWork
+/** A size of a cluster whose listener carries ten times what a channel keeps. `memory` is that of a server. */
+export type SteadyWork = {
+  title: string
+  unit: 'MB'
+  figure: 'disk' | 'memory' | 'listener'
+  base: string
+  queues: true
+}
+
+export type Work = LoadWork | LifeWork | LoneWork | FailoverWork | BacklogWork | RetentionWork | SteadyWork
 
 const failover = (what: string, signal: Fault['signal'], withRef: boolean): FailoverWork => ({
   title: `${what}, until a write is confirmed`,
@@ -109,6 +120,21 @@ const retention = (figure: RetentionWork['figure'], what: string, unit: Unit, ba
   figure,
   base,
   forgets: true,
+})
+
+const amqp = (what: string, load: Pick<LoadWork, 'operation' | 'inFlight' | 'concurrency'>): LoadWork => ({
+  ...load,
+  title: `AMQP: ${what}`,
+  queues: true,
+  amqp: true,
+})
+
+const steady = (figure: SteadyWork['figure'], what: string): SteadyWork => ({
+  title: `AMQP: ${what} in multiples 7 to 10`,
+  unit: 'MB',
+  figure,
+  base: 'multiples 3 to 6',
+  queues: true,
 })
 
 export const WORKS: Readonly<Record<string, Work>> = {
@@ -191,6 +217,12 @@ export const WORKS: Readonly<Record<string, Work>> = {
   },
   'jobs-16k': longJobs(16),
   'jobs-64k': longJobs(64),
+  'amqp-jobs': amqp('whole messages, 1,000 in flight', { operation: 'job', inFlight: 1000 }),
+  'amqp-drain-1': amqp('a prefetch of 1 drains a backlog', drain(1)),
+  'amqp-rpc': amqp('RPC with direct reply-to, one in flight, p50', { operation: 'result', inFlight: 1 }),
+  'amqp-steady-disk': steady('disk', 'largest directory'),
+  'amqp-steady-memory': steady('memory', 'most memory of a server'),
+  'amqp-steady-listener': steady('listener', 'most memory of the listener'),
   'publish-queue': {
     title: 'durable publish with a queue on its channel',
     operation: 'publishQueued',
@@ -231,6 +263,12 @@ export const FAILOVER_WORKS = Object.keys(WORKS).filter((key) => 'fault' in WORK
 
 /** The works that `--work all-jobs` stands for. */
 export const JOB_WORKS = Object.keys(WORKS).filter((key) => /^(jobs|drain)/.test(key))
+
+/** The works that `--work amqp` stands for. */
+export const AMQP_WORKS = Object.keys(WORKS).filter((key) => 'amqp' in WORKS[key]!)
+
+/** The works that `--work amqp-steady` stands for. */
+export const STEADY_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('amqp-steady-'))
 
 /** The works that `--work backlog` stands for. */
 export const BACKLOG_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('backlog-'))

@@ -7,6 +7,7 @@ import { appendFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from '../revision.ts'
 import type { System } from '../system.ts'
+import { AMQP_WORKS } from '../works.ts'
 import { runNats } from './nats-cluster.ts'
 import { freePorts, makeFolder, runServer, type Server } from './processes.ts'
 import { isAtLeast, versionOfLink, versionOfPackage, versionOfProgram } from './versions.ts'
@@ -38,7 +39,7 @@ const PEERS: readonly Peer[] = [
   {
     name: 'RabbitMQ',
     findVersion: () => versionOfLink(RABBITMQ),
-    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...JOBS, ...MORE_JOBS, ...FAILOVER],
+    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...JOBS, ...MORE_JOBS, ...AMQP_WORKS, ...FAILOVER],
     start: startRabbitmq,
   },
   {

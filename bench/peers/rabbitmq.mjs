@@ -1,4 +1,7 @@
-/** The driver for RabbitMQ: a quorum queue with publisher confirms, and remote calls with direct replies. */
+/**
+ * The driver for RabbitMQ: a quorum queue with publisher confirms, and remote calls with direct replies. It also makes
+ * the load on Compasso's AMQP listener.
+ */
 import amqp from 'amqplib'
 import { HeardBack, isWorked } from '../../dist/bench/driver.js'
 import { answer, sumsThrough } from '../../dist/bench/peers/sum.js'

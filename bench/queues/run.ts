@@ -4,6 +4,7 @@
  */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { throughListener, withListeners } from '../amqp/listener.ts'
 import { fill, MILLION, type Say, startClusters, type Version } from '../clusters.ts'
 import type { Options } from '../options.ts'
 import { describeSample, type Row, rowsOf, type Setting, withBase } from '../report.ts'
@@ -26,15 +27,18 @@ export async function measureQueueLoad(key: string, setting: Setting, bench: Ben
   const { peers, options, say } = bench
   const work = WORKS[key] as LoadWork | LifeWork
   // An older version may have queues, but no schedules.
-  const versions = 'measure' in work ? bench.versions.slice(0, 1) : bench.versions
-  const own = await startClusters(versions, setting.servers, options.engines, say)
+  const able = 'measure' in work ? bench.versions.slice(0, 1) : bench.versions
+  const isAmqp = 'amqp' in work
+  const versions = isAmqp ? withListeners(able) : able
+  const own = await startClusters(versions, setting.servers, options.engines && !isAmqp, say)
   const bases = work.base === undefined ? [] : [{ ...versions[0]!, name: work.base }]
   const plain = await startClusters(bases, setting.servers, false, say)
   const measured: Measured = { rows: [], filesAreEqual: true }
   try {
     for (const cluster of [...own.clusters, ...plain.clusters])
       await fill(cluster, Math.round(setting.history * MILLION), say)
-    const systems = [...own.clusters, ...peers.filter(({ works }) => works?.includes(key))]
+    const clusters = isAmqp ? own.clusters.map(throughListener) : own.clusters
+    const systems = [...clusters, ...peers.filter(({ works }) => works?.includes(key))]
     const turns: Turn[] = [
       ...plain.clusters.map((system) => ({ system, work: WORKS[work.base!]! })),
       ...systems.map((system) => ({ system, work })),

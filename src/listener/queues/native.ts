@@ -8,7 +8,7 @@ import { isRefused, type Term } from '../term.ts'
 export type Native = { queue: string; channel: string }
 
 /** An age alone would not bound the disk: an acked message of 100 bytes leaves several hundred. */
-const POLICY = { keep_ms: 86_400_000, keep_bytes: 100_000_000, deletable: true }
+export const POLICY = { keep_ms: 86_400_000, keep_bytes: 100_000_000, deletable: true }
 const SETTINGS = { from: 'last', attempts: 0, backoff_ms: 0 }
 const PREFIX = 'amqp.'
 
