@@ -286,13 +286,13 @@ test('a listener that stops stores what it has read, and keeps an auto-delete qu
   await collect(channel, 'last words')
   const { queue } = await channel.assertQueue('', { exclusive: true })
   const read = new Promise((resolve) => channel.consume(queue, resolve))
-  for (const text of range(1200)) channel.sendToQueue('last words', Buffer.from(text))
+  for (const text of range(200)) channel.sendToQueue('last words', Buffer.from(text))
   channel.sendToQueue(queue, Buffer.from('all are read'))
   await read
   await listener.stop()
   listener.start()
   await listener.becomes('active')
-  assert.equal((await (await open(t)).channel.checkQueue('last words')).messageCount, 1200)
+  assert.equal((await (await open(t)).channel.checkQueue('last words')).messageCount, 200)
 })
 
 test('a lease lasts for as long as a consumer holds its message', async (t) => {

@@ -1,0 +1,128 @@
+/** Each limit is refused just above it, and no client makes the listener's memory grow without bound. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { connect as connectTo, type Socket } from 'node:net'
+import { after, before, test } from 'node:test'
+import { LISTENER_LIMITS as MOST } from '../../../src/listener/limits.ts'
+import { contentFrames } from '../../../src/listener/wire/frames.ts'
+import { methodFrame } from '../../../src/listener/wire/methods.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { startListener, type TestListener } from '../../support/listener.ts'
+import { open, openRaw } from './connecting.ts'
+
+const LARGEST = Buffer.alloc(MOST.bodyBytes, 1)
+
+let cluster: Cluster
+let listener: TestListener
+
+const times = <T>(count: number, make: (index: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i))
+const inMemory = (queue: string) => methodFrame(1, 'QueueDeclare', { queue, exclusive: true, nowait: true })
+const publishing = (channel: number, routingKey: string, body: Buffer) => [
+  methodFrame(channel, 'BasicPublish', { routingKey }),
+  ...contentFrames(channel, Buffer.alloc(2), body, MOST.frameBytes),
+]
+const logged = (text: string) => waitFor(() => listener.log().includes(text), `"${text}" in the log`, 60_000)
+const peakBytes = () =>
+  1024 * Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${listener.child.pid}/status`, 'utf8'))![1])
+
+before(async () => {
+  cluster = await startCluster({ servers: 1 })
+  await cluster.ready
+  listener = await startListener(cluster)
+  await listener.becomes('active')
+})
+after(async () => {
+  await listener.stop()
+  await cluster.stop()
+})
+
+/** What is built in, and what a case declares first, counts too. */
+const COUNTED: [what: string, most: number, taken: number, frame: (index: number) => Buffer][] = [
+  ['queues in memory', MOST.memoryQueues, 1, (i) => inMemory(`q${i}`)],
+  ['bindings', MOST.bindings, 0, (i) => bindingOf(i)],
+  ['consumers', MOST.consumers, 0, () => methodFrame(1, 'BasicConsume', { queue: 'own', nowait: true })],
+  ['exchanges', MOST.exchanges, 6, (i) => methodFrame(1, 'ExchangeDeclare', { exchange: `x${i}`, nowait: true })],
+]
+const bindingOf = (index: number) =>
+  methodFrame(1, 'QueueBind', { queue: 'own', exchange: 'amq.direct', routingKey: `${index}`, nowait: true })
+
+for (const [what, most, taken, frame] of COUNTED)
+  test(`the listener takes ${most} ${what}, and refuses one more`, async (t) => {
+    const { write, gets, got } = await openRaw(t, listener.port)
+    write(inMemory('own'), Buffer.concat(times(most - taken, frame)), methodFrame(1, 'BasicQos'))
+    await gets('BasicQosOk')
+    assert.ok(!got.some(({ name }) => name === 'ChannelClose'))
+    write(frame(most))
+    assert.match(`${(await gets('ChannelClose')).replyText}`, new RegExp(`at most ${most} ${what}`))
+    write(methodFrame(0, 'ConnectionClose', { replyCode: 200, classId: 0, methodId: 0 }))
+    await gets('ConnectionCloseOk')
+  })
+
+test('the channels of all connections have a limit, and those of a dead one no longer count', async (t) => {
+  const opening = Buffer.concat(times(MOST.channels - 1, (i) => methodFrame(i + 2, 'ChannelOpen')))
+  const all = await Promise.all(times(Math.ceil(MOST.all.channels / MOST.channels), () => openRaw(t, listener.port)))
+  for (const { write, got } of all.slice(1)) {
+    write(opening)
+    await waitFor(() => got.length === 3 + MOST.channels, 'all channels to open')
+  }
+  all[0]!.write(opening)
+  assert.match(`${(await all[0]!.gets('ConnectionClose')).replyText}`, /at most 50000 channels of all connections/)
+  for (const { socket } of all) socket.destroy()
+  await waitFor(() => open(t, listener.url).catch(() => null), 'room for a channel')
+})
+
+test('the listener closes a connection beyond its limit', async (t) => {
+  const sockets: Socket[] = []
+  t.after(() => sockets.map((socket) => socket.destroy()))
+  // Connections that have sent nothing count too, until the time for their handshake is over.
+  for (let i = 0; i < MOST.connections + 100; i += 100) {
+    const some = times(100, () => connectTo(listener.port, '127.0.0.1').on('error', () => {}))
+    sockets.push(...some)
+    await Promise.all(some.map((socket) => once(socket, 'connect')))
+  }
+  await logged(`refused a connection: the listener takes at most ${MOST.connections}`)
+})
+
+test('a publisher is blocked while the queues in memory are full, until one is deleted', async (t) => {
+  const [publisher, other] = [
+    await waitFor(() => open(t, listener.url).catch(() => null), 'room'),
+    await open(t, listener.url),
+  ]
+  await other.channel.assertQueue('full', { autoDelete: true, durable: false })
+  const blocked = once(publisher.connection, 'blocked')
+  times(MOST.memoryBytes / MOST.bodyBytes + 2, () => publisher.channel.sendToQueue('full', LARGEST))
+  assert.deepEqual(await blocked, ['low on memory'])
+  assert.equal((await other.channel.checkQueue('full')).messageCount, MOST.memoryBytes / MOST.bodyBytes)
+  await Promise.all([once(publisher.connection, 'unblocked'), other.channel.deleteQueue('full')])
+  await publisher.channel.waitForConfirms()
+})
+
+test('a publisher is blocked while the cluster takes no writes, and loses nothing', async (t) => {
+  const { connection, channel, send } = await open(t, `${listener.url}?heartbeat=1`)
+  await channel.assertQueue('stalled')
+  cluster.kill('server-1', 'SIGSTOP')
+  t.after(() => cluster.kill('server-1', 'SIGCONT'))
+  const sent = send('stalled', ...times(100, () => 'x'.repeat(100_000)))
+  assert.deepEqual(await once(connection, 'blocked'), ['the cluster takes no writes'])
+  cluster.kill('server-1', 'SIGCONT')
+  await sent
+  assert.equal((await channel.deleteQueue('stalled')).messageCount, 100)
+})
+
+test('connections that leave messages incomplete, or do not read, are closed so that others can go on', async (t) => {
+  const { channel, send, collect } = await open(t, listener.url)
+  const { queue } = await channel.assertQueue('', { exclusive: true })
+  const hogs = await Promise.all(times(100, () => openRaw(t, listener.port)))
+  const incomplete = Buffer.concat(publishing(1, 'nowhere', LARGEST).slice(0, -3))
+  const returned = Buffer.concat([
+    methodFrame(1, 'BasicPublish', { routingKey: 'nowhere', mandatory: true }),
+    ...publishing(1, '', LARGEST).slice(1),
+  ])
+  for (const [index, { socket }] of hogs.entries()) socket.pause().write(index % 2 === 0 ? incomplete : returned)
+  await logged('are incomplete or unread, and all together have too many')
+  await send(queue, 'served')
+  await (await collect(queue))(1)
+  // The clients have tried to leave 1.6 GB.
+  assert.ok(peakBytes() < 1e9, `the listener took ${peakBytes()} bytes`)
+})
