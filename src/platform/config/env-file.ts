@@ -22,7 +22,7 @@ export type Names = {
 /** The variables of docker-compose.yml that no process of Compasso reads. */
 const OF_COMPOSE = [
   ...['BROKER_HOST_PORT', 'PROXY_OUT_HOST_PORT', 'HTTP_HOST_PORT', 'AMQP_HOST_PORT', 'RABBITMQ_PAGE_HOST_PORT'],
-  ...['BROKER2_HOST_PORT', 'PROXY2_OUT_HOST_PORT'],
+  ...['BROKER2_HOST_PORT', 'PROXY2_OUT_HOST_PORT', 'AMQP2_HOST_PORT'],
   ...['IMAGE', 'BASE_IMAGE', 'NPM_CONFIG_REGISTRY', 'TZ'],
 ]
 const OF_TOOLS = /^(COMPOSE|DOCKER|BUILDKIT|NODE)_|^(NO|FORCE)_COLOR$/
