@@ -1,5 +1,5 @@
 # Alerts for Prometheus. Name this file under rule_files, and call the scrape job compasso: see "Metrics" in
-# docs/operating.md. The groups for storage and jobs stay silent in a cluster that does not use those features.
+# docs/operating.md. The groups for storage, jobs and listeners stay silent in a cluster that does not use them.
 #
 # Every server reports the same storage and the same jobs, so the expressions do not add the servers up. They take the
 # median, which one server that is behind cannot falsify while two others answer.
@@ -81,3 +81,18 @@ groups:
         for: 1m
         annotations:
           summary: Too many jobs are dead, delayed or behind a key. At the limit, they hold up other queues.
+
+  - name: compasso-listeners
+    rules:
+      - alert: CompassoNoActiveListener
+        expr: >
+          count by (job) (compasso_up{role="listener"} or compasso_listener_active)
+          unless on (job) compasso_listener_active == 1
+        for: 1m
+        annotations:
+          summary: No AMQP listener is active, so RabbitMQ's clients cannot connect. See compasso doctor.
+      - alert: CompassoPublishersBlocked
+        expr: compasso_listener_blocked_publishers > 0
+        for: 5m
+        annotations:
+          summary: AMQP publishers wait, because the listener's memory is full or the cluster refuses writes.

@@ -20,6 +20,8 @@ type Pair = { rank: Rank; other: Rank }
 type Switched = Numbers<'rank' | 'cut' | 'position' | 'bytes' | 'ms'>
 export type Chat = { user: unknown; channel?: unknown; to?: unknown; text?: unknown }
 export type BrokerCounts = Numbers<'requests' | 'replies' | 'redispatched' | 'refused'>
+/** The first two count connections, and the others messages. */
+export type AmqpCounts = Numbers<'opened' | 'closed' | 'published' | 'delivered' | 'acked' | 'returned'>
 /** Why the cluster does not answer the console. */
 export type Cause = 'broker' | 'ref' | 'servers' | 'majority' | 'slow'
 
@@ -95,7 +97,9 @@ export type LogFields = {
   'taking AMQP clients': { url: string }
   'the listener is active': { term: number; queues: number }
   'the listener stands by': { active: string; address: string }
-  'the term has ended': { term: number }
+  'the term has ended': { term: number; why: string }
+  'served AMQP clients': AmqpCounts & { connections: number }
+  'passing on AMQP clients': { connections: number }
   // Bots
   'logged in': { user: string }
   subscribed: { topic: string }

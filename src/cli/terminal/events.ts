@@ -22,6 +22,7 @@ export function describeEvent(event: Data, colours: boolean = isColorSupported):
   const key = typeof event.key === 'string' ? `${paint(`[${escapeControls(event.key)}]`, GRAY)} ` : ''
   if (event.channel !== undefined) parts.push(paint(escapeControls(String(event.channel)), GRAY), sender + key + text)
   else parts.push(`${who(event.src)} → ${who(event.dst)}: ${text}`)
+  if (event.meta !== undefined) parts.push(paint(`meta ${escapeControls(stringify(event.meta))}`, GRAY))
   return parts.join('  ')
 }
 

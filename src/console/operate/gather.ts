@@ -51,7 +51,7 @@ function withRoster(all: Measured[]): Measured[] {
 export const unseenOf = (processes: Processes): Measured[] =>
   processes.unseen().map((address) => ({
     name: address,
-    role: /^(ref|broker|proxy|server|amqp|client)(?![a-z])/.exec(address)?.[1] ?? 'unknown',
+    role: /^(ref|broker|proxy|server|amqp|listener|client)(?![a-z])/.exec(address)?.[1] ?? 'unknown',
     state: 'down',
     readings: { up: 0 },
   }))

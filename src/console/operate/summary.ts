@@ -1,7 +1,14 @@
 /** Turns readings of all processes into what an operator asks: how much, how fast, who is behind, and why. Pure. */
 import { createHistogram, quantile, sumOf } from '../../platform/metrics/histogram.ts'
 import type { Readings } from '../../platform/metrics/measure.ts'
-import type { Latency, ProcessSummary, ServerSummary, Summary, Trouble } from '../../protocol/console/summary.ts'
+import type {
+  Latency,
+  ListenerSummary,
+  ProcessSummary,
+  ServerSummary,
+  Summary,
+  Trouble,
+} from '../../protocol/console/summary.ts'
 import type { Measured } from './gather.ts'
 
 /** `at` is a monotonic time, ms. */
@@ -116,12 +123,30 @@ function summariseProcess(change: Change): ProcessSummary {
       length: readings.queue_length?.[name] ?? 0,
       limit,
     })),
+    ...(role === 'listener' && readings.ready === 1 && { listener: summariseListener(change) }),
   }
 }
 
-function troubleOfProcess({ state, readings }: Measured): Trouble | null {
+function summariseListener(change: Change): ListenerSummary {
+  const { readings } = change
+  if (readings.listener_active !== 1) return { standing: 'standby' }
+  const rate = (kind: string): number | null => rateOf(change, (one) => one.listener_messages_total?.[kind])
+  return {
+    standing: 'active',
+    consumers: readings.listener_consumers ?? 0,
+    replicatedQueues: readings.listener_queues?.replicated ?? 0,
+    memoryQueues: readings.listener_queues?.memory ?? 0,
+    blocked: readings.listener_blocked_publishers ?? 0,
+    published: rate('published'),
+    delivered: rate('delivered'),
+    acked: rate('acked'),
+  }
+}
+
+function troubleOfProcess({ role, state, readings }: Measured): Trouble | null {
   if (readings.up === 0) return state === 'down' ? 'down' : 'silent'
-  return readings.ready === 0 ? 'waiting' : null
+  if (readings.ready === 0) return role === 'listener' ? 'no_clients' : 'waiting'
+  return readings.listener_blocked_publishers ? 'blocking' : null
 }
 
 function summariseServer(change: Change, reached: number): ServerSummary {

@@ -44,3 +44,12 @@ export function FirstSteps({ text, commands, manual }: { text: string; commands:
     </>
   )
 }
+
+/** A job's `meta`, on a line of its own below the payload. */
+export function Meta({ json }: { json: string }) {
+  return (
+    <small class="job-meta faint">
+      meta <code>{json}</code>
+    </small>
+  )
+}

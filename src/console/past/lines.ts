@@ -2,10 +2,11 @@
 
 import { spans, textOf } from '../../core/records/lines.ts'
 import type { PastLine } from '../../protocol/console/past.ts'
-import type { Data } from '../../protocol/envelope.ts'
+import { type Data, isMap } from '../../protocol/envelope.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { describeTrack } from '../../services/music/tracks.ts'
+import { ROUTES_LOG } from '../../services/queues/listeners/logs.ts'
 import { readItem } from '../../store/files/item.ts'
 import type { ReadLines } from './source.ts'
 
@@ -13,8 +14,9 @@ const MAX_LINES = 12
 const MAX_TEXT = 500
 /** No other field is shown: the text of a direct message is in `messages.jsonl`, and may be in `skipped.jsonl`. */
 const SHOWN = ['user', 'channel', 'src', 'dst', 'operation', 'name', 'track', 'skipped'] as const
-const ALSO_SHOWN = new Map<string, readonly ('message' | 'payload' | 'op' | 'queue' | 'worker')[]>([
-  ['publications', ['message', 'payload']],
+const ALSO_SHOWN = new Map<string, readonly ('message' | 'payload' | 'meta' | 'op' | 'queue' | 'worker' | 'route')[]>([
+  ['publications', ['message', 'payload', 'meta']],
+  [ROUTES_LOG, ['op', 'route']],
   ['queues', ['op', 'queue', 'worker']],
 ])
 
@@ -45,11 +47,21 @@ function toLine(log: string, item: Data): PastLine {
     clock: Number(item.clock),
     origin: String(item.origin),
   }
+  const fields: Data = log === ROUTES_LOG ? { ...item, ...describeRoutes(item.routes) } : item
   for (const field of [...SHOWN, ...(ALSO_SHOWN.get(log) ?? [])]) {
-    const value = item[field]
-    const text = value instanceof Payload ? value.text : value
+    const value = fields[field]
+    const text = value instanceof Payload ? value.text : field === 'meta' ? JSON.stringify(value) : value
     if (typeof text === 'string') line[field] = text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}…` : text
   }
   if (line.track !== undefined) line.title = describeTrack(line.track).title ?? line.track
   return line
+}
+
+/** A listener sets one route in a line, or removes several. */
+function describeRoutes(routes: unknown): Data {
+  if (!Array.isArray(routes) || !routes.every(isMap)) return {}
+  if (routes.every(({ value }) => value == null)) return { route: 'removed' }
+  const { value } = routes[0]!
+  if (routes.length > 1 || !isMap(value)) return {}
+  return { route: value.kind, name: value.name, src: value.source, dst: value.destination }
 }

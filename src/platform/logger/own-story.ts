@@ -41,6 +41,10 @@ export class OwnStory {
     'listening; waiting for a server to answer': ({ host, port }) => listening('HTTP', `${host}:${port}`),
     'took calls': (record) =>
       this.#isDue(record, ['calls']) ? `took ${count(this.#take().get('calls'), 'call')}` : [],
+    'taking AMQP clients': ({ url }) => listening('AMQP clients', url),
+    'served AMQP clients': (record) => (this.#isDue(record, AMQP) ? tellAmqp(this.#take(), record.connections) : []),
+    'passing on AMQP clients': ({ time, connections }) =>
+      this.#isDue({ time }, []) ? `passing on ${count(connections, 'connection')}` : [],
 
     '… is loaded': ({ rank, msg, position }) => `server ${rank}: ${msg}, up to position ${position}`,
     'waiting for ref': ({ ref }) => `waiting for an answer from ref at ${ref}`,
@@ -116,6 +120,8 @@ export class OwnStory {
 
 const REQUESTS = ['requests', 'replies', 'redispatched', 'refused'] as const
 const PUBLICATIONS = ['publications', 'subscriptions'] as const
+const AMQP_MESSAGES = ['published', 'delivered', 'acked', 'returned'] as const
+const AMQP = ['opened', 'closed', ...AMQP_MESSAGES] as const
 
 const listening = (whom: string, endpoint: string): string => `listening for ${whom} at ${endpoint}`
 const as = (origin: string | null): string => (typeof origin === 'string' ? `; this one writes as ${origin}` : '')
@@ -137,6 +143,16 @@ function tellPublications(counts: Counts, topics: number): string[] {
     count(counts.get(name), name.slice(0, -1)),
   )
   return parts.length === 0 ? [] : [`passed on ${listed(parts)}; ${count(topics, 'topic')} in use`]
+}
+
+function tellAmqp(counts: Counts, open: number): string[] {
+  const parts = (names: readonly string[]): string[] =>
+    names.filter((name) => counts.get(name)).map((name) => count(counts.get(name), name, name))
+  const [connections, messages] = [parts(['opened', 'closed']), parts(AMQP_MESSAGES)]
+  return [
+    ...(connections.length === 0 ? [] : [`connections: ${connections.join(', ')}; ${count(open, 'is', 'are')} open`]),
+    ...(messages.length === 0 ? [] : [`messages: ${messages.join(', ')}`]),
+  ]
 }
 
 function tellOrigins(counts: Counts): string[] {

@@ -211,6 +211,10 @@ export class Story {
       return who === null ? 'the cluster answers' : []
     },
     'connected to RabbitMQ': ({ version, url }) => `connected to RabbitMQ ${version} at ${url}`,
+    'the listener is active': ({ term, queues }) =>
+      `this listener is active in term ${term}, with ${count(queues, 'queue')}`,
+    'the listener stands by': ({ active }) => `this listener stands by, and passes its clients on to ${active}`,
+    'the term has ended': ({ term, why }) => (this.#isStopping ? [] : `term ${term} has ended: ${why}`),
     // The bots go on trying by themselves.
     'no answer yet, trying again': () => [],
     // Ordinary records that end a warning, or explain a wait.

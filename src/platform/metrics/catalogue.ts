@@ -66,6 +66,12 @@ export const METRICS = {
   job_oldest_seconds: { type: 'gauge', label: 'queue', help: 'How long the oldest job that is due has waited.' },
   job_entries: { type: 'gauge', help: 'Jobs of all queues that are in memory.' },
   job_entries_limit: { type: 'gauge', help: 'The number of jobs in memory at which enqueue answers full.' },
+
+  listener_active: { type: 'gauge', help: '1 if the AMQP listener is the active one.' },
+  listener_consumers: { type: 'gauge', help: 'Consumers at the listener.' },
+  listener_queues: { type: 'gauge', label: 'kind', help: 'Its replicated queues, and those in memory.' },
+  listener_messages_total: { type: 'counter', label: 'kind', help: 'Messages by what the listener did with them.' },
+  listener_blocked_publishers: { type: 'gauge', help: 'Connections whose publishes have to wait.' },
 } as const satisfies Record<string, Metric>
 
 export type MetricName = keyof typeof METRICS

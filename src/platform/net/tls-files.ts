@@ -1,6 +1,7 @@
 /** Reads the PEM files for TLS with etcd, RabbitMQ or the listener's clients. No message quotes a file, which may hold a key. */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
+import type { CertificateState } from '../../protocol/listener-health.ts'
 import { StartError } from '../base/start-error.ts'
 import type { TlsFiles } from '../config/tls.ts'
 import { readText, TextError } from '../text/decode.ts'
@@ -48,6 +49,20 @@ export function readTlsFiles({ prefix, ca, cert, key }: TlsFiles): TlsOptions {
   } catch (error) {
     const { reason, message } = error as Error & { reason?: string }
     throw new TlsFileError(`${prefix}_CERT_FILE: ${cert} is refused by OpenSSL: ${reason ?? message}`)
+  }
+}
+
+/** @param files they must include a certificate */
+export function inspectCertificate(files: TlsFiles): CertificateState {
+  try {
+    const now = Date.now()
+    readTlsFiles(files)
+    const chain = certificatesIn(readPem(`${files.prefix}_CERT_FILE`, files.cert!))
+    // A chain may still carry a CA that has expired, and that clients no longer need.
+    return { until: Math.min(...chain.map(({ validTo }) => Date.parse(validTo)).filter((end) => end >= now)) }
+  } catch (error) {
+    if (error instanceof TlsFileError) return { problem: error.message }
+    throw error
   }
 }
 

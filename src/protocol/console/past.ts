@@ -9,13 +9,19 @@ export type PastName = { name: string; n: number }
 /** `tracks` has the titles. */
 export type PastPlaylist = { user: string; name: string; tracks: string[] }
 
-/** A line of the public file `log`. Only a publication has its `message`, or its `payload` as JSON. */
+/**
+ * A line of the public file `log`. Only a publication has its `message`, or its `payload` and `meta` as JSON. A line
+ * that sets a listener's route has that route's kind in `route`, with its `name`, or the `src` and `dst` of a binding.
+ * For one that removes routes, `route` is `removed`.
+ */
 export type PastLine = { n: number; log: string; time: number; clock: number; origin: string } & Partial<
   Record<
     | 'user'
     | 'channel'
     | 'message'
     | 'payload'
+    | 'meta'
+    | 'route'
     | 'src'
     | 'dst'
     | 'operation'

@@ -14,6 +14,8 @@ export type Trouble =
   | 'down'
   | 'silent'
   | 'waiting'
+  | 'no_clients'
+  | 'blocking'
   | 'loading'
   | 'repairing'
   | 'disk_full'
@@ -36,7 +38,15 @@ export type ProcessSummary = {
   memoryBytes: number | null
   connections: Record<string, number>
   queues: Queue[]
+  /** Only for an AMQP listener that is active or stands by. */
+  listener?: ListenerSummary
 }
+
+/** `published`, `delivered` and `acked` are rates of messages. `blocked` counts the publishers that wait. */
+export type ListenerSummary =
+  | { standing: 'standby' }
+  | ({ standing: 'active' } & Record<'consumers' | 'replicatedQueues' | 'memoryQueues' | 'blocked', number> &
+      Record<'published' | 'delivered' | 'acked', number | null>)
 
 export type ServerSummary = ProcessSummary & {
   requests: number | null

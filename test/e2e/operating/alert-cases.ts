@@ -16,6 +16,10 @@ const all = (metric: string, values: string): Series => servers(metric, values, 
 
 const jobs = (state: string, queue = 'emails'): string => `jobs{queue="${queue}",state="${state}"}`
 const broker = (kind: string): string => `compasso_broker_messages_total{process="broker",role="broker",kind="${kind}"}`
+const listeners = (metric: string, ...values: string[]): Series =>
+  Object.fromEntries(
+    values.map((one, index) => [`compasso_${metric}{process="listener-${index}",role="listener"}`, one]),
+  )
 const OLDEST = 'job_oldest_seconds{queue="emails"}'
 const DONE = 'jobs_total{queue="emails",outcome="done"}'
 const UNAVAILABLE = 'refusals_total{code="unavailable"}'
@@ -115,5 +119,18 @@ export const CASES: Readonly<Record<string, readonly Case[]>> = {
   CompassoJobsFillMemory: [
     { when: 'jobs take over 80 %', series: { ...MEMORY, ...all('job_entries', '800 801x8') }, firesAt: 2 },
     { when: 'only one server says so', series: { ...MEMORY, ...servers('job_entries', '800x9', '800x9', '999x9') } },
+  ],
+  CompassoNoActiveListener: [
+    { when: 'both wait', series: listeners('listener_active', '1 0x8', '0x9'), firesAt: 2 },
+    { when: 'both are down', series: listeners('up', '0x9', '0x9'), firesAt: 1 },
+    {
+      when: 'the standby takes over',
+      series: { ...listeners('up', '1x9', '1x9'), ...listeners('listener_active', '1 0x8', '0 0 1x7') },
+    },
+    { when: 'the cluster has no listener', series: all('up', '1x9') },
+  ],
+  CompassoPublishersBlocked: [
+    { when: 'a publisher stays blocked', series: listeners('listener_blocked_publishers', '0 1x9'), firesAt: 6 },
+    { when: 'publishers wait for a moment', series: listeners('listener_blocked_publishers', '0 3 3 0x6') },
   ],
 }

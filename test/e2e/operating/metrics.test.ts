@@ -12,7 +12,7 @@ let cluster: Cluster
 let client: Client
 
 before(async () => {
-  cluster = await startCluster({ bots: 1 })
+  cluster = await startCluster({ bots: 1, env: { AMQP_PORT: '5672' } })
   await cluster.ready
   client = connect({ broker: cluster.config.brokerUrls })
 })

@@ -14,6 +14,7 @@ Checks the version of Node, the environment variables, the data directory (permi
 proxy, ref and gateway answer, and the state, version and clock of every server. If no cluster is running, checks that
 its ports are free, and names the programs that use them. Names the public files that somebody has changed, the queues
 that hold back a channel, the dead jobs that hold back others, a compaction that is not agreed, and open erasures.
+Checks each AMQP listener, and its certificate.
 The exit code is 1 if something is wrong. Warnings do not count.
 
 Examples:
@@ -41,12 +42,19 @@ async function examine(): Promise<Finding[]> {
   const { checkConfig, checkData, checkNode, checkPorts } = await import('./machine.ts')
   const { checkFiles } = await import('./files.ts')
   const { checkStorage } = await import('./storage.ts')
+  const { checkListeners } = await import('./listeners.ts')
   const { config, findings } = checkConfig()
   const first = [checkNode(), ...findings]
   if (config === null) return first
   const { present, findings: reachability } = await probeAll(config)
   first.push(...(await checkData(config, present)), ...reachability)
-  const checks = { ports: checkPorts, cluster: checkCluster, files: checkFiles, storage: checkStorage }
+  const checks = {
+    ports: checkPorts,
+    cluster: checkCluster,
+    listener: checkListeners,
+    files: checkFiles,
+    storage: checkStorage,
+  }
   for (const [name, check] of Object.entries(checks)) {
     // An unexpected error in a check is reported as a finding.
     const report = ({ message }: Error): Finding[] => [wrong(name, message, `${commandName()} status`)]

@@ -109,18 +109,20 @@ export async function checkPorts(config: Config, present: ReadonlySet<string>): 
   const findings: Finding[] = []
   for (const { port, owner } of ports) {
     const code = await tryPort(config.bindHost, port)
-    if (code === null) continue
-    const by =
-      code === 'EADDRINUSE' ? `is in use by ${portOwner(port) ?? 'another process'}` : `cannot be used (${code})`
-    findings.push(
-      wrong(
-        'ports',
-        `port ${port} (${owner}) ${by}`,
-        'stop that program, or move all ports of the cluster: PORT_OFFSET=100',
-      ),
-    )
+    if (code !== null) findings.push(busyPort(config, port, owner, code))
   }
   return findings.length > 0
     ? findings
     : [fine('ports', `all ${ports.length} ports that ${startCommand()} needs are free`)]
+}
+
+/** @param code the error with which binding the port has failed */
+export function busyPort({ amqpPort }: Config, port: number, owner: string, code: string): Finding {
+  const isUsed = code === 'EADDRINUSE'
+  const by = isUsed ? `is in use by ${portOwner(port) ?? 'another process'}` : `cannot be used (${code})`
+  const next =
+    isUsed && port === amqpPort
+      ? 'that is probably RabbitMQ; stop it, or choose another AMQP_PORT'
+      : 'stop that program, or move all ports of the cluster: PORT_OFFSET=100'
+  return wrong('ports', `port ${port} (${owner}) ${by}`, next)
 }

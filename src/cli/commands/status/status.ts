@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import { type Config, loadConfig } from '../../../platform/config/config.ts'
 import { describeRules } from '../../../protocol/levels.ts'
 import type { RefStatus } from '../../../protocol/status.ts'
+import type { FoundListener } from '../../cluster/listeners.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import {
   describeStandstill,
@@ -18,6 +19,7 @@ import {
 import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
 import { type AuditCounts, describeAudit, readAudit } from './audit.ts'
+import { describeListeners } from './listeners.ts'
 import { describeRoutes } from './routes.ts'
 import { rulesAmong } from './rules.ts'
 import { describeWorkers, readWorkers, type WorkerCounts } from './workers.ts'
@@ -41,6 +43,7 @@ States:
 "behind" is the number of events that the server still has to order to reach the highest position.
 A line says which level of rules is in force, and during an upgrade what the next one waits for: see docs/upgrades.md.
 Servers talk to each other directly, unless a line says that they use the proxy.
+A line for each AMQP listener says whether it is active or stands by.
 A line counts the RPC workers of each service, if there are any.
 A last line counts refused keys, failed logins and similar events, if there were any: see docs/security.md.
 REF_URL or PORT_OFFSET set the address of ref. If ref is away, the command says so, and asks the servers, which it finds
@@ -70,11 +73,16 @@ export function addStatus(program: Command): void {
     })
 }
 
-type Seen = Status & { security: AuditCounts | null; workers?: WorkerCounts }
+type Seen = Status & { security: AuditCounts | null; workers?: WorkerCounts; listeners?: FoundListener[] }
 
 async function look(config: Config): Promise<Seen> {
-  const [status, security, workers] = await Promise.all([readStatus(config), readAudit(config), readWorkers()])
-  return { ...status, security, workers }
+  const [status, security, workers, listeners] = await Promise.all([
+    readStatus(config),
+    readAudit(config),
+    readWorkers(),
+    import('../../cluster/listeners.ts').then(({ findListeners }) => findListeners(config)),
+  ])
+  return { ...status, security, workers, ...(listeners.length > 0 && { listeners }) }
 }
 
 /** Continues whatever happens to the cluster: an error is shown in place of the table until the next refresh. */
@@ -85,7 +93,8 @@ const watchStatus = (config: Config, seconds: number, json: boolean): Promise<ne
     json: (seen) => ('error' in seen ? { ref: config.refUrl, ...seen } : asJson(config.refUrl, seen)),
   })
 
-function asJson(refUrl: string, { ref, rows, isRefAway = false, security, workers }: Seen): Record<string, unknown> {
+function asJson(refUrl: string, seen: Seen): Record<string, unknown> {
+  const { ref, rows, isRefAway = false, security, workers, listeners } = seen
   const most = furthest(rows)
   const servers = rows.map(({ status, ...listed }) => ({
     ...listed,
@@ -104,6 +113,7 @@ function asJson(refUrl: string, { ref, rows, isRefAway = false, security, worker
     servers,
     security,
     workers,
+    listeners,
   }
 }
 
@@ -117,7 +127,7 @@ function inPlainWords(row: Row): string {
 
 const HEAD = ['rank', 'name', 'origin', 'view', 'state', 'position', 'behind', 'clock', 'digest']
 
-export function describeStatus(refUrl: string, { ref, rows, isRefAway, security, workers }: Seen): string[] {
+export function describeStatus(refUrl: string, { ref, rows, isRefAway, security, workers, listeners }: Seen): string[] {
   const most = furthest(rows)
   const cells = rows.map((row) => {
     const { status } = row
@@ -140,6 +150,7 @@ export function describeStatus(refUrl: string, { ref, rows, isRefAway, security,
     ...troubles,
     ...(rules === null ? [] : [`rules: ${describeRules(rules)}`]),
     ...describeRoutes(rows),
+    ...describeListeners(listeners),
     ...describeWorkers(workers),
     ...describeAudit(security),
   ]

@@ -8,6 +8,8 @@ const TROUBLES: Readonly<Record<Trouble, string>> = {
   down: 'is not running',
   silent: 'does not answer',
   waiting: 'waits for the rest of the cluster',
+  no_clients: 'takes no new clients',
+  blocking: 'lets publishers wait',
   loading: 'reads its files after a start',
   repairing: 'replaces damaged files',
   disk_full: 'refuses writes: its disk is full',
@@ -47,6 +49,7 @@ export function describeSummary(summary: Summary): string[] {
     ]),
     '',
     ...otherRows.map((row, index) => `${row}  ${connections[index]}`.trimEnd()),
+    ...others.flatMap(listenerLines),
     ...(services.length === 0 ? [] : ['', busiest(services)]),
   ].map(escapeControls)
 }
@@ -69,8 +72,15 @@ const loadOf = ({ queues, cpu, memoryBytes }: ProcessSummary): string[] => [
 
 const connectionsOf = ({ connections }: ProcessSummary): string =>
   Object.entries(connections)
-    .map(([kind, count]) => `${kind} ${whole(count)}`)
+    .map(([kind, count]) => `${kind.replace('_', ' ')} ${whole(count)}`)
     .join(', ')
+
+function listenerLines({ name, listener }: ProcessSummary): string[] {
+  if (listener === undefined) return []
+  if (listener.standing === 'standby') return [`${name} stands by`]
+  const rates = (['published', 'delivered', 'acked'] as const).map((kind) => `${figure(listener[kind])} ${kind}/s`)
+  return [`${name} is active: ${rates.join(', ')}`]
+}
 
 /** As many services as fit into a line. */
 function busiest(services: Summary['services']): string {

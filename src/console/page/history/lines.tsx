@@ -1,5 +1,6 @@
 /** The last lines of the public files up to a position, as sentences, newest first. */
 import type { PastLine } from '../../../protocol/console/past.ts'
+import { Meta } from '../parts.tsx'
 import { linkTo } from '../route.ts'
 import { number, t } from '../words.ts'
 
@@ -48,13 +49,14 @@ function Line({ line }: { line: PastLine }) {
       <span>
         {sentenceOf(line)}{' '}
         {line.payload !== undefined ? <code>{line.payload}</code> : line.message !== undefined && <q>{line.message}</q>}
+        {line.meta !== undefined && <Meta json={line.meta} />}
       </span>
       <code class="faint">{line.log}.jsonl</code>
     </>
   )
 }
 
-function sentenceOfQueue({ op, queue, worker = t('a worker', 'um worker') }: PastLine): string | undefined {
+function sentenceOfQueue({ op, queue, channel, worker = t('a worker', 'um worker') }: PastLine): string | undefined {
   const sentences: Record<string, string> = {
     set: t(`the queue ${queue} is set up`, `a fila ${queue} é configurada`),
     take: t(`${worker} asks for jobs of ${queue}`, `${worker} pede tarefas de ${queue}`),
@@ -64,8 +66,27 @@ function sentenceOfQueue({ op, queue, worker = t('a worker', 'um worker') }: Pas
     drop: t(`jobs of ${queue} are dropped`, `tarefas de ${queue} são descartadas`),
     load: t(`the queue ${queue} reads its backlog`, `a fila ${queue} lê as tarefas acumuladas`),
     delete: t(`the queue ${queue} is deleted`, `a fila ${queue} é apagada`),
+    add: t(`jobs are added to #${channel}`, `tarefas são acrescentadas a #${channel}`),
+    purge: t(`the queue ${queue} is purged`, `a fila ${queue} é esvaziada`),
   }
   return sentences[op ?? '']
+}
+
+function sentenceOfListener({ op, route, name, src, dst }: PastLine): string | undefined {
+  const routes = new Map([
+    ['exchange', t(`the exchange ${name} is declared`, `a exchange ${name} é declarada`)],
+    ['queue', t(`the AMQP queue ${name} is declared`, `a fila AMQP ${name} é declarada`)],
+    ['deleted', t(`the AMQP queue ${name} is deleted`, `a fila AMQP ${name} é apagada`)],
+    ['binding', t(`${dst} is bound to the exchange ${src}`, `${dst} é ligada à exchange ${src}`)],
+    ['removed', t('the listener removes routes', 'o listener remove rotas')],
+  ])
+  const sentences = new Map([
+    ['hold', t(`the listener ${name} asks to be the active one`, `o listener ${name} pede para entrar em serviço`)],
+    ['renew', t('the active listener renews its term', 'o listener em serviço renova seu mandato')],
+    ['release', t('the active listener ends its term', 'o listener em serviço encerra seu mandato')],
+    ['set', routes.get(route ?? '') ?? t('the listener changes routes', 'o listener altera rotas')],
+  ])
+  return sentences.get(op ?? '')
 }
 
 function sentenceOf(line: PastLine): string {
@@ -97,6 +118,8 @@ function sentenceOf(line: PastLine): string {
       return t(`a request without effect (${skipped})`, `um pedido sem efeito (${skipped})`)
     case 'queues':
       return sentenceOfQueue(line) ?? ofPlugin
+    case 'routes':
+      return sentenceOfListener(line) ?? ofPlugin
     case 'cuts':
       return t(
         'a retention policy, an erasure or a step of a compaction',

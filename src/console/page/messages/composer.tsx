@@ -14,8 +14,9 @@ export type Message = {
   message: string
   user?: string
   src?: string
-  /** As JSON. */
+  /** These two are JSON. */
   payload?: string
+  meta?: string
 }
 export type MessagePage = { items: Message[]; next: number | null; stale?: boolean; floor?: number }
 

@@ -2,7 +2,7 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { type ApiError, call } from '../api.ts'
 import { connection } from '../live.ts'
-import { Search } from '../parts.tsx'
+import { Meta, Search } from '../parts.tsx'
 import { usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { number, t, timeOf } from '../words.ts'
@@ -144,7 +144,10 @@ export function Conversation({ place }: { place: MessageTarget }) {
             <li key={item.n}>
               <time>{timeOf(item.timestamp)}</time>
               <b>{authorOf(item)}</b>
-              <p>{item.payload === undefined ? item.message : <code>{shortened(item.payload)}</code>}</p>
+              <p>
+                {item.payload === undefined ? item.message : <code>{shortened(item.payload)}</code>}
+                {item.meta !== undefined && <Meta json={shortened(item.meta)} />}
+              </p>
               <a href={linkTo('now', isDirect ? 'messages' : 'publications', item.n)}>
                 <span>{t('how did it get here?', 'como chegou aqui?')}</span> {number(item.n)} ›
               </a>

@@ -12,7 +12,7 @@ import { MAX_STEPS, Steps } from './steps.tsx'
 import { isClosed, outlookOf, stateNamed, toneOf } from './words.ts'
 
 type Story = Answer & JobStory & { result?: string; progress?: string; steps: FoundSteps }
-type Item = Message & { key?: string; dedupe?: string; priority?: number; meta?: string }
+type Item = Message & { key?: string; dedupe?: string; priority?: number }
 
 /** The `dedupe` of a step: its parent's number and queue, and its name. */
 const STEP = /^(\d{1,15})\/([^/]+)\/(.*)$/s

@@ -1,5 +1,5 @@
 /** One card for each process: its state, its figures, and how full its buffers are. */
-import type { ProcessSummary, Queue, ServerSummary } from '../../../protocol/console/summary.ts'
+import type { ListenerSummary, ProcessSummary, Queue, ServerSummary } from '../../../protocol/console/summary.ts'
 import { type Fact, Facts } from '../parts.tsx'
 import { ageOf, processNamed, t } from '../words.ts'
 import { bytes, figure, labelNamed, latencies, percent, toneOf, troubleNamed, whole } from './words.ts'
@@ -19,12 +19,28 @@ export function ServerCard({ server, isCoordinator }: { server: ServerSummary; i
   return <ProcessCard process={server} facts={facts} remark={isCoordinator ? t('coordinator', 'coordenador') : ''} />
 }
 
+function factsOfListener(listener: ListenerSummary): Fact[] {
+  const state = t('state', 'estado')
+  if (listener.standing === 'standby') return [[state, t('stands by', 'de reserva')]]
+  const { published, delivered, acked, consumers, replicatedQueues, memoryQueues, blocked } = listener
+  return [
+    [state, t('active', 'em serviço')],
+    [t('published per second', 'publicadas por segundo'), figure(published)],
+    [t('delivered · acked', 'entregues · confirmadas'), `${figure(delivered)} · ${figure(acked)}`],
+    [t('replicated queues', 'filas replicadas'), whole(replicatedQueues)],
+    [t('queues in memory', 'filas na memória'), whole(memoryQueues)],
+    [t('consumers', 'consumidores'), whole(consumers)],
+    [t('blocked publishers', 'publicadores bloqueados'), whole(blocked)],
+  ]
+}
+
 type CardProps = { process: ProcessSummary; facts?: Fact[]; remark: string }
 
 export function ProcessCard({ process, facts = [], remark }: CardProps) {
-  const { name, trouble, uptimeSeconds, cpu, memoryBytes, connections, queues } = process
+  const { name, trouble, uptimeSeconds, cpu, memoryBytes, connections, queues, listener } = process
   const all: Fact[] = [
     ...facts,
+    ...(listener === undefined ? [] : factsOfListener(listener)),
     [t('CPU · memory', 'CPU · memória'), `${percent(cpu)} · ${bytes(memoryBytes)}`],
     ...Object.entries(connections).map(([kind, count]): Fact => [labelNamed(kind), whole(count)]),
     ...queues.map((queue): Fact => [labelNamed(queue.name), <Fullness {...queue} />]),

@@ -28,6 +28,8 @@ export function troubleNamed(trouble: Trouble): string {
     down: t('is down', 'está fora do ar'),
     silent: t('does not answer', 'não responde'),
     waiting: t('waits for the rest of the cluster', 'espera pelo resto do cluster'),
+    no_clients: t('takes no new clients', 'não aceita novos clientes'),
+    blocking: t('lets publishers wait', 'faz os publicadores esperarem'),
     loading: t('is reading its files', 'está lendo seus arquivos'),
     repairing: t('is replacing damaged files', 'está substituindo arquivos danificados'),
     disk_full: t('refuses writes: its disk is full', 'recusa escritas: o disco está cheio'),
@@ -52,9 +54,10 @@ export function taskOf(role: string): string {
   const tasks: Record<string, string> = {
     ref: t('knows who is there', 'sabe quem está aí'),
     broker: t('shares out requests', 'distribui os pedidos'),
-    proxy: t('tells the listeners', 'avisa os ouvintes'),
+    proxy: t('tells the subscribers', 'avisa os assinantes'),
     console: t('serves this page', 'serve esta página'),
     amqp: t('talks to RabbitMQ', 'fala com o RabbitMQ'),
+    listener: t('serves AMQP clients', 'atende clientes AMQP'),
   }
   return tasks[role] ?? ''
 }
@@ -79,6 +82,11 @@ export function labelNamed(label: string): string {
     publishers: t('publishers', 'publicadores'),
     subscribers: t('subscribers', 'assinantes'),
     streams: t('event streams', 'fluxos de eventos'),
+    served: t('AMQP connections', 'conexões AMQP'),
+    passed_on: t('connections passed on', 'conexões repassadas'),
+    message_bytes: t('messages in memory', 'mensagens na memória'),
+    socket_bytes: t('buffers of connections', 'buffers das conexões'),
+    unacked_bytes: t('messages kept until their ack', 'mensagens guardadas até o ack'),
   }
   return names[label] ?? label
 }

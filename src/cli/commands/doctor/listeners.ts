@@ -1,0 +1,69 @@
+/** The checks of `doctor` that concern the AMQP listeners: their standing, their port and their certificates. */
+import { tryPort } from '../../../cluster/checks.ts'
+import { commandName, startCommand } from '../../../platform/base/installation.ts'
+import { readCompose } from '../../../platform/config/compose.ts'
+import type { Config } from '../../../platform/config/config.ts'
+import { inspectCertificate } from '../../../platform/net/tls-files.ts'
+import { isLoopback } from '../../../platform/process/open-ports.ts'
+import type { CertificateState } from '../../../protocol/listener-health.ts'
+import { type FoundListener, findListeners } from '../../cluster/listeners.ts'
+import { describeListener } from '../status/listeners.ts'
+import { type Finding, fine, warning, wrong } from './finding.ts'
+import { busyPort } from './machine.ts'
+
+const DAY_MS = 86_400_000
+/** Automatic renewal usually begins 30 days before the end, so it has failed if only this much is left. */
+const WARN_DAYS = 14
+
+/** @param present the processes that can be reached */
+export async function checkListeners(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
+  if (config.keyFile !== null) return []
+  const found = present.size === 0 ? [] : await findListeners(config)
+  const findings = judgeListeners(found)
+  const { amqpPort: port } = config
+  const own = `${config.advertiseHost}:${port}`
+  const isRunning = found.some(({ address, state }) => address === own && state !== 'unreachable')
+  if (port === null || isRunning || readCompose() !== null) return findings
+  // Without a cluster, the check of all ports covers this one.
+  if (present.size === 0) return checkSettings(config)
+  const code = await tryPort(config.bindHost, port)
+  const next = `start it, or restart the cluster with this AMQP_PORT: ${startCommand()}`
+  const absent = (found.some(({ state }) => state === 'active') ? warning : wrong)(
+    'listener',
+    `none runs at ${own}`,
+    next,
+  )
+  return [...findings, code === null ? absent : busyPort(config, port, 'listener', code), ...checkSettings(config)]
+}
+
+export function judgeListeners(found: readonly FoundListener[]): Finding[] {
+  const isServed = found.some(({ state }) => state === 'active')
+  return found.flatMap((one) => [
+    standingOf(one, isServed),
+    ...(one.certificate === undefined ? [] : [judgeCertificate(one.certificate, one.name)]),
+  ])
+}
+
+function standingOf(one: FoundListener, isServed: boolean): Finding {
+  const found = describeListener(one)
+  if (one.state === 'active' || one.state === 'standby') return fine('listener', found)
+  if (one.state === 'unreachable') return wrong('listener', found, 'start that listener or another one')
+  if (isServed) return wrong('listener', found, "check that it reaches the brokers, and the active listener's address")
+  return wrong('listener', found, `it needs a cluster that takes writes; see ${commandName()} status`)
+}
+
+/** What would keep a listener with this configuration from starting. */
+function checkSettings({ access, bindHost, listenerTls }: Config): Finding[] {
+  if (listenerTls !== undefined) return [judgeCertificate(inspectCertificate(listenerTls), 'the listener')]
+  if (access !== 'keys' || isLoopback(bindHost)) return []
+  const found = `with ACCESS=keys and BIND_HOST=${bindHost}, the listener needs TLS`
+  return [wrong('certificate', found, 'set LISTENER_CERT_FILE and LISTENER_KEY_FILE')]
+}
+
+function judgeCertificate(certificate: CertificateState, who: string): Finding {
+  if ('problem' in certificate)
+    return wrong('certificate', `${who} cannot use ${certificate.problem}`, 'correct or replace that file')
+  const found = `that of ${who} expires on ${new Date(certificate.until).toISOString().slice(0, 10)}`
+  if (certificate.until - Date.now() > WARN_DAYS * DAY_MS) return fine('certificate', found)
+  return warning('certificate', found, 'renew LISTENER_CERT_FILE; after that day, clients will refuse it')
+}

@@ -1,0 +1,188 @@
+/** What an operator sees of listeners: their log, metrics, `status`, `doctor`, `top` and the console. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { after, before, type TestContext, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { connect, type Message } from 'amqplib'
+import type { Finding } from '../../../src/cli/commands/doctor/finding.ts'
+import type { LogRecord } from '../../../src/platform/logger/phrases.ts'
+import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
+import { makeCertificate } from '../../support/certificates.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
+import { startListener, type TestListener } from '../../support/listener.ts'
+import { freeOffset } from '../../support/ports.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
+
+const QUEUE = '<b>orders</b>'
+let cluster: Cluster
+let standby: TestListener
+
+before(async () => {
+  cluster = await startCluster({ servers: 1, bots: 0, env: { AMQP_PORT: '5672', SERVER_NAME: 'first' } })
+  await cluster.ready
+  standby = await startListener(cluster, { SERVER_NAME: 'second' })
+  await standby.becomes('standby')
+})
+after(async () => {
+  await standby?.stop()
+  await cluster?.stop()
+})
+
+/** @param watched the listeners whose health ports the command knows, besides the launcher's */
+function run(args: readonly string[], ...watched: TestListener[]): Promise<string> {
+  const urls = watched.length === 0 ? [] : [cluster.healthUrl('listener'), ...watched.map(({ healthUrl }) => healthUrl)]
+  const HEALTH_ADDRESSES = urls.map((url) => new URL(url).host).join()
+  const env = { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir, HEALTH_ADDRESSES }
+  return compasso(args, env).then(({ out }) => out)
+}
+
+/** On a busy machine, a standby loses sight of the active listener for a moment now and then. */
+async function runUntil(pattern: RegExp, args: readonly string[], watched: TestListener): Promise<string> {
+  let out = ''
+  const matches = async (): Promise<boolean> => {
+    out = await run(args, watched)
+    return pattern.test(out)
+  }
+  await waitFor(matches, () => `${pattern} in\n${out}`)
+  return out
+}
+
+const findingsIn = (json: string, check: string): string[] =>
+  (JSON.parse(json).findings as Finding[])
+    .filter((one) => one.check === check)
+    .map(({ state, found, next }) => `${state}: ${found}; ${next}`)
+
+async function hasMetrics(url: string, lines: readonly string[]): Promise<void> {
+  let text = ''
+  const hasAll = async (): Promise<boolean> => {
+    text = await (await fetch(new URL('/metrics', url))).text()
+    return lines.every((line) => text.includes(`compasso_${line}\n`))
+  }
+  await waitFor(hasAll, () => `${lines.join('\n')}\nin\n${text}`)
+}
+
+async function addListener(t: TestContext, env: Record<string, string>): Promise<TestListener> {
+  const listener = await startListener(cluster, env)
+  t.after(() => listener.stop())
+  return listener
+}
+
+test('the log and the metrics count what a client does, and an idle listener logs nothing', async (t) => {
+  const connection = await connect(standby.url)
+  t.after(() => connection.close())
+  const channel = await connection.createConfirmChannel()
+  await channel.assertExchange('shop', 'fanout')
+  await channel.assertQueue(QUEUE)
+  await channel.bindQueue(QUEUE, 'shop', '')
+  await channel.assertQueue('', { exclusive: true })
+  for (let i = 0; i < 3; i++) channel.publish('shop', '', Buffer.from('tea'), { correlationId: '<i>7</i>' })
+  channel.publish('', 'nowhere', Buffer.from('lost'), { mandatory: true })
+  await channel.waitForConfirms()
+  await channel.consume(QUEUE, (message) => channel.ack(message as Message))
+  await hasMetrics(cluster.healthUrl('listener'), [
+    'listener_active 1',
+    'connections{kind="served"} 1',
+    'listener_consumers 1',
+    'listener_queues{kind="replicated"} 1',
+    'listener_queues{kind="memory"} 1',
+    'listener_messages_total{kind="published"} 4',
+    'listener_messages_total{kind="delivered"} 3',
+    'listener_messages_total{kind="acked"} 3',
+    'listener_messages_total{kind="returned"} 1',
+    'listener_blocked_publishers 0',
+    'queue_length{queue="message_bytes"} 0',
+  ])
+  await hasMetrics(standby.healthUrl, ['listener_active 0', 'connections{kind="passed_on"} 1'])
+
+  const records = (): LogRecord[] => cluster.records().filter(({ role }) => role === 'listener')
+  const logged = (field: string): number => records().reduce((sum, record) => sum + Number(record[field] ?? 0), 0)
+  await waitFor(() => logged('acked') === 3 && standby.log().includes('passing on AMQP clients'), 'both logs')
+  assert.deepEqual(['opened', 'closed', 'published', 'delivered'].map(logged), [1, 0, 4, 3])
+  const activity = (): number | undefined => `${cluster.log()}${standby.log()}`.match(/AMQP clients/g)?.length
+  const earlier = activity()
+  await sleep(1200)
+  assert.equal(activity(), earlier)
+})
+
+test('status and top say which listener is active, and history shows the meta of its jobs', async () => {
+  const first = { name: 'first', address: `127.0.0.1:${cluster.config.amqpPort}` }
+  assert.deepEqual((await runUntil(/stands by/, ['status'], standby)).match(/^listener.*/gm), [
+    `listener: first at ${first.address} is active`,
+    `listener: second at 127.0.0.1:${standby.port} stands by`,
+  ])
+  const { listeners } = JSON.parse(await run(['status', '--json']))
+  assert.deepEqual(listeners, [{ ...first, state: 'active', term: listeners[0].term }])
+  assert.match(await run(['top', '--once']), /^listener is active: .* published\/s/m)
+  assert.match(await run(['history', QUEUE]), /"tea" {2}meta \{.*"correlation_id":"<i>7<\/i>"/)
+})
+
+test('the console shows the listener, its routes and meta, in both languages', { skip: hasNoBrowser() }, async (t) => {
+  const browser = await startBrowser()
+  const page = await openConsole(t, browser, cluster, 'servers')
+  t.after(() => browser.close())
+  await shows(page, '.process-card', /listener.*stateactive.*replicated queues1.*messages in memory0 B of 256 MiB/)
+  await shows(page, '.log-lines', 'this listener is active in term')
+  await page.getByRole('button', { name: 'Português' }).click()
+  await shows(page, '.process-card', /listener.*em serviço.*filas replicadas1.*conexões AMQP/)
+
+  const { n } = linesOf(cluster.publicFiles(), 'server-1', 'publications.jsonl')[0]!
+  await page.goto(`${consoleUrl(cluster)}/#history/${n}`)
+  await shows(page, '.past-lines', `${QUEUE} é ligada à exchange shop`)
+  await page.getByRole('button', { name: 'English' }).click()
+  for (const text of [/listener first:\d+ asks to be the active one/, `AMQP queue ${QUEUE} is declared`, '<i>7</i>'])
+    await shows(page, '.past-lines', text)
+  assert.doesNotMatch(await page.locator('.past-lines').innerText(), /plug-in/)
+  await assertAccessible(page)
+  await page.goto(`${consoleUrl(cluster)}/#messages/channel/${encodeURIComponent(QUEUE)}`)
+  await shows(page, '.job-meta', '<i>7</i>')
+})
+
+test('doctor warns of a certificate that expires soon, and names an unusable one', {
+  skip: isMissing('openssl'),
+}, async (t) => {
+  const { cert, key } = makeCertificate(temporaryFolder(t), 'listener', { days: 2 })
+  const tls = { LISTENER_CERT_FILE: cert, LISTENER_KEY_FILE: key }
+  const secure = await addListener(t, { ...tls, SERVER_NAME: 'third' })
+  await secure.becomes('standby')
+  const json = await runUntil(/stands by/, ['doctor', '--json'], secure)
+  assert.match(findingsIn(json, 'listener').join('\n'), /^ok: first .* is active; \nok: third .* stands by; $/)
+  assert.match(findingsIn(json, 'certificate').join(), /^warning: that of third expires on \d{4}-/)
+
+  writeFileSync(key, '')
+  const env = { ...tls, AMQP_PORT: '5672', PORT_OFFSET: String(await freeOffset({ AMQP_PORT: '5672' })) }
+  const { out } = await compasso(['doctor', '--json'], { ...env, DATA_DIR: temporaryFolder(t) })
+  assert.match(findingsIn(out, 'certificate').join(), /^wrong: .*LISTENER_KEY_FILE: .* is empty/)
+})
+
+test('doctor suspects RabbitMQ if the port is in use', async (t) => {
+  const offset = await freeOffset({ AMQP_PORT: '5672' })
+  const other = createServer().listen(5672 + offset, '127.0.0.1')
+  t.after(() => other.close())
+  await once(other, 'listening')
+  const env = { AMQP_PORT: '5672', PORT_OFFSET: String(offset), DATA_DIR: temporaryFolder(t) }
+  const { out } = await compasso(['doctor', '--json'], env)
+  assert.match(findingsIn(out, 'ports').join(), /^wrong: port \d+ \(listener\) is in use .*probably RabbitMQ/)
+})
+
+test('doctor names a standby that cannot reach the active listener, and status one that has died', async (t) => {
+  await standby.stop()
+  // Nothing listens at the address that this one advertises.
+  const hidden = await addListener(t, { SERVER_NAME: 'hidden', ADVERTISE_HOST: '127.0.0.2' })
+  await hidden.becomes('standby')
+  cluster.kill('listener', 'SIGSTOP')
+  await hidden.becomes('active').finally(() => cluster.kill('listener', 'SIGCONT'))
+  const health = async (): Promise<string> => (await fetch(cluster.healthUrl('listener'))).text()
+  await waitFor(async () => (await health()).includes('does not answer'), 'the first listener to give up')
+  const findings = findingsIn(await run(['doctor', '--json'], hidden), 'listener')
+  assert.match(findings[0]!, /^ok: hidden .* is active/)
+  assert.match(findings[1]!, /^wrong: first .* takes no new clients: hidden:\d+ .* check its ADVERTISE_HOST/)
+
+  cluster.kill('listener', 'SIGSTOP')
+  t.after(() => cluster.kill('listener', 'SIGCONT'))
+  await hidden.stop('SIGKILL')
+  assert.match(await run(['status']), /^listener: hidden at \S+ was active last, and does not answer$/m)
+})
