@@ -26,6 +26,7 @@ import {
 const WAIT_MS = 25_000
 /** About what a job's line has besides its message. */
 const LINE_BYTES = 300
+const NO_FOLLOW_UPS: readonly FollowUp[] = []
 
 export type ClusterStoreOptions = {
   term: Term
@@ -61,6 +62,7 @@ export class ClusterStore implements Store {
     this.#finisher = new Finisher(
       (fields) => term.write('queue.finish', { queue: native.queue, ...fields }, { isCopy: true }),
       (error) => this.#note(error, 'the outcome of a delivery was refused'),
+      (count) => this.#hold(-count),
     )
   }
 
@@ -115,8 +117,14 @@ export class ClusterStore implements Store {
     })
   }
 
-  async finish(n: number, ending: Ending): Promise<void> {
-    if (this.#isGone) return
+  finish(n: number, ending: Ending): Promise<void> {
+    if (this.#isGone) return Promise.resolve()
+    // The acks of one turn share their promise.
+    const isAck = ending.how === 'done' && ending.forwards === undefined
+    return isAck ? this.#finisher.add({ n, ending, followUps: NO_FOLLOW_UPS }) : this.#finishOther(n, ending)
+  }
+
+  async #finishOther(n: number, ending: Ending): Promise<void> {
     const forwards = (ending.how === 'done' && ending.forwards) || []
     const [followUps, others] = [[] as FollowUp[], [] as Forward[]]
     for (const forward of forwards) {
@@ -127,7 +135,6 @@ export class ClusterStore implements Store {
     if (ending.how !== 'done') this.#begin(1)
     await this.#finisher.add({ n, ending, followUps })
     if (ending.how !== 'done') this.#writes.open--
-    if (!this.#isGone) this.#hold(-1)
     if (others.length > 0) await putAll(others)
   }
 

@@ -12,12 +12,19 @@ export type Outcome = { n: number; ending: Ending; followUps: readonly FollowUp[
 export class Finisher {
   readonly #finish: (fields: Data) => Promise<unknown>
   readonly #onError: (error: unknown) => void
+  readonly #onEnded: (count: number) => void
   #gathered: Outcome[] = []
   #sent: Promise<void> | null = null
 
-  constructor(finish: (fields: Data) => Promise<unknown>, onError: (error: unknown) => void) {
+  /** @param onEnded called when so many outcomes are stored or refused */
+  constructor(
+    finish: (fields: Data) => Promise<unknown>,
+    onError: (error: unknown) => void,
+    onEnded: (count: number) => void,
+  ) {
     this.#finish = finish
     this.#onError = onError
+    this.#onEnded = onEnded
   }
 
   /** Resolves when the outcome is stored or refused. */
@@ -30,9 +37,11 @@ export class Finisher {
   async #sendGathered(): Promise<void> {
     await turn()
     const [all, sends] = [this.#gathered.splice(0), [] as Promise<void>[]]
+    const { length } = all
     this.#sent = null
     while (all.length > 0) sends.push(this.#send(all.splice(0, LIMITS.leaseJobs)))
     await Promise.all(sends)
+    this.#onEnded(length)
   }
 
   /** A request is all or nothing. So after a refusal it is halved, until only the outcomes that cause it are left. */

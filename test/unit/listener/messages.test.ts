@@ -44,6 +44,23 @@ test('properties come back byte for byte, and need their bytes in the job only i
   }
 })
 
+test('a message gets nothing of a similar one that was converted just before it', () => {
+  const first = messageWith(headers(['a', 'b'].map((name) => [name, fieldOf([1])])))
+  const similar = [
+    { ...first, body: Buffer.from('y') },
+    { ...first, exchange: 'f' },
+    { ...first, routingKey: 'l' },
+    messageWith(headers(['b', 'a'].map((name) => [name, fieldOf([1])]))),
+    messageWith(headers(['a', 'b'].map((name) => [name, fieldOf([1, 2])]))),
+    messageWith({ ...first.properties, type: Buffer.from('t') }),
+  ]
+  for (const message of similar.flatMap((one) => [first, one]))
+    assert.deepEqual(messageOf(decode(encode(jobOf(message))) as Data, 'q'), message)
+  const { meta } = jobOf(first) as Data
+  const types = ['x', 5, 'x'].map((payload) => messageOf({ meta, payload }, 'q').properties.content_type?.toString())
+  assert.deepEqual(types, [undefined, 'application/json', undefined])
+})
+
 test('a body is text if it is UTF-8 and fits as JSON, and a message just above a limit is refused', () => {
   const payloadOf = (body: Buffer) => typeof (jobOf(messageWith({}, body)) as Data).payload
   const most = 180 * 1024 - 2
