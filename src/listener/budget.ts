@@ -1,8 +1,13 @@
+import { pause } from '../platform/base/waiting.ts'
+
+const LONGEST_MS = 60_000
+
 /** Counts bytes against a limit, and says when they have passed it and when they are well below it again. */
 export class Budget {
   readonly #limit: number
+  readonly #waiters = new Set<() => void>()
   #used = 0
-  #room: { promise: Promise<void>; resolve(): void } | null = null
+  #isFull = false
 
   constructor(limit: number) {
     this.#limit = limit
@@ -12,23 +17,41 @@ export class Budget {
     return this.#used
   }
 
-  /** Null unless the budget is used up. It resolves when a tenth is free. */
-  get room(): Promise<void> | null {
-    return this.#room?.promise ?? null
+  /** From the moment in which the limit is passed, until a tenth is free. */
+  get isFull(): boolean {
+    return this.#isFull
+  }
+
+  /** Calls the waiter once, soon after the budget has ceased to be full. Adding it twice changes nothing. */
+  onRoom(waiter: () => void): void {
+    this.#waiters.add(waiter)
+  }
+
+  forget(waiter: () => void): void {
+    this.#waiters.delete(waiter)
+  }
+
+  /** Resolves when the budget is not full. @throws the signal's reason */
+  async untilRoom(signal: AbortSignal): Promise<void> {
+    while (this.#isFull && !signal.aborted) {
+      let wake = (): void => {}
+      await pause(LONGEST_MS, signal, (release) => {
+        wake = release
+        this.onRoom(wake)
+      })
+      this.forget(wake)
+    }
+    signal.throwIfAborted()
   }
 
   /** @param bytes negative to give them back */
   add(bytes: number): void {
     this.#used += bytes
-    if (this.#room === null && this.#used > this.#limit) {
-      let resolve = (): void => {}
-      const promise = new Promise<void>((done) => {
-        resolve = done
-      })
-      this.#room = { promise, resolve }
-    } else if (this.#room !== null && this.#used <= 0.9 * this.#limit) {
-      this.#room.resolve()
-      this.#room = null
+    if (this.#used > this.#limit) this.#isFull = true
+    else if (this.#isFull && this.#used <= 0.9 * this.#limit) {
+      this.#isFull = false
+      for (const waiter of this.#waiters) queueMicrotask(waiter)
+      this.#waiters.clear()
     }
   }
 }

@@ -11,18 +11,12 @@ const PATIENCE_MS = 5000
 /** `evict` closes the connection at once. */
 export type Holder = { evict(bytes: number): void }
 
-export class Buffers {
-  readonly #budget = new Budget(LISTENER_LIMITS.bufferBytes)
+export class Buffers extends Budget {
   readonly #held = new Map<Holder, number>()
   #timer: NodeJS.Timeout | null = null
 
-  /** See `Budget.room`. */
-  get room(): Promise<void> | null {
-    return this.#budget.room
-  }
-
-  get used(): number {
-    return this.#budget.used
+  constructor() {
+    super(LISTENER_LIMITS.bufferBytes)
   }
 
   /** @param bytes all that it holds now */
@@ -32,10 +26,10 @@ export class Buffers {
   }
 
   #note(holder: Holder, bytes: number): void {
-    this.#budget.add(bytes - (this.#held.get(holder) ?? 0))
+    this.add(bytes - (this.#held.get(holder) ?? 0))
     if (bytes === 0) this.#held.delete(holder)
     else this.#held.set(holder, bytes)
-    if (this.room !== null) this.#timer ??= setTimeout(() => this.#makeRoom(), PATIENCE_MS).unref()
+    if (this.isFull) this.#timer ??= setTimeout(() => this.#makeRoom(), PATIENCE_MS).unref()
     else if (this.#timer !== null) {
       clearTimeout(this.#timer)
       this.#timer = null
@@ -43,7 +37,7 @@ export class Buffers {
   }
 
   #makeRoom(): void {
-    while (this.room !== null) this.#evictLargest()
+    while (this.isFull) this.#evictLargest()
   }
 
   #evictLargest(): void {

@@ -5,6 +5,7 @@
 import type { Duplex } from 'node:stream'
 import { onAbort } from '../platform/base/waiting.ts'
 import type { Admit, Login } from './access/logins.ts'
+import { Blocked } from './blocked.ts'
 import { Budget } from './budget.ts'
 import type { Holder } from './buffers.ts'
 import { Channel } from './channels/channel.ts'
@@ -48,9 +49,8 @@ export class Connection implements Link, Holder {
   /** Ends a wait that is pointless once the client has gone, or has read enough. */
   #wake: (() => void) | null = null
   #wasFull = false
-  #awaitsRoom = false
   #onEnded = (): void => {}
-  #cleared: Promise<void> | null = null
+  #cleared: Promise<unknown> | null = null
   /** The time limit of the handshake or of closing, or else the heartbeat. */
   #timer: NodeJS.Timeout
   #silentBeats = 0
@@ -92,15 +92,9 @@ export class Connection implements Link, Holder {
   }
 
   get isFull(): boolean {
-    const { room } = this.vhost.buffers
-    if (room !== null && !this.#awaitsRoom) {
-      this.#awaitsRoom = true
-      void room.then(() => {
-        this.#awaitsRoom = false
-        this.#noteWritten()
-      })
-    }
-    this.#wasFull ||= room !== null || this.#outlet.unsent >= UNSENT.deliveries
+    const { buffers } = this.vhost
+    if (buffers.isFull && !this.#isDisconnected) buffers.onRoom(this.#noteRoom)
+    this.#wasFull ||= buffers.isFull || this.#outlet.unsent >= UNSENT.deliveries
     return this.#wasFull || this.#isDisconnected
   }
 
@@ -139,7 +133,7 @@ export class Connection implements Link, Holder {
   }
 
   /** Tells the client why, and closes the connection. Resolves when its publishes and acks are stored. It never rejects. */
-  close(refusal: Refusal, methodId = 0): Promise<void> {
+  close(refusal: Refusal, methodId = 0): Promise<unknown> {
     if (this.#state === 'new') this.#socket.destroy()
     if (this.#state === 'open') {
       this.#state = 'closing'
@@ -167,6 +161,7 @@ export class Connection implements Link, Holder {
     if (this.#isWaiting || !this.#isDisconnected) return
     this.#state = 'closed'
     clearTimeout(this.#timer)
+    for (const budget of [this.vhost.memory, this.vhost.buffers]) budget.forget(this.#noteRoom)
     void this.#clear().then(() => {
       counts.now.channels -= this.#channels.size
       this.#channels.clear()
@@ -196,7 +191,7 @@ export class Connection implements Link, Holder {
   }
 
   #waitFor(work: Promise<unknown> | null, channel: number): void {
-    const waited = work ?? (this.#outlet.unsent >= UNSENT.reading && this.#isReading ? this.#untilWoken(null) : null)
+    const waited = work ?? (this.#outlet.unsent >= UNSENT.reading && this.#isReading ? this.#untilWoken() : null)
     if (waited === null) return
     this.#isWaiting = true
     this.#socket.pause()
@@ -215,10 +210,9 @@ export class Connection implements Link, Holder {
     return !this.#isDisconnected && this.#state === 'open'
   }
 
-  #untilWoken(room: Promise<void> | null): Promise<void> {
+  #untilWoken(): Promise<void> {
     return new Promise<void>((resolve) => {
       this.#wake = resolve
-      void room?.then(resolve)
     })
   }
 
@@ -238,7 +232,8 @@ export class Connection implements Link, Holder {
     if (channel === undefined) refuse('CHANNEL_ERROR', "expected 'channel.open'")
     if (method?.name === 'ChannelClose') return this.#closeChannel(id, channel, true)
     if (channel.isClosed) return method?.name === 'ChannelCloseOk' ? this.#closeChannel(id, channel, false) : null
-    if (method !== null) return channel.take(method) ?? (method.name === 'BasicPublish' ? this.#awaitMemory() : null)
+    if (method !== null) return channel.take(method)
+    if (type === FRAME.header && this.#fullBudget !== undefined) return this.#takeWithRoom(channel, frame)
     channel.takeContent(frame)
     return null
   }
@@ -250,7 +245,8 @@ export class Connection implements Link, Holder {
       if (name === 'ConnectionCloseOk') this.#hangUp()
     } else if (!this.#handshake.isDone)
       return this.#handshake.take(method).then(() => this.#handshake.isDone && this.#noteOpen())
-    else if (name === 'ConnectionUpdateSecret') return this.#handshake.updateSecret(method.fields)
+    // As with RabbitMQ's own users, a login does not expire, so the secret is not needed.
+    else if (name === 'ConnectionUpdateSecret') this.send(0, 'ConnectionUpdateSecretOk')
     else refuse('COMMAND_INVALID', `unexpected ${name} on channel 0`)
     return null
   }
@@ -289,31 +285,36 @@ export class Connection implements Link, Holder {
     this.#hangUp()
   }
 
-  /** A publisher waits before its next message, while the listener has too many of its own or of all. */
-  #awaitMemory(): Promise<void> | null {
-    const { memory, buffers, requests } = this.vhost
-    const roomOf = (): Promise<void> | null =>
-      memory.room ?? buffers.room ?? requests.waiting.room ?? this.unconfirmed.room
-    if (roomOf() === null) return null
-    const tell = (name: string, fields?: object): void => {
-      if (this.#handshake.clientHas('connection.blocked') && this.#state === 'open') this.send(0, name, fields)
-    }
-    let isTold = false
-    const timer = setTimeout(() => {
-      isTold = true
-      counts.now.blocked++
-      const reason = memory.room || buffers.room ? 'low on memory' : 'the cluster takes no writes'
-      this.vhost.complain('publishers are blocked', { reason })
-      tell('ConnectionBlocked', { reason })
+  get #fullBudget(): Budget | undefined {
+    const { memory, buffers } = this.vhost
+    return memory.isFull ? memory : buffers.isFull ? buffers : this.unconfirmed.isFull ? this.unconfirmed : undefined
+  }
+
+  /** A message waits at its content header, while the listener has too many of this publisher's or of all. */
+  async #takeWithRoom(channel: Channel, header: Frame): Promise<void> {
+    const blocked = new Blocked(this, this.#handshake.clientHas('connection.blocked'))
+    const timer = setInterval(() => {
+      blocked.begin(this.#fullBudget === this.unconfirmed ? 'the cluster takes no writes' : 'low on memory')
+      // Only a write finds out that a client has died whose socket is not read.
+      this.#outlet.add(HEARTBEAT_FRAME)
     }, BLOCKED_MS)
-    const wait = async (): Promise<void> => {
-      while (roomOf() !== null && this.#isReading) await this.#untilWoken(roomOf())
-      clearTimeout(timer)
-      if (!isTold) return
-      counts.now.blocked--
-      tell('ConnectionUnblocked')
+    this.#unfinishedBytes += header.payload.length
+    this.#account()
+    for (let full = this.#fullBudget; full !== undefined && this.#isReading; full = this.#fullBudget) {
+      full.onRoom(this.#noteRoom)
+      await this.#untilWoken()
     }
-    return wait()
+    this.#unfinishedBytes -= header.payload.length
+    clearInterval(timer)
+    blocked.end(this.#isReading)
+    // Otherwise publishers that give up and connect again would fill the memory. Nothing of this is confirmed.
+    if (this.#isDisconnected && this.vhost.memory.isFull) this.#state = 'closed'
+    else if (this.#state === 'open' && !channel.isClosed) channel.takeContent(header)
+  }
+
+  readonly #noteRoom = (): void => {
+    this.#wake?.()
+    this.#noteWritten()
   }
 
   #noteWritten(): void {
@@ -361,11 +362,13 @@ export class Connection implements Link, Holder {
     this.#timer = setTimeout(() => this.#socket.destroy(), ms)
   }
 
-  /** Gives back the unacked messages, and deletes the exclusive queues. */
-  #clear(): Promise<void> {
-    this.#cleared ??= Promise.allSettled([...this.#channels.values()].map((channel) => channel.close())).then(() =>
-      this.vhost.deleteQueuesOf(this),
-    )
+  /** Gives back the unacked messages, and deletes the exclusive queues. Publishes may be waiting for their memory. */
+  #clear(): Promise<unknown> {
+    const channels = [...this.#channels.values()]
+    this.#cleared ??= Promise.allSettled([
+      Promise.allSettled(channels.map((channel) => channel.abandon())).then(() => this.vhost.deleteQueuesOf(this)),
+      ...channels.map((channel) => channel.close()),
+    ])
     return this.#cleared
   }
 }

@@ -23,7 +23,8 @@ export class Handshake {
   heartbeatSeconds = 0
   readonly #send: (name: string, fields?: object) => void
   readonly #admit: Admit
-  #capabilities: Record<string, unknown> = {}
+  /** Only those that the listener has too, because a client can send any number. */
+  #capabilities: string[] = []
   #expected: Method['name'] | null = 'ConnectionStartOk'
 
   constructor(send: (name: string, fields?: object) => void, admit: Admit) {
@@ -36,7 +37,7 @@ export class Handshake {
   }
 
   clientHas(capability: string): boolean {
-    return this.#capabilities[capability] === true
+    return this.#capabilities.includes(capability)
   }
 
   start(): void {
@@ -61,19 +62,12 @@ export class Handshake {
     }
   }
 
-  /** The connection keeps the rights of its first login. @throws {Refusal} */
-  async updateSecret({ newSecret }: Methods['ConnectionUpdateSecret']): Promise<void> {
-    if ((await this.#admit(this.login!.user, newSecret.toString())) === null)
-      refuse('NOT_ALLOWED', 'New secret was refused')
-    this.#send('ConnectionUpdateSecretOk')
-  }
-
   async #logIn({
     clientProperties: { capabilities },
     mechanism,
     response,
   }: Methods['ConnectionStartOk']): Promise<void> {
-    if (isMap(capabilities)) this.#capabilities = capabilities
+    if (isMap(capabilities)) this.#capabilities = CAPABILITIES.filter((name) => capabilities[name] === true)
     const [user = '', password = ''] = credentialsIn(mechanism, response)
     this.login =
       (await this.#admit(user, password)) ??

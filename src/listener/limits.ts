@@ -20,8 +20,12 @@ export const LISTENER_LIMITS = {
   bufferBytes: 128 * MIB,
   /** With so much in memory queues or on its way to the cluster, publishers are blocked. */
   memoryBytes: 256 * MIB,
-  /** The same for requests that wait for `compasso.rpc` or an old queue. */
-  requestBytes: 32 * MIB,
+  /** Dead letters cannot wait. With so much, those for memory queues are dropped. */
+  deadLetterBytes: 384 * MIB,
+  /** The requests for `compasso.rpc` and the old queues that are not done, and the time for each. */
+  requests: { bytes: 64 * MIB, ms: 30_000 },
+  /** In the header `CC`, and in `BCC`. */
+  furtherKeys: 100,
   /** Of one consumer, and of the `basic.get` of one channel. */
   unacked: 65_535,
   memoryQueues: 10_000,

@@ -1,10 +1,12 @@
 /** Stands by while another listener is active. Otherwise it gets a term, and serves AMQP connections until that ends. */
+import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Requests } from '../client/requests.ts'
 import { isDoneWithin } from '../platform/base/done-within.ts'
 import { aborted, endedBy, pause } from '../platform/base/waiting.ts'
 import type { Data } from '../protocol/envelope.ts'
+import { LIMITS } from '../protocol/limits.ts'
 import type { Admit } from './access/logins.ts'
 import { Connection } from './connection.ts'
 import { counts } from './counts.ts'
@@ -13,8 +15,8 @@ import { Term } from './term.ts'
 import { Vhost, type VhostOptions } from './vhost.ts'
 import { Refusal } from './wire/refusal.ts'
 
-/** The pause between two requests during a challenge, and after a challenge that was answered or has failed, ms. */
-const ASK_MS = { soon: 50, later: 500 }
+/** The pauses during a challenge, after an error, and after a challenge of a listener that cannot be reached, ms. */
+const PAUSE_MS = { challenging: 50, failed: 500, answered: 2500 }
 const DEADLINE_MS = 5000
 /** How long a new client waits for a listener to become active, ms. */
 const LOBBY_MS = 5000
@@ -30,9 +32,10 @@ export type Standing =
 export type ListenerOptions = VhostOptions & {
   /** That of a client whose key has all rights. */
   call: Requests['call']
-  /** Where other listeners reach this one, as `host:port`, and what they send first. */
+  /** Where other listeners reach this one, as `host:port`. */
   address: string
-  greeting: Buffer
+  /** By this, the listeners of a cluster know each other. */
+  secret: Buffer
   /** Adds TLS to a client's socket, if the listener has a certificate. */
   open(socket: Socket): Duplex
   admit: Admit
@@ -49,10 +52,14 @@ export class Listener {
   readonly #lobby = new Map<Socket, NodeJS.Timeout>()
   /** It is set before the standing is `active`, because loading takes a while. */
   #term: Term | null = null
+  /** Until this process has had a term, any term with its name is that of its previous run. */
+  #lastTerm = Number.POSITIVE_INFINITY
+  #name: string
   #running: Promise<void> | null = null
 
   constructor(options: ListenerOptions) {
     this.#options = options
+    this.#name = options.name
   }
 
   start(): void {
@@ -82,7 +89,7 @@ export class Listener {
 
   acceptStandby(socket: Socket): void {
     if (this.#term === null) socket.destroy()
-    else letFollow(socket, this.#term)
+    else letFollow(socket, this.#term, this.#options.secret)
   }
 
   /** Closes all connections, and gives up the term. */
@@ -112,22 +119,25 @@ export class Listener {
     while (!signal.aborted) {
       try {
         const known = await this.#ask('listener', {})
+        this.#avoidTwin(known)
         const wasReached = known.term !== null && (await this.#standBy(known as Active))
         const term = await this.#challenge(known.term)
         if (typeof term === 'number') await this.#serve(new Term(this.#options.call, term))
         else if (term === 'answered' && !wasReached) {
           const why = `${known.name} is active, but does not answer at ${known.address}; check its ADVERTISE_HOST`
-          await this.#wait(why)
+          await this.#wait(why, PAUSE_MS.answered)
         }
       } catch (error) {
-        if (!signal.aborted) await this.#wait((error as Error).message)
+        // A request without an answer may have given this listener a term.
+        this.#lastTerm = Number.POSITIVE_INFINITY
+        if (!signal.aborted) await this.#wait((error as Error).message, PAUSE_MS.failed)
       }
     }
   }
 
-  async #wait(why: string): Promise<void> {
+  async #wait(why: string, ms: number): Promise<void> {
     this.#become({ is: 'waiting', why })
-    await pause(ASK_MS.later, this.#stopping.signal)
+    await pause(ms, this.#stopping.signal)
   }
 
   #ask(service: string, data: Data): Promise<Data> {
@@ -137,7 +147,7 @@ export class Listener {
   /** @returns whether the active listener has answered */
   async #standBy({ term, name, address }: Active): Promise<boolean> {
     const active = { term, name, address }
-    const wasReached = await follow(active, this.#options.greeting, this.#stopping.signal, () => {
+    const wasReached = await follow(active, this.#options.secret, this.#stopping.signal, () => {
       this.relays.keepOnly(term)
       this.#become({ is: 'standby', active })
     })
@@ -145,16 +155,30 @@ export class Listener {
     return wasReached
   }
 
+  /** A listener gets the term of one with its name at once. So two with one name would take turns for ever. */
+  #avoidTwin({ term, name }: Data): void {
+    if (name !== this.#name || (term as number) <= this.#lastTerm) return
+    this.#options.complain('another listener has this name; give each its own SERVER_NAME', { name })
+    this.#name = `${this.#name.slice(0, LIMITS.nameLength - 9)}~${randomBytes(4).toString('hex')}`
+  }
+
   /** @param old the term that may be over  @returns the new term, or why this listener does not get one */
   async #challenge(old: unknown): Promise<number | 'answered' | 'overtaken'> {
-    const { name, address } = this.#options
-    for (let isFirst = true; ; isFirst = false) {
-      const { term, challenged } = await this.#ask('listener', {})
+    const request = { name: this.#name, address: this.#options.address }
+    // A challenge may wait long to be ordered. The active listener's time to answer begins only then.
+    let orderedAt: number | null = null
+    for (; ; await pause(PAUSE_MS.challenging, this.#stopping.signal)) {
+      const { term, name, challenged, stale } = await this.#ask('listener', {})
+      if (stale === true) continue
       if (term !== null && term !== old) return 'overtaken'
-      if (term !== null && !challenged && !isFirst) return 'answered'
-      const reply = await this.#ask('listener.hold', { name, address })
+      if (term !== null && !challenged && orderedAt !== null) return 'answered'
+      if (challenged && name !== this.#name) {
+        orderedAt ??= performance.now()
+        if (performance.now() - orderedAt < LIMITS.challengeMs) continue
+      }
+      const reply = await this.#ask('listener.hold', request)
       if (reply.held === true) return reply.term as number
-      await pause(ASK_MS.soon, this.#stopping.signal)
+      orderedAt ??= performance.now()
     }
   }
 
@@ -163,6 +187,7 @@ export class Listener {
     const vhost = new Vhost(term, this.#options)
     const over = endedBy(term.ended, signal)
     this.#term = term
+    this.#lastTerm = term.n
     this.relays.keepOnly(null)
     try {
       await Promise.race([vhost.load(), aborted(over.signal)])

@@ -16,6 +16,7 @@ import { Listener } from './listener.ts'
 import { createAnswers } from './own/requests.ts'
 import { createTls, openPort } from './port.ts'
 import { createReport } from './report.ts'
+import { greetingOf } from './standby.ts'
 
 runRole('listener', async (context) => {
   const { config, logger, clientKey, clusterKey, audit, onStop, setClock, fatal } = context
@@ -34,14 +35,14 @@ runRole('listener', async (context) => {
   setClock(() => client.clock)
   const keys = await shareKeys(context, 'listener')
 
-  const greeting = Buffer.concat([Buffer.from('standby '), clusterKey.secretFor('listeners')])
+  const secret = clusterKey.secretFor('listeners')
   const address = `${config.advertiseHost}:${port}`
   const listener: Listener = new Listener({
     call: client.call,
     // Two listeners on one machine differ in their ports.
     name: `${config.name.slice(0, LIMITS.nameLength - 6)}:${port}`,
     address,
-    greeting,
+    secret,
     open: open ?? ((socket) => socket),
     admit: createLogins({
       client: forUsers,
@@ -57,7 +58,7 @@ runRole('listener', async (context) => {
     host,
     port,
     hasTls: listenerTls !== undefined,
-    greeting,
+    greeting: greetingOf(secret),
     complain,
     onClient: (socket) => listener.acceptClient(socket),
     onStandby: (socket) => listener.acceptStandby(socket),

@@ -1,5 +1,6 @@
 /** A message, and what its properties mean to the listener. */
-import { type Properties, writeProperties } from './wire/properties.ts'
+import { LISTENER_LIMITS } from './limits.ts'
+import { type Properties, readProperties, writeProperties } from './wire/properties.ts'
 import { refuse } from './wire/refusal.ts'
 import { fieldIn, readList, readTable, type Table, tableField } from './wire/tables.ts'
 
@@ -14,6 +15,7 @@ export type Message = {
 
 /** What a message takes in memory besides its bytes. */
 const OBJECT_BYTES = 1024
+export const KEY_BYTES = 255
 /** RabbitMQ's limit, ten years. */
 export const LONGEST_TTL_MS = 315_360_000_000
 
@@ -22,8 +24,19 @@ export const sizeOf = ({ raw, body }: Message): number => OBJECT_BYTES + raw.len
 export const headersOf = ({ properties: { headers } }: Message): Table => (headers ? readTable(headers) : [])
 
 export function withProperties(message: Message, changes: Properties): Message {
-  const properties = { ...message.properties, ...changes }
-  return { ...message, properties, raw: writeProperties(properties) }
+  const raw = writeProperties({ ...message.properties, ...changes })
+  // The old properties would keep the old bytes in memory.
+  return { ...message, properties: readProperties(raw), raw }
+}
+
+/** A small buffer is a part of Node's pool, and keeps all of that in memory. A message that may stay gets its own. */
+export function unpooled(message: Message): Message {
+  const { raw, body } = message
+  const isShort = body.length < Buffer.poolSize
+  const bytes = Buffer.allocUnsafeSlow(raw.length + (isShort ? body.length : 0))
+  const own = bytes.subarray(0, raw.copy(bytes))
+  body.copy(bytes, raw.length)
+  return { ...message, raw: own, properties: readProperties(own), body: isShort ? bytes.subarray(raw.length) : body }
 }
 
 export const withHeaders = (message: Message, headers: Table): Message =>
@@ -40,7 +53,10 @@ export function keysIn(message: Message, header: 'CC' | 'BCC'): string[] {
   const field = message.properties.headers?.includes(header) ? fieldIn(headersOf(message), header) : undefined
   if (field === undefined) return []
   if (field.type !== 'A') refuse('PRECONDITION_FAILED', `the header ${header} must be a list of routing keys`)
-  return readList(field.bytes).flatMap(({ type, bytes }) => (type === 'S' ? bytes.toString() : []))
+  const [keys, most] = [readList(field.bytes), LISTENER_LIMITS.furtherKeys]
+  if (keys.length > most || keys.some(({ bytes }) => bytes.length > KEY_BYTES))
+    refuse('PRECONDITION_FAILED', `the header ${header} may have at most ${most} routing keys of ${KEY_BYTES} bytes`)
+  return keys.flatMap(({ type, bytes }) => (type === 'S' ? bytes.toString() : []))
 }
 
 /** A native producer may have stored an `expiration` that is not valid. It counts as none. */

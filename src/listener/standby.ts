@@ -1,21 +1,29 @@
 /**
- * What passes between listeners. A standby *follows* the active one on a connection on which that repeats its term, and
+ * What passes between listeners. A standby *follows* the active one on a connection on which that repeats a proof of its term, and
  * meanwhile passes its own clients' bytes to it, unopened. It passes on no new client without such a connection, so
  * two standbys never send a client in a circle.
  */
+
+import { createHmac } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
-import { createInterface } from 'node:readline'
 import { onAbort } from '../platform/base/waiting.ts'
+import { isSameSecret } from '../platform/keys/tokens.ts'
 import type { Term } from './term.ts'
 
 const BEAT_MS = 150
 /** A standby challenges a listener that is silent for this long. If that one lives, the challenge costs two events. */
 const SILENCE_MS = 500
-/** The active listener falls silent when the cluster has not answered it for this long, so that another may try. */
-const CUT_OFF_MS = 3000
 
 /** `address` is `host:port`. */
 export type Active = { term: number; name: string; address: string }
+
+const signed = (secret: Buffer, text: string): string => createHmac('sha256', secret).update(text).digest('base64url')
+
+/** What a standby sends first. */
+export const greetingOf = (secret: Buffer): Buffer => Buffer.from(`standby ${signed(secret, 'standby')}`)
+
+/** Any client with all rights can get a term. Without the secret, it gets none of the standbys' clients. */
+const proofOf = (secret: Buffer, term: number): string => `${signed(secret, `term ${term}`)}\n`
 
 function connectTo(address: string): Socket {
   const colon = address.lastIndexOf(':')
@@ -26,8 +34,10 @@ function connectTo(address: string): Socket {
 }
 
 /** The active listener's side of the connection. It ends with the term. */
-export function letFollow(socket: Socket, term: Term): void {
-  const beat = (): unknown => term.silentMs > CUT_OFF_MS || socket.writableNeedDrain || socket.write(`${term.n}\n`)
+export function letFollow(socket: Socket, term: Term, secret: Buffer): void {
+  const proof = proofOf(secret, term.n)
+  // A listener that is cut off falls silent, so that another may try.
+  const beat = (): unknown => term.isCutOff || socket.writableNeedDrain || socket.write(proof)
   const timer = setInterval(beat, BEAT_MS)
   const forget = onAbort(term.ended, () => socket.destroy())
   socket.resume().once('close', () => {
@@ -39,10 +49,10 @@ export function letFollow(socket: Socket, term: Term): void {
 
 /**
  * Follows until the active listener is silent or gone, or the signal is aborted.
- * @param onReached called when it first names its term
+ * @param onReached called when it first proves its term
  * @returns whether it has done so
  */
-export function follow(active: Active, greeting: Buffer, signal: AbortSignal, onReached: () => void): Promise<boolean> {
+export function follow(active: Active, secret: Buffer, signal: AbortSignal, onReached: () => void): Promise<boolean> {
   const socket = connectTo(active.address)
   let [isReached, heardAt] = [false, 0]
   // After a pause of this process, the timer comes before the beats that have arrived meanwhile.
@@ -51,16 +61,19 @@ export function follow(active: Active, greeting: Buffer, signal: AbortSignal, on
     SILENCE_MS,
   )
   const forget = onAbort(signal, () => socket.destroy())
-  socket.write(greeting)
-  createInterface({ input: socket })
-    .on('error', () => {})
-    .on('line', (line) => {
-      if (line !== String(active.term) || socket.destroyed) return void socket.destroy()
-      heardAt = performance.now()
-      timer.refresh()
-      if (!isReached) onReached()
-      isReached = true
-    })
+  const proof = proofOf(secret, active.term)
+  let first = ''
+  socket.write(greetingOf(secret))
+  socket.on('data', (chunk: Buffer) => {
+    heardAt = performance.now()
+    timer.refresh()
+    if (isReached) return
+    first += chunk.toString('latin1')
+    if (first.length < proof.length) return
+    if (!isSameSecret(first.slice(0, proof.length), proof)) return void socket.destroy()
+    isReached = true
+    onReached()
+  })
   return new Promise((resolve) =>
     socket.once('close', () => {
       clearTimeout(timer)

@@ -8,6 +8,7 @@ import type { Data } from '../protocol/envelope.ts'
 const LOOK_MS = 500
 const RELEASE_MS = 400
 const STALE_MS = 100
+const CUT_OFF_MS = 3000
 
 export class Term {
   readonly n: number
@@ -32,9 +33,9 @@ export class Term {
     return this.#ending.signal
   }
 
-  /** The time since the cluster last answered. */
-  get silentMs(): number {
-    return performance.now() - this.#answeredAt
+  /** Whether the cluster has given no answer for some seconds, except stale ones. */
+  get isCutOff(): boolean {
+    return performance.now() - this.#answeredAt > CUT_OFF_MS
   }
 
   /** The servers' time, by which jobs are dated. */
@@ -46,7 +47,7 @@ export class Term {
   async read(service: string, data: Data, options: WaitOptions = {}): Promise<Data> {
     const reply = await this.#call(service, data, { ...options, deadlineMs: Infinity, signal: this.ended })
     this.#clockAheadMs = (reply.timestamp as number) - Date.now()
-    this.#answeredAt = performance.now()
+    if (reply.stale !== true) this.#answeredAt = performance.now()
     return reply
   }
 

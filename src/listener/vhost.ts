@@ -62,15 +62,11 @@ export class Vhost {
     }
     this.#host = {
       ended: term.ended,
-      targetsOf: ({ message, keys, mayEnter }) => this.route(message, keys).filter(({ name }) => mayEnter(name)),
+      targetsOf: ({ message, keys, mayEnter }) =>
+        this.route(message, keys).filter((queue) => mayEnter(queue.name) && this.#takesDeadLetter(queue)),
       retire: async (queue) => this.#keepsQueues || this.deleteQueue(queue).catch((error) => onError(queue, error)),
       onError,
     }
-  }
-
-  /** The others are replicated. */
-  get queuesInMemory(): number {
-    return this.#memoryQueues
   }
 
   /** Reads what earlier terms have saved. */
@@ -114,6 +110,15 @@ export class Vhost {
     const isOwn = (key: string, at: number): boolean =>
       OWN_QUEUES.has(key) && !this.queues.has(key) && keys.indexOf(key) === at
     return exchange === '' ? keys.filter(isOwn) : []
+  }
+
+  /** The channel of the native queue that a replicated one with this name would share, if there is one. */
+  async sharedChannelOf(name: string): Promise<string | undefined> {
+    const { queues } = await this.#term.readFresh('queues', { queue: name }).catch((error) => {
+      if (isRefused(error, 'bad_request', 'too_large')) return { queues: [] }
+      throw error
+    })
+    return (queues as Native[])[0]?.channel
   }
 
   hasSavedBinding(source: string): boolean {
@@ -185,6 +190,12 @@ export class Vhost {
 
   unbind(binding: Binding): Promise<void> {
     return this.#forget(this.exchanges.unbind(binding))
+  }
+
+  #takesDeadLetter({ name, store }: Queue): boolean {
+    if (store.isShared || this.memory.used <= LISTENER_LIMITS.deadLetterBytes) return true
+    this.complain('a dead letter is lost, because the memory is full', { queue: name })
+    return false
   }
 
   async #save(saved: Saved, channel: string | undefined, undo: () => Removed): Promise<void> {

@@ -1,11 +1,12 @@
 /** Who may log in: `guest` unless clients need keys, a user with a password, and the name of a key with its token. */
 import { createHmac, randomBytes } from 'node:crypto'
-import { CallError, type Client } from '../../client/client.ts'
+import { CallError, type CallOptions, type Client, type Data } from '../../client/client.ts'
 import type { ClusterKey } from '../../platform/keys/cluster-key.ts'
 import type { KeyList } from '../../platform/keys/list.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { credentialsOfToken, isKeyToken } from '../../platform/keys/tokens.ts'
 import type { Audit } from '../../platform/logger/audit.ts'
+import { isPasswordLogin } from '../../rpc/calls.ts'
 import { refuse } from '../wire/refusal.ts'
 import { Guard } from './rights.ts'
 
@@ -36,11 +37,19 @@ const DEADLINE_MS = 5000
 export function createLogins({ client, audit, keys }: LoginOptions): Admit {
   const isPassword = createPasswordCheck(client)
   const admitKey = keys && createKeyLogins(keys, audit)
+  const forPasswords = keys === null ? client : withoutClaims(client)
   return async (user, password) => {
     if (admitKey !== null && isKeyToken(password)) return admitKey(user, password)
     const isRight = user === 'guest' && password === 'guest' ? keys === null : await isPassword(user, password)
-    return isRight ? { user, guard: null, client } : null
+    return isRight ? { user, guard: null, client: forPasswords } : null
   }
+}
+
+/** As over HTTP, a user cannot give a name its first password, which would let others in. */
+function withoutClaims(client: Client): Client {
+  const call = (service: string, data: Data, options?: CallOptions): Promise<Data> =>
+    client.call(service, isPasswordLogin(service, data) ? { ...data, claim: false } : data, options)
+  return Object.create(client, { call: { value: call } })
 }
 
 function createPasswordCheck(client: Client): (user: string, password: string) => Promise<boolean> {

@@ -48,8 +48,10 @@ export class Guard {
   /**
    * For a setting that passes messages on to an exchange. The default exchange reaches every queue.
    * @param key the routing key, if it is fixed
+   * @param queue the queue with that name, if there is one
    */
-  demandForwarding(exchange: string | null | undefined, key: string = EVERY_NAME): void {
-    if (exchange != null) this.demand('send', exchange === '' ? key : exchange)
+  demandForwarding(exchange: string, key: string = EVERY_NAME, queue?: Queue): void {
+    if (exchange === '') this.demandOnQueue('send', key, queue)
+    else this.demand('send', exchange)
   }
 }

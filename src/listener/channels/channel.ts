@@ -1,5 +1,4 @@
 /** One channel: which frame may come next, which method waits for what, and transactions. */
-import { sizeOf } from '../message.ts'
 import { FRAME, type Frame } from '../wire/frames.ts'
 import type { Method, Methods } from '../wire/methods.ts'
 import { type Refusal, refuse } from '../wire/refusal.ts'
@@ -8,7 +7,7 @@ import { Consuming, type Delivery, type Verdict } from './consuming.ts'
 import { Content } from './content.ts'
 import { ChannelContext, type Link } from './context.ts'
 import { bind, declareExchange, declareQueue, deleteExchange, deleteQueue, purgeQueue, unbind } from './declaring.ts'
-import { type Publication, publish, readPublication } from './publishing.ts'
+import { bytesOf, type Publication, publish, readPublication } from './publishing.ts'
 
 /** What waits for `tx.commit`. As in RabbitMQ, a commit is not atomic. */
 type Transaction = { publications: Publication[]; outcomes: [Delivery[], Verdict][] }
@@ -19,7 +18,7 @@ export class Channel {
   #content: Content | null = null
   #confirms: Confirms | null = null
   #transaction: Transaction | null = null
-  #closed: Promise<void> | null = null
+  #abandoned: Promise<void> | null = null
 
   constructor(link: Link, id: number, fail: (refusal: Refusal) => void) {
     this.#context = new ChannelContext(link, id, fail)
@@ -42,18 +41,19 @@ export class Channel {
   }
 
   /** Resolves when all that the channel has published and acked is stored, and its other deliveries are ready again. */
-  close(): Promise<void> {
-    this.#closed ??= this.#close()
-    return this.#closed
+  async close(): Promise<void> {
+    await this.abandon()
+    await this.#context.settled
   }
 
-  async #close(): Promise<void> {
+  /** The first part of `close`. It resolves when the consumers are gone. */
+  abandon(): Promise<void> {
     this.#context.isClosing = true
     this.#context.isClosed = true
     this.#dropContent()
     this.#rollBack()
-    await this.#consuming.close()
-    await this.#context.settled
+    this.#abandoned ??= this.#consuming.close()
+    return this.#abandoned
   }
 
   /** @throws {Refusal} */
@@ -66,7 +66,7 @@ export class Channel {
     const publication = readPublication(this.#context, content.fields, content.properties!, content.body)
     if (this.#transaction === null) return publish(this.#context, publication, this.#confirms)
     this.#transaction.publications.push(publication)
-    this.#context.link.holdUnfinished(sizeOf(publication.message))
+    this.#context.link.holdUnfinished(bytesOf(publication))
   }
 
   /** @returns a promise if the next frame must wait  @throws {Refusal} */
@@ -166,7 +166,7 @@ export class Channel {
 
   #takePublications(): Publication[] {
     const publications = this.#transaction?.publications.splice(0) ?? []
-    for (const { message } of publications) this.#context.link.holdUnfinished(-sizeOf(message))
+    for (const publication of publications) this.#context.link.holdUnfinished(-bytesOf(publication))
     return publications
   }
 

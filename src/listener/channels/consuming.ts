@@ -32,7 +32,6 @@ export class Consuming {
   #prefetch = { each: 0, all: 0 }
   /** The unacked deliveries to consumers, and those of `basic.get`. */
   #held = { consumers: 0, gets: 0 }
-  #awaitsRoom = false
 
   constructor(channel: ChannelContext) {
     this.#channel = channel
@@ -86,7 +85,7 @@ export class Consuming {
 
   async get({ queue: name, noAck }: Methods['BasicGet']): Promise<void> {
     const queue = this.#channel.queue(name, 'work')
-    const isFull = this.#held.gets >= MOST || (keepsMessages(queue) && this.#channel.vhost.unacked.room !== null)
+    const isFull = this.#held.gets >= MOST || (keepsMessages(queue) && this.#channel.vhost.unacked.isFull)
     if (isFull && !noAck)
       refuse('PRECONDITION_FAILED', 'too many messages are unacked; ack some before the next basic.get')
     const found = await queue.get()
@@ -129,6 +128,7 @@ export class Consuming {
 
   /** For a channel that has closed. Its consumers have no credit, so none of them gets a message again. */
   async close(): Promise<void> {
+    this.#channel.vhost.unacked.forget(this.stir)
     const deliveries = this.collect(0, true)
     const requeue = (isAutoDelete: boolean): void =>
       this.settle(
@@ -147,15 +147,10 @@ export class Consuming {
 
   #credit(queue: Queue, byPrefetch: number): number {
     const { isClosing, link, vhost } = this.#channel
-    const room = keepsMessages(queue) ? vhost.unacked.room : null
-    if (room !== null && !this.#awaitsRoom) {
-      this.#awaitsRoom = true
-      void room.then(() => {
-        this.#awaitsRoom = false
-        this.stir()
-      })
-    }
-    return isClosing || link.isFull || room !== null ? 0 : Math.max(0, byPrefetch)
+    const lacksRoom = keepsMessages(queue) && vhost.unacked.isFull
+    if (isClosing || link.isFull) return 0
+    if (lacksRoom) vhost.unacked.onRoom(this.stir)
+    return lacksRoom ? 0 : Math.max(0, byPrefetch)
   }
 
   /** @param from undefined if the client sends no ack */

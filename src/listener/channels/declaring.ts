@@ -2,9 +2,11 @@
 import { randomBytes } from 'node:crypto'
 import { EVENTS_EXCHANGE } from '../../amqp/events.ts'
 import { RPC_QUEUE } from '../../amqp/rpc-handler.ts'
-import { EVERY_NAME } from '../access/rights.ts'
-import { comparable, type QueueSettings, readSettings } from '../queues/settings.ts'
+import type { Right } from '../../protocol/rights.ts'
+import { EVERY_NAME, type Guard } from '../access/rights.ts'
+import { comparable, isReplicated, type QueueSettings, readSettings } from '../queues/settings.ts'
 import { argumentsOf, type Binding, EXCHANGE_TYPES, type ExchangeSettings, idOf } from '../routing/exchange.ts'
+import type { Vhost } from '../vhost.ts'
 import type { Arguments, Methods } from '../wire/methods.ts'
 import { refuse } from '../wire/refusal.ts'
 import { type ChannelContext, REPLY_TO, refuseLocked, withoutBreaks } from './context.ts'
@@ -56,7 +58,7 @@ export async function declareExchange(channel: ChannelContext, fields: Methods['
   if (vhost.exchanges.get(name) === undefined) {
     checkNotReserved('exchange', name)
     guard?.demand('manage', name)
-    guard?.demandForwarding(settings.alternate)
+    if (settings.alternate !== null) guard?.demandForwarding(settings.alternate)
   }
   checkSame(`exchange '${name}'`, (await vhost.declareExchange(name, settings)).settings, settings)
 }
@@ -76,13 +78,20 @@ export async function deleteExchange(
   await vhost.deleteExchange(exchange)
 }
 
-function checkMayDeclare({ vhost, guard }: ChannelContext, name: string, settings: QueueSettings): void {
-  if (guard === null) return
+async function checkMayDeclare(vhost: Vhost, guard: Guard, name: string, settings: QueueSettings): Promise<void> {
   const known = vhost.queues.get(name)
   if (known !== undefined) return guard.demandOnQueue('any', name, known)
-  if (settings.exclusive) guard.demandOnQueue('manage', name, undefined)
-  else guard.demand('manage', name)
-  guard.demandForwarding(settings.arguments['x-dead-letter-exchange'], settings.arguments['x-dead-letter-routing-key'])
+  const demand = (right: Right): void =>
+    settings.exclusive ? guard.demandOnQueue(right, name, undefined) : guard.demand(right, name)
+  demand('manage')
+  const { 'x-dead-letter-exchange': exchange, 'x-dead-letter-routing-key': key } = settings.arguments
+  if (exchange !== undefined) {
+    // Dead letters are a way to get the queue's messages.
+    demand('work')
+    guard.demandForwarding(exchange, key, vhost.queues.get(key ?? ''))
+  }
+  const channel = isReplicated(settings) ? await vhost.sharedChannelOf(name) : undefined
+  if (channel !== undefined) guard.demand('manage', channel)
 }
 
 export async function declareQueue(channel: ChannelContext, fields: Methods['QueueDeclare']): Promise<object> {
@@ -97,7 +106,7 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
     const given = withoutBreaks(fields.queue)
     checkNotReserved('queue', vhost.queues.has(given) ? '' : given)
     const name = given || uniqueName('amq.gen-')
-    checkMayDeclare(channel, name, settings)
+    if (channel.guard !== null) await checkMayDeclare(vhost, channel.guard, name, settings)
     queue = await vhost.declareQueue(name, settings, link)
     if (queue.owner !== (settings.exclusive ? link : null)) refuseLocked(queue)
     checkSame(`queue '${queue.name}'`, comparable(queue.settings), comparable(settings))

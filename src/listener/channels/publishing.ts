@@ -1,8 +1,18 @@
 /** Checks a published message, and gives it to its queues. */
 import type { Guard } from '../access/rights.ts'
 import { counts } from '../counts.ts'
-import { headersOf, keysIn, type Message, readExpiration, sizeOf, withHeaders, withProperties } from '../message.ts'
+import {
+  headersOf,
+  KEY_BYTES,
+  keysIn,
+  type Message,
+  readExpiration,
+  sizeOf,
+  withHeaders,
+  withProperties,
+} from '../message.ts'
 import { OVERFLOW } from '../queues/queue.ts'
+import type { Vhost } from '../vhost.ts'
 import type { Methods } from '../wire/methods.ts'
 import { readProperties } from '../wire/properties.ts'
 import { Refusal, refuse } from '../wire/refusal.ts'
@@ -22,7 +32,7 @@ export function readPublication(
   body: Buffer,
 ): Publication {
   const properties = readProperties(raw)
-  if (immediate) refuse('NOT_IMPLEMENTED', 'immediate=true; use x-message-ttl of 0 instead')
+  if (immediate) refuse('NOT_IMPLEMENTED', 'immediate=true')
   if (exchange !== '' && channel.exchange(exchange).settings.internal)
     refuse('ACCESS_REFUSED', `cannot publish to internal exchange '${exchange}' in vhost '/'`)
   const [claimed, { user }] = [properties.user_id?.toString(), channel.link.login]
@@ -37,27 +47,25 @@ export function readPublication(
   }
   const keys = [routingKey, ...keysIn(message, 'CC'), ...keysIn(message, 'BCC')]
   if (properties.headers?.includes('BCC')) message = withHeaders(message, without(headersOf(message), 'BCC'))
-  if (channel.guard !== null) checkMaySend(channel, channel.guard, message, keys)
   return { message, keys, isMandatory: mandatory }
 }
 
-/** The cluster checks the calls that a request for one of Compasso's own queues makes. */
-function checkMaySend({ vhost }: ChannelContext, guard: Guard, message: Message, keys: readonly string[]): void {
+export const bytesOf = ({ message, keys }: Publication): number => sizeOf(message) + keys.length * KEY_BYTES
+
+/** @param own its queues that Compasso answers itself. The cluster checks the calls that such a request makes. */
+function checkMaySend(vhost: Vhost, guard: Guard, { message, keys }: Publication, own: readonly string[]): void {
   if (message.exchange !== '') return guard.demand('send', message.exchange)
-  const own = vhost.ownQueuesOf(message, keys)
   const replyTo = own.length === 0 ? undefined : message.properties.reply_to?.toString()
   for (const name of [...keys.filter((key) => !own.includes(key)), ...(replyTo ? [replyTo] : [])])
     guard.demandOnQueue('send', name, vhost.queues.get(name))
 }
 
 /** A message is confirmed when all its copies are stored. @throws {Refusal} before any is */
-export function publish(
-  channel: ChannelContext,
-  { message, keys, isMandatory }: Publication,
-  confirms: Confirms | null,
-): void {
-  const { vhost, link } = channel
+export function publish(channel: ChannelContext, publication: Publication, confirms: Confirms | null): void {
+  const [{ vhost, link, guard }, { message, keys, isMandatory }] = [channel, publication]
   const [queues, own] = [vhost.route(message, keys), vhost.ownQueuesOf(message, keys)]
+  if (guard !== null) checkMaySend(vhost, guard, publication, own)
+  for (const name of own) vhost.requests.check(name, message)
   for (const { name, store } of queues) {
     const why = store.whyNot(message)
     if (why !== null) refuse('PRECONDITION_FAILED', `message for queue '${name}': ${why}`)

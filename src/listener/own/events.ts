@@ -96,7 +96,7 @@ export class EventCopier {
   }
 
   async #read(): Promise<Page> {
-    await this.#vhost.memory.room
+    await this.#vhost.memory.untilRoom(this.#term.ended)
     const request = { after: this.#position, limit: LIMITS.historyItems }
     const options = { deadlineMs: Infinity, signal: this.#term.ended }
     return readPage(await this.#client.call('publications', request, options), this.#position)

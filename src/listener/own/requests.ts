@@ -7,18 +7,21 @@ import { DIALECTS } from '../../amqp/dialects/table.ts'
 import { type Handler, keyOf, type Reply } from '../../amqp/request.ts'
 import { createRpcHandler, RPC_QUEUE } from '../../amqp/rpc-handler.ts'
 import type { Client } from '../../client/client.ts'
+import { endedBy } from '../../platform/base/waiting.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import type { Methods } from '../../rpc/methods.ts'
 import { createTurns, type Turns } from '../../rpc/turns.ts'
-import { Budget } from '../budget.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { type Message, sizeOf } from '../message.ts'
+import type { Queue } from '../queues/queue.ts'
 import type { Stored } from '../queues/store.ts'
 import type { Vhost } from '../vhost.ts'
 import { writeProperties } from '../wire/properties.ts'
+import { refuse } from '../wire/refusal.ts'
 
 /** The requests of one queue that are carried out at a time. */
 const AT_ONCE = 32
+const MOST = LISTENER_LIMITS.requests
 
 export const OWN_QUEUES: ReadonlySet<string> = new Set([
   RPC_QUEUE,
@@ -50,12 +53,12 @@ export function createAnswers(own: Client, methods: Methods, idSecret: Buffer, c
 }
 
 export class OwnRequests {
-  /** For the requests that wait. They are not in the budget for messages, because they wait for room in that. */
-  readonly waiting = new Budget(LISTENER_LIMITS.requestBytes)
   readonly #vhost: Vhost
   readonly #answers: Answers
   readonly #ended: AbortSignal
   readonly #turns = new Map([...OWN_QUEUES].map((queue): [string, Turns] => [queue, createTurns(AT_ONCE)]))
+  /** Of the requests that are not done. They are not in the budget for messages, because they wait for room in that. */
+  #bytes = 0
 
   constructor(vhost: Vhost, answers: Answers, ended: AbortSignal) {
     this.#vhost = vhost
@@ -63,13 +66,21 @@ export class OwnRequests {
     this.#ended = ended
   }
 
+  /** @throws {Refusal} */
+  check(queue: string, request: Message): void {
+    if (this.#bytes > MOST.bytes)
+      refuse('PRECONDITION_FAILED', `more than ${MOST.bytes} bytes of requests wait for Compasso's own queues`)
+    this.#replyQueueOf(queue, request)
+  }
+
   /** Calls `then` when the request is done, and its reply is in its queue. */
   put(queue: string, request: Message, client: Client, then: Stored): void {
-    const size = sizeOf(request)
-    this.waiting.add(size)
+    const [size, limit] = [sizeOf(request), endedBy(this.#ended)]
+    const timer = setTimeout(() => limit.abort(new Error(`it was not done within ${MOST.ms / 1000} s`)), MOST.ms)
+    this.#bytes += size
     void this.#turns
       .get(queue)!
-      .take(() => this.#answer(queue, request, client), this.#ended)
+      .take(() => this.#answer(queue, request, client, limit.signal), limit.signal)
       .then(
         () => null,
         ({ message: why }: Error) => {
@@ -78,21 +89,31 @@ export class OwnRequests {
         },
       )
       .then((failure) => {
-        this.waiting.add(-size)
+        clearTimeout(timer)
+        limit.abort()
+        this.#bytes -= size
         then(failure)
       })
   }
 
-  async #answer(queue: string, { properties, body }: Message, client: Client): Promise<void> {
-    const { idSecret, handlerOf } = this.#answers
-    const [replyTo = '', contentType] = [properties.reply_to?.toString(), properties.content_type?.toString()]
+  /** A reply of `compasso.rpc` may have a token or a direct message, and the lines of a replicated queue are public. */
+  #replyQueueOf(queue: string, { properties }: Message): Queue | undefined {
+    const target = this.#vhost.queues.get(properties.reply_to?.toString() ?? '')
+    if (queue === RPC_QUEUE && target?.store.isShared)
+      refuse('PRECONDITION_FAILED', `reply_to: ${queue} does not reply to a replicated queue; use an exclusive one`)
+    return target
+  }
+
+  async #answer(queue: string, request: Message, client: Client, signal: AbortSignal): Promise<void> {
+    const [{ idSecret, handlerOf }, { properties, body }] = [this.#answers, request]
+    const [wantsReply, contentType] = [Boolean(properties.reply_to?.length), properties.content_type?.toString()]
     const key = keyOf(idSecret, properties.correlation_id?.toString() || properties.message_id?.toString(), queue, body)
-    await this.#vhost.memory.room
-    const request = { body, contentType, wantsReply: replyTo !== '', key, signal: this.#ended }
-    const reply = await handlerOf(client, queue)(request)
-    const target = this.#vhost.queues.get(replyTo)
+    if (wantsReply) await this.#vhost.memory.untilRoom(signal)
+    const reply = await handlerOf(client, queue)({ body, contentType, wantsReply, key, signal })
+    signal.throwIfAborted()
+    const target = this.#replyQueueOf(queue, request)
     if (reply === null || target === undefined) return
-    const message = messageOf(reply, replyTo, properties.correlation_id)
+    const message = messageOf(reply, target.name, properties.correlation_id)
     const failure = await new Promise<string | null>((resolve) => target.put(message, resolve))
     if (failure !== null) throw new Error(`the reply queue has refused the reply: ${failure}`)
   }

@@ -1,7 +1,8 @@
 /** The messages of a queue that lives only in the listener. */
+import { setImmediate as turn } from 'node:timers/promises'
 import { Heap } from '../../services/queues/heap.ts'
 import type { Budget } from '../budget.ts'
-import { type Message, sizeOf, ttlOf } from '../message.ts'
+import { type Message, sizeOf, ttlOf, unpooled } from '../message.ts'
 import {
   type Dated,
   type Ending,
@@ -43,8 +44,9 @@ export class MemoryStore implements Store {
     return null
   }
 
-  put(message: Message, then: Stored): void {
+  put(given: Message, then: Stored): void {
     if (!this.#isGone) {
+      const message = unpooled(given)
       this.#budget.add(sizeOf(message))
       this.#ready.add({ n: ++this.#last, time: this.now(), ttl: ttlOf(message), message, attempt: 0, at: 0 })
       this.#events.onArrived(message)
@@ -70,7 +72,9 @@ export class MemoryStore implements Store {
     if (ending.how === 'released') kept.attempt--
     if (ending.how !== 'done' && !this.#isGone) return this.#ready.add(kept)
     this.#budget.add(-sizeOf(kept.message))
-    if (ending.how === 'done' && ending.forwards !== undefined) await putAll(ending.forwards)
+    if (ending.how !== 'done' || !ending.forwards?.length) return
+    // Queues that pass dead letters to each other would otherwise never let the event loop go on.
+    await Promise.all([putAll(ending.forwards), turn()])
   }
 
   async head(): Promise<Dated[]> {

@@ -42,7 +42,7 @@ export class ReplicatedQueues {
     }
     for (const saved of all) {
       if (saved.kind === 'deleted') this.#deleted.set(saved.name, saved)
-      else if (saved.kind === 'queue' && !existing.has(saved.queue)) await this.#noteDeleted(saved.name, saved.channel)
+      else if (saved.kind === 'queue' && !existing.has(saved.queue)) await this.#noteDeleted(saved.name, saved)
     }
     void this.#sweepRegularly()
     return all.flatMap((saved) => (saved.kind === 'queue' && existing.has(saved.queue) ? saved : []))
@@ -62,12 +62,14 @@ export class ReplicatedQueues {
   delete(name: string, store: ClusterStore): Promise<void> {
     return this.#inTurn(name, async () => {
       await store.destroy()
-      await this.#noteDeleted(name, store.native.channel)
+      await this.#noteDeleted(name, store.native)
     })
   }
 
-  async #noteDeleted(name: string, channel: string): Promise<void> {
+  async #noteDeleted(name: string, { queue, channel }: Native): Promise<void> {
     const deleted: Deleted = { kind: 'deleted', name, channel }
+    // A channel with another name is not the queue's own.
+    if (channel !== queue) return this.#saved.remove([deleted])
     await this.#saved.set(deleted, channel)
     if (this.#deleted.set(name, deleted).size >= SWEEP.count) this.#sweepNow()
   }

@@ -23,7 +23,7 @@ export type Methods = {
   ConnectionStartOk: { clientProperties: Arguments; mechanism: string; response: Buffer }
   ConnectionTuneOk: { channelMax: number; frameMax: number; heartbeat: number }
   ConnectionOpen: { virtualHost: string }
-  ConnectionUpdateSecret: { newSecret: Buffer }
+  ConnectionUpdateSecret: Empty
   ConnectionClose: Empty
   ConnectionCloseOk: Empty
   ChannelOpen: Empty

@@ -22,7 +22,7 @@ const KEYS: Record<string, Partial<Rights> | null> = {
   admin: null,
   web: { send: ['orders', 'shop'] },
   worker: { work: ['orders'] },
-  team: { send: ['team.*'], work: ['team.*'], read: ['team.*', 'shop'], manage: ['team.*'] },
+  team: { send: ['team.*'], work: ['team.*'], read: ['team.*', 'shop'], manage: ['team.*', 'tidy'] },
   leaving: null,
 }
 
@@ -74,13 +74,13 @@ test('only a user with a password, or a key with its own token, can log in', asy
   ]
   for (const [user, password] of wrong) await assert.rejects(logIn(t, user!, password), /403/, `${user} ${password}`)
   await Promise.all([logIn(t, 'rita', PASSWORD), logIn(t, 'rita', PASSWORD)])
-  const { connection, closed } = await logIn(t, 'rita', PASSWORD)
+  const { channel, collect } = await logIn(t, 'rita', PASSWORD)
   await waitFor(() => logins() > before, 'the login in the files')
   assert.equal(logins(), before + 1, 'the listener remembers a right password')
   assert.ok(!(await client.call('users', {})).users.includes('nobody'))
-  await connection.updateSecret(Buffer.from(PASSWORD), 'the same')
-  void connection.updateSecret(Buffer.from('not her password'), 'another').catch(() => {})
-  assert.match(await closed, /530/)
+  const { queue: replyTo } = await channel.assertQueue('', { exclusive: true })
+  channel.sendToQueue('compasso.rpc', Buffer.from(rpc('login', { user: 'friend', password: PASSWORD }, 1)), { replyTo })
+  assert.match(textsOf(await (await collect(replyTo))(1))[0]!, /unauthorised/)
   assert.ok(![active.log(), standby.log()].some((log) => log.includes(PASSWORD) || log.includes('compasso_key_')))
 })
 
@@ -123,7 +123,7 @@ test('limited keys send, work and reply with the rights that they need', async (
 })
 
 test('a limited key is refused everything else, with the name of the missing right', async (t) => {
-  await client.call('queue.set', { queue: 'team.view', channel: 'secret' })
+  for (const queue of ['team.view', 'team.other view']) await client.call('queue.set', { queue, channel: 'secret' })
   const [admin, team] = [await logIn(t, 'admin'), await logIn(t, 'team')]
   await admin.channel.assertExchange('private', 'fanout')
   await admin.channel.assertQueue('team.view')
@@ -161,6 +161,12 @@ test('a limited key is refused everything else, with the name of the missing rig
     ['--send for "shop"', (channel) => channel.bindExchange('shop', 'team.x', '')],
     ['--send for "shop"', (channel) => channel.assertExchange('team.y', 'direct', { alternateExchange: 'shop' })],
     ['--send for "shop"', (channel) => channel.assertQueue('', { exclusive: true, deadLetterExchange: 'shop' })],
+    ['--work for "tidy"', (channel) => channel.assertQueue('tidy', { deadLetterExchange: 'team.x' })],
+    ['--manage for "secret"', (channel) => channel.assertQueue('team.other view')],
+    [
+      '--send for "secret"',
+      (channel) => channel.assertQueue('team.d', { deadLetterExchange: '', deadLetterRoutingKey: 'team.view' }),
+    ],
     ['--send for "*"', (channel) => channel.assertQueue('team.d', { deadLetterExchange: '' })],
   ]
   for (const [right, attempt] of attempts) {

@@ -4,11 +4,14 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { connect as connectTo, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { LISTENER_LIMITS as MOST } from '../../../src/listener/limits.ts'
 import { contentFrames } from '../../../src/listener/wire/frames.ts'
 import { methodFrame } from '../../../src/listener/wire/methods.ts'
+import { writeProperties } from '../../../src/listener/wire/properties.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { startListener, type TestListener } from '../../support/listener.ts'
+import { rpc } from '../amqp/clients.ts'
 import { open, openRaw } from './connecting.ts'
 
 const LARGEST = Buffer.alloc(MOST.bodyBytes, 1)
@@ -23,6 +26,7 @@ const publishing = (channel: number, routingKey: string, body: Buffer) => [
   ...contentFrames(channel, Buffer.alloc(2), body, MOST.frameBytes),
 ]
 const logged = (text: string) => waitFor(() => listener.log().includes(text), `"${text}" in the log`, 60_000)
+const metrics = async () => JSON.parse(await (await fetch(new URL('/metrics.json', listener.healthUrl))).text())
 const peakBytes = () =>
   1024 * Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${listener.child.pid}/status`, 'utf8'))![1])
 
@@ -36,28 +40,6 @@ after(async () => {
   await listener.stop()
   await cluster.stop()
 })
-
-/** What is built in, and what a case declares first, counts too. */
-const COUNTED: [what: string, most: number, taken: number, frame: (index: number) => Buffer][] = [
-  ['queues in memory', MOST.memoryQueues, 1, (i) => inMemory(`q${i}`)],
-  ['bindings', MOST.bindings, 0, (i) => bindingOf(i)],
-  ['consumers', MOST.consumers, 0, () => methodFrame(1, 'BasicConsume', { queue: 'own', nowait: true })],
-  ['exchanges', MOST.exchanges, 6, (i) => methodFrame(1, 'ExchangeDeclare', { exchange: `x${i}`, nowait: true })],
-]
-const bindingOf = (index: number) =>
-  methodFrame(1, 'QueueBind', { queue: 'own', exchange: 'amq.direct', routingKey: `${index}`, nowait: true })
-
-for (const [what, most, taken, frame] of COUNTED)
-  test(`the listener takes ${most} ${what}, and refuses one more`, async (t) => {
-    const { write, gets, got } = await openRaw(t, listener.port)
-    write(inMemory('own'), Buffer.concat(times(most - taken, frame)), methodFrame(1, 'BasicQos'))
-    await gets('BasicQosOk')
-    assert.ok(!got.some(({ name }) => name === 'ChannelClose'))
-    write(frame(most))
-    assert.match(`${(await gets('ChannelClose')).replyText}`, new RegExp(`at most ${most} ${what}`))
-    write(methodFrame(0, 'ConnectionClose', { replyCode: 200, classId: 0, methodId: 0 }))
-    await gets('ConnectionCloseOk')
-  })
 
 test('the channels of all connections have a limit, and those of a dead one no longer count', async (t) => {
   const opening = Buffer.concat(times(MOST.channels - 1, (i) => methodFrame(i + 2, 'ChannelOpen')))
@@ -98,6 +80,65 @@ test('a publisher is blocked while the queues in memory are full, until one is d
   await publisher.channel.waitForConfirms()
 })
 
+test('a full memory holds up messages that were begun earlier, and is freed when its owner dies', async (t) => {
+  const [owner, leaving, other] = [
+    await openRaw(t, listener.port),
+    await openRaw(t, listener.port),
+    await open(t, listener.url),
+  ]
+  const fit = MOST.memoryBytes / MOST.bodyBytes
+  await other.channel.assertQueue('watched', { autoDelete: true, durable: false })
+  const messages = times(fit + 2, (i) => publishing(i + 2, 'hoard', LARGEST))
+  owner.write(inMemory('hoard'), ...messages.flatMap(([method], i) => [methodFrame(i + 2, 'ChannelOpen'), method!]))
+  for (const [, ...content] of messages) owner.write(...content)
+  await waitFor(async () => (await metrics()).listener_blocked_publishers === 1, 'the owner to be blocked')
+  leaving.socket.end(Buffer.concat(publishing(1, 'watched', Buffer.of(1))))
+  await once(leaving.socket, 'close')
+  assert.ok((await metrics()).queue_length.message_bytes < MOST.memoryBytes + MOST.bodyBytes)
+  // It has no heartbeats, and the listener does not read from it.
+  owner.socket.destroy()
+  await other.send('watched', 'unblocked')
+  assert.equal((await other.channel.deleteQueue('watched')).messageCount, 1)
+})
+
+test('a connection whose replies have filled the memory gives it back when it ends', async (t) => {
+  const [{ socket, write }, other] = [await openRaw(t, listener.port), await open(t, listener.url)]
+  const replyTo = writeProperties({ reply_to: Buffer.from('inbox') })
+  const request = contentFrames(1, replyTo, Buffer.from(rpc('rpc.discover', {}, 1)), MOST.frameBytes)
+  write(inMemory('inbox'))
+  for (const body of [...times(15, () => LARGEST), LARGEST.subarray(1 << 20)]) write(...publishing(1, 'inbox', body))
+  write(...times(200, () => [methodFrame(1, 'BasicPublish', { routingKey: 'compasso.rpc' }), ...request]).flat())
+  await waitFor(async () => (await metrics()).queue_length.message_bytes > MOST.memoryBytes, 'a full memory')
+  socket.destroy()
+  await other.send('nowhere', 'unblocked')
+  assert.doesNotMatch(listener.log(), /not done within/)
+})
+
+test('queues that multiply dead letters keep no other client from being served', async (t) => {
+  const [{ channel, connection }, other] = [await open(t, listener.url), await open(t, listener.url)]
+  await channel.assertExchange('mirrors', 'fanout', { durable: false, autoDelete: true })
+  for (const _ of times(12, String)) {
+    const { queue } = await channel.assertQueue('', { exclusive: true, maxLength: 0, deadLetterExchange: 'mirrors' })
+    await channel.bindQueue(queue, 'mirrors', '')
+  }
+  channel.publish('mirrors', '', Buffer.alloc(1 << 20))
+  await logged('a dead letter is lost, because the memory is full')
+  await other.channel.checkExchange('mirrors')
+  await connection.close()
+})
+
+test('CC and BCC have a limit for their keys', async (t) => {
+  const { newChannel } = await open(t, listener.url)
+  const fitting = await newChannel()
+  fitting.sendToQueue('nowhere', Buffer.of(1), { CC: times(MOST.furtherKeys, () => 'k'.repeat(255)) })
+  await fitting.waitForConfirms()
+  for (const headers of [{ CC: times(MOST.furtherKeys + 1, String) }, { BCC: ['k'.repeat(256)] }]) {
+    const channel = await newChannel()
+    channel.sendToQueue('nowhere', Buffer.of(1), headers)
+    assert.match(`${await once(channel, 'error')}`, /406.*at most 100 routing keys of 255 bytes/)
+  }
+})
+
 test('a publisher is blocked while the cluster takes no writes, and loses nothing', async (t) => {
   const { connection, channel, send } = await open(t, `${listener.url}?heartbeat=1`)
   await channel.assertQueue('stalled')
@@ -105,6 +146,8 @@ test('a publisher is blocked while the cluster takes no writes, and loses nothin
   t.after(() => cluster.kill('server-1', 'SIGCONT'))
   const sent = send('stalled', ...times(100, () => 'x'.repeat(100_000)))
   assert.deepEqual(await once(connection, 'blocked'), ['the cluster takes no writes'])
+  // The listener does not read the client's heartbeats meanwhile.
+  await sleep(2500)
   cluster.kill('server-1', 'SIGCONT')
   await sent
   assert.equal((await channel.deleteQueue('stalled')).messageCount, 100)
@@ -126,3 +169,25 @@ test('connections that leave messages incomplete, or do not read, are closed so 
   // The clients have tried to leave 1.6 GB.
   assert.ok(peakBytes() < 1e9, `the listener took ${peakBytes()} bytes`)
 })
+
+/** What is built in, and what a case declares first, counts too. The exchanges stay, so they come last. */
+const COUNTED: [what: string, most: number, taken: number, frame: (index: number) => Buffer][] = [
+  ['queues in memory', MOST.memoryQueues, 1, (i) => inMemory(`q${i}`)],
+  ['bindings', MOST.bindings, 0, (i) => bindingOf(i)],
+  ['consumers', MOST.consumers, 0, () => methodFrame(1, 'BasicConsume', { queue: 'own', nowait: true })],
+  ['exchanges', MOST.exchanges, 6, (i) => methodFrame(1, 'ExchangeDeclare', { exchange: `x${i}`, nowait: true })],
+]
+const bindingOf = (index: number) =>
+  methodFrame(1, 'QueueBind', { queue: 'own', exchange: 'amq.direct', routingKey: `${index}`, nowait: true })
+
+for (const [what, most, taken, frame] of COUNTED)
+  test(`the listener takes ${most} ${what}, and refuses one more`, async (t) => {
+    const { write, gets, got } = await openRaw(t, listener.port)
+    write(inMemory('own'), Buffer.concat(times(most - taken, frame)), methodFrame(1, 'BasicQos'))
+    await gets('BasicQosOk')
+    assert.ok(!got.some(({ name }) => name === 'ChannelClose'))
+    write(frame(most))
+    assert.match(`${(await gets('ChannelClose')).replyText}`, new RegExp(`at most ${most} ${what}`))
+    write(methodFrame(0, 'ConnectionClose', { replyCode: 200, classId: 0, methodId: 0 }))
+    await gets('ConnectionCloseOk')
+  })

@@ -1,5 +1,6 @@
 /** What Compasso answers itself: the old queues, `compasso.rpc` and `compasso.events`, without any RabbitMQ. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -57,7 +58,7 @@ test('a request is confirmed when it is done, and those of one user keep their o
   assert.deepEqual(idsIn(await ask('gateway_queue', historyOf('bia'))), ids)
 })
 
-test('compasso.rpc stores no request, and no client can read from it', async (t) => {
+test('compasso.rpc stores no request or reply, and no client can read from it', async (t) => {
   const [{ call }, { channel, newChannel }] = [await openSender(t, url), await open(t, url)]
   await channel.assertQueue('compasso.rpc')
   assert.equal(typeof (await call('login', { user: 'rita', password: 'correct horse' })).token, 'string')
@@ -65,6 +66,10 @@ test('compasso.rpc stores no request, and no client can read from it', async (t)
   assert.doesNotMatch(allFiles(), /correct horse|compasso\.rpc/)
   await assert.rejects(channel.get('compasso.rpc'), /403.*Compasso's own/)
   await assert.rejects((await newChannel()).deleteExchange('compasso.events'), /403/)
+  const careless = await newChannel()
+  const { queue: replyTo } = await careless.assertQueue('')
+  careless.sendToQueue('compasso.rpc', Buffer.from('{}'), { replyTo })
+  assert.match(`${await once(careless, 'error')}`, /406.*does not reply to a replicated queue/)
 })
 
 test('compasso.events has every publication after the binding, also those during a restart', async (t) => {

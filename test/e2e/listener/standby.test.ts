@@ -1,6 +1,7 @@
 /** Several listeners: one is active, every address works, and another takes over. The tests run in order. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 import { after, before, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect } from '../../../src/client/client.ts'
@@ -73,17 +74,38 @@ test('a paused listener loses its term, and the standby closes the connections t
   await second.becomes('standby')
 })
 
-test('a listener that stops hands over without a challenge', async () => {
+test('a listener that stops gives up its term', async () => {
   const before = routeLines().length
   await first.stop()
   assert.equal(first.child.exitCode, 0)
   await second.becomes('active')
-  assert.equal(
-    routeLines()
-      .slice(before)
-      .filter(({ op }) => op === 'release').length,
-    1,
+  await waitFor(
+    () =>
+      routeLines()
+        .slice(before)
+        .some(({ op }) => op === 'release'),
+    'the release in the files',
   )
+})
+
+test('a client that takes a term gets none of the clients of a standby', async (t) => {
+  const { name } = await client.call('listener', {})
+  const received: string[] = []
+  const impostor = createServer((socket) =>
+    socket
+      .on('error', () => {})
+      .on('data', (chunk) => {
+        received.push(chunk.toString())
+        socket.write(chunk)
+      }),
+  )
+  await once(impostor.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => impostor.close())
+  await client.call('listener.hold', { name, address: `127.0.0.1:${(impostor.address() as AddressInfo).port}` })
+  await waitFor(() => received.length > 0, 'the greeting of the standby')
+  await waitFor(() => open(t, second.url).catch(() => null), 'the listener to have a term again')
+  assert.doesNotMatch(received.join(), /AMQP/)
+  assert.match(second.log(), /another listener has this name/)
 })
 
 test('a listener that cannot reach the active one says why, and does not take its term', async (t) => {

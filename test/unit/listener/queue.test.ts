@@ -48,7 +48,7 @@ test('an unacked message of a deleted queue takes memory until its channel lets 
   const { entry } = (await queue.get())!
   queue.close()
   await queue.store.destroy()
-  assert.notEqual(budget.room, null)
+  assert.equal(budget.isFull, true)
   await queue.requeue(entry)
-  assert.equal(budget.room, null)
+  assert.equal(budget.isFull, false)
 })
