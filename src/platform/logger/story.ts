@@ -213,7 +213,7 @@ export class Story {
     'connected to RabbitMQ': ({ version, url }) => `connected to RabbitMQ ${version} at ${url}`,
     'the listener is active': ({ term, queues }) =>
       `this listener is active in term ${term}, with ${count(queues, 'queue')}`,
-    'the listener stands by': ({ active }) => `this listener stands by, and passes its clients on to ${active}`,
+    'the listener stands by': ({ address }) => `this listener stands by, and passes its clients on to ${address}`,
     'the term has ended': ({ term, why }) => (this.#isStopping ? [] : `term ${term} has ended: ${why}`),
     // The bots go on trying by themselves.
     'no answer yet, trying again': () => [],
