@@ -6,6 +6,7 @@ import { chownSync, lstatSync, mkdirSync, readdirSync, readFileSync, rmSync } fr
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
+import { connect as connectAmqp } from 'amqplib'
 import { connect } from '../../src/client/client.ts'
 import { hasNoBrowser, startBrowser } from '../support/browser.ts'
 import { compasso } from '../support/command.ts'
@@ -295,6 +296,38 @@ test('a second broker and proxy join, and clients survive the loss of the first 
   await docker('start', `${name}-broker-1`, `${name}-proxy-1`)
   await docker('rm', '--force', `${name}-broker2-1`, `${name}-proxy2-1`)
   await isServed('without the second')
+})
+
+test('two listeners serve AMQP on this machine, and the standby takes over from one that is killed', async (t) => {
+  const services = ['listener', 'listener2']
+  await compose('--profile', 'amqp', 'up', '--detach', '--no-deps', ...services)
+  t.after(() => compose('--profile', 'amqp', 'rm', '--stop', '--force', ...services))
+  const { listeners } = await waitFor(
+    async () => {
+      const status = JSON.parse(await compose('exec', '-T', 'ref', 'compasso', 'status', '--json'))
+      return status.listeners?.[1]?.state === 'standby' && status
+    },
+    'an active listener and a standby',
+    MINUTE_MS,
+  )
+  const active = ['listener-1', 'listener-2'].indexOf(listeners[0].name)
+  const openAtStandby = async () => {
+    const connection = await connectAmqp(`amqp://127.0.0.1:${active === 0 ? env.AMQP2_HOST_PORT : env.AMQP_HOST_PORT}`)
+    const channel = await connection.on('error', () => {}).createConfirmChannel()
+    return { connection, channel }
+  }
+  const first = await openAtStandby()
+  await first.channel.assertQueue('orders')
+  first.channel.sendToQueue('orders', Buffer.from('tea'))
+  await first.channel.waitForConfirms()
+  await docker('kill', `${name}-${services[active]}-1`)
+  const second = await waitFor(() => openAtStandby().catch(() => null), 'the standby to take over', MINUTE_MS)
+  const message = await second.channel.get('orders', { noAck: true })
+  await second.connection.close()
+  assert.equal(message && String(message.content), 'tea')
+  const metrics = async (): Promise<string> => (await fetch(`http://127.0.0.1:${env.HTTP_HOST_PORT}/metrics`)).text()
+  const line = `compasso_listener_active{process="${listeners[1].name}",role="listener"} 1`
+  await waitFor(async () => (await metrics()).includes(line), 'the console to see it', MINUTE_MS)
 })
 
 test('a second ref logs that it waits, and the first one keeps running', async () => {

@@ -21,6 +21,8 @@ const HOST_PORTS = {
   HTTP_HOST_PORT: 8080,
   BROKER2_HOST_PORT: 5556,
   PROXY2_OUT_HOST_PORT: 5557,
+  AMQP_HOST_PORT: 5559,
+  AMQP2_HOST_PORT: 5560,
 }
 const run = promisify(execFile)
 
@@ -72,7 +74,8 @@ export async function createProject(label: string, variables: NodeJS.ProcessEnv 
   }
 
   after(async () => {
-    await compose('--profile', 'redundant', 'down', '--volumes', '--remove-orphans', '--timeout', '5').catch(() => {})
+    const profiles = ['--profile', 'redundant', '--profile', 'amqp']
+    await compose(...profiles, 'down', '--volumes', '--remove-orphans', '--timeout', '5').catch(() => {})
     await docker('image', 'rm', '--force', name).catch(() => {})
     rmSync(folder, { recursive: true, force: true })
   })
