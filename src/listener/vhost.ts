@@ -13,6 +13,7 @@ import { type Answers, OWN_QUEUES, OwnRequests } from './own/requests.ts'
 import { ClusterStore } from './queues/cluster-store.ts'
 import { MemoryStore } from './queues/memory-store.ts'
 import type { Native } from './queues/native.ts'
+import { watchForNativeJobs } from './queues/native-jobs.ts'
 import { Queue, type QueueHost } from './queues/queue.ts'
 import { ReplicatedQueues } from './queues/replicated.ts'
 import { isReplicated, type QueueSettings } from './queues/settings.ts'
@@ -87,6 +88,7 @@ export class Vhost {
       else dangling.push(saved)
     }
     this.#events.resume(all)
+    void watchForNativeJobs(this.#term, this.queues)
     await this.#saved.remove(dangling)
     await Promise.all(added.map((queue) => queue.settings.arguments['x-max-length'] === undefined || queue.count()))
   }

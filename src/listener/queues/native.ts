@@ -34,6 +34,16 @@ async function makeQueue(term: Term, queue: string): Promise<Data> {
   }
 }
 
+export async function listNative(term: Term): Promise<(Native & { waiting: number })[]> {
+  const all: (Native & { waiting: number })[] = []
+  for (let after: unknown; after !== null; ) {
+    const { queues, next } = await term.readFresh('queues', { after })
+    all.push(...(queues as typeof all))
+    after = next
+  }
+  return all
+}
+
 /** @throws {CallError} if the cluster has no room for another queue */
 export async function openNative(term: Term, name: string): Promise<Native> {
   const own = keepsName(name) ? await tryName(term, name) : null

@@ -85,6 +85,12 @@ export class Queue {
     if (!this.#isRunning) void this.#run()
   }
 
+  /** Says that others may have added messages. */
+  lookAgain(): void {
+    this.#mayExpire = this.#isHeadNew = true
+    this.count().catch(() => {})
+  }
+
   /** Says that the queue is in use, for `x-expires`. */
   touch(): void {
     this.#unused.set(this.consumers.size > 0 || this.#isGone ? NEVER : (this.settings.arguments['x-expires'] ?? NEVER))

@@ -10,7 +10,7 @@ import type { Complain } from '../../platform/logger/complaints.ts'
 import type { Saved, SavedRoutes } from '../saved.ts'
 import { isRefused, type Term } from '../term.ts'
 import type { ClusterStore } from './cluster-store.ts'
-import { type Native, openNative } from './native.ts'
+import { listNative, type Native, openNative } from './native.ts'
 import type { QueueSettings } from './settings.ts'
 
 /** The channels of deleted queues go after this time, or when there are so many. */
@@ -34,12 +34,7 @@ export class ReplicatedQueues {
 
   /** Takes what an earlier term has saved. @returns the queues whose native ones still exist */
   async load(all: readonly Saved[]): Promise<Extract<Saved, { kind: 'queue' }>[]> {
-    const existing = new Set<string>()
-    for (let after: unknown; after !== null; ) {
-      const { queues, next } = await this.#term.readFresh('queues', { after })
-      for (const { queue } of queues as Native[]) existing.add(queue)
-      after = next
-    }
+    const existing = new Set((await listNative(this.#term)).map(({ queue }) => queue))
     for (const saved of all) {
       if (saved.kind === 'deleted') this.#deleted.set(saved.name, saved)
       else if (saved.kind === 'queue' && !existing.has(saved.queue)) await this.#noteDeleted(saved.name, saved)

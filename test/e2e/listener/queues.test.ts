@@ -295,6 +295,17 @@ test('a listener that stops stores what it has read, and keeps an auto-delete qu
   assert.equal((await (await open(t)).channel.checkQueue('last words')).messageCount, 200)
 })
 
+test("a native producer's jobs expire and overflow in queues without consumers", async (t) => {
+  const { channel } = await open(t)
+  const dead = { deadLetterExchange: '', deadLetterRoutingKey: 'native dead' }
+  await channel.assertQueue('native dead')
+  await channel.assertQueue('native ttl', { messageTtl: 1, ...dead })
+  await channel.assertQueue('native length', { maxLength: 1, ...dead })
+  await client.call('enqueue', { channel: 'native ttl', payload: 'expired' })
+  for (const payload of ['pushed out', 'stays']) await client.call('enqueue', { channel: 'native length', payload })
+  assert.deepEqual(textsOf(await (await collect(channel, 'native dead'))(2)).sort(), ['expired', 'pushed out'])
+})
+
 test('a lease lasts for as long as a consumer holds its message', async (t) => {
   const { channel, send } = await open(t)
   await client.call('queue.set', { queue: 'held', lease_ms: 2000, backoff_ms: 0 })
