@@ -104,7 +104,7 @@ function describeWork({ publishers, consumers }: Ledger, { terms, late }: Replay
   )
   const closed = consumers.filter(({ closedAt }) => closedAt !== null).length
   return `publishers: ${sent} messages on ${publishers.length} channels, ${confirmed} confirmed
-consumers: ${deliveries.length} deliveries, ${again} redelivered, on ${consumers.length} channels, ${closed} with close-ok
+consumers: ${deliveries.length} deliveries, ${again} redelivered, on ${consumers.length} channels, ${closed} closed
 answers: ${acked} acked, ${requeued} requeued, ${rejected} rejected, ${held} held until the channel's end
 terms: ${terms}; skipped lines of old terms: ${late.skipped}`
 }
