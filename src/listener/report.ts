@@ -26,7 +26,12 @@ export function createReport(context: RoleContext, listener: Listener): (standin
   if (context.config.listenerTls !== undefined) setInterval(showHealth, CERTIFICATE_MS).unref()
   measure(() => readingsOf(listener))
   const logActivity = createActivityLog(context.logger, listener)
-  everySecond(logActivity)
+  let wasCutOff = false
+  everySecond(() => {
+    logActivity()
+    if (isCutOff(listener.standing) !== wasCutOff) showHealth()
+    wasCutOff = isCutOff(listener.standing)
+  })
   context.onStop(logActivity)
   return (standing) => {
     logStanding(standing)
@@ -64,7 +69,11 @@ function createActivityLog(logger: Logger, { connections, relays }: Listener): (
   }
 }
 
-function healthOf({ config }: RoleContext, standing: Standing): ListenerHealth & { name?: string } {
+const isCutOff = (standing: Standing): boolean => standing.is === 'active' && standing.term.isCutOff
+
+/** An active listener that is cut off is not ready, so that a load balancer prefers another. */
+function healthOf({ config }: RoleContext, given: Standing): ListenerHealth & { name?: string } {
+  const standing: Standing = isCutOff(given) ? { is: 'waiting', why: 'the cluster does not answer it' } : given
   return {
     // The console calls a process by this name, or else by its role. Other names are those of a host or its server.
     ...(config.name.startsWith('listener') && { name: config.name }),

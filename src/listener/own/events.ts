@@ -11,8 +11,8 @@ import { LIMITS } from '../../protocol/limits.ts'
 import type { Message } from '../message.ts'
 import type { Saved, SavedRoutes } from '../saved.ts'
 import type { Term } from '../term.ts'
-import type { Vhost } from '../vhost.ts'
 import { propertiesOf, writeProperties } from '../wire/properties.ts'
+import type { OwnHost } from './host.ts'
 
 /** After a listener's death, the events of about this time come again. */
 const SAVE_MS = 1000
@@ -21,7 +21,7 @@ type Position = Extract<Saved, { kind: 'position' }>
 const positionAt = (n: number): Position => ({ kind: 'position', name: EVENTS_EXCHANGE, n })
 
 export class EventCopier {
-  readonly #vhost: Vhost
+  readonly #vhost: OwnHost
   readonly #term: Term
   readonly #saved: SavedRoutes
   readonly #client: Client
@@ -31,7 +31,7 @@ export class EventCopier {
   #position = 0
   #isSaved = false
 
-  constructor(vhost: Vhost, term: Term, saved: SavedRoutes, client: Client) {
+  constructor(vhost: OwnHost, term: Term, saved: SavedRoutes, client: Client) {
     this.#client = client
     this.#vhost = vhost
     this.#term = term

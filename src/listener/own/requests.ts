@@ -15,9 +15,9 @@ import { LISTENER_LIMITS } from '../limits.ts'
 import { type Message, sizeOf } from '../message.ts'
 import type { Queue } from '../queues/queue.ts'
 import type { Stored } from '../queues/store.ts'
-import type { Vhost } from '../vhost.ts'
 import { writeProperties } from '../wire/properties.ts'
 import { refuse } from '../wire/refusal.ts'
+import type { OwnHost } from './host.ts'
 
 /** The requests of one queue that are carried out at a time. */
 const AT_ONCE = 32
@@ -53,14 +53,14 @@ export function createAnswers(own: Client, methods: Methods, idSecret: Buffer, c
 }
 
 export class OwnRequests {
-  readonly #vhost: Vhost
+  readonly #vhost: OwnHost
   readonly #answers: Answers
   readonly #ended: AbortSignal
   readonly #turns = new Map([...OWN_QUEUES].map((queue): [string, Turns] => [queue, createTurns(AT_ONCE)]))
   /** Of the requests that are not done. They are not in the budget for messages, because they wait for room in that. */
   #bytes = 0
 
-  constructor(vhost: Vhost, answers: Answers, ended: AbortSignal) {
+  constructor(vhost: OwnHost, answers: Answers, ended: AbortSignal) {
     this.#vhost = vhost
     this.#answers = answers
     this.#ended = ended

@@ -148,6 +148,7 @@ test('a publisher is blocked while the cluster takes no writes, and loses nothin
   assert.deepEqual(await once(connection, 'blocked'), ['the cluster takes no writes'])
   // The listener does not read the client's heartbeats meanwhile.
   await sleep(2500)
+  await waitFor(async () => (await fetch(listener.healthUrl)).status === 503, 'the listener not to be ready')
   cluster.kill('server-1', 'SIGCONT')
   await sent
   assert.equal((await channel.deleteQueue('stalled')).messageCount, 100)

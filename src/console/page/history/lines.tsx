@@ -68,6 +68,10 @@ function sentenceOfQueue({ op, queue, channel, worker = t('a worker', 'um worker
     delete: t(`the queue ${queue} is deleted`, `a fila ${queue} é apagada`),
     add: t(`jobs are added to #${channel}`, `tarefas são acrescentadas a #${channel}`),
     purge: t(`the queue ${queue} is purged`, `a fila ${queue} é esvaziada`),
+    schedule: t(`a schedule for #${channel} is set`, `um agendamento de #${channel} é configurado`),
+    unschedule: t(`a schedule for #${channel} is deleted`, `um agendamento de #${channel} é apagado`),
+    clock: t('a server tells its time for the schedules', 'um servidor informa a sua hora para os agendamentos'),
+    fire: t(`a schedule adds a job to #${channel}`, `um agendamento acrescenta uma tarefa a #${channel}`),
   }
   return sentences[op ?? '']
 }
