@@ -49,7 +49,6 @@ describe('libraries for RabbitMQ', { skip: librariesAreMissing(), concurrency: 2
   })
 
   it("the 59 channel tests in amqplib's package pass", async (t) => {
-    t.todo('two fail, because the listener checks the secret of update-secret')
     const mocha = [process.execPath, join(PACKAGES, 'mocha', 'bin', 'mocha.js')]
     // The tests leave connections open, so Mocha must exit by itself.
     const options = ['--no-config', '--no-package', '--ui=tdd', '--reporter=tap', '--exit', `--timeout=${LIMIT_MS / 2}`]
@@ -79,7 +78,6 @@ describe('libraries for RabbitMQ', { skip: librariesAreMissing(), concurrency: 2
   })
 
   it("py-amqp is refused `immediate` in RabbitMQ's words", async (t) => {
-    t.todo('the listener adds advice to them')
     assert.equal(await reportOf(t, 'immediate.py'), 'NOT_IMPLEMENTED - immediate=true')
   })
 })
