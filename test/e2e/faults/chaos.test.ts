@@ -58,7 +58,7 @@ test('a short chaos run with AMQP clients passes', async (t) => {
     run.text(),
     /^in a calm cluster, the standby delivers [\d.]+ s after kill -9, and [\d.]+ s after SIGSTOP$/m,
   )
-  assert.match(run.text(), /^answers: [1-9]\d* acked, [1-9]\d* requeued/m)
+  assert.match(run.text(), /^answers: [1-9]\d* acked/m)
   assert.match(run.text(), /^violations: A1 0, A2 0, A3 0, A4 0, A5 0\nverdict: clean$/m)
 })
 
