@@ -48,6 +48,8 @@ export class Queue {
   #emptyTakes = 0
   /** The last message on its way back. The next take waits for it, or would overtake it. */
   #returning: Promise<unknown> | null = null
+  /** Whether a message has come back while no consumer had credit. As in RabbitMQ, it overflows before any delivery. */
+  #trimsFirst = false
   /** Since when a consumer has been waiting. A message that came later has not waited at all, whatever its TTL. */
   #wantedSince = NEVER
 
@@ -150,6 +152,7 @@ export class Queue {
   }
 
   requeue(entry: Entry): Promise<void> {
+    this.#trimsFirst ||= 'x-max-length' in this.settings.arguments && this.consumers.credit(1) === 0
     const limit = this.settings.arguments['x-delivery-limit'] ?? NEVER
     return entry.attempt > limit ? this.drop(entry, 'delivery_limit') : this.#giveBack(entry, 'requeued')
   }
@@ -236,6 +239,11 @@ export class Queue {
 
   /** @param isAwaited whether methods wait for this pass */
   async #pass(isAwaited: boolean): Promise<void> {
+    if (this.#trimsFirst) {
+      this.#trimsFirst = false
+      await this.#awaitReturns()
+      await this.#trim()
+    }
     if (this.consumers.credit(1) > 0) await this.#serve(isAwaited)
     if (this.consumers.credit(1) > 0) return
     this.#wantedSince = NEVER

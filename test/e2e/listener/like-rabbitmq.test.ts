@@ -8,6 +8,12 @@ import { runSequence } from './sequences.ts'
 const [FIRST, LAST] = (process.env.SEEDS ?? '1-100').split('-').map(Number) as [number, number]
 const AT_ONCE = 8
 
+/** RabbitMQ may send a delivery after its `channel.close`, and amqplib then closes the connection. */
+function excuse(error: Error & { stackAtStateChange?: string }): null {
+  if (error.stackAtStateChange?.includes('Frame on unknown channel')) return null
+  throw error
+}
+
 test('random sequences of methods get the same answers as from RabbitMQ', { skip: rabbitIsMissing() }, async (t) => {
   const [rabbit, cluster] = await Promise.all([startRabbit(), startCluster({ env: { AMQP_PORT: '5672' } })])
   t.after(() => Promise.all([rabbit.stop(), cluster.stop()]))
@@ -17,7 +23,11 @@ test('random sequences of methods get the same answers as from RabbitMQ', { skip
   let next = FIRST
   const compareNext = async () => {
     for (let seed = next++; seed <= LAST; seed = next++) {
-      const [ours, theirs] = await Promise.all([runSequence(url, seed), runSequence(rabbit.url, seed)])
+      const [ours, theirs] = await Promise.all([runSequence(url, seed), runSequence(rabbit.url, seed).catch(excuse)])
+      if (theirs === null) {
+        t.diagnostic(`seed ${seed} is left out: RabbitMQ sent a frame on a closed channel`)
+        continue
+      }
       try {
         for (const [index, answer] of ours.entries())
           assert.deepEqual({ index, answer }, { index, answer: theirs[index] })

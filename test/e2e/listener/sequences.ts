@@ -3,7 +3,7 @@
  * rest, and it avoids what depends on timing in RabbitMQ: expiry, a prefetch for the channel, and two consumers that
  * share a queue.
  */
-import { type ConfirmChannel, connect, type Message } from 'amqplib'
+import { type Channel, type ConfirmChannel, connect, type Message } from 'amqplib'
 import { createRandom } from '../../../sim/random.ts'
 
 const STEPS = 45
@@ -110,15 +110,15 @@ export async function runSequence(url: string, seed: number): Promise<unknown[]>
   ]
   const usual = [...Array(8).fill(publish), end, end, end, get, get, consume, bind]
 
+  const counters = new Map<string, Channel>()
   /** The count of each queue, or the code with which it is missing. */
   const countAll = () =>
     Promise.all(
       queues.map(async (queue) => {
-        const other = await connection.createChannel()
-        other.on('error', () => {})
-        const count = await other.checkQueue(queue).catch(({ code }) => code)
-        if (typeof count === 'object') await other.close()
-        return count
+        const other =
+          counters.get(queue) ?? (await connection.createChannel()).on('error', () => counters.delete(queue))
+        counters.set(queue, other)
+        return other.checkQueue(queue).catch(({ code }) => code)
       }),
     )
   const step = async (method: () => unknown) => {
