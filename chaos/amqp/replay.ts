@@ -27,8 +27,7 @@ export type Replay = {
   unexplained: string[]
 }
 
-/** A take that was made before `returnedAt`, by the servers' clock, may miss the job. */
-type Job = { body: string; attempt: number; returnedAt: number; lease: { n: number; handout: Handout } | null }
+type Job = { body: string; attempt: number; lease: { n: number; handout: Handout } | null }
 
 /** `open` is in the order of positions. */
 type Queue = QueueStory & { open: Map<number, Job> }
@@ -66,7 +65,7 @@ export function replay(lines: readonly Line[], names: readonly string[]): Replay
     else if (line.op === 'finish') replayed.unexplained.push(...finish(queue, line))
     else if (typeof line.payload === 'string') {
       queue.stored.push({ n: line.n, body: line.payload, term: term.n })
-      queue.open.set(line.n, { body: line.payload, attempt: 0, returnedAt: 0, lease: null })
+      queue.open.set(line.n, { body: line.payload, attempt: 0, lease: null })
     }
   }
   return replayed
@@ -90,10 +89,10 @@ function endLeases({ open }: Queue, at: number, ends: (lease: number) => boolean
   for (const job of open.values()) if (job.lease !== null && ends(job.lease.n)) endLease(job, at)
 }
 
-function take({ open, handouts }: Queue, { n, max, now }: Line, term: number): void {
+function take({ open, handouts }: Queue, { n, max }: Line, term: number): void {
   let left = max as number
   for (const job of open.values()) {
-    if (job.lease !== null || job.returnedAt > (now as number)) continue
+    if (job.lease !== null) continue
     job.lease = { n, handout: { body: job.body, attempt: ++job.attempt, term, endedAt: null } }
     handouts.push(job.lease.handout)
     if (--left === 0) return
@@ -112,8 +111,7 @@ function finish(queue: Queue, line: Line): string[] {
   }
   for (const { n, attempt = 1, result } of (line.done ?? []) as Data[])
     end(n, attempt, ({ body }) => queue.open.delete(n as number) && queue.done.set(body, result))
-  for (const { n, attempt } of (line.failed ?? []) as Data[])
-    end(n, attempt, (job) => Object.assign(job, { returnedAt: line.now }))
+  for (const { n, attempt } of (line.failed ?? []) as Data[]) end(n, attempt, () => {})
   for (const n of (line.released ?? []) as number[]) end(n, null, (job) => job.attempt--)
   return unexplained
 }

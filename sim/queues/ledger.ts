@@ -199,7 +199,7 @@ export class Ledger {
       this.#rest(
         Object.assign(this.open.get(n)!, {
           lease: 0,
-          due: (now as number) + delay_ms,
+          due: body.term !== undefined && delay_ms === 0 ? 0 : (now as number) + delay_ms,
           isFinal: final,
           hasRunOut: false,
         }),

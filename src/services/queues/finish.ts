@@ -137,7 +137,8 @@ function bodyOf(
 
 export function applyFinish({ n, now, body }: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
   const { lease, term, done = [], failed = [], released = [], worker } = body
-  const isNamed = lease === undefined ? term !== undefined && level >= LEVELS.terms : isCount(lease) && lease > 0
+  const isOfTerm = term !== undefined && level >= LEVELS.terms
+  const isNamed = lease === undefined ? isOfTerm : isCount(lease) && lease > 0
   if (!isMaps(done) || !isMaps(failed) || !Array.isArray(released) || !isNamed) return 'bad_request'
   const numbers = [...done.map((one) => one.n), ...failed.map((one) => one.n), ...released]
   const jobs = numbers.map((number) => queue.jobs.get(number as number))
@@ -148,7 +149,7 @@ export function applyFinish({ n, now, body }: QueueEvent, queue: Queue, all: Que
   for (let index = 0; index < jobs.length; index++) {
     const job = jobs[index]!
     if (index < done.length) closeJob(all, queue, job, now)
-    else if (index < done.length + failed.length) fail(queue, job, failed[index - done.length]!, n, now)
+    else if (index < done.length + failed.length) fail(queue, job, failed[index - done.length]!, n, now, isOfTerm)
     else release(queue, job, now)
     job.lease = 0
     job.namedAt = n
@@ -158,11 +159,20 @@ export function applyFinish({ n, now, body }: QueueEvent, queue: Queue, all: Que
 
 const isMaps = (list: unknown): list is Data[] => Array.isArray(list) && list.every(isMap)
 
-function fail(queue: Queue, job: Job, { delay_ms: delay, final }: Data, n: number, now: number): void {
+function fail(
+  queue: Queue,
+  job: Job,
+  { delay_ms: delay, final }: Data,
+  n: number,
+  now: number,
+  isOfTerm: boolean,
+): void {
   // The end of an expired lease has counted as a failure already.
   if (job.place === LEASED) queue.failed++
   job.failedAt = n
   if (final === true || !hasAttempts(queue, job)) move(queue, job, DEAD)
+  // A take on a server whose clock is behind would otherwise pass over the job.
+  else if (isOfTerm && delay === 0) letWait(queue, job, 0, now)
   else letWait(queue, job, now + (isCount(delay) ? delay : backoffOf(queue, job)), now)
 }
 

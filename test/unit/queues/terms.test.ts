@@ -45,6 +45,14 @@ test('a listener with the same name gets a new term at once, and so does any aft
   assert.deepEqual([call('listener', {}).term, hold('b').held], [null, true])
 })
 
+test("a job that a listener gives back has its old place, also if the next server's clock is behind", () => {
+  const { bench, call, take, term, jobs } = withListener()
+  take({ term })
+  call('queue.finish', { queue, term, failed: [{ n: jobs[0], error: 'requeued', delay_ms: 0 }] })
+  bench.now -= 5
+  assert.deepEqual(take({ term }), [0, 2])
+})
+
 test('every write of an old term is refused, also if its server did not know of the new term', () => {
   const { bench, call, hold, take, term, jobs } = withListener()
   call('queue.set', { ...DELETABLE, queue: 'gone' })
