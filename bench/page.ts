@@ -21,7 +21,16 @@ import {
 } from './report.ts'
 import { root } from './revision.ts'
 import { spreadOf } from './statistics.ts'
-import { BACKLOG_WORKS, FAILOVER_WORKS, forgets, ownBytesOf, usesQueues, WORKS } from './works.ts'
+import {
+  AMQP_WORKS,
+  BACKLOG_WORKS,
+  FAILOVER_WORKS,
+  forgets,
+  ownBytesOf,
+  STEADY_WORKS,
+  usesQueues,
+  WORKS,
+} from './works.ts'
 
 type Name = keyof Setting
 type Results = { rows: Row[]; engines?: boolean; versions?: Record<string, string> }
@@ -197,7 +206,8 @@ function whereCpuGoes(groups: readonly Row[][]): string {
 }
 
 const usual = usualRows().filter((rows) => !usesQueues(rows[0]!.work))
-const queued = usualRows().filter((rows) => usesQueues(rows[0]!.work) && !BACKLOG_WORKS.includes(rows[0]!.work))
+const apart = [...BACKLOG_WORKS, ...AMQP_WORKS, ...STEADY_WORKS]
+const queued = usualRows().filter((rows) => usesQueues(rows[0]!.work) && !apart.includes(rows[0]!.work))
 const isFailover = (rows: readonly Row[]): boolean => FAILOVER_WORKS.includes(rows[0]!.work)
 const compared = usual.filter((rows) => rows.some(isPeer) && !isFailover(rows))
 const sections = {
@@ -210,6 +220,8 @@ const sections = {
       .map((rows) => rows[0]!)
       .filter((row) => (row.base ?? doubledIn(row)) !== undefined),
   ),
+  amqp: besidePeers(usualRows().filter((rows) => AMQP_WORKS.includes(rows[0]!.work))),
+  steady: ownCosts(largest((work) => STEADY_WORKS.includes(work))),
   backlog: backlog(),
   retention: retention(),
   engines: engines(),
