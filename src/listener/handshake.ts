@@ -1,6 +1,7 @@
 /** The methods with which a connection begins: start, tune and open. */
 import { version } from '../platform/base/version.ts'
 import { isMap } from '../protocol/envelope.ts'
+import { LIMITS } from '../protocol/limits.ts'
 import type { Admit, Login } from './access/logins.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import type { Method, Methods } from './wire/methods.ts'
@@ -16,6 +17,8 @@ const CAPABILITIES = [
 
 /** What both sides have agreed on so far. */
 export class Handshake {
+  /** The name that the client has given, for the log. */
+  claimedUser: string | undefined
   /** Null until the client has logged in. */
   login: Login | null = null
   channels: number = LISTENER_LIMITS.channels
@@ -69,6 +72,7 @@ export class Handshake {
   }: Methods['ConnectionStartOk']): Promise<void> {
     if (isMap(capabilities)) this.#capabilities = CAPABILITIES.filter((name) => capabilities[name] === true)
     const [user = '', password = ''] = credentialsIn(mechanism, response)
+    this.claimedUser = user.slice(0, LIMITS.nameLength)
     this.login =
       (await this.#admit(user, password)) ??
       refuse('ACCESS_REFUSED', `Login was refused using authentication mechanism ${mechanism}`)

@@ -18,13 +18,16 @@ import { createTls, openPort } from './port.ts'
 import { createReport } from './report.ts'
 import { greetingOf } from './standby.ts'
 
+/** Whoever moves from RabbitMQ reads the log to learn all that is refused. */
+const MOST_REASONS = 20
+
 runRole('listener', async (context) => {
   const { config, logger, clientKey, clusterKey, audit, onStop, setClock, fatal } = context
   const { bindHost: host, listenerTls } = config
   const port = config.amqpPort ?? fatal('AMQP_PORT must be set, for example to 5672')
   if (config.access === 'keys' && !isLoopback(host) && listenerTls === undefined)
     fatal(`with ACCESS=keys and BIND_HOST=${host}, set LISTENER_CERT_FILE, or passwords would travel in the clear`)
-  const complain = createComplaints(logger)
+  const complain = createComplaints(logger, MOST_REASONS)
   const open = listenerTls && createTls(listenerTls, complain)
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const options = { broker: config.brokerUrls, log: logger, [SHARED_CLOCK]: ownClock }

@@ -1,4 +1,4 @@
-/** Who may log in: `guest` unless clients need keys, a user with a password, and the name of a key with its token. */
+/** Who may log in: a user with a password, the name of a key with its token, and `guest` until it has a password. */
 import { createHmac, randomBytes } from 'node:crypto'
 import { CallError, type CallOptions, type Client, type Data } from '../../client/client.ts'
 import type { ClusterKey } from '../../platform/keys/cluster-key.ts'
@@ -34,14 +34,16 @@ export type LoginOptions = {
 const REMEMBERED = { ms: 60_000, count: 10_000 }
 const DEADLINE_MS = 5000
 
+const isGuest = (user: string, password: string): boolean => user === 'guest' && password === 'guest'
+
 export function createLogins({ client, audit, keys }: LoginOptions): Admit {
   const isPassword = createPasswordCheck(client)
   const admitKey = keys && createKeyLogins(keys, audit)
   const forPasswords = keys === null ? client : withoutClaims(client)
   return async (user, password) => {
     if (admitKey !== null && isKeyToken(password)) return admitKey(user, password)
-    const isRight = user === 'guest' && password === 'guest' ? keys === null : await isPassword(user, password)
-    return isRight ? { user, guard: null, client: forPasswords } : null
+    if (keys !== null && isGuest(user, password)) return null
+    return (await isPassword(user, password)) ? { user, guard: null, client: forPasswords } : null
   }
 }
 
@@ -57,8 +59,10 @@ function createPasswordCheck(client: Client): (user: string, password: string) =
   const checks = new Map<string, { until: number; isRight: Promise<boolean> }>()
   const ask = async (user: string, password: string): Promise<boolean> => {
     try {
-      // Without `claim`, this would give a name its first password.
-      await client.call('login', { user, password, claim: false }, { deadlineMs: DEADLINE_MS })
+      const options = { deadlineMs: DEADLINE_MS }
+      // `account` refuses a name that has a password. Without `claim`, `login` would give a name its first one.
+      if (isGuest(user, password)) await client.call('account', { user }, options)
+      else await client.call('login', { user, password, claim: false }, options)
       return true
     } catch (error) {
       if (!(error instanceof CallError)) throw error

@@ -63,10 +63,17 @@ export class ReplicatedQueues {
 
   async #noteDeleted(name: string, { queue, channel }: Native): Promise<void> {
     const deleted: Deleted = { kind: 'deleted', name, channel }
-    // A channel with another name is not the queue's own.
-    if (channel !== queue) return this.#saved.remove([deleted])
+    // A channel with another name is not the queue's own. The name of one that was erased must not be written again.
+    if (channel !== queue || !(await this.#exists(channel))) return this.#saved.remove([deleted])
     await this.#saved.set(deleted, channel)
     if (this.#deleted.set(name, deleted).size >= SWEEP.count) this.#sweepNow()
+  }
+
+  #exists(channel: string): Promise<boolean> {
+    return this.#term.readFresh('history', { channel, limit: 1 }).then(
+      () => true,
+      (error) => (isRefused(error, 'unknown_channel') ? false : Promise.reject(error)),
+    )
   }
 
   #inTurn<Result>(name: string, change: () => Promise<Result>): Promise<Result> {

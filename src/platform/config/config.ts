@@ -435,9 +435,13 @@ function tlsFiles(given: Given, prefix: 'LOG' | 'AMQP', url: string | null): Tls
   return { prefix, ca, cert, key }
 }
 
-function listenerTls({ LISTENER_CERT_FILE: cert, LISTENER_KEY_FILE: key }: Given): TlsFiles | undefined {
+function listenerTls(given: Given): TlsFiles | undefined {
+  const { LISTENER_CERT_FILE: cert, LISTENER_KEY_FILE: key } = given
   if (cert !== undefined) return { prefix: 'LISTENER', ca: null, cert: resolve(cert), key: key ? resolve(key) : null }
   if (key !== undefined) throw new ConfigError('LISTENER_CERT_FILE must be set, because LISTENER_KEY_FILE is')
+  // Whoever sets this believes that the port is encrypted.
+  if (given.AMQP_PORT !== null && given.AMQP_URL === null && given.AMQP_CERT_FILE !== undefined)
+    throw new ConfigError('AMQP_CERT_FILE is for AMQP_URL; for AMQP_PORT, set LISTENER_CERT_FILE and LISTENER_KEY_FILE')
   return undefined
 }
 

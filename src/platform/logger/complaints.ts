@@ -11,18 +11,23 @@ const QUIET_MS = 5000
 
 /**
  * @param log where to write; without it, nothing is written
+ * @param mostReasons so many warnings of a kind are logged in that time, if they differ in their field `why`
  * @returns a function that logs a warning, or counts it for the next line of the same kind
  */
-export function createComplaints(log: Warn | undefined): Complain {
-  const kinds = new Map<string, { until: number; suppressed: number }>()
+export function createComplaints(log: Warn | undefined, mostReasons = 1): Complain {
+  const kinds = new Map<string, { until: number; suppressed: number; reasons: unknown[] }>()
   return (kind, fields = {}) => {
     const now = Date.now()
     const last = kinds.get(kind)
     if (last !== undefined && now < last.until) {
-      last.suppressed++
+      if (last.reasons.length >= mostReasons || last.reasons.includes(fields.why)) last.suppressed++
+      else {
+        last.reasons.push(fields.why)
+        log?.warn(fields, kind)
+      }
       return
     }
-    kinds.set(kind, { until: now + QUIET_MS, suppressed: 0 })
+    kinds.set(kind, { until: now + QUIET_MS, suppressed: 0, reasons: [fields.why] })
     const before = last?.suppressed ?? 0
     log?.warn(before === 0 ? fields : { ...fields, suppressed: before }, kind)
   }

@@ -93,6 +93,7 @@ test('a listener does not start with keys beyond loopback but without TLS, or wi
   const cases: [Record<string, string>, RegExp][] = [
     [{ BIND_HOST: '0.0.0.0' }, /set LISTENER_CERT_FILE, or passwords would travel in the clear/],
     [{ LISTENER_CERT_FILE: certificates.server.cert }, /has no private key; set LISTENER_KEY_FILE/],
+    [{ AMQP_CERT_FILE: certificates.server.cert }, /for AMQP_PORT, set LISTENER_CERT_FILE/],
     [{ LISTENER_KEY_FILE: certificates.server.key }, /LISTENER_CERT_FILE must be set/],
   ]
   for (const [env, reason] of cases) {

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { endProcess, startProcess } from '../../support/child.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
 import { historyOf, idsIn, openSender, pikaIsMissing, playOf, readOldAnswers, startPika } from '../amqp/clients.ts'
 import { open, textsOf } from './connecting.ts'
 
@@ -108,4 +109,37 @@ test('the gateway refuses to use the listener as its RabbitMQ', async (t) => {
   })
   await waitFor(() => log.includes("it is Compasso's own listener, which needs no gateway"), 'the refusal')
   assert.doesNotMatch(allFiles(), /compasso\.events\.position/)
+})
+
+test('each of several refusals in a row is in the log', async (t) => {
+  const { newChannel } = await open(t, url)
+  const names = ['x-ha-policy', 'x-consumer-timeout', 'x-max-length-bytes']
+  for (const name of names) await assert.rejects((await newChannel()).assertQueue('q', { arguments: { [name]: 1 } }))
+  await waitFor(() => names.every((name) => cluster.log().includes(name)), 'all refusals in the log')
+})
+
+test('the listener does not write the name of an erased channel again', async (t) => {
+  const { channel } = await open(t, url)
+  await channel.assertQueue('to be forgotten')
+  let isCancelled = false
+  await channel.consume('to be forgotten', (message) => {
+    isCancelled = message === null
+  })
+  const env = { PORT_OFFSET: String(cluster.portOffset), KEYS_DIR: cluster.config.keysDir }
+  const erased = await compasso(['erase', '--channel', 'to be forgotten', '--yes'], env)
+  assert.equal(erased.code, 0, erased.errors)
+  await waitFor(() => isCancelled, 'the end of the consumer')
+  // Routes are written one after the other.
+  await channel.assertExchange('afterwards', 'fanout')
+  await waitFor(() => !allFiles().includes('to be forgotten'), 'the name to leave the files')
+})
+
+test('a password for guest ends the login guest:guest', async (t) => {
+  await client.call('login', { user: 'guest', password: 'no longer open' })
+  const starts = cluster.starts('listener')
+  // The listener would remember the login for a minute.
+  cluster.kill('listener')
+  await cluster.back('listener', starts)
+  await assert.rejects(open(t, url), /403/)
+  await open(t, url.replace(':guest', ':no%20longer%20open'))
 })

@@ -122,7 +122,7 @@ export function busyPort({ amqpPort }: Config, port: number, owner: string, code
   const by = isUsed ? `is in use by ${portOwner(port) ?? 'another process'}` : `cannot be used (${code})`
   const next =
     isUsed && port === amqpPort
-      ? 'that is probably RabbitMQ; stop it, or choose another AMQP_PORT'
+      ? 'stop that program, which is often RabbitMQ, or choose another AMQP_PORT'
       : 'stop that program, or move all ports of the cluster: PORT_OFFSET=100'
   return wrong('ports', `port ${port} (${owner}) ${by}`, next)
 }
