@@ -116,12 +116,13 @@ export class Consuming {
   settle(deliveries: readonly Delivery[], verdict: Verdict): void {
     if (verdict === 'ack') counts.total.acked += deliveries.length
     for (const { queue, entry, from, bytes } of deliveries) {
-      this.#channel.track(verdict === 'reject' ? queue.drop(entry, 'rejected') : queue[verdict](entry))
+      // As in RabbitMQ, a requeued message finds the credit from before, and a dead letter that from afterwards.
+      if (verdict !== 'reject') this.#channel.track(queue[verdict](entry))
       this.#channel.vhost.unacked.add(-bytes)
       this.#held[from === null ? 'gets' : 'consumers']--
-      if (from === null) continue
-      from.held--
-      queue.stir()
+      if (from !== null) from.held--
+      if (verdict === 'reject') this.#channel.track(queue.drop(entry, 'rejected'))
+      if (from !== null) queue.stir()
     }
     if (this.#prefetch.all > 0) this.stir()
   }

@@ -39,6 +39,8 @@ export class Queue {
   readonly #host: QueueHost
   readonly #unused = new Alarm(() => void this.#host.retire(this))
   #isGone = false
+  /** The dead letters for this queue that wait for a write of the queue that they leave. */
+  #incoming = 0
 
   #isStirred = false
   #isRunning = false
@@ -159,7 +161,12 @@ export class Queue {
 
   drop({ n, message }: Entry, reason: Reason): Promise<void> {
     const forwards = this.#isGone ? [] : this.#forwards(message, reason)
-    return this.store.finish(n, { how: 'done', result: reason, forwards })
+    const finished = this.store.finish(n, { how: 'done', result: reason, forwards })
+    if (!this.store.isShared || forwards.length === 0) return finished
+    for (const { queue } of forwards) queue.#incoming++
+    return finished.then(() => {
+      for (const { queue } of forwards) queue.#incoming--
+    })
   }
 
   /** Stops the loop and the timers. The store stays as it is. */
@@ -175,16 +182,17 @@ export class Queue {
     const { 'x-max-length': most, 'x-overflow': overflow = 'drop-head' } = this.settings.arguments
     if (most === undefined || overflow === 'drop-head') return false
     // Messages that a consumer is about to get do not count.
-    return Math.max(0, this.store.length - this.consumers.credit(this.store.length)) >= most
+    const length = this.store.length + this.#incoming
+    return Math.max(0, length - this.consumers.credit(length)) >= most
   }
 
-  #forwards(message: Message, reason: Reason): Forward[] {
+  #forwards(message: Message, reason: Reason): (Forward & { queue: Queue })[] {
     const letter = deadLetterOf(message, this.name, this.settings.arguments, reason)
     const targets = letter === null ? [] : this.#host.targetsOf(letter)
     return targets.flatMap((queue) => {
       const why = queue.store.whyNot(letter!.message)
       if (why !== null) this.#host.onError(queue, new Error(`a dead letter is lost: ${why}`))
-      return why !== null || queue.#isFull() ? [] : { store: queue.store, message: letter!.message }
+      return why !== null || queue.#isFull() ? [] : { queue, store: queue.store, message: letter!.message }
     })
   }
 

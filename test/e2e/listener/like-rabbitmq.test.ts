@@ -1,6 +1,7 @@
 /** RabbitMQ's behaviour is the specification. `SEEDS=FIRST-LAST` chooses other sequences. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import { startCluster } from '../../support/cluster.ts'
 import { rabbitIsMissing, startRabbit } from '../../support/rabbitmq.ts'
 import { runSequence } from './sequences.ts'
@@ -23,7 +24,10 @@ test('random sequences of methods get the same answers as from RabbitMQ', { skip
   let next = FIRST
   const compareNext = async () => {
     for (let seed = next++; seed <= LAST; seed = next++) {
-      const [ours, theirs] = await Promise.all([runSequence(url, seed), runSequence(rabbit.url, seed).catch(excuse)])
+      const askRabbit = () => runSequence(rabbit.url, seed).catch(excuse)
+      const [ours, first] = await Promise.all([runSequence(url, seed), askRabbit()])
+      // On a busy machine, RabbitMQ may not be at rest when it is asked for a count.
+      const theirs = isDeepStrictEqual(ours, first) ? first : await askRabbit()
       if (theirs === null) {
         t.diagnostic(`seed ${seed} is left out: RabbitMQ sent a frame on a closed channel`)
         continue

@@ -165,7 +165,7 @@ test('doctor suspects RabbitMQ if the port is in use', async (t) => {
   await once(other, 'listening')
   const env = { AMQP_PORT: '5672', PORT_OFFSET: String(offset), DATA_DIR: temporaryFolder(t) }
   const { out } = await compasso(['doctor', '--json'], env)
-  assert.match(findingsIn(out, 'ports').join(), /^wrong: port \d+ \(listener\) is in use .*probably RabbitMQ/)
+  assert.match(findingsIn(out, 'ports').join(), /^wrong: port \d+ \(listener\) is in use .*often RabbitMQ/)
 })
 
 test('doctor names a standby that cannot reach the active listener, and status one that has died', async (t) => {

@@ -306,6 +306,20 @@ test("a native producer's jobs expire and overflow in queues without consumers",
   assert.deepEqual(textsOf(await (await collect(channel, 'native dead'))(2)).sort(), ['expired', 'pushed out'])
 })
 
+test('dead letters on their way count for the length of a queue that rejects what is too much', async (t) => {
+  const { channel, send } = await open(t)
+  for (const [target, exclusive] of [
+    ['small', false],
+    ['small in memory', true],
+  ] as const) {
+    await channel.assertQueue(target, { exclusive, maxLength: 2, overflow: 'reject-publish' })
+    await channel.assertQueue(`before ${target}`, { deadLetterExchange: '', deadLetterRoutingKey: target })
+    await send(`before ${target}`, ...range(5))
+    channel.nack((await (await collect(channel, `before ${target}`))(5))[4]!, true, false)
+    assert.equal((await channel.checkQueue(target)).messageCount, 2)
+  }
+})
+
 test('a lease lasts for as long as a consumer holds its message', async (t) => {
   const { channel, send } = await open(t)
   await client.call('queue.set', { queue: 'held', lease_ms: 2000, backoff_ms: 0 })
