@@ -20,7 +20,7 @@ const STEPS: readonly Part[][] = [
   // V8 compiles for about six seconds, and a new cluster is slower until then.
   [bench('peers', `--peers --work ${BESIDE_PEERS} --rounds 3 --seconds 1 --warm-up 6`)],
   [bench('jobs', '--peers --work all-jobs --rounds 5 --seconds 3 --warm-up 5')],
-  [bench('amqp', '--peers --work amqp --rounds 5 --seconds 3 --warm-up 5')],
+  [bench('amqp', '--peers --work amqp --rounds 5 --seconds 15 --warm-up 5')],
   [bench('amqp-steady', '--work amqp-steady')],
   [bench('queues', '--work publish-queue,pipeline --rounds 3 --seconds 1 --warm-up 3')],
   [bench('retention', '--work retention --history 10 --rounds 2')],

@@ -1,5 +1,7 @@
 /** Measures one work on several systems in turns, so that other activity on the machine affects all of them alike. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cluster } from './cluster.ts'
+import { cpuSeconds } from './cpu.ts'
 import { measureOutage, OUTAGE_LIMIT_MS } from './failover.ts'
 import { type LoadSample, startLoad } from './load-meter.ts'
 import type { Outage } from './outage.ts'
@@ -20,6 +22,9 @@ export type RoundOptions = {
 export type Turn = { system: System; work: Work }
 
 type Meter = { measure(round: number): Promise<Sample>; stop(): Promise<void> }
+
+/** Systems rest if they use fewer cores than this together. */
+const REST = { cores: 0.4, lookMs: 200, longestMs: 20_000 }
 
 /** With one call in flight the latency matters, with more the throughput. */
 export function unitOf(work: Work): Unit {
@@ -46,6 +51,7 @@ export async function measureWork(
       // The order changes with each round, so that no system is always first.
       const order = round % 2 === 1 ? turns.keys() : [...turns.keys()].reverse()
       for (const index of order) {
+        await untilOthersRest(turns, turns[index]!.system)
         const sample = await meters[index]!.measure(round)
         samples[index]!.push(sample)
         progress(turns[index]!.system, round, sample)
@@ -55,6 +61,18 @@ export async function measureWork(
     for (const meter of meters) await meter.stop()
   }
   return samples
+}
+
+/** A system may go on working after its round, for example on a compaction. That must not slow down another's round. */
+async function untilOthersRest(turns: readonly Turn[], next: System): Promise<void> {
+  const others = [...new Set(turns.map(({ system }) => system))].filter((system) => system !== next)
+  const used = (): number =>
+    others.flatMap((system) => Object.values(cpuSeconds(system.pids()))).reduce((sum, seconds) => sum + seconds, 0)
+  for (let waited = 0; others.length > 0 && waited < REST.longestMs; waited += REST.lookMs) {
+    const before = used()
+    await sleep(REST.lookMs)
+    if (used() - before < (REST.cores * REST.lookMs) / 1000) return
+  }
 }
 
 async function startMeter(work: Work, system: System, bytes: number, options: RoundOptions): Promise<Meter> {
