@@ -53,13 +53,15 @@ const chaos =
 
 /** The simulator is first, because it finds a broken core soonest, and last, because it keeps to its time best. */
 export const SEARCHES: readonly Search[] = [
-  { share: 3, command: simulate('--queues') },
+  { share: 2, command: simulate('--queues') },
+  { share: 1, command: simulate('--queues', '--priorities') },
+  { share: 1, command: simulate('--queues', '--terms', '--cuts') },
   { share: 2, command: simulate('--cuts') },
   { share: 1, command: simulate('--cuts', '--mixed') },
   { share: 1, command: (minutes, seed) => ['fuzz', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },
   { share: 4, command: chaos() },
   { share: 2, command: chaos('--amqp') },
-  { share: 6, command: simulate() },
+  { share: 5, command: simulate() },
 ]
 
 /** The command as a person would type it. */

@@ -181,7 +181,7 @@ function keepsOf(state: QueueState, queue: string): Keeps | null {
   const policy = channel === undefined ? null : policyOf(policies, channel)
   if (policy === null) return null
   return {
-    ms: policy.ms,
+    ms: policy.ms === 0 ? 0 : Math.max(policy.ms, policy.leastMs ?? 0),
     bytes: policy.bytes,
     by: followsDefault(policies, channel!) ? 'default' : policy.asked ? 'request' : 'operator',
   }

@@ -193,6 +193,7 @@ test('keep_bytes can be repeated but not changed, and yields to a default that m
     'default',
     'default',
   ])
+  assert.deepEqual(call('queue.set', asked).keeps, { ms: 2 * HOUR, bytes: 0, by: 'default' }, 'its age still holds')
 })
 
 test('below level 10, each of its requests is unavailable', () => {

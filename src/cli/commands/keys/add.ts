@@ -27,7 +27,7 @@ type Secret = { text: string; publicKey: Buffer }
 const HELP = `
 The file contains the cluster's addresses and a secret key, of which the cluster keeps no copy.
 With --worker, the key opens the port of a service in BROKER_ROUTES. For any other service, it is a client's key that
-may also serve that name. With --http, the command prints a bearer token for /rpc and /events in place of a file.
+may also serve that name. With --http, the command prints a bearer token for /rpc, /events and AMQP in place of a file.
 ${PATTERNS_HELP}
 
 Examples:

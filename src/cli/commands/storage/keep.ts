@@ -21,9 +21,10 @@ export type KeepOptions = Consent & {
 }
 
 const HELP = `
-Everything is kept until you set a retention policy. The command says what the policy would remove, and asks. What is
-removed cannot be brought back. Jobs that a queue has not finished always stay. A new policy replaces the old one, with
-both its age and its size. Without arguments, the command lists the policies. It needs the cluster's key.
+A channel keeps everything unless you, or the program that made it, set a retention policy. The command says what the
+policy would remove, and asks. What is removed cannot be brought back. Jobs that a queue has not finished always stay.
+A new policy replaces the old one, with both its age and its size. Without arguments, the command lists the policies.
+It needs the cluster's key.
 
 An age has the unit h, d, w or y, and is at least 1h. A size has the unit kB, MB, GB or TB, or KiB, MiB, GiB or TiB.
 Lines age only while servers run, so that a wrong clock removes nothing. After a long stop, --confirm-time counts it too.
