@@ -1,4 +1,4 @@
-/** Stands by while another listener is active. Otherwise it gets a term, and serves AMQP connections until that ends. */
+/** Stands by while another listener is active. Otherwise it gets a term, and serves AMQP clients until that ends. */
 import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'

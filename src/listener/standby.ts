@@ -1,7 +1,7 @@
 /**
- * What passes between listeners. A standby *follows* the active one on a connection on which that repeats a proof of its term, and
- * meanwhile passes its own clients' bytes to it, unopened. It passes on no new client without such a connection, so
- * two standbys never send a client in a circle.
+ * What passes between listeners. A standby *follows* the active one on a connection on which that repeats a proof of
+ * its term, and meanwhile passes its own clients' bytes to it, unopened. It passes on no new client without such a
+ * connection, so two standbys never send a client in a circle.
  */
 
 import { createHmac } from 'node:crypto'

@@ -100,7 +100,10 @@ export class ChannelContext {
     return given === '' ? (this.lastQueue ?? refuse('NOT_FOUND', 'no previously declared queue')) : withoutBreaks(given)
   }
 
-  /** @returns undefined if there is no such queue  @throws {Refusal} without the right, or if another connection has it */
+  /**
+   * @returns undefined if there is no such queue
+   * @throws {Refusal} without the right, or if the queue belongs to another connection
+   */
   findQueue(given: string, right: Right | 'any'): Queue | undefined {
     const name = this.queueName(given)
     if (name === RPC_QUEUE) refuse('ACCESS_REFUSED', `queue '${name}' is Compasso's own, and only takes requests`)

@@ -1,4 +1,4 @@
-/** Reads the PEM files for TLS with etcd, RabbitMQ or the listener's clients. No message quotes a file, which may hold a key. */
+/** Reads the PEM files for a TLS connection. No message quotes a file, which may hold a key. */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
 import type { CertificateState } from '../../protocol/listener-health.ts'
