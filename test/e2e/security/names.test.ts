@@ -234,7 +234,11 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       )
       const env = { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir, HOME: temporaryFolder(t) }
       const run = async (line: string, input = ''): Promise<string> => {
-        const { code, out, errors } = await compasso(line.split(' '), env, input)
+        // The broker repeats slow guesses on other servers, where they may count against the new password.
+        const { code, out, errors } = await waitFor(async () => {
+          const ended = await compasso(line.split(' '), env, input)
+          return !ended.errors.includes('too many wrong passwords') && ended
+        }, `${line} to be allowed`)
         assert.equal(code, 0, errors)
         return out
       }

@@ -59,6 +59,15 @@ test('the last allowed attempt is enough to change a password', async (t) => {
     assert.ok((await asAna({ password, new_password: 'hush-hush two' })).token, attempt)
 })
 
+test('wrong guesses at a password do not limit the logins with the next one', async (t) => {
+  t.mock.method(performance, 'now', () => 0)
+  const hashing = createHashing()
+  const old = await hashing.hash(password, false)
+  for (let i = 0; i < 10; i++) assert.equal(await hashing.matches(old, 'hush-hush guess', false), false)
+  await assert.rejects(hashing.matches(old, password, false), /too many wrong passwords/)
+  assert.equal(await hashing.matches(await hashing.hash(password, true), password, false), true)
+})
+
 test('a full queue of hashes has room for the operator', async () => {
   const hashing = createHashing()
   assert.throws(() => {
