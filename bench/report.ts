@@ -78,7 +78,8 @@ const SUBTRACTED: readonly Unit[] = ['MB', 's', '% of a core']
 export function againstBase({ work, value, unit, base }: Row): string {
   if (forgets(work) || !SUBTRACTED.includes(unit)) return `× ${base!.multiple.median.toFixed(2)}`
   const more = value.median - base!.value.median
-  return `${figure(Math.abs(more), unit)} ${unit} ${more < 0 ? 'less' : 'more'}`
+  const amount = figure(Math.abs(more), unit)
+  return Number(amount) === 0 ? 'the same' : `${amount} ${unit} ${more < 0 ? 'less' : 'more'}`
 }
 
 /** The doubled outputs of a pipeline in all rounds; undefined for other works. */

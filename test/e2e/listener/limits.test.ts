@@ -5,10 +5,12 @@ import { readFileSync } from 'node:fs'
 import { connect as connectTo, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { connect } from '../../../src/client/client.ts'
 import { LISTENER_LIMITS as MOST } from '../../../src/listener/limits.ts'
 import { contentFrames } from '../../../src/listener/wire/frames.ts'
 import { methodFrame } from '../../../src/listener/wire/methods.ts'
 import { writeProperties } from '../../../src/listener/wire/properties.ts'
+import { LIMITS } from '../../../src/protocol/limits.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { startListener, type TestListener } from '../../support/listener.ts'
 import { rpc } from '../amqp/clients.ts'
@@ -192,3 +194,15 @@ for (const [what, most, taken, frame] of COUNTED)
     write(methodFrame(0, 'ConnectionClose', { replyCode: 200, classId: 0, methodId: 0 }))
     await gets('ConnectionCloseOk')
   })
+
+test('a replicated queue beyond the limit of the cluster is refused, until another is deleted', async (t) => {
+  const client = connect({ broker: cluster.config.brokerUrls })
+  t.after(() => client.close(0))
+  const { queues } = await client.call('queues', {})
+  await Promise.all(times(LIMITS.queues - queues.length - 1, (i) => client.call('queue.set', { queue: `native${i}` })))
+  const { channel, newChannel } = await open(t, listener.url)
+  await channel.assertQueue('the last')
+  await assert.rejects((await newChannel()).assertQueue('one more'), /406.*1000/)
+  await channel.deleteQueue('the last')
+  await channel.assertQueue('one more')
+})

@@ -62,6 +62,7 @@ test('a workload with queues is shown as a multiple of its baseline, but memory 
   assert.equal(lastLine('jobs-1', [4, 9, 5], 'publish-1', [2, 3, 1]), 'against publish-1 (2.00 ms): × 3.00')
   assert.equal(lastLine('publish-queue', [90], 'publish', [100]), 'against publish (100 per second): × 0.90')
   assert.equal(lastLine('backlog-memory', [150], 'no queue', [143]), 'against no queue (143 MB): 7 MB more')
+  assert.equal(lastLine('backlog-memory', [142.8], 'no queue', [143]), 'against no queue (143 MB): the same')
   assert.equal(lastLine('backlog-urgent', [6], 'an empty queue', [4]), 'against an empty queue (4.00 ms): × 1.50')
   assert.equal(lastLine('idle-schedules', [3], 'idle', [2.5]), 'against idle (2.5 % of a core): 0.5 % of a core more')
   assert.equal(lastLine('backlog-start', [3], 'no queue', [3.5]), 'against no queue (3.5 s): 0.5 s less')
