@@ -259,7 +259,7 @@ export type WriteService<State> = Base<State> &
  */
 export type Service<State = unknown> = StatelessService | ReadService<State> | WriteService<State>
 
-/** A line of a watched log. `fields` has its body without the last value, and `bytes` is the size of the whole body. */
+/** A line of a watched log. `fields` has its body without `meta` and the last value. `bytes` counts the whole body. */
 export type WatchedLine = { n: number; rank: number; time: number; bytes: number; fields: Data }
 
 /** A log whose lines change the state only while `isOn`. At other times they are not even read. */

@@ -1,4 +1,4 @@
-/** Reads the body of a line up to its text or payload, which may be long and is not even looked at. */
+/** Reads the body of a line up to its text, `meta` or payload, which may be long and are not even looked at. */
 import { closingQuote, isAt } from '../../protocol/bytes.ts'
 import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
 import type { WatchedLine } from '../../protocol/service.ts'
@@ -8,7 +8,7 @@ const QUOTE = 0x22
 const COMMA = 0x2c
 const TIME = Buffer.from('","time":')
 const SHORTEST_START = '{"clock":1,"origin":"server-1@1","seq":1,"id":"'.length
-const LAST_KEYS = [Buffer.from(',"message":'), Buffer.from(',"payload":')]
+const LAST_KEYS = [',"message":', ',"payload":', ',"meta":'].map((key) => Buffer.from(key))
 
 const INDEX = Buffer.from(',"index":')
 
@@ -37,7 +37,12 @@ function knownFields(last: Known | undefined, blob: Uint8Array, start: number): 
   let at = start + last.bytes.length
   let index = 0
   for (; isDigit(blob[at]!); at++) index = index * 10 + blob[at]! - 0x30
-  return isAt(blob, at, LAST_KEYS[1]!) ? { ...last.fields, index } : null
+  return lastKeyAt(blob, at) !== undefined ? { ...last.fields, index } : null
+}
+
+function lastKeyAt(blob: Uint8Array, at: number): Buffer | undefined {
+  for (const key of LAST_KEYS) if (isAt(blob, at, key)) return key
+  return undefined
 }
 
 const isDigit = (byte: number): boolean => byte >= 0x30 && byte <= 0x39
@@ -45,14 +50,15 @@ const isDigit = (byte: number): boolean => byte >= 0x30 && byte <= 0x39
 function readFields(rank: number, blob: Uint8Array, start: number, end: number): Data {
   for (let at = start; at < end; at++) {
     const byte = blob[at]
+    const key = byte === COMMA ? lastKeyAt(blob, at) : undefined
     if (byte === QUOTE) at = closingQuote(blob, at + 1, end)
-    else if (byte === COMMA && LAST_KEYS.some((key) => isAt(blob, at, key))) {
+    else if (key !== undefined) {
       const fields = parseJson(`{${textOf(blob, Math.min(start + 1, at), at)}}`)
       if (!isMap(fields)) break
       let digits = at
       while (isDigit(blob[digits - 1]!)) digits--
       const isInList = isAt(blob, digits - INDEX.length, INDEX)
-      const bytes = Uint8Array.prototype.slice.call(blob, start, isInList ? digits : at + LAST_KEYS[0]!.length)
+      const bytes = Uint8Array.prototype.slice.call(blob, start, isInList ? digits : at + key.length)
       lastOf.set(rank, { fields, bytes, isInList })
       return fields
     }

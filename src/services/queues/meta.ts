@@ -28,8 +28,8 @@ export const metaField = z
 const SOUGHT_KEY = /(?<=[{,]")[pmr](?=(?:ayload|essage|esult)":)/g
 
 /**
- * Readers find the end of a line's head by the first key `payload` or `message`, without following the nesting
- * (core/records/head.ts). So the first letter of such a key is written as an escape, which JSON reads alike.
+ * Readers find a line's last value by the first key `payload` or `message`, without following the nesting
+ * (store/files/item.ts). So the first letter of such a key is written as an escape, which JSON reads alike.
  */
 export function metaInLine(meta: Data): Data | Payload {
   const text = stringify(meta)

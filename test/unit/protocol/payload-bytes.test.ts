@@ -50,11 +50,14 @@ test('a payload that is not the last field keeps its place', () => {
 })
 
 test('each line of a list of jobs has its own fields, also between the lines of other lists and servers', () => {
-  const bodies = [
+  const bodies: Record<string, unknown>[] = [
     ...[0, 1, 10].map((index) => ({ channel: 'a', with: 'x', index })),
     { channel: 'a', with: 'x', index: 11, meta: { index: 2 } },
     { channel: 'a', with: 'x', index: 12, meta: { index: 3 } },
+    { channel: 'a', with: 'x', index: 13, meta: { a: 1, meta: 2, key: 'k' } },
+    { channel: 'a', with: 'x', index: 14 },
     { channel: 'a', with: 'y', index: 0 },
+    ...[{ meta: { a: 1 } }, { meta: { a: 2 } }, { key: 'k', meta: {} }].map((rest) => ({ channel: 'a', ...rest })),
     ...[5, 56].map((due) => ({ channel: 'a', due })),
   ]
   const read = bodies.flatMap((body) => {
@@ -63,6 +66,6 @@ test('each line of a list of jobs has its own fields, also between the lines of 
   })
   assert.deepEqual(
     read,
-    bodies.flatMap((body) => [body, body]),
+    bodies.flatMap(({ meta: _, ...fields }) => [fields, fields]),
   )
 })

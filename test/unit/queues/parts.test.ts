@@ -36,8 +36,12 @@ test('exactly the last dedupe names are remembered, also if they share a bucket'
 })
 
 test('the head of a line is read alike with and without its position, whatever its texts contain', () => {
-  for (const text of ['a', '","time":5', ',"payload":', '\\', '",\\"message":', 'é'])
-    for (const last of [{ message: text }, { payload: { channel: 'other', message: 1 } }]) {
+  for (const text of ['a', '","time":5', ',"payload":', ',"meta":', '\\', '",\\"message":', 'é'])
+    for (const last of [
+      { message: text },
+      { payload: { channel: 'other', message: 1 } },
+      { meta: { due: 6 }, payload: 1 },
+    ]) {
       const fields = { user: text, channel: text, due: 5 }
       const event = { clock: 1, origin: 'server-1@1', seq: 1, id: text, time: 1234, ...fields, ...last }
       const [one, other] = [event, { n: 77, ...event }].map((line) => {

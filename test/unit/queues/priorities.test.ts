@@ -180,7 +180,7 @@ test('the keys of a meta mislead no reader of its line', () => {
   const line = `{"n":${n},${bench.lines.at(-1)!.slice(1)}`
   const item = readItem(line, CATALOG.of('publications'))
   assert.deepEqual(JSON.parse(JSON.stringify([item.meta, item.payload])), [meta, 'real'])
-  assert.deepEqual(readHead(n, 1, Buffer.from(line), 0, line.length).fields, { channel: queue, priority: 2, meta })
+  assert.deepEqual(readHead(n, 1, Buffer.from(line), 0, line.length).fields, { channel: queue, priority: 2 })
   assert.deepEqual([state().jobs.get(n)!.priority, state().jobs.get(n)!.key], [2, 0])
 })
 
