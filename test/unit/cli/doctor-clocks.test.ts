@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { checkOwnClock, checkServerClock } from '../../../src/cli/commands/doctor/clocks.ts'
+import { checkOwnClock, checkServerClock, offsetOfCluster } from '../../../src/cli/commands/doctor/clocks.ts'
 import type { ClockStatus } from '../../../src/protocol/clock-status.ts'
 
 const HOUR_MS = 3_600_000
@@ -34,4 +34,11 @@ test("doctor does not blame a machine whose clock agrees with that of a server's
   assert.match(next, /stop all servers and then start them again/)
   assert.doesNotMatch(next, /NTP/)
   assert.match(checkOwnClock(HOUR_MS, [right]).next, /^if this machine's clock is wrong, set it/)
+})
+
+test("doctor does not take one server's wrong clock for the cluster's, even if that server answers first", () => {
+  const offsetOf = (...replies: [string, number, number][]) =>
+    offsetOfCluster(replies.map(([server, tripMs, offsetMs]) => ({ server, tripMs, offsetMs })))
+  assert.equal(offsetOf(['c', 1, HOUR_MS], ['c', 1, HOUR_MS], ['a', 2, 1], ['b', 3, 2], ['b', 900, 400]), 2)
+  assert.equal(offsetOf(['a', 1, 0], ['b', 2, -HOUR_MS], ['c', 3, -HOUR_MS]), -HOUR_MS)
 })

@@ -29,6 +29,16 @@ export function checkServerClock(rank: number, time: ClockStatus | null): Findin
   return findings
 }
 
+/** `offsetMs` says how far the reply's time is ahead of this machine's clock. */
+export type TimedReply = { server: string; tripMs: number; offsetMs: number }
+
+/** The middle one of the servers' offsets, so that one wrong clock does not count. Each has its quickest reply. */
+export function offsetOfCluster(replies: readonly TimedReply[]): number {
+  const slowestFirst = replies.toSorted((a, b) => b.tripMs - a.tripMs)
+  const offsets = [...new Map(slowestFirst.map(({ server, offsetMs }) => [server, offsetMs])).values()]
+  return offsets.sort((a, b) => Math.abs(a) - Math.abs(b))[(offsets.length - 1) >> 1]!
+}
+
 /**
  * Compares this machine's clock with the time in the servers' replies.
  * @param offsetMs how far the replies are ahead

@@ -15,7 +15,7 @@ import { portOwner } from '../../cluster/port-owner.ts'
 import { describeAbsence, gatewayUrl, isLocal, type Presence, probe } from '../../cluster/probe.ts'
 import { describeStandstill, isServing, lacksMajority, readStatus, type Status, stateOf } from '../../cluster/status.ts'
 import { Failure } from '../../failure.ts'
-import { checkOwnClock, checkServerClock } from './clocks.ts'
+import { checkOwnClock, checkServerClock, offsetOfCluster, type TimedReply } from './clocks.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 import { checkQueues } from './queues.ts'
 import { checkRules } from './rules.ts'
@@ -161,13 +161,13 @@ const QUESTIONS = 12
 /** Sends a few requests, to check how fast the servers answer, which versions they run and what time they have. */
 async function checkAnswers(client: Client, clocks: readonly ClockStatus[]): Promise<Finding[]> {
   const versions = new Map<string, Set<string>>()
-  let best = { tripMs: Number.POSITIVE_INFINITY, offsetMs: 0 }
+  const replies: TimedReply[] = []
   try {
     for (let i = 0; i < QUESTIONS; i++) {
       const [from, sentAt] = [performance.now(), Date.now()]
       const reply = await client.call('info', {}, { deadlineMs: ANSWER_LIMIT_MS })
       const tripMs = performance.now() - from
-      if (tripMs < best.tripMs) best = { tripMs, offsetMs: Number(reply.timestamp) - (sentAt + tripMs / 2) }
+      replies.push({ server: String(reply.server), tripMs, offsetMs: Number(reply.timestamp) - (sentAt + tripMs / 2) })
       const servers = versions.get(String(reply.version)) ?? new Set()
       versions.set(String(reply.version), servers.add(String(reply.server)))
     }
@@ -181,9 +181,9 @@ async function checkAnswers(client: Client, clocks: readonly ClockStatus[]): Pro
     ]
   }
   return [
-    fine('answers', `in ${best.tripMs.toFixed(1)} ms`),
+    fine('answers', `in ${Math.min(...replies.map(({ tripMs }) => tripMs)).toFixed(1)} ms`),
     versionFinding(versions),
-    checkOwnClock(best.offsetMs, clocks),
+    checkOwnClock(offsetOfCluster(replies), clocks),
   ]
 }
 
