@@ -28,7 +28,9 @@ const publishing = (channel: number, routingKey: string, body: Buffer) => [
   ...contentFrames(channel, Buffer.alloc(2), body, MOST.frameBytes),
 ]
 const logged = (text: string) => waitFor(() => listener.log().includes(text), `"${text}" in the log`, 60_000)
-const metrics = async () => JSON.parse(await (await fetch(new URL('/metrics.json', listener.healthUrl))).text())
+/** While this process is busy for seconds, the listener may close the idle connection that `fetch` then uses. */
+const askHealthPort = (path: string) => waitFor(() => fetch(new URL(path, listener.healthUrl)).catch(() => null), path)
+const metrics = async () => JSON.parse(await (await askHealthPort('/metrics.json')).text())
 const peakBytes = () =>
   1024 * Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${listener.child.pid}/status`, 'utf8'))![1])
 
@@ -150,7 +152,7 @@ test('a publisher is blocked while the cluster takes no writes, and loses nothin
   assert.deepEqual(await once(connection, 'blocked'), ['the cluster takes no writes'])
   // The listener does not read the client's heartbeats meanwhile.
   await sleep(2500)
-  await waitFor(async () => (await fetch(listener.healthUrl)).status === 503, 'the listener not to be ready')
+  await waitFor(async () => (await askHealthPort(listener.healthUrl)).status === 503, 'the listener not to be ready')
   cluster.kill('server-1', 'SIGCONT')
   await sent
   assert.equal((await channel.deleteQueue('stalled')).messageCount, 100)
