@@ -15,5 +15,7 @@ export async function knock(kind: SocketKind, url: string, key?: Credentials): P
     }
   } finally {
     socket.close()
+    // The library names a monitor after the memory of `events`. It must stay in use until the monitor has ended.
+    while (!events.closed) await events.receive().catch(() => {})
   }
 }

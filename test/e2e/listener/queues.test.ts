@@ -357,7 +357,10 @@ test("the next listener has the durable routes, and the dead one's unacked messa
   listener = await startListener(cluster)
   await listener.becomes('standby')
   dead.child.kill('SIGSTOP')
-  await listener.becomes('active')
+  t.after(() => dead.stop())
+  await listener.becomes('active').catch(async ({ message }) => {
+    assert.fail(`${message}\nthe cluster says ${JSON.stringify(await client.call('listener', {}))}`)
+  })
   old.channel.sendToQueue('survivor', Buffer.from('of an old term'))
   dead.child.kill('SIGCONT')
   assert.match(`${await closed.catch((error) => error)}`, /320|541/)
