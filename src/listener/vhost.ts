@@ -90,7 +90,10 @@ export class Vhost {
     this.#events.resume(all)
     void watchForNativeJobs(this.#term, this.queues)
     await this.#saved.remove(dangling)
-    await Promise.all(added.map((queue) => queue.settings.arguments['x-max-length'] === undefined || queue.count()))
+    // A queue's own count waits for a look at its head in the servers' files, which can take long on a busy cluster.
+    const limited = added.filter(({ settings }) => settings.arguments['x-max-length'] !== undefined)
+    await Promise.all(limited.map(({ store }) => store.count()))
+    for (const queue of limited) queue.count().catch(() => {})
   }
 
   /** Call this before the listener closes its connections, so that no durable queue goes with its last consumer. */
