@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import type { Socket } from 'zeromq'
+import { monitorSocket } from '../../../src/platform/net/libzmq/monitor.ts'
 import {
   bindSocket,
   createSocket,
@@ -10,6 +13,7 @@ import {
   watchPeers,
 } from '../../../src/platform/net/libzmq/sockets.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
+import { freePorts } from '../../support/ports.ts'
 
 const ANY = 'tcp://127.0.0.1:*'
 
@@ -146,6 +150,24 @@ test(
     assert.ok(turns < 500, `${turns} turns for 500 messages`)
   }),
 )
+
+test('a new socket can be watched while closed ones are still trying to send', async () => {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc')
+  const [port] = await freePorts(1)
+  for (let round = 0; round < 10; round++) {
+    for (let i = 0; i < 5; i++) {
+      const socket = createSocket('dealer', { linger: 1000 })
+      const monitored = monitorSocket(socket, () => {})
+      socket.connect(`tcp://127.0.0.1:${port}`)
+      await socket.send('nobody takes this')
+      socket.close()
+      await assert.doesNotReject(Promise.race([monitored, sleep(1)]))
+    }
+    collect()
+    await sleep(1)
+  }
+})
 
 test(
   'peers are counted, and other connections are not',

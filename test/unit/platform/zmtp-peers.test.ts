@@ -3,10 +3,11 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { Dealer, Router } from 'zeromq'
+import { Dealer, type Event, Router } from 'zeromq'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { makePair } from '../../../src/platform/keys/pair.ts'
 import { clusterGate, type Gate } from '../../../src/platform/net/gates.ts'
+import { monitorSocket } from '../../../src/platform/net/libzmq/monitor.ts'
 import { connectSocket, createSocket, curveOptions } from '../../../src/platform/net/libzmq/sockets.ts'
 import { routeTo } from '../../../src/platform/net/zmtp/address.ts'
 import { exchange } from '../../../src/platform/net/zmtp/exchange.ts'
@@ -157,10 +158,10 @@ test('libzmq reports a refused key to its program, and our own client still rece
   for (const key of [unknown, new ClusterKey().credentials]) {
     const socket = new Dealer({ ...curveOptions(key), linger: 0 })
     t.after(() => socket.close())
-    const { events } = socket
-    socket.connect(endpoint)
-    let event = await events.receive()
-    while (!/^handshake|^disconnect/.test(event.type)) event = await events.receive()
+    const event = await new Promise<Event>((resolve) => {
+      void monitorSocket(socket, (one) => /^handshake|^disconnect/.test(one.type) && resolve(one))
+      socket.connect(endpoint)
+    })
     assert.equal(event.type === 'handshake:error:auth' && event.error.status, 400)
   }
   await assert.rejects(exchange({ url: endpoint, credentials: unknown }, hex('01'), 30_000), /is not the cluster's/)

@@ -1,5 +1,6 @@
 /** Counts the peers that are connected to a socket, with the socket's monitor. */
 import type { Event, Socket } from 'zeromq'
+import { monitorSocket } from './monitor.ts'
 
 type Failure = Extract<Event, { type: `handshake:error:${string}` }>
 
@@ -44,19 +45,5 @@ export function watchPeers(
       else change(-1)
     }
   }
-  void follow(socket, observe)
-}
-
-async function follow(socket: Socket, observe: (event: Event) => void): Promise<void> {
-  const { events } = socket
-  while (!socket.closed) {
-    let event: Event
-    try {
-      event = await events.receive()
-    } catch (error) {
-      if (socket.closed || events.closed) return
-      throw error
-    }
-    observe(event)
-  }
+  void monitorSocket(socket, observe)
 }
