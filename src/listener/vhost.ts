@@ -76,9 +76,11 @@ export class Vhost {
     const queues = await this.#replicated.load(all)
     for (const saved of all) if (saved.kind === 'exchange') this.exchanges.add(saved.name, saved.settings)
     // All queues and bindings are added in one turn, because a queue may begin with dead letters for others.
-    const added = queues.map(({ name, settings, queue, channel }) =>
-      this.#addReplicated(name, settings, { queue, channel }),
-    )
+    const filled: Queue[] = []
+    for (const { name, settings, queue, channel, waiting } of queues) {
+      const added = this.#addReplicated(name, settings, { queue, channel }, waiting)
+      if (waiting > 0) filled.push(added)
+    }
     const dangling: Saved[] = []
     for (const saved of all) {
       if (saved.kind !== 'binding') continue
@@ -89,11 +91,8 @@ export class Vhost {
     }
     this.#events.resume(all)
     void watchForNativeJobs(this.#term, this.queues)
+    void lookAtEach(filled)
     await this.#saved.remove(dangling)
-    // A queue's own count waits for a look at its head in the servers' files, which can take long on a busy cluster.
-    const limited = added.filter(({ settings }) => settings.arguments['x-max-length'] !== undefined)
-    await Promise.all(limited.map(({ store }) => store.count()))
-    for (const queue of limited) queue.count().catch(() => {})
   }
 
   /** Call this before the listener closes its connections, so that no durable queue goes with its last consumer. */
@@ -137,7 +136,12 @@ export class Vhost {
     if (!isReplicated(settings)) return this.#addInMemory(name, settings, settings.exclusive ? connection : null)
     const creating = this.#replicated
       .create(name, settings)
-      .then((native) => this.#addReplicated(name, settings, native), asRefusal)
+      .then((native) => {
+        const queue = this.#addReplicated(name, settings, native, 0)
+        // The native queue may have had jobs already.
+        void queue.lookAgain()
+        return queue
+      }, asRefusal)
       .finally(() => this.#creating.delete(name))
     this.#creating.set(name, creating)
     return creating
@@ -237,7 +241,7 @@ export class Vhost {
     return queue
   }
 
-  #addReplicated(name: string, settings: QueueSettings, native: Native): Queue {
+  #addReplicated(name: string, settings: QueueSettings, native: Native, length: number): Queue {
     const mostPriority = settings.arguments['x-max-priority'] ?? 0
     const options = {
       term: this.#term,
@@ -246,12 +250,21 @@ export class Vhost {
       worker: this.#worker,
       name,
       native,
+      length,
       mostPriority,
     }
     const queue = new Queue(this.#host, { name, settings, owner: null }, (events) => new ClusterStore(options, events))
     this.queues.set(name, queue)
     return queue
   }
+}
+
+/**
+ * A look for expired messages reads the servers' files, and its queue delivers nothing meanwhile. Many looks at once
+ * would take seconds, and would be in the way of the takes of other queues.
+ */
+async function lookAtEach(queues: readonly Queue[]): Promise<void> {
+  for (const queue of queues) await queue.lookAgain()
 }
 
 /** A limit of the cluster closes only the channel. */

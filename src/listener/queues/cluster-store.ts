@@ -36,13 +36,15 @@ export type ClusterStoreOptions = {
   name: string
   worker: string
   native: Native
+  /** How many jobs are waiting at first. */
+  length: number
   mostPriority: number
 }
 
 export class ClusterStore implements Store {
   readonly isShared = true
   readonly native: Native
-  length = 0
+  length: number
   readonly #options: ClusterStoreOptions
   readonly #events: StoreEvents
   readonly #outbox: Outbox
@@ -56,6 +58,7 @@ export class ClusterStore implements Store {
   constructor(options: ClusterStoreOptions, events: StoreEvents) {
     const { term, native } = options
     this.native = native
+    this.length = options.length
     this.#options = options
     this.#events = events
     this.#outbox = new Outbox((jobs) => term.write('enqueue', { channel: native.channel, jobs }, { isCopy: true }))

@@ -56,7 +56,7 @@ export class Queue {
   #wantedSince = NEVER
 
   /** Whether a ready message may have a time to live, and whether the first ones may have changed since the last look. */
-  #mayExpire: boolean
+  #mayExpire = false
   #isHeadNew = true
   #wasEmpty = false
   readonly #expiry = new Alarm(() => {
@@ -77,7 +77,6 @@ export class Queue {
     this.#host = host
     this.consumers = new Consumers(settings.arguments['x-single-active-consumer'] === true)
     this.store = open({ onArrived: (message) => this.#noteArrival(message), onGone: () => void host.retire(this) })
-    this.#mayExpire = this.store.isShared
     this.touch()
     this.stir()
   }
@@ -89,10 +88,10 @@ export class Queue {
     if (!this.#isRunning) void this.#run()
   }
 
-  /** Says that others may have added messages. */
-  lookAgain(): void {
+  /** Says that others may have added messages. It resolves after the next pass, and never rejects. */
+  async lookAgain(): Promise<void> {
     this.#mayExpire = this.#isHeadNew = true
-    this.count().catch(() => {})
+    await this.count().catch(() => {})
   }
 
   /** Says that the queue is in use, for `x-expires`. */

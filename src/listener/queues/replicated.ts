@@ -16,6 +16,7 @@ import type { QueueSettings } from './settings.ts'
 /** The channels of deleted queues go after this time, or when there are so many. */
 const SWEEP = { everyMs: 3_600_000, count: 200 }
 
+type Loaded = Extract<Saved, { kind: 'queue' }> & { waiting: number }
 type Deleted = Extract<Saved, { kind: 'deleted' }>
 
 export class ReplicatedQueues {
@@ -33,14 +34,16 @@ export class ReplicatedQueues {
   }
 
   /** Takes what an earlier term has saved. @returns the queues whose native ones still exist */
-  async load(all: readonly Saved[]): Promise<Extract<Saved, { kind: 'queue' }>[]> {
-    const existing = new Set((await listNative(this.#term)).map(({ queue }) => queue))
+  async load(all: readonly Saved[]): Promise<Loaded[]> {
+    const existing = new Map((await listNative(this.#term)).map(({ queue, waiting }) => [queue, waiting]))
     for (const saved of all) {
       if (saved.kind === 'deleted') this.#deleted.set(saved.name, saved)
       else if (saved.kind === 'queue' && !existing.has(saved.queue)) await this.#noteDeleted(saved.name, saved)
     }
     void this.#sweepRegularly()
-    return all.flatMap((saved) => (saved.kind === 'queue' && existing.has(saved.queue) ? saved : []))
+    return all.flatMap((saved) =>
+      saved.kind === 'queue' && existing.has(saved.queue) ? { ...saved, waiting: existing.get(saved.queue)! } : [],
+    )
   }
 
   /** @throws {CallError} */
