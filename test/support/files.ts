@@ -21,6 +21,12 @@ export function filesOf(folder: string): Record<string, Buffer> {
   return Object.fromEntries(names.sort().map((name) => [name, readFileSync(join(folder, name))]))
 }
 
+/** The text of a server's file. It is empty while a server that lags behind has not made the file. */
+export function textIn(dataDir: string, server: string, name: string): string {
+  const path = join(dataDir, server, name)
+  return existsSync(path) ? readFileSync(path, 'utf8') : ''
+}
+
 /** The content of all regular files in and below a folder, by their paths within it. */
 export function contentsIn(folder: string): Record<string, string> {
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort()

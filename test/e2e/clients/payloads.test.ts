@@ -1,6 +1,6 @@
 /** A payload goes in by every way, and comes out the same by every way. The tests share a cluster, and run in order. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { Request } from 'zeromq'
@@ -9,6 +9,7 @@ import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import { consoleUrl, hasNoBrowser, startBrowser } from '../../support/browser.ts'
 import { areEqual, type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso, startCommand } from '../../support/command.ts'
+import { textIn } from '../../support/files.ts'
 import { AWKWARD, AWKWARD_BYTES, HERE, withBytes } from '../../support/payloads.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
@@ -72,7 +73,7 @@ test('every way in stores the same text, and a subscriber gets it', async (t) =>
   await waitFor(() => timesIn(tail.out()) === 2 * WAYS, tail.out)
   assert.match(tail.out(), /^\{"type":"publication","user":"","channel":"exact","message":"","payload":/)
 
-  const read = (): string => readFileSync(join(cluster.dataDir, 'server-1', 'publications.jsonl'), 'utf8')
+  const read = (): string => textIn(cluster.dataDir, 'server-1', 'publications.jsonl')
   await waitFor(() => areEqual(cluster.publicFiles()) && timesIn(read()) === WAYS, read)
   assert.equal(timesIn(read(), `,"channel":"exact","payload":${AWKWARD}}\n`), WAYS - 1)
   assert.equal(timesIn(read(), `,"user":"ana","channel":"exact","key":"k","payload":${AWKWARD}}\n`), 1)

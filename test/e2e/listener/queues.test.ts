@@ -1,14 +1,13 @@
 /** What the comparison with RabbitMQ cannot show: the files, native workers, time, faults, and the limits. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { connect as connectTo } from 'node:net'
-import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Channel, connect as connectAmqp, type Message } from 'amqplib'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { textIn } from '../../support/files.ts'
 import { startListener, type TestListener } from '../../support/listener.ts'
 
 let cluster: Cluster
@@ -62,8 +61,8 @@ test('a confirmed message is a line that grep finds, and native workers share th
   channel.sendToQueue('shared', Buffer.from('{"a": 10}'), { correlationId: '2f34', headers: { task: 'add' } })
   await channel.waitForConfirms()
   const meta = '"meta":{"exchange":"","routing_key":"shared","headers":{"task":"add"},"correlation_id":"2f34"}'
-  const file = join(cluster.dataDir, 'server-1', 'publications.jsonl')
-  await waitFor(() => readFileSync(file, 'utf8').includes(`${meta},"payload":"{\\"a\\": 10}"}`), 'the line')
+  const file = () => textIn(cluster.dataDir, 'server-1', 'publications.jsonl')
+  await waitFor(() => file().includes(`${meta},"payload":"{\\"a\\": 10}"}`), 'the line')
   const { jobs, lease } = await client.call('queue.take', { queue: 'shared', wait_ms: 20_000 })
   assert.equal(jobs[0]!.payload, '{"a": 10}')
   await client.call('queue.finish', { queue: 'shared', lease, done: [{ n: jobs[0]!.n }] })

@@ -1,10 +1,9 @@
 /** The commands for queues, as a person uses them. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso, PROGRAM, startCommand } from '../../support/command.ts'
+import { textIn } from '../../support/files.ts'
 import { untilDoctorFinds } from '../../support/operator.ts'
 
 let cluster: Cluster
@@ -93,7 +92,7 @@ test('a command that is ended because its lease was lost adds no failure to the 
   // Only a take ends the lease, and after a stall of the cluster it spares the lease once more.
   const isEnded = async () => {
     await done('call queue.take queue=lost')
-    return readFileSync(join(cluster.dataDir, 'server-1', 'queues.jsonl'), 'utf8').includes(`"ends":[${lease}]`)
+    return textIn(cluster.dataDir, 'server-1', 'queues.jsonl').includes(`"ends":[${lease}]`)
   }
   await waitFor(isEnded, 'the lease to end')
   worker.child.kill('SIGCONT')

@@ -1,10 +1,11 @@
 /** A user erases that user, on a cluster that logs no texts. */
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { textIn } from '../../support/files.ts'
 import { tracesIn } from '../../support/storage.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
@@ -24,10 +25,7 @@ after(async () => {
 })
 
 const logIn = async (user: string) => (await client.call('login', { user, password }, patient)).token!
-function registry(): string {
-  const path = join(cluster.dataDir, 'server-1', 'registry.json')
-  return existsSync(path) ? readFileSync(path, 'utf8') : ''
-}
+const registry = (): string => textIn(cluster.dataDir, 'server-1', 'registry.json')
 
 test("only the user's own token erases, and a name without a password cannot be erased", async () => {
   await client.call('login', { user: 'open' }, patient)
