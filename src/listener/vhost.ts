@@ -11,6 +11,7 @@ import type { Message } from './message.ts'
 import { EventCopier } from './own/events.ts'
 import { type Answers, OWN_QUEUES, OwnRequests } from './own/requests.ts'
 import { ClusterStore } from './queues/cluster-store.ts'
+import { takeFirstLooks } from './queues/first-looks.ts'
 import { MemoryStore } from './queues/memory-store.ts'
 import type { Native } from './queues/native.ts'
 import { watchForNativeJobs } from './queues/native-jobs.ts'
@@ -76,11 +77,8 @@ export class Vhost {
     const queues = await this.#replicated.load(all)
     for (const saved of all) if (saved.kind === 'exchange') this.exchanges.add(saved.name, saved.settings)
     // All queues and bindings are added in one turn, because a queue may begin with dead letters for others.
-    const filled: Queue[] = []
-    for (const { name, settings, queue, channel, waiting } of queues) {
-      const added = this.#addReplicated(name, settings, { queue, channel }, waiting)
-      if (waiting > 0) filled.push(added)
-    }
+    for (const { name, settings, queue, channel, waiting } of queues)
+      this.#addReplicated(name, settings, { queue, channel }, waiting)
     const dangling: Saved[] = []
     for (const saved of all) {
       if (saved.kind !== 'binding') continue
@@ -91,7 +89,7 @@ export class Vhost {
     }
     this.#events.resume(all)
     void watchForNativeJobs(this.#term, this.queues)
-    void lookAtEach(filled)
+    void takeFirstLooks([...this.queues.values()], this.#term.ended)
     await this.#saved.remove(dangling)
   }
 
@@ -136,12 +134,7 @@ export class Vhost {
     if (!isReplicated(settings)) return this.#addInMemory(name, settings, settings.exclusive ? connection : null)
     const creating = this.#replicated
       .create(name, settings)
-      .then((native) => {
-        const queue = this.#addReplicated(name, settings, native, 0)
-        // The native queue may have had jobs already.
-        void queue.lookAgain()
-        return queue
-      }, asRefusal)
+      .then((native) => this.#addReplicated(name, settings, native, 0), asRefusal)
       .finally(() => this.#creating.delete(name))
     this.#creating.set(name, creating)
     return creating
@@ -257,14 +250,6 @@ export class Vhost {
     this.queues.set(name, queue)
     return queue
   }
-}
-
-/**
- * A look for expired messages reads the servers' files, and its queue delivers nothing meanwhile. Many looks at once
- * would take seconds, and would be in the way of the takes of other queues.
- */
-async function lookAtEach(queues: readonly Queue[]): Promise<void> {
-  for (const queue of queues) await queue.lookAgain()
 }
 
 /** A limit of the cluster closes only the channel. */

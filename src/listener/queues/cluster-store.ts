@@ -36,7 +36,7 @@ export type ClusterStoreOptions = {
   name: string
   worker: string
   native: Native
-  /** How many jobs are waiting at first. */
+  /** How many jobs are known to be waiting. */
   length: number
   mostPriority: number
 }

@@ -24,7 +24,7 @@ export async function watchForNativeJobs(term: Term, queues: ReadonlyMap<string,
     const all = watched.size === 0 ? [] : await listNative(term).catch(() => [])
     for (const { queue: name, waiting } of all) {
       const queue = watched.get(name)
-      if (queue !== undefined && queue.store.length !== waiting) void queue.lookAgain()
+      if (queue !== undefined && queue.store.length !== waiting) queue.lookAgain()
     }
   }
 }

@@ -59,6 +59,8 @@ export class Queue {
   #mayExpire = false
   #isHeadNew = true
   #wasEmpty = false
+  /** Whether the store may have messages from before this queue. The first method waits for a look at them. */
+  #hasUnseen: boolean
   readonly #expiry = new Alarm(() => {
     this.#isLookDue = true
     this.stir()
@@ -77,6 +79,7 @@ export class Queue {
     this.#host = host
     this.consumers = new Consumers(settings.arguments['x-single-active-consumer'] === true)
     this.store = open({ onArrived: (message) => this.#noteArrival(message), onGone: () => void host.retire(this) })
+    this.#hasUnseen = this.store.isShared
     this.touch()
     this.stir()
   }
@@ -88,10 +91,10 @@ export class Queue {
     if (!this.#isRunning) void this.#run()
   }
 
-  /** Says that others may have added messages. It resolves after the next pass, and never rejects. */
-  async lookAgain(): Promise<void> {
+  /** Says that others may have added messages. */
+  lookAgain(): void {
     this.#mayExpire = this.#isHeadNew = true
-    await this.count().catch(() => {})
+    this.count().catch(() => {})
   }
 
   /** Says that the queue is in use, for `x-expires`. */
@@ -213,6 +216,8 @@ export class Queue {
 
   /** Runs a method at the end of a pass that begins after this call, while no take is under way. */
   #afterPass<Result>(method: () => Promise<Result>): Promise<Result> {
+    this.#mayExpire ||= this.#hasUnseen
+    this.#hasUnseen = false
     return new Promise((resolve, fail) => {
       this.#methods.push({ run: () => method().then(resolve, fail), fail })
       this.#hurry?.abort()

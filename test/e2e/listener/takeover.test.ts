@@ -1,6 +1,8 @@
-/** The beginning of a term, on a real cluster whose answers from the files are held back. */
+/** The beginning of a term, on a real cluster. One of its answers from the files is held back. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { connect } from '../../../src/client/client.ts'
 import type { Requests } from '../../../src/client/requests.ts'
 import { Term } from '../../../src/listener/term.ts'
@@ -9,7 +11,7 @@ import { startCluster, waitFor } from '../../support/cluster.ts'
 import { startListener } from '../../support/listener.ts'
 import { open } from './connecting.ts'
 
-test('a new term serves its queues while it looks at their heads, one after the other', async (t) => {
+test('a new term looks at the heads of its queues in turn, and a look that hangs stops only its own queue', async (t) => {
   const cluster = await startCluster({ servers: 1, bots: 0 })
   await cluster.ready
   const client = connect({ broker: cluster.config.brokerUrls })
@@ -22,42 +24,38 @@ test('a new term serves its queues while it looks at their heads, one after the 
   })
   await listener.becomes('active')
   const { channel, send } = await open(t, listener.url)
-  await channel.assertQueue('a first', { maxLength: 5 })
+  await channel.assertQueue('asked', { messageTtl: 0 })
   await channel.assertQueue('empty')
-  await channel.assertQueue('full', { maxLength: 2, overflow: 'reject-publish' })
+  await channel.assertQueue('rejecting', { maxLength: 2, overflow: 'reject-publish' })
+  await channel.assertQueue('plain')
   await channel.assertQueue('too long', { maxLength: 1 })
   await channel.assertQueue('unacked', { messageTtl: 0 })
   await channel.consume('unacked', () => {})
-  await Promise.all([send('a first', 1), send('full', 1, 2), send('too long', 1), send('unacked', 1)])
+  await Promise.all([send('rejecting', 1, 2), send('plain', 1), send('too long', 1), send('unacked', 1)])
   const viewOf = async (queue: string) => (await client.call('queues', { queue })).queues[0]!
   await waitFor(async () => (await viewOf('unacked')).leased === 1, 'the delivery')
   await listener.stop('SIGKILL')
-  await client.call('enqueue', { channel: 'too long', payload: 2 })
+  for (const channel of ['asked', 'too long']) await client.call('enqueue', { channel, payload: 2 })
   await client.call('listener.hold', { term: (await client.call('listener', {})).term, release: true })
 
   const looks: unknown[] = []
-  let answerLooks = () => {}
-  const answered = new Promise<void>((resolve) => (answerLooks = resolve))
   const call: Requests['call'] = async (service, data, options) => {
-    if (service === 'queue.jobs') await (looks.push(data!.queue) && answered)
+    if (service === 'queue.jobs') looks.push(data!.queue)
+    if (service === 'queue.jobs' && data!.queue === 'rejecting') await once(term!.ended, 'abort')
     return client.call(service, data, options)
   }
   term = new Term(call, (await client.call('listener.hold', { name: 'next' })).term as number)
   const answers = { client, idSecret: Buffer.alloc(32), handlerOf: () => assert.fail('nobody has sent a request') }
   const vhost = new Vhost(term, { name: 'next', complain: () => {}, answers })
   t.after(() => vhost.close())
-  let isLoaded = false
-  void vhost.load().then(() => (isLoaded = true))
-  await waitFor(() => isLoaded && looks.length > 0, 'the queues to be loaded')
+  await vhost.load()
+  await setImmediate()
+  assert.deepEqual(looks, ['rejecting'])
+  assert.equal(vhost.queues.get('rejecting')!.store.length, 2)
 
-  const full = vhost.queues.get('full')!
-  assert.equal(full.store.length, 2)
-  assert.deepEqual(looks, ['a first'])
-  assert.equal(`${(await full.get())!.entry.message.body}`, '1')
+  // The look at the first queue never ends.
+  assert.equal(await vhost.queues.get('asked')!.count(), 0)
   await waitFor(async () => (await viewOf('too long')).done === 1, 'the oldest message to be dropped')
-  assert.deepEqual(looks, ['a first'])
-
-  answerLooks()
   await waitFor(async () => (await viewOf('unacked')).done === 1, "the dead listener's message to expire")
-  assert.deepEqual([...new Set(looks)], ['a first', 'full', 'too long', 'unacked'])
+  assert.deepEqual([...new Set(looks)].sort(), ['asked', 'plain', 'rejecting', 'too long', 'unacked'])
 })
