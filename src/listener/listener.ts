@@ -21,7 +21,7 @@ const DEADLINE_MS = 5000
 /** How long a new client waits for a listener to become active, ms. */
 const LOBBY_MS = 5000
 /** How long a listener that stops waits for the publishes and acks that it has read, ms. */
-const LAST_WRITES_MS = 1500
+export const LAST_WRITES_MS = 1500
 
 export type Standing =
   | { is: 'waiting'; why: string }

@@ -26,8 +26,9 @@ test('random sequences of methods get the same answers as from RabbitMQ', { skip
     for (let seed = next++; seed <= LAST; seed = next++) {
       const askRabbit = () => runSequence(rabbit.url, seed).catch(excuse)
       const [ours, first] = await Promise.all([runSequence(url, seed), askRabbit()])
-      // On a busy machine, RabbitMQ may not be at rest when it is asked for a count.
-      const theirs = isDeepStrictEqual(ours, first) ? first : await askRabbit()
+      // On a busy machine, RabbitMQ may not be at rest when it is asked for a count. A run that was cut short has
+      // left its queues behind, so it cannot be repeated.
+      const theirs = first === null || isDeepStrictEqual(ours, first) ? first : await askRabbit()
       if (theirs === null) {
         t.diagnostic(`seed ${seed} is left out: RabbitMQ sent a frame on a closed channel`)
         continue

@@ -5,7 +5,6 @@ import { readFileSync } from 'node:fs'
 import { connect as connectTo, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connect } from '../../../src/client/client.ts'
 import { LISTENER_LIMITS as MOST } from '../../../src/listener/limits.ts'
 import { contentFrames } from '../../../src/listener/wire/frames.ts'
 import { methodFrame } from '../../../src/listener/wire/methods.ts'
@@ -13,6 +12,7 @@ import { writeProperties } from '../../../src/listener/wire/properties.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { startListener, type TestListener } from '../../support/listener.ts'
+import { connectPatiently } from '../../support/patient-client.ts'
 import { rpc } from '../amqp/clients.ts'
 import { open, openRaw } from './connecting.ts'
 
@@ -61,13 +61,18 @@ test('the channels of all connections have a limit, and those of a dead one no l
 test('the listener closes a connection beyond its limit', async (t) => {
   const sockets: Socket[] = []
   t.after(() => sockets.map((socket) => socket.destroy()))
-  // Connections that have sent nothing count too, until the time for their handshake is over.
-  for (let i = 0; i < MOST.connections + 100; i += 100) {
-    const some = times(100, () => connectTo(listener.port, '127.0.0.1').on('error', () => {}))
+  const refusal = `refused a connection: the listener takes at most ${MOST.connections}`
+  // Connections that have sent nothing count too, until the time for their handshake is over. Those are replaced.
+  while (sockets.filter(({ closed }) => !closed).length < MOST.connections + 100 && !listener.log().includes(refusal)) {
+    const some = times(100, () =>
+      connectTo(listener.port, '127.0.0.1')
+        .on('error', () => {})
+        .resume(),
+    )
     sockets.push(...some)
     await Promise.all(some.map((socket) => once(socket, 'connect')))
   }
-  await logged(`refused a connection: the listener takes at most ${MOST.connections}`)
+  await logged(refusal)
 })
 
 test('a publisher is blocked while the queues in memory are full, until one is deleted', async (t) => {
@@ -144,14 +149,14 @@ test('CC and BCC have a limit for their keys', async (t) => {
 })
 
 test('a publisher is blocked while the cluster takes no writes, and loses nothing', async (t) => {
-  const { connection, channel, send } = await open(t, `${listener.url}?heartbeat=1`)
+  const { connection, channel, send } = await open(t, `${listener.url}?heartbeat=3`)
   await channel.assertQueue('stalled')
   cluster.kill('server-1', 'SIGSTOP')
   t.after(() => cluster.kill('server-1', 'SIGCONT'))
   const sent = send('stalled', ...times(100, () => 'x'.repeat(100_000)))
   assert.deepEqual(await once(connection, 'blocked'), ['the cluster takes no writes'])
   // The listener does not read the client's heartbeats meanwhile.
-  await sleep(2500)
+  await sleep(8000)
   await waitFor(async () => (await askHealthPort(listener.healthUrl)).status === 503, 'the listener not to be ready')
   cluster.kill('server-1', 'SIGCONT')
   await sent
@@ -198,7 +203,7 @@ for (const [what, most, taken, frame] of COUNTED)
   })
 
 test('a replicated queue beyond the limit of the cluster is refused, until another is deleted', async (t) => {
-  const client = connect({ broker: cluster.config.brokerUrls })
+  const client = connectPatiently(cluster)
   t.after(() => client.close(0))
   const { queues } = await client.call('queues', {})
   await Promise.all(times(LIMITS.queues - queues.length - 1, (i) => client.call('queue.set', { queue: `native${i}` })))

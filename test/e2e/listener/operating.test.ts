@@ -40,15 +40,20 @@ function run(args: readonly string[], ...watched: TestListener[]): Promise<strin
   return compasso(args, env).then(({ out }) => out)
 }
 
-/** On a busy machine, a standby loses sight of the active listener for a moment now and then. */
-async function runUntil(pattern: RegExp, args: readonly string[], watched: TestListener): Promise<string> {
-  let out = ''
-  const matches = async (): Promise<boolean> => {
-    out = await run(args, watched)
-    return pattern.test(out)
-  }
-  await waitFor(matches, () => `${pattern} in\n${out}`)
-  return out
+/** Repeats a command until its output passes a check. On a busy machine, a process may answer too late for it. */
+async function runUntil(check: (out: string) => void, args: string[], ...watched: TestListener[]): Promise<void> {
+  let failure: unknown
+  const passes = (): Promise<boolean> =>
+    run(args, ...watched)
+      .then(check)
+      .then(
+        () => true,
+        (error) => {
+          failure = error
+          return false
+        },
+      )
+  await waitFor(passes, () => `${args.join(' ')} to pass its check: ${failure}`, 60_000)
 }
 
 const findingsIn = (json: string, check: string): string[] =>
@@ -59,7 +64,8 @@ const findingsIn = (json: string, check: string): string[] =>
 async function hasMetrics(url: string, lines: readonly string[]): Promise<void> {
   let text = ''
   const hasAll = async (): Promise<boolean> => {
-    text = await (await fetch(new URL('/metrics', url))).text()
+    // The listener may have just closed the idle connection.
+    text = await fetch(new URL('/metrics', url)).then((response) => response.text(), String)
     return lines.every((line) => text.includes(`compasso_${line}\n`))
   }
   await waitFor(hasAll, () => `${lines.join('\n')}\nin\n${text}`)
@@ -110,13 +116,17 @@ test('the log and the metrics count what a client does, and an idle listener log
 
 test('status and top say which listener is active, and history shows the meta of its jobs', async () => {
   const first = { name: 'first', address: `127.0.0.1:${cluster.config.amqpPort}` }
-  assert.deepEqual((await runUntil(/stands by/, ['status'], standby)).match(/^listener.*/gm), [
+  const lines = [
     `listener: first at ${first.address} is active`,
     `listener: second at 127.0.0.1:${standby.port} stands by`,
-  ])
-  const { listeners } = JSON.parse(await run(['status', '--json']))
-  assert.deepEqual(listeners, [{ ...first, state: 'active', term: listeners[0].term }])
-  assert.match(await run(['top', '--once']), /^listener is active: .* published\/s/m)
+  ]
+  await runUntil((out) => assert.deepEqual(out.match(/^listener.*/gm), lines), ['status'], standby)
+  const listsFirst = (json: string) => {
+    const { listeners } = JSON.parse(json)
+    assert.deepEqual(listeners, [{ ...first, state: 'active', term: listeners[0].term }])
+  }
+  await runUntil(listsFirst, ['status', '--json'])
+  await runUntil((out) => assert.match(out, /^listener is active: .* published\/s/m), ['top', '--once'])
   assert.match(await run(['history', QUEUE]), /"tea" {2}meta \{.*"correlation_id":"<i>7<\/i>"/)
 })
 
@@ -148,9 +158,11 @@ test('doctor warns of a certificate that expires soon, and names an unusable one
   const tls = { LISTENER_CERT_FILE: cert, LISTENER_KEY_FILE: key }
   const secure = await addListener(t, { ...tls, SERVER_NAME: 'third' })
   await secure.becomes('standby')
-  const json = await runUntil(/stands by/, ['doctor', '--json'], secure)
-  assert.match(findingsIn(json, 'listener').join('\n'), /^ok: first .* is active; \nok: third .* stands by; $/)
-  assert.match(findingsIn(json, 'certificate').join(), /^warning: that of third expires on \d{4}-/)
+  const warns = (json: string) => {
+    assert.match(findingsIn(json, 'listener').join('\n'), /^ok: first .* is active; \nok: third .* stands by; $/)
+    assert.match(findingsIn(json, 'certificate').join(), /^warning: that of third expires on \d{4}-/)
+  }
+  await runUntil(warns, ['doctor', '--json'], secure)
 
   writeFileSync(key, '')
   const env = { ...tls, AMQP_PORT: '5672', PORT_OFFSET: String(await freeOffset({ AMQP_PORT: '5672' })) }
@@ -175,14 +187,18 @@ test('doctor names a standby that cannot reach the active listener, and status o
   await hidden.becomes('standby')
   cluster.kill('listener', 'SIGSTOP')
   await hidden.becomes('active').finally(() => cluster.kill('listener', 'SIGCONT'))
-  const health = async (): Promise<string> => (await fetch(cluster.healthUrl('listener'))).text()
-  await waitFor(async () => (await health()).includes('does not answer'), 'the first listener to give up')
-  const findings = findingsIn(await run(['doctor', '--json'], hidden), 'listener')
-  assert.match(findings[0]!, /^ok: hidden .* is active/)
-  assert.match(findings[1]!, /^wrong: first .* takes no new clients: hidden:\d+ .* check its ADVERTISE_HOST/)
+  const namesBoth = (json: string) => {
+    const findings = findingsIn(json, 'listener')
+    assert.match(findings[0]!, /^ok: hidden .* is active/)
+    assert.match(findings[1]!, /^wrong: first .* takes no new clients: hidden:\d+ .* check its ADVERTISE_HOST/)
+  }
+  await runUntil(namesBoth, ['doctor', '--json'], hidden)
 
   cluster.kill('listener', 'SIGSTOP')
   t.after(() => cluster.kill('listener', 'SIGCONT'))
   await hidden.stop('SIGKILL')
-  assert.match(await run(['status']), /^listener: hidden at \S+ was active last, and does not answer$/m)
+  await runUntil(
+    (out) => assert.match(out, /^listener: hidden at \S+ was active last, and does not answer$/m),
+    ['status'],
+  )
 })

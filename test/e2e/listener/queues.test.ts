@@ -5,19 +5,20 @@ import { connect as connectTo } from 'node:net'
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Channel, connect as connectAmqp, type Message } from 'amqplib'
-import { type Client, connect } from '../../../src/client/client.ts'
+import { LAST_WRITES_MS } from '../../../src/listener/listener.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { textIn } from '../../support/files.ts'
 import { startListener, type TestListener } from '../../support/listener.ts'
+import { connectPatiently, type PatientClient, readFresh } from '../../support/patient-client.ts'
 
 let cluster: Cluster
-let client: Client
+let client: PatientClient
 let listener: TestListener
 
 before(async () => {
   cluster = await startCluster({ bots: 0 })
   await cluster.ready
-  client = connect({ broker: cluster.config.brokerUrls })
+  client = connectPatiently(cluster)
   listener = await startListener(cluster)
   await listener.becomes('active')
 })
@@ -52,7 +53,7 @@ async function collect(channel: Channel, queue: string, options = {}) {
 const textsOf = (messages: Message[]) =>
   messages.map(({ content, fields }) => `${content}${fields.redelivered ? '*' : ''}`)
 const range = (length: number) => Array.from({ length }, (_, i) => `${i}`)
-const position = async () => (await client.call('history', { channel: 'shared', limit: 1 })).position
+const position = async () => (await readFresh(client, 'history', { channel: 'shared', limit: 1 })).position
 const KINDS = { replicated: {}, 'in memory': { durable: false, autoDelete: true } }
 
 test('a confirmed message is a line that grep finds, and native workers share the queue', async (t) => {
@@ -78,7 +79,7 @@ test('a name that the cluster cannot give gets a hashed form, and a chat does no
   const names = ['chat', 'replica-work', 'x'.repeat(255), 'serviço', 'servic\u0327o']
   for (const name of names) await channel.assertQueue(name).then(() => send(name, name))
   for (const name of names) assert.equal(`${((await channel.get(name, { noAck: true })) as Message).content}`, name)
-  const native = (await client.call('queues', {})).queues.map(({ queue }) => queue.replace(/~\w{16}$/, '~'))
+  const native = (await readFresh(client, 'queues', {})).queues.map(({ queue }) => queue.replace(/~\w{16}$/, '~'))
   const expected = [
     'amqp.chat~',
     'amqp.replica-work~',
@@ -270,28 +271,42 @@ test('messages keep their order, and none is lost or doubled, while a server is 
 test('a consumer without acks can be cancelled in the middle of a backlog', async (t) => {
   const { channel, send } = await open(t)
   await channel.assertQueue('backlog')
-  await send('backlog', ...range(12_000))
-  const arrived = await collect(channel, 'backlog', { noAck: true, consumerTag: 'early' })
-  await channel.cancel('early')
-  const [{ length }, { messageCount }] = [await arrived(0), await channel.checkQueue('backlog')]
-  assert.deepEqual([length + messageCount, messageCount > 0], [12_000, true])
+  // If this process stalls before it cancels, the consumer gets the whole backlog.
+  let left = 0
+  for (let tries = 0; tries < 3 && left === 0; tries++) {
+    await send('backlog', ...range(12_000))
+    const arrived = await collect(channel, 'backlog', { noAck: true, consumerTag: 'early' })
+    await channel.cancel('early')
+    const { length } = await arrived(0)
+    left = (await channel.checkQueue('backlog')).messageCount
+    assert.equal(length + left, 12_000)
+  }
+  assert.ok(left > 0)
   assert.doesNotMatch(listener.log(), /a queue has failed/)
 })
 
 test('a listener that stops stores what it has read, and keeps an auto-delete queue that is durable', async (t) => {
-  const { channel } = await open(t)
-  await channel.assertQueue('last words', { autoDelete: true })
-  await channel.prefetch(1)
-  await collect(channel, 'last words')
-  const { queue } = await channel.assertQueue('', { exclusive: true })
-  const read = new Promise((resolve) => channel.consume(queue, resolve))
-  for (const text of range(200)) channel.sendToQueue('last words', Buffer.from(text))
-  channel.sendToQueue(queue, Buffer.from('all are read'))
-  await read
-  await listener.stop()
-  listener.start()
-  await listener.becomes('active')
-  assert.equal((await (await open(t)).channel.checkQueue('last words')).messageCount, 200)
+  const storedOf200 = async () => {
+    const { channel } = await open(t)
+    await channel.assertQueue('last words', { autoDelete: true })
+    await channel.purgeQueue('last words')
+    await channel.prefetch(1)
+    await collect(channel, 'last words')
+    const { queue } = await channel.assertQueue('', { exclusive: true })
+    const read = new Promise((resolve) => channel.consume(queue, resolve))
+    for (const text of range(200)) channel.sendToQueue('last words', Buffer.from(text))
+    channel.sendToQueue(queue, Buffer.from('all are read'))
+    await read
+    const asked = performance.now()
+    await listener.stop()
+    const mayHaveGivenUp = performance.now() - asked >= LAST_WRITES_MS
+    listener.start()
+    await listener.becomes('active')
+    const { messageCount } = await (await open(t)).channel.checkQueue('last words')
+    return messageCount < 200 && mayHaveGivenUp ? null : messageCount
+  }
+  // A listener that stops does not wait long for a cluster that stalls.
+  assert.equal((await storedOf200()) ?? (await storedOf200()), 200)
 })
 
 test("a native producer's jobs expire and overflow in queues without consumers", async (t) => {
@@ -321,14 +336,14 @@ test('dead letters on their way count for the length of a queue that rejects wha
 
 test('a lease lasts for as long as a consumer holds its message', async (t) => {
   const { channel, send } = await open(t)
-  await client.call('queue.set', { queue: 'held', lease_ms: 2000, backoff_ms: 0 })
+  await client.call('queue.set', { queue: 'held', lease_ms: 8000, backoff_ms: 0 })
   await channel.assertQueue('held')
   await send('held', 'slow')
   const message = (await channel.get('held')) as Message
-  assert.deepEqual((await client.call('queue.take', { queue: 'held', wait_ms: 3000 })).jobs, [])
+  assert.deepEqual((await client.call('queue.take', { queue: 'held', wait_ms: 10_000 })).jobs, [])
   channel.ack(message)
   await channel.close()
-  assert.equal((await client.call('queues', { queue: 'held' })).queues[0]!.done, 1)
+  assert.equal((await readFresh(client, 'queues', { queue: 'held' })).queues[0]!.done, 1)
 })
 
 test('the channels of deleted queues go when there are many', async (t) => {

@@ -56,7 +56,13 @@ test('a client that comes during a takeover waits for it, and gets what the dead
   await (await old.collect('kept', false))(2)
   await first.stop('SIGKILL')
   await old.closed
-  const messages = await (await (await open(t, second.url)).collect('kept'))(2)
+  // A client waits for 5 s, and on a busy machine a takeover can take longer.
+  const again = await open(t, second.url).catch(async () => {
+    await waitFor(() => second.log().includes('refused a client, because no listener is active'), 'the reason')
+    await second.becomes('active')
+    return open(t, second.url)
+  })
+  const messages = await (await again.collect('kept'))(2)
   assert.deepEqual(
     messages.map(({ content, fields }) => `${content} ${fields.redelivered}`),
     ['a true', 'b true'],

@@ -8,6 +8,8 @@ import type { LogLine, Summary } from '../../../src/protocol/console/summary.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso } from '../../support/command.ts'
 
+const PATIENT = { deadlineMs: 60_000 }
+
 let cluster: Cluster
 let client: Client
 
@@ -48,7 +50,9 @@ test('every process serves its metrics, and the console serves every metric of t
 test('every server counts the jobs of 1,000 queues, whatever their names, and only for a scrape', async () => {
   const queue = 'a"b\\c{},é'
   const names = [queue, '__proto__', ...Array.from({ length: 997 }, (_, index) => `queue-${index}`)]
-  await Promise.all(names.map((name) => client.call('queue.set', { queue: name, limit: 9, lease_ms: 3_600_000 })))
+  await Promise.all(
+    names.map((name) => client.call('queue.set', { queue: name, limit: 9, lease_ms: 3_600_000 }, PATIENT)),
+  )
   for (const delay_ms of [0, 0, 0, 0, 0, 3_600_000])
     await client.call('enqueue', { channel: queue, payload: null, ...(delay_ms > 0 && { delay_ms }) })
   const { lease, jobs } = await waitFor(async () => {
@@ -80,7 +84,7 @@ test('every server counts the jobs of 1,000 queues, whatever their names, and on
   await counted(/^compasso_job_oldest_seconds/, 0.001)
   const readings = await (await fetch(new URL('/metrics.json', cluster.healthUrl('server-1')))).text()
   assert.doesNotMatch(readings, /queue-996/)
-  await Promise.all(names.map((name) => client.call('queue.delete', { queue: name })))
+  await Promise.all(names.map((name) => client.call('queue.delete', { queue: name }, PATIENT)))
 })
 
 test('each request of a batch is counted, and unknown services share one label', async () => {
