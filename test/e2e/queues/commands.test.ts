@@ -1,6 +1,8 @@
 /** The commands for queues, as a person uses them. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { dropAll } from '../../../src/cli/commands/queues/empty.ts'
+import { type Client, connect } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso, PROGRAM, startCommand } from '../../support/command.ts'
 import { textIn } from '../../support/files.ts'
@@ -122,7 +124,9 @@ test("a command gets its job's meta, reports progress, and does not repeat a ste
   for (const queue of ['parents', 'children']) await done(`queue set ${queue} --backoff 0`)
   const script = `got=$("$@" step first children -) || exit 65
     [ $COMPASSO_ATTEMPT != 1 ] || exit 1
-    "$@" progress '{"of": 2}' && "$@" job parents $COMPASSO_JOB >&2 && echo "[$got,$COMPASSO_META]"`
+    "$@" progress '{"of": 2}' || exit 65
+    for look in 1 2 3 4 5; do "$@" job parents $COMPASSO_JOB | grep progress: >&2 && break; done
+    echo "[$got,$COMPASSO_META]"`
   const parent = startCommand(['work', 'parents', '--', 'sh', '-c', script, 'sh', process.execPath, PROGRAM], env)
   const child = startCommand(['work', 'children', '--', 'cat'], env)
   for (const worker of [parent, child]) t.after(() => worker.child.kill('SIGKILL'))
@@ -169,4 +173,18 @@ test('job, queues and doctor name the dead job that holds a serial queue back, a
   await shows(`job held ${second}`, new RegExp(`behind job ${first}, which is first in this serial queue`))
   await shows('queues', new RegExp(`^held .* \\d+ (s|min) .*held back by dead job ${first}$`, 'm'))
   await untilDoctorFinds(cluster, `dead job ${first} holds back the serial queue held`)
+})
+
+test('emptying a queue asks again after a stale answer', async (t) => {
+  await done('queue set hesitant')
+  await done('enqueue hesitant --together', '1\n2\n')
+  await shows('queues', /^hesitant +2 /m)
+  const client = connect({ broker: cluster.config.brokerUrls })
+  t.after(() => client.close(0))
+  let answers = 0
+  const call: Client['call'] = async (service, data, options) => {
+    const reply = await client.call(service, data, options)
+    return service === 'publications' && answers++ === 0 ? { ...reply, position: 0, stale: true } : reply
+  }
+  assert.equal(await dropAll({ ...client, call }, 'hesitant'), 2)
 })

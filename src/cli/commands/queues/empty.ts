@@ -9,6 +9,8 @@ import { readQueue, requireRightToRead } from './list.ts'
 
 const LOOK_MS = 100
 const PATIENCE_MS = 60_000
+/** How long the command asks again after stale answers, ms. One slow server is enough to cause them. */
+const STALE_MS = 5000
 
 /** @returns `isCounted` is false while the queue may have more open jobs than it knows */
 export async function countOpen(client: Client, name: string): Promise<{ open: number; isCounted: boolean }> {
@@ -22,8 +24,7 @@ export async function countOpen(client: Client, name: string): Promise<{ open: n
 
 /** Jobs that are added meanwhile stay. @returns how many were dropped */
 export async function dropAll(client: Client, queue: string): Promise<number> {
-  const { position: last, stale } = await askPosition(client, queue)
-  if (last === null || stale) throw new Failure('the server is behind, so nothing was dropped', EXIT.unreachable)
+  const last = await freshPosition(client, queue)
   let dropped = 0
   let after = 0
   for (let movedAt = performance.now(); performance.now() - movedAt < PATIENCE_MS; ) {
@@ -41,6 +42,14 @@ export async function dropAll(client: Client, queue: string): Promise<number> {
     }
   }
   throw new Failure(`${dropped} jobs were dropped, but the queue reads no further — try again`, EXIT.unreachable)
+}
+
+async function freshPosition(client: Client, queue: string): Promise<number> {
+  for (const began = performance.now(); performance.now() - began < STALE_MS; await sleep(LOOK_MS)) {
+    const { position, stale } = await askPosition(client, queue)
+    if (position !== null && !stale) return position
+  }
+  throw new Failure('the server is behind, so nothing was dropped', EXIT.unreachable)
 }
 
 type Covered = { position: number | null; stale?: boolean }
