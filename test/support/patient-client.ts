@@ -27,3 +27,15 @@ export async function readFresh<Name extends ServiceName>(
   }
   return (await waitFor(read, `a fresh answer to ${service}`, PATIENCE_MS))[0]
 }
+
+/** Gives a client whose `call` repeats every read that is answered as stale, because that may lack the last write. */
+export function withFreshReads(client: Client): Client {
+  const call: Client['call'] = async (service, data, options) => {
+    const ask = async () => {
+      const reply = await client.call(service, data, options)
+      return (reply as Data).stale !== true && [reply]
+    }
+    return (await waitFor(ask, `a fresh answer to ${service}`, PATIENCE_MS))[0]!
+  }
+  return Object.create(client, { call: { value: call } })
+}

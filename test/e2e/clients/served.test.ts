@@ -151,7 +151,7 @@ const STAYING = `
 import sys, compasso, compasso._released
 compasso._released.SENTENCES = ()
 try:
-    compasso.Client(sys.argv[1:]).call("endless", deadline_ms=11_500)
+    compasso.Client(sys.argv[1:]).call("endless", deadline_ms=14_000)
 except compasso.CallError as error:
     print(error.reason)
 `

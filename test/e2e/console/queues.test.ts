@@ -7,6 +7,7 @@ import { type Client, connect } from '../../../src/client/client.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const QUEUE = '<b>mail</b> #1/ç'
@@ -26,7 +27,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     cluster = await startCluster()
     browser = await startBrowser()
     await cluster.ready
-    client = connect({ broker: cluster.config.brokerUrls })
+    client = withFreshReads(connect({ broker: cluster.config.brokerUrls }))
   })
   after(async () => {
     await browser?.close()
@@ -271,7 +272,10 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await client.call('queue.set', { queue, lease_ms: HOUR_MS, backoff_ms: HOUR_MS })
       const { n } = await client.call('enqueue', { channel: queue, payload: 1 })
       await leaseOf(queue)
-      const page = await openConsole(t, browser, cluster, `queues/${queue}/${n}`)
+      // The page compares the failures with those of its first reading.
+      const page = await openConsole(t, browser, cluster, `queues/${queue}`)
+      await shows(page, '.trend', 'Depth')
+      await page.evaluate(`location.hash = 'queues/${queue}/${n}'`)
       await press(page, 'Take back')
       await answer(page, 'Take back')
       await shows(page, 'output', 'A new start')

@@ -18,6 +18,7 @@ import { type Cluster, waitFor } from '../../support/cluster.ts'
 import { compasso, startCommand } from '../../support/command.ts'
 import { onEachEngine } from '../../support/engines.ts'
 import { SERVERS, untilErased, useTool, variablesOf } from '../../support/operator.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { tracesIn } from '../../support/storage.ts'
 
@@ -26,7 +27,7 @@ let client: Client
 
 async function prepare(started: Cluster): Promise<void> {
   cluster = started
-  client = connect({ broker: cluster.config.brokerUrls, proxy: cluster.config.proxyOutUrls })
+  client = withFreshReads(connect({ broker: cluster.config.brokerUrls, proxy: cluster.config.proxyOutUrls }))
   await client.call('channels', {}, { deadlineMs: 60_000 })
 }
 
@@ -52,6 +53,8 @@ function work<Payload, Result>(
 const story = (queue: string, n: number) => client.call('queue.job', { queue, n })
 const view = async (name: string) => (await client.call('queues', {})).queues.find(({ queue }) => queue === name)!
 const command = (...words: string[]) => compasso(words, variablesOf(cluster))
+const shows = (pattern: RegExp, ...words: string[]) =>
+  waitFor(async () => pattern.test((await command(...words)).out), `${pattern} from ${words.join(' ')}`)
 
 onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
   after(() => client.close(0))
@@ -322,12 +325,12 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
 
   test('the commands set these limits, and work kills a command at the time limit', async (t) => {
     await command('queue', 'set', 'shell', '--timeout', '1', '--attempts', '1', '--rate', '10/m', '--concurrency', '2')
-    assert.match((await command('queues')).out, /shell .* rate 10\/60s, concurrency 2, timeout 1s\n/)
+    await shows(/shell .* rate 10\/60s, concurrency 2, timeout 1s\n/, 'queues')
     const n = (await command('enqueue', 'shell', '1', '--priority', '4', '--meta', '{"trace": "4bf9"}')).out.trim()
     const worker = startCommand(['work', 'shell', '--', 'sleep', '600'], variablesOf(cluster))
     t.after(() => worker.child.kill('SIGKILL'))
     await worker.printed(/has failed in attempt 1: .*time limit/)
-    assert.match((await command('job', 'shell', n)).out, /is dead\npayload: 1\npriority: 4\nmeta: {"trace":"4bf9"}\n/)
+    await shows(/is dead\npayload: 1\npriority: 4\nmeta: {"trace":"4bf9"}\n/, 'job', 'shell', n)
     worker.child.kill('SIGTERM')
     await worker.ended
     assert.match((await command('queue', 'set', 'shell', '--rate', '10')).errors, /such as 10\/1s/)
@@ -399,7 +402,7 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     assert.deepEqual([...all[0]!.payload.pdf], [1])
     for (const [index, { meta }] of all.slice(1).entries())
       assert.equal(meta.due, all[index]!.meta.due + (all[index]!.meta.missed + 1) * 1000)
-    assert.match((await command('schedules')).out, /\ntick +nightly +every 1 s +\S.* \d+\n/)
+    await shows(/\ntick +nightly +every 1 s +\S.* \d+\n/, 'schedules')
 
     const { erasure } = await useTool(cluster, 'erase', {
       kind: 'key',
@@ -423,7 +426,7 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     const next = await waitFor(async () => (await client.call('schedules', {})).schedules[0]?.next, 'its next time')
     assert.match(new Date(next).toISOString(), /-02-29T10:00:00.000Z$/)
     assert.equal((await command('schedule', 'pause', 'digest')).code, 0)
-    assert.match((await command('schedules', '--json')).out, /"paused": ?true.*"size": ?21\.0/s)
+    await shows(/"paused": ?true.*"size": ?21\.0/s, 'schedules', '--json')
     assert.equal((await command('schedule', 'delete', 'digest')).code, 0)
     await assert.rejects(client.queue('digests').unschedule('digest'), { code: 'not_found' })
   })

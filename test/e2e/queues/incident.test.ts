@@ -5,6 +5,7 @@ import { type Client, connect } from '../../../src/client/client.ts'
 import { type Cluster, waitFor } from '../../support/cluster.ts'
 import { onEachEngine } from '../../support/engines.ts'
 import { keepAndCut, untilErased, useTool } from '../../support/operator.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const HOUR_MS = 3_600_000
@@ -14,7 +15,7 @@ let client: Client
 
 async function prepare(started: Cluster): Promise<void> {
   cluster = started
-  client = connect({ broker: cluster.config.brokerUrls })
+  client = withFreshReads(connect({ broker: cluster.config.brokerUrls }))
   await client.call('channels', {}, { deadlineMs: 60_000 })
 }
 

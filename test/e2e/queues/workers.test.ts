@@ -5,6 +5,7 @@ import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type CallError, type Client, connect, type Job, JobError } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
 
 let cluster: Cluster
 let client: Client
@@ -14,7 +15,7 @@ const join = (): Client => connect({ broker: `tcp://127.0.0.1:${cluster.config.b
 before(async () => {
   cluster = await startCluster()
   await cluster.ready
-  client = join()
+  client = withFreshReads(join())
 })
 after(async () => {
   await client.close()

@@ -13,6 +13,7 @@ import { createApplication } from '../../../src/services/index.ts'
 import { type Cluster, waitFor } from '../../support/cluster.ts'
 import { onEachEngine } from '../../support/engines.ts'
 import { callOverHttp, makeKey, makeToken } from '../../support/limited.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { root } from '../processes/broker-harness.ts'
 
@@ -144,8 +145,8 @@ onEachEngine({ prepare, env: { ACCESS: 'keys' }, skipsLogs: leftToSoak }, () => 
     })
 
   test('a key gets previews and steps only of the channels that it may read', async (t) => {
-    const operator = connect({ key: makeKey(cluster.config, 'preparer', null) })
-    const reader = connect({ key: makeKey(cluster.config, 'reader', { read: ['flows', 'open'] }) })
+    const operator = withFreshReads(connect({ key: makeKey(cluster.config, 'preparer', null) }))
+    const reader = withFreshReads(connect({ key: makeKey(cluster.config, 'reader', { read: ['flows', 'open'] }) }))
     t.after(() => Promise.all([operator.close(0), reader.close(0)]))
     const [queue, slowly] = ['flows', { deadlineMs: 60_000 }]
     for (const own of [{ queue, channel: 'secret', lease_ms: 3_600_000 }, { queue: 'open' }, { queue: 'closed' }])

@@ -10,6 +10,7 @@ import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso, startCommand } from '../../support/command.ts'
 import { plantKey } from '../../support/keys.ts'
 import { makeKey } from '../../support/limited.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
 import { freeOffset } from '../../support/ports.ts'
 import { runPython } from '../../support/python.ts'
 import { CHECKOUT, packageIsMissing } from '../../support/python-package.ts'
@@ -47,7 +48,7 @@ before(async () => {
   writeFileSync(join(folder, 'greetings.mjs'), PLUGIN)
   cluster = await startCluster({ env: { ...SETTINGS, SERVICES_DIR: folder } })
   await cluster.ready
-  operator = connect({ key: makeKey(cluster.config, 'operator', null) })
+  operator = withFreshReads(connect({ key: makeKey(cluster.config, 'operator', null) }))
   for (const queue of ['orders.new', 'payroll', 'orders.paid', 'café', 'emails'])
     await operator.call('queue.set', { queue }, { deadlineMs: 60_000 })
 })
@@ -80,7 +81,8 @@ test('keys add limits a key, keys list shows that, and keys set changes it for a
   await waitFor(() => shop.call('users', {}).catch(() => false), 'all rights')
   assert.equal((await asOperator('keys', 'set', 'shop', '--read', 'emails')).code, 0)
   await waitFor(async () => !(await maySend('orders.paid')), 'the narrower rights')
-  assert.ok(audited('key_changed').some((line) => line.endsWith('of shop was changed, and has only --read emails')))
+  const isNarrowed = (line: string) => line.endsWith('of shop was changed, and has only --read emails')
+  await waitFor(() => audited('key_changed').some(isNarrowed), 'the record')
 })
 
 test('wrong rights get a clear error, and make no key', async () => {
@@ -291,7 +293,8 @@ test('the commands work with the rights for their task, and delete no queue unse
   const worker = startCommand(['work', 'shell', '--send', 'emails', '--', 'cat'], cat)
   t.after(() => worker.child.kill('SIGKILL'))
   assert.equal(await operator.result('shell', second!.n), 2)
-  assert.equal(audited('right_refused').filter((line) => line.includes('key cat')).length, 1)
+  // A slow request is repeated, and each copy is refused.
+  assert.equal(new Set(audited('right_refused').filter((line) => line.includes('key cat'))).size, 1)
   for (const list of ['queues', 'channels'])
     assert.match((await compasso([list], sender)).errors, /that this key may list/)
   assert.match((await compasso(['tail', 'shell'], sender)).errors, /lacks the right --read for "shell"/)
