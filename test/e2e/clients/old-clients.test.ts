@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { Request, Subscriber } from 'zeromq'
 import { decode } from '../../../src/protocol/msgpack/codec.ts'
+import { untilCertain } from '../../support/clients.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { assertSettled } from '../../support/history.ts'
 import { runPython } from '../../support/python.ts'
@@ -66,11 +67,14 @@ for (const { habit, requests } of sessions) {
     let last = 0
     for (const [index, { hex }] of requests.entries()) {
       const body = Buffer.from(hex, 'hex')
-      await socket.send(body)
-      const frames = await socket.receive()
-      assert.equal(frames.length, 1)
-      const { service, data } = decode(frames[0]!) as { service: string; data: Data }
-      assert.equal(service, (decode(body) as { service: string | Buffer }).service.toString())
+      const data = await untilCertain(async () => {
+        await socket.send(body)
+        const frames = await socket.receive()
+        assert.equal(frames.length, 1)
+        const { service, data } = decode(frames[0]!) as { service: string; data: Data }
+        assert.equal(service, (decode(body) as { service: string | Buffer }).service.toString())
+        return data
+      })
       EXPECTED[index]!(data, names)
       assert.ok(Number.isSafeInteger(data.timestamp) && Number(data.timestamp) > 1.7e12)
       assert.ok(Number.isSafeInteger(data.clock) && Number(data.clock) > last, `clock ${data.clock} after ${last}`)

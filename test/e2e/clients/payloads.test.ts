@@ -10,6 +10,7 @@ import { consoleUrl, hasNoBrowser, startBrowser } from '../../support/browser.ts
 import { areEqual, type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso, startCommand } from '../../support/command.ts'
 import { textIn } from '../../support/files.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
 import { AWKWARD, AWKWARD_BYTES, HERE, withBytes } from '../../support/payloads.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
@@ -25,7 +26,7 @@ before(async () => {
   cluster = await startCluster({ servers: 2, env: { PUBLICATION_ENVELOPE: '1' } })
   await cluster.ready
   env = { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir }
-  client = connect({ broker: cluster.config.brokerUrls, proxy: cluster.config.proxyOutUrls })
+  client = withFreshReads(connect({ broker: cluster.config.brokerUrls, proxy: cluster.config.proxyOutUrls }))
   for (const channel of ['exact', 'values', 'input', 'floats']) await client.call('channel', { channel })
 })
 after(async () => {

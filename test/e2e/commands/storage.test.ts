@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso, PROGRAM } from '../../support/command.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { hasNoTmux, openTerminal } from '../../support/terminal.ts'
 
@@ -21,7 +22,7 @@ function commandsOf({ portOffset, dataDir }: Cluster) {
 }
 
 async function textsOf({ config }: Cluster, channel: string): Promise<unknown[]> {
-  const client = connect({ broker: config.brokerUrls })
+  const client = withFreshReads(connect({ broker: config.brokerUrls }))
   const { items } = await client.call('history', { channel, limit: 1000 }).finally(() => client.close())
   return items.map(({ message }) => message)
 }
@@ -32,7 +33,7 @@ test('retention policies and erasures from the command line', async (t) => {
   t.after(() => cluster.stop({ keepData: true }))
   await cluster.ready
   const { env, run, out, json } = commandsOf(cluster)
-  const client = connect({ broker: cluster.config.brokerUrls })
+  const client = withFreshReads(connect({ broker: cluster.config.brokerUrls }))
   t.after(() => client.close())
   for (const user of ['ana', 'maria']) await client.call('login', { user })
   for (const channel of ['chat', 'sensors']) await client.call('channel', { channel })

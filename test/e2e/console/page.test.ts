@@ -10,6 +10,7 @@ import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBr
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso } from '../../support/command.ts'
 import { useLab } from '../../support/lab.ts'
+import { readFresh } from '../../support/patient-client.ts'
 import { crossedLabels, isMarkInView } from '../../support/score.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
@@ -200,7 +201,7 @@ test('a message keeps its id if its answer is lost and the gateway refuses the r
     await say(page, 'Once')
     await shows(page, '.composer output', outcome)
   }
-  assert.equal((await client.call('history', { channel: 'encore' })).items.length, 1)
+  assert.equal((await readFresh(client, 'history', { channel: 'encore' })).items.length, 1)
 })
 
 test('a direct message can be sent from the page, and no feed has its text', { skip }, async (t) => {

@@ -5,6 +5,7 @@ import { connect } from '../../../src/client/client.ts'
 import { askStorage } from '../../../src/platform/net/ask-storage.ts'
 import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
 import { startCluster } from '../../support/cluster.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
 import { patiently, peerOf } from '../../support/storage.ts'
 
 const CHANNEL = '<img src=x> #1/ç'
@@ -14,7 +15,7 @@ test('Storage shows policies, compactions and erasures, but no subject, and Hist
   skip: hasNoBrowser(),
 }, async (t) => {
   const [cluster, browser] = await Promise.all([startCluster(), startBrowser()])
-  const client = connect({ broker: cluster.config.brokerUrls })
+  const client = withFreshReads(connect({ broker: cluster.config.brokerUrls }))
   try {
     await cluster.ready
     const page = await openConsole(t, browser, cluster, 'storage')

@@ -9,6 +9,7 @@ import { startCluster, waitFor } from '../../support/cluster.ts'
 import { startHostile } from '../../support/hostile/hostile.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { SERVERS } from '../../support/operator.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const FAULTS_MS = 300_000
@@ -22,7 +23,7 @@ test('each time of a schedule is one job or is missed, through kills and wrong c
   const hostile = await startHostile({ clocks: true })
   t.after(() => hostile.stop())
   const { cluster, clocks } = hostile
-  const client = connect({ broker: cluster.config.brokerUrls })
+  const client = withFreshReads(connect({ broker: cluster.config.brokerUrls }))
   t.after(() => client.close(0))
   await client.call('queue.set', { queue: 'ticks' }, PATIENT)
   const set = () =>
@@ -66,7 +67,7 @@ test('workflows end with the right results while their workers are killed, and e
   t.after(() => cluster.stop())
   await cluster.ready
   const broker = cluster.config.brokerUrls[0]!
-  const client = connect({ broker })
+  const client = withFreshReads(connect({ broker }))
   t.after(() => client.close(0))
   for (const queue of ['flows', 'double'])
     await client.call('queue.set', { queue, lease_ms: 1000, backoff_ms: 0, attempts: 0 }, PATIENT)

@@ -7,6 +7,7 @@ import { connect } from '../../../src/client/client.ts'
 import { stateCachePath } from '../../../src/store/directory/state-cache-file.ts'
 import { startCluster, waitFor } from '../../support/cluster.ts'
 import { ENGINES } from '../../support/engines.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 /** Enough for a checkpoint after more than 16 MiB. The built-in engine makes its first one at 32 MiB. */
@@ -23,7 +24,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
     const log = await engine.startLog(1)
     const options = { servers: 1, env: { LOG_URL: log.url } }
     let cluster = await startCluster(options)
-    const client = connect({ broker: cluster.config.brokerUrls })
+    const client = withFreshReads(connect({ broker: cluster.config.brokerUrls }))
     t.after(async () => {
       await client.close(0)
       await cluster.stop().finally(log.stop)

@@ -10,6 +10,7 @@ import type { Credentials } from '../../../src/platform/keys/pair.ts'
 import { connectSocket, createSocket } from '../../../src/platform/net/libzmq/sockets.ts'
 import { readClockStatus } from '../../../src/protocol/clock-status.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
+import { untilCertain } from '../../support/clients.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 import { TEST_KEY } from '../../support/keys.ts'
 import { leftToSoak } from '../../support/soak.ts'
@@ -32,8 +33,8 @@ async function exchange(url: string, body: Uint8Array, key?: Credentials): Promi
 const askRaw = async (url: string, body: Uint8Array, key?: Credentials): Promise<Reply | Reply[]> =>
   decode(await exchange(url, body, key)) as Reply
 
-const ask = async (url: string, service: string, data: Record<string, unknown> = {}): Promise<Reply['data']> =>
-  ((await askRaw(url, encode({ service, data }))) as Reply).data
+const ask = (url: string, service: string, data: Record<string, unknown> = {}): Promise<Reply['data']> =>
+  untilCertain(async () => ((await askRaw(url, encode({ service, data }))) as Reply).data)
 
 const askServer = async (url: string, service: string, data: Record<string, unknown> = {}): Promise<Reply['data']> =>
   ((await askRaw(url, encode({ service, data }), TEST_KEY.credentials)) as Reply).data

@@ -6,6 +6,7 @@ import { after, before, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { textIn } from '../../support/files.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
 import { tracesIn } from '../../support/storage.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
@@ -17,7 +18,7 @@ let client: Client
 before(async () => {
   cluster = await startCluster({ servers: 3, bots: 0, env: { LOG_TEXTS: '0' } })
   await cluster.ready
-  client = connect({ broker: cluster.config.brokerUrls })
+  client = withFreshReads(connect({ broker: cluster.config.brokerUrls }))
 })
 after(async () => {
   await client.close(0)
