@@ -87,6 +87,10 @@ export class Connection implements Link, Holder {
     return this.#handshake.login!
   }
 
+  get changesRunningPrefetch(): boolean {
+    return this.#handshake.changesRunningPrefetch
+  }
+
   get hearsCancels(): boolean {
     return this.#handshake.clientHas('consumer_cancel_notify')
   }

@@ -24,6 +24,11 @@ export class Handshake {
   channels: number = LISTENER_LIMITS.channels
   frameBytes: number = LISTENER_LIMITS.frameBytes
   heartbeatSeconds = 0
+  /**
+   * Celery raises its prefetch for each delayed task that it holds. It does so with `global` only if the server is named
+   * RabbitMQ, and expects any other server to apply the new number to the running consumers. Its library is py-amqp.
+   */
+  changesRunningPrefetch = false
   readonly #send: (name: string, fields?: object) => void
   readonly #admit: Admit
   /** Only those that the listener has too, because a client can send any number. */
@@ -66,11 +71,12 @@ export class Handshake {
   }
 
   async #logIn({
-    clientProperties: { capabilities },
+    clientProperties: { capabilities, product },
     mechanism,
     response,
   }: Methods['ConnectionStartOk']): Promise<void> {
     if (isMap(capabilities)) this.#capabilities = CAPABILITIES.filter((name) => capabilities[name] === true)
+    this.changesRunningPrefetch = product === 'py-amqp'
     const [user = '', password = ''] = credentialsIn(mechanism, response)
     this.claimedUser = user.slice(0, LIMITS.nameLength)
     this.login =

@@ -11,7 +11,7 @@ import { longField, without } from '../wire/tables.ts'
 import { type ChannelContext, REPLY_TO } from './context.ts'
 import { uniqueName } from './declaring.ts'
 
-type Subscription = Consumer & { queue: Queue; held: number }
+type Subscription = Consumer & { queue: Queue; held: number; most: number }
 
 /** `bytes` is what it takes of the budget for unacked messages. `from` is null for `basic.get`. */
 export type Delivery = { tag: number; queue: Queue; entry: Entry; from: Subscription | null; bytes: number }
@@ -45,6 +45,8 @@ export class Consuming {
   setPrefetch({ prefetchSize, prefetchCount, global }: Methods['BasicQos']): void {
     if (prefetchSize !== 0) refuse('NOT_IMPLEMENTED', `prefetch_size!=0 (${prefetchSize}); use prefetch_count`)
     this.#prefetch[global ? 'all' : 'each'] = prefetchCount
+    if (!global && this.#channel.link.changesRunningPrefetch)
+      for (const consumer of this.#consumers.values()) consumer.most = prefetchCount || MOST
     this.stir()
   }
 
@@ -57,12 +59,12 @@ export class Consuming {
     const unknown = Object.keys(fields.arguments).find((name) => name.startsWith('x-'))
     if (unknown !== undefined) refuse('PRECONDITION_FAILED', `${unknown}: Compasso supports no arguments of consumers`)
     const queue = fields.queue === REPLY_TO ? await this.#openReplies(noAck) : channel.queue(fields.queue, 'work')
-    const most = this.#prefetch.each || MOST
     const consumer: Subscription = {
       queue,
       held: 0,
+      most: this.#prefetch.each || MOST,
       isExclusive: exclusive,
-      credit: () => this.#credit(queue, noAck ? MOST : Math.min(most - consumer.held, this.#sharedCredit())),
+      credit: () => this.#credit(queue, noAck ? MOST : Math.min(consumer.most - consumer.held, this.#sharedCredit())),
       deliver: (entry) => this.#hand('BasicDeliver', { consumerTag }, queue, entry, noAck ? undefined : consumer),
       onCancelled: () => {
         if (this.#forget(consumerTag, consumer) && channel.link.hearsCancels)

@@ -21,7 +21,8 @@ def events_of_a_task():
     return seen
 
 
-distant = add.apply_async((0, 0), countdown=3600)
+# These are more than the worker's prefetch of 4, which it must raise to get the other tasks.
+distant, *_ = [add.apply_async((0, 0), countdown=3600) for _ in range(6)]
 delayed = waited_in.apply_async(countdown=3)
 retried = flaky.delay()
 seen = {
