@@ -11,7 +11,7 @@ import { longField, without } from '../wire/tables.ts'
 import { type ChannelContext, REPLY_TO } from './context.ts'
 import { uniqueName } from './declaring.ts'
 
-type Subscription = Consumer & { queue: Queue; held: number; most: number }
+type Subscription = Consumer & { queue: Queue; held: number; prefetch: number }
 
 /** `bytes` is what it takes of the budget for unacked messages. `from` is null for `basic.get`. */
 export type Delivery = { tag: number; queue: Queue; entry: Entry; from: Subscription | null; bytes: number }
@@ -46,7 +46,7 @@ export class Consuming {
     if (prefetchSize !== 0) refuse('NOT_IMPLEMENTED', `prefetch_size!=0 (${prefetchSize}); use prefetch_count`)
     this.#prefetch[global ? 'all' : 'each'] = prefetchCount
     if (!global && this.#channel.link.changesRunningPrefetch)
-      for (const consumer of this.#consumers.values()) consumer.most = prefetchCount || MOST
+      for (const consumer of this.#consumers.values()) consumer.prefetch = prefetchCount || MOST
     this.stir()
   }
 
@@ -62,9 +62,10 @@ export class Consuming {
     const consumer: Subscription = {
       queue,
       held: 0,
-      most: this.#prefetch.each || MOST,
+      prefetch: this.#prefetch.each || MOST,
       isExclusive: exclusive,
-      credit: () => this.#credit(queue, noAck ? MOST : Math.min(consumer.most - consumer.held, this.#sharedCredit())),
+      credit: () =>
+        this.#credit(queue, noAck ? MOST : Math.min(consumer.prefetch - consumer.held, this.#sharedCredit())),
       deliver: (entry) => this.#hand('BasicDeliver', { consumerTag }, queue, entry, noAck ? undefined : consumer),
       onCancelled: () => {
         if (this.#forget(consumerTag, consumer) && channel.link.hearsCancels)
