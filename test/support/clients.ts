@@ -45,12 +45,13 @@ export function plainClient(url: string, timeoutMs = 20_000): PlainClient {
  * Repeats a request while its answer is stale, or is a refusal that is not certain and so has had no effect. A server
  * gives such answers as soon as another one is a quarter of a second late.
  */
-export function untilCertain(ask: () => Promise<Data>): Promise<Data> {
-  const certain = async (): Promise<Data | false> => {
-    const data = await ask()
-    return data.stale !== true && data.reason !== 'uncertain' && data
+export async function untilCertain<Reply>(ask: () => Promise<Reply>): Promise<Reply> {
+  const certain = async (): Promise<[Reply] | false> => {
+    const reply = await ask()
+    const { stale, reason } = reply as Data
+    return stale !== true && reason !== 'uncertain' && [reply]
   }
-  return waitFor(certain, 'an answer that is certain', PATIENCE_MS)
+  return (await waitFor(certain, 'an answer that is certain', PATIENCE_MS))[0]
 }
 
 /** Longer than any restart takes, even on a busy machine. */

@@ -1,7 +1,8 @@
 /** The client library for tests that must pass on a busy machine. */
-import { type Client, connect, type Data } from '../../src/client/client.ts'
+import { type Client, connect } from '../../src/client/client.ts'
 import type { ReplyOf, RequestOf, ServiceName } from '../../src/client/types.ts'
-import { type Cluster, waitFor } from './cluster.ts'
+import { untilCertain } from './clients.ts'
+import type { Cluster } from './cluster.ts'
 import { PATIENCE_MS } from './operator.ts'
 
 /** Connects a client whose calls have a long deadline by default. */
@@ -16,26 +17,14 @@ export function connectPatiently({ config }: Cluster): Omit<Client, 'clock'> {
 export type PatientClient = ReturnType<typeof connectPatiently>
 
 /** Repeats a read until its answer is not stale. A server gives such answers while it hears no quorum. */
-export async function readFresh<Name extends ServiceName>(
+export const readFresh = <Name extends ServiceName>(
   client: PatientClient,
   service: Name,
   data: RequestOf<Name>,
-): Promise<ReplyOf<Name>> {
-  const read = async (): Promise<[ReplyOf<Name>] | false> => {
-    const reply = await client.call(service, data)
-    return (reply as Data).stale !== true && [reply]
-  }
-  return (await waitFor(read, `a fresh answer to ${service}`, PATIENCE_MS))[0]
-}
+): Promise<ReplyOf<Name>> => untilCertain(() => client.call(service, data))
 
 /** Gives a client whose `call` repeats every read that is answered as stale, because that may lack the last write. */
 export function withFreshReads(client: Client): Client {
-  const call: Client['call'] = async (service, data, options) => {
-    const ask = async () => {
-      const reply = await client.call(service, data, options)
-      return (reply as Data).stale !== true && [reply]
-    }
-    return (await waitFor(ask, `a fresh answer to ${service}`, PATIENCE_MS))[0]!
-  }
+  const call: Client['call'] = (service, data, options) => untilCertain(() => client.call(service, data, options))
   return Object.create(client, { call: { value: call } })
 }
