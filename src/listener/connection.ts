@@ -87,8 +87,8 @@ export class Connection implements Link, Holder {
     return this.#handshake.login!
   }
 
-  get changesRunningPrefetch(): boolean {
-    return this.#handshake.changesRunningPrefetch
+  get mayOmitGlobal(): boolean {
+    return this.#handshake.mayOmitGlobal
   }
 
   get hearsCancels(): boolean {

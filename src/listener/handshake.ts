@@ -26,9 +26,9 @@ export class Handshake {
   heartbeatSeconds = 0
   /**
    * Celery raises its prefetch for each delayed task that it holds. It does so with `global` only if the server is named
-   * RabbitMQ, and expects any other server to apply the new number to the running consumers. Its library is py-amqp.
+   * RabbitMQ, and expects any other server to apply the number to the whole channel. Its library is py-amqp.
    */
-  changesRunningPrefetch = false
+  mayOmitGlobal = false
   readonly #send: (name: string, fields?: object) => void
   readonly #admit: Admit
   /** Only those that the listener has too, because a client can send any number. */
@@ -76,7 +76,7 @@ export class Handshake {
     response,
   }: Methods['ConnectionStartOk']): Promise<void> {
     if (isMap(capabilities)) this.#capabilities = CAPABILITIES.filter((name) => capabilities[name] === true)
-    this.changesRunningPrefetch = product === 'py-amqp'
+    this.mayOmitGlobal = product === 'py-amqp'
     const [user = '', password = ''] = credentialsIn(mechanism, response)
     this.claimedUser = user.slice(0, LIMITS.nameLength)
     this.login =

@@ -11,7 +11,7 @@ import { longField, without } from '../wire/tables.ts'
 import { type ChannelContext, REPLY_TO } from './context.ts'
 import { uniqueName } from './declaring.ts'
 
-type Subscription = Consumer & { queue: Queue; held: number; prefetch: number }
+type Subscription = Consumer & { queue: Queue; held: number }
 
 /** `bytes` is what it takes of the budget for unacked messages. `from` is null for `basic.get`. */
 export type Delivery = { tag: number; queue: Queue; entry: Entry; from: Subscription | null; bytes: number }
@@ -30,6 +30,8 @@ export class Consuming {
   #lastTag = 0
   /** The prefetch for each later consumer, and for all together; 0 is no limit. */
   #prefetch = { each: 0, all: 0 }
+  /** Whether every prefetch is for all consumers together, and they have no limits of their own. */
+  #isShared = false
   /** The unacked deliveries to consumers, and those of `basic.get`. */
   #held = { consumers: 0, gets: 0 }
 
@@ -44,9 +46,8 @@ export class Consuming {
 
   setPrefetch({ prefetchSize, prefetchCount, global }: Methods['BasicQos']): void {
     if (prefetchSize !== 0) refuse('NOT_IMPLEMENTED', `prefetch_size!=0 (${prefetchSize}); use prefetch_count`)
-    this.#prefetch[global ? 'all' : 'each'] = prefetchCount
-    if (!global && this.#channel.link.changesRunningPrefetch)
-      for (const consumer of this.#consumers.values()) consumer.prefetch = prefetchCount || MOST
+    this.#isShared ||= !global && this.#consumers.size > 0 && this.#channel.link.mayOmitGlobal
+    this.#prefetch[global || this.#isShared ? 'all' : 'each'] = prefetchCount
     this.stir()
   }
 
@@ -59,13 +60,13 @@ export class Consuming {
     const unknown = Object.keys(fields.arguments).find((name) => name.startsWith('x-'))
     if (unknown !== undefined) refuse('PRECONDITION_FAILED', `${unknown}: Compasso supports no arguments of consumers`)
     const queue = fields.queue === REPLY_TO ? await this.#openReplies(noAck) : channel.queue(fields.queue, 'work')
+    const prefetch = this.#prefetch.each || MOST
+    const ownCredit = (): number => (this.#isShared ? MOST : prefetch) - consumer.held
     const consumer: Subscription = {
       queue,
       held: 0,
-      prefetch: this.#prefetch.each || MOST,
       isExclusive: exclusive,
-      credit: () =>
-        this.#credit(queue, noAck ? MOST : Math.min(consumer.prefetch - consumer.held, this.#sharedCredit())),
+      credit: () => this.#credit(queue, noAck ? MOST : Math.min(ownCredit(), this.#sharedCredit())),
       deliver: (entry) => this.#hand('BasicDeliver', { consumerTag }, queue, entry, noAck ? undefined : consumer),
       onCancelled: () => {
         if (this.#forget(consumerTag, consumer) && channel.link.hearsCancels)

@@ -19,8 +19,8 @@ export type Link = {
   readonly login: Login
   /** Whether the client understands a `basic.cancel` from the server. */
   readonly hearsCancels: boolean
-  /** Whether a prefetch without `global` also applies to the consumers that the channel already has. */
-  readonly changesRunningPrefetch: boolean
+  /** Whether the client means `global` when it sets a prefetch without it on a channel that has consumers. */
+  readonly mayOmitGlobal: boolean
   /** Whether the client has so much to read that it gets no deliveries. */
   readonly isFull: boolean
   /** For its publishes that are not stored yet. */
