@@ -151,7 +151,8 @@ export class Listener {
       this.relays.keepOnly(term)
       this.#become({ is: 'standby', active })
     })
-    if (wasReached && !this.#stopping.signal.aborted) this.#become({ is: 'waiting', why: `${name} has fallen silent` })
+    if (wasReached && !this.#stopping.signal.aborted)
+      this.#become({ is: 'waiting', why: `${name} has stopped or fallen silent` })
     return wasReached
   }
 
