@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { connect as connectAmqp } from 'amqplib'
+import type { Clocks } from '../../src/cli/commands/clocks/read.ts'
 import { connect } from '../../src/client/client.ts'
 import { hasNoBrowser, startBrowser } from '../support/browser.ts'
 import { compasso } from '../support/command.ts'
@@ -310,6 +311,9 @@ test('two listeners serve AMQP on this machine, and the standby takes over from 
     'an active listener and a standby',
     MINUTE_MS,
   )
+  const clocks: Clocks = JSON.parse(await compose('exec', '-T', 'ref', 'compasso', 'clocks', '--json'))
+  const withClocks = clocks.processes.flatMap(({ role, name }) => (role === 'listener' ? name : []))
+  assert.deepEqual(withClocks.sort(), ['listener-1', 'listener-2'])
   const active = ['listener-1', 'listener-2'].indexOf(listeners[0].name)
   const openAtStandby = async () => {
     const connection = await connectAmqp(`amqp://127.0.0.1:${active === 0 ? env.AMQP2_HOST_PORT : env.AMQP_HOST_PORT}`)

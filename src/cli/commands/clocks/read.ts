@@ -68,11 +68,15 @@ const apart = (offsets: readonly number[]): number | null =>
 
 type ProcessAddress = { name: string; role: ProcessPlan['role']; url: string }
 
-/** Asks broker, proxy, HTTP gateway and bots. Bots that do not answer are left out: nobody knows how many there are. */
+/**
+ * Asks broker, proxy, HTTP gateway, listeners and bots. Bots, and listeners in containers, are left out if they do not
+ * answer: nobody knows how many there are.
+ */
 async function readOthers(config: Config): Promise<ProcessClocks[]> {
-  const places = isLocal(config.brokerUrls[0]!) ? localPlaces(config) : await containerPlaces(config)
+  const isHere = isLocal(config.brokerUrls[0]!)
+  const places = isHere ? localPlaces(config) : await containerPlaces(config)
   const found = await Promise.all(places.map(readHealth))
-  return found.filter((one) => one.clock !== null || one.role !== 'client')
+  return found.filter(({ role, clock }) => clock !== null || (role !== 'client' && (isHere || role !== 'listener')))
 }
 
 /** The command looks for up to this many bots more than the configuration has. */
@@ -85,23 +89,28 @@ function localPlaces(config: Config): ProcessAddress[] {
     .map(({ name, role, healthPort }) => ({ name, role, url: `http://${reachable(config.bindHost)}:${healthPort}` }))
 }
 
-/** Uses the host names of docker-compose.yml. `client_auto` is resolved to the addresses of all its containers. */
+/** Uses the host names of docker-compose.yml. `client_auto` and `gateways` stand for several containers each. */
 async function containerPlaces({ brokerUrls, proxyOutUrls, healthPort }: Config): Promise<ProcessAddress[]> {
   const onHost = (name: string, role: ProcessAddress['role']) => ({ name, role, url: `http://${name}:${healthPort}` })
-  const bots = await healthUrlsOf(`client_auto:${healthPort}`)
+  const [bots, gateways] = await Promise.all([
+    healthUrlsOf(`client_auto:${healthPort}`),
+    healthUrlsOf(`gateways:${healthPort}`),
+  ])
   return [
     ...brokerUrls.map((url) => onHost(hostOf(url), 'broker')),
     ...proxyOutUrls.map((url) => onHost(hostOf(url), 'proxy')),
     onHost('console', 'console'),
+    ...gateways.map((url): ProcessAddress => ({ name: 'listener', role: 'listener', url })),
     ...bots.map((url, index): ProcessAddress => ({ name: `bot-${index + 1}`, role: 'client', url })),
   ]
 }
 
 async function readHealth({ name, role, url }: ProcessAddress): Promise<ProcessClocks> {
   try {
-    const body = (await getJson(`${url}/healthz`)) as { role?: unknown; clock?: unknown }
+    const body = (await getJson(`${url}/healthz`)) as { role?: unknown; clock?: unknown; listener?: unknown }
     // Another program may use the port of a bot that does not run.
-    return { name, role, clock: body.role === role ? readClock(body.clock) : null }
+    if (body.role !== role) return { name, role, clock: null }
+    return { name: typeof body.listener === 'string' ? body.listener : name, role, clock: readClock(body.clock) }
   } catch {
     return { name, role, clock: null }
   }
