@@ -14,7 +14,7 @@ import { ClusterStore } from './queues/cluster-store.ts'
 import { takeFirstLooks } from './queues/first-looks.ts'
 import { MemoryStore } from './queues/memory-store.ts'
 import type { Native } from './queues/native.ts'
-import { watchForNativeJobs } from './queues/native-jobs.ts'
+import { watchForNativeChanges } from './queues/native-changes.ts'
 import { Queue, type QueueHost } from './queues/queue.ts'
 import { ReplicatedQueues } from './queues/replicated.ts'
 import { isReplicated, type QueueSettings } from './queues/settings.ts'
@@ -88,7 +88,7 @@ export class Vhost {
       else dangling.push(saved)
     }
     this.#events.resume(all)
-    void watchForNativeJobs(this.#term, this.queues)
+    void watchForNativeChanges(this.#term, this.queues)
     void takeFirstLooks([...this.queues.values()], this.#term.ended)
     await this.#saved.remove(dangling)
   }

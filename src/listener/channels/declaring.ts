@@ -100,6 +100,9 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
   if (fields.queue.startsWith(`${REPLY_TO}.`) && !vhost.queues.has(fields.queue)) channel.queue(fields.queue, 'any')
   if (fields.queue.startsWith(REPLY_TO) || withoutBreaks(fields.queue) === RPC_QUEUE)
     return { queue: fields.queue, messageCount: 0, consumerCount: 1 }
+  const known = vhost.queues.get(fields.passive ? channel.queueName(fields.queue) : withoutBreaks(fields.queue))
+  // The count comes first, because it makes the listener forget a queue that a native client has deleted.
+  const counted = known?.store.isShared ? await known.count() : null
   let queue = fields.passive ? channel.queue(fields.queue, 'any') : null
   if (queue === null) {
     const settings = readSettings(fields)
@@ -113,7 +116,8 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
   }
   queue.touch()
   channel.lastQueue = queue.name
-  return { queue: queue.name, messageCount: await queue.count(), consumerCount: queue.consumers.size }
+  const messageCount = (queue === known ? counted : null) ?? (await queue.count())
+  return { queue: queue.name, messageCount, consumerCount: queue.consumers.size }
 }
 
 export async function purgeQueue(channel: ChannelContext, fields: Methods['QueuePurge']): Promise<object> {

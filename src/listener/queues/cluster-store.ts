@@ -81,7 +81,7 @@ export class ClusterStore implements Store {
   put(message: Message, then: Stored): void {
     const { budget } = this.#options
     const job = this.#jobOf(message)
-    if (this.#isGone || job === null) return then(this.#isGone ? null : this.whyNot(message))
+    if (this.#isGone || job === null) return then(this.#isGone ? 'the queue is deleted' : this.whyNot(message))
     budget.add(sizeOf(message))
     this.#begin(1)
     this.#outbox.add({
@@ -154,7 +154,8 @@ export class ClusterStore implements Store {
   async count(): Promise<number> {
     const { open, begun } = this.#writes
     const { queues } = await this.#options.term.readFresh('queues', { queue: this.native.queue })
-    const [view] = queues as { waiting: number }[]
+    // A queue with this name on another channel is a new one, which this store's messages would not reach.
+    const view = (queues as (Native & { waiting: number })[]).find(({ channel }) => channel === this.native.channel)
     if (view === undefined) this.#lose()
     const count = view?.waiting ?? 0
     // Otherwise it is not known which writes the count includes.

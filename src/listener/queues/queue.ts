@@ -91,7 +91,7 @@ export class Queue {
     if (!this.#isRunning) void this.#run()
   }
 
-  /** Says that others may have added messages. */
+  /** Says that others may have added messages, or deleted the queue. */
   lookAgain(): void {
     this.#mayExpire = this.#isHeadNew = true
     this.count().catch(() => {})
