@@ -13,7 +13,7 @@ import { type Answers, OWN_QUEUES, OwnRequests } from './own/requests.ts'
 import { ClusterStore } from './queues/cluster-store.ts'
 import { takeFirstLooks } from './queues/first-looks.ts'
 import { MemoryStore } from './queues/memory-store.ts'
-import type { Native } from './queues/native.ts'
+import type { Native, NativeView } from './queues/native.ts'
 import { watchForNativeChanges } from './queues/native-changes.ts'
 import { Queue, type QueueHost } from './queues/queue.ts'
 import { ReplicatedQueues } from './queues/replicated.ts'
@@ -77,8 +77,7 @@ export class Vhost {
     const queues = await this.#replicated.load(all)
     for (const saved of all) if (saved.kind === 'exchange') this.exchanges.add(saved.name, saved.settings)
     // All queues and bindings are added in one turn, because a queue may begin with dead letters for others.
-    for (const { name, settings, queue, channel, waiting } of queues)
-      this.#addReplicated(name, settings, { queue, channel }, waiting)
+    for (const { name, settings, view } of queues) this.#addReplicated(name, settings, view)
     const dangling: Saved[] = []
     for (const saved of all) {
       if (saved.kind !== 'binding') continue
@@ -134,7 +133,7 @@ export class Vhost {
     if (!isReplicated(settings)) return this.#addInMemory(name, settings, settings.exclusive ? connection : null)
     const creating = this.#replicated
       .create(name, settings)
-      .then((native) => this.#addReplicated(name, settings, native, 0), asRefusal)
+      .then((native) => this.#addReplicated(name, settings, { ...native, waiting: 0 }), asRefusal)
       .finally(() => this.#creating.delete(name))
     this.#creating.set(name, creating)
     return creating
@@ -234,7 +233,7 @@ export class Vhost {
     return queue
   }
 
-  #addReplicated(name: string, settings: QueueSettings, native: Native, length: number): Queue {
+  #addReplicated(name: string, settings: QueueSettings, view: NativeView): Queue {
     const mostPriority = settings.arguments['x-max-priority'] ?? 0
     const options = {
       term: this.#term,
@@ -242,8 +241,7 @@ export class Vhost {
       complain: this.complain,
       worker: this.#worker,
       name,
-      native,
-      length,
+      view,
       mostPriority,
     }
     const queue = new Queue(this.#host, { name, settings, owner: null }, (events) => new ClusterStore(options, events))

@@ -102,7 +102,7 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
     return { queue: fields.queue, messageCount: 0, consumerCount: 1 }
   const known = vhost.queues.get(fields.passive ? channel.queueName(fields.queue) : withoutBreaks(fields.queue))
   // The count comes first, because it makes the listener forget a queue that a native client has deleted.
-  const counted = known?.store.isShared ? await known.count() : null
+  const counted = known?.store.isShared ? await channel.queue(known.name, 'any').declare() : null
   let queue = fields.passive ? channel.queue(fields.queue, 'any') : null
   if (queue === null) {
     const settings = readSettings(fields)
@@ -114,9 +114,8 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
     if (queue.owner !== (settings.exclusive ? link : null)) refuseLocked(queue)
     checkSame(`queue '${queue.name}'`, comparable(queue.settings), comparable(settings))
   }
-  queue.touch()
   channel.lastQueue = queue.name
-  const messageCount = (queue === known ? counted : null) ?? (await queue.count())
+  const messageCount = (queue === known ? counted : null) ?? (await queue.declare())
   return { queue: queue.name, messageCount, consumerCount: queue.consumers.size }
 }
 
@@ -152,8 +151,20 @@ function bindingOf(channel: ChannelContext, fields: BindFields): Binding {
   return { source: exchangeName(fields.exchange), to: 'queue', destination, ...rest }
 }
 
-export function bind(channel: ChannelContext, fields: BindFields): Promise<void> {
+export async function bind(channel: ChannelContext, fields: BindFields): Promise<void> {
   const binding = bindingOf(channel, fields)
+  checkBinding(channel, binding)
+  const queue = binding.to === 'queue' ? channel.vhost.queues.get(binding.destination) : undefined
+  if (queue?.store.isShared) {
+    // The count makes the listener forget a queue that a native client has deleted.
+    await queue.count()
+    checkBinding(channel, binding)
+  }
+  await channel.vhost.bind(binding)
+}
+
+/** @throws {Refusal} without the rights, or if an end is missing */
+function checkBinding(channel: ChannelContext, binding: Binding): void {
   const { source, to, destination } = binding
   const isNew = channel.vhost.exchanges.get(source)?.bindings.has(idOf(binding)) !== true
   if (isNew) channel.guard?.demand('read', source === EVENTS_EXCHANGE ? EVERY_NAME : source)
@@ -164,7 +175,6 @@ export function bind(channel: ChannelContext, fields: BindFields): Promise<void>
     else channel.guard?.demandAny(destination)
     channel.exchange(destination)
   }
-  return channel.vhost.bind(binding)
 }
 
 export function unbind(channel: ChannelContext, fields: BindFields): Promise<void> {

@@ -8,7 +8,7 @@ import { type Message, readExpiration, sizeOf, ttlOf } from '../message.ts'
 import type { Term } from '../term.ts'
 import { Finisher, type FollowUp } from './finisher.ts'
 import { jobOf, messageOf } from './jobs.ts'
-import type { Native } from './native.ts'
+import type { Native, NativeView } from './native.ts'
 import { Outbox } from './outbox.ts'
 import {
   type Dated,
@@ -35,9 +35,7 @@ export type ClusterStoreOptions = {
   /** The queue's name in AMQP, and that of the listener. */
   name: string
   worker: string
-  native: Native
-  /** How many jobs are known to be waiting. */
-  length: number
+  view: NativeView
   mostPriority: number
 }
 
@@ -54,11 +52,15 @@ export class ClusterStore implements Store {
   /** The writes under way that change the number of ready jobs, and how many have begun in all. */
   #writes = { open: 0, begun: 0 }
   #isGone = false
+  /** A new queue learns it from its first count. */
+  #madeAt: number | undefined
 
   constructor(options: ClusterStoreOptions, events: StoreEvents) {
-    const { term, native } = options
+    const { term, view } = options
+    const native = { queue: view.queue, channel: view.channel }
     this.native = native
-    this.length = options.length
+    this.length = view.waiting
+    this.#madeAt = view.n
     this.#options = options
     this.#events = events
     this.#outbox = new Outbox((jobs) => term.write('enqueue', { channel: native.channel, jobs }, { isCopy: true }))
@@ -154,13 +156,20 @@ export class ClusterStore implements Store {
   async count(): Promise<number> {
     const { open, begun } = this.#writes
     const { queues } = await this.#options.term.readFresh('queues', { queue: this.native.queue })
-    // A queue with this name on another channel is a new one, which this store's messages would not reach.
-    const view = (queues as (Native & { waiting: number })[]).find(({ channel }) => channel === this.native.channel)
-    if (view === undefined) this.#lose()
-    const count = view?.waiting ?? 0
+    const [view] = queues as NativeView[]
+    if (view === undefined || !this.isQueueOf(view)) {
+      this.#lose()
+      return 0
+    }
+    this.#madeAt ??= view.n
     // Otherwise it is not known which writes the count includes.
-    if (open === 0 && begun === this.#writes.begun) this.length = count
-    return count
+    if (open === 0 && begun === this.#writes.begun) this.length = view.waiting
+    return view.waiting
+  }
+
+  /** False for a later queue with this name. That may read another channel, and an erasure has taken its routes. */
+  isQueueOf({ channel, n = this.#madeAt }: NativeView): boolean {
+    return channel === this.native.channel && n === (this.#madeAt ?? n)
   }
 
   async purge(): Promise<void> {
@@ -232,4 +241,5 @@ export class ClusterStore implements Store {
   }
 }
 
-const isUnknownQueue = (error: unknown): boolean => error instanceof CallError && error.reason === 'unknown_queue'
+const isUnknownQueue = (error: unknown): boolean =>
+  error instanceof CallError && (error.reason === 'unknown_queue' || error.reason === 'other_channel')

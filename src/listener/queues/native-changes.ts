@@ -11,24 +11,24 @@ import type { Queue } from './queue.ts'
 
 const EVERY_MS = 5000
 
-const dropsMessages = ({ settings: { arguments: given } }: Queue): boolean =>
-  (given['x-message-ttl'] ?? given['x-max-length']) !== undefined
+/** Whether it drops messages, and has no take under way that would tell it of new ones. */
+const needsLength = ({ settings: { arguments: given }, consumers }: Queue): boolean =>
+  (given['x-message-ttl'] ?? given['x-max-length']) !== undefined && consumers.credit(1) === 0
 
 /** Runs until the term ends. */
 export async function watchForNativeChanges(term: Term, queues: ReadonlyMap<string, Queue>): Promise<void> {
   while (!term.ended.aborted) {
     await pause(EVERY_MS, term.ended)
-    const watched = new Map<string, Queue>()
-    for (const queue of queues.values())
-      if (queue.store instanceof ClusterStore && queue.consumers.credit(1) === 0)
-        watched.set(queue.store.native.queue, queue)
+    const watched = new Map<ClusterStore, Queue>()
+    for (const queue of queues.values()) if (queue.store instanceof ClusterStore) watched.set(queue.store, queue)
     // After an error, the next round tries again.
     const all = watched.size === 0 ? null : await listNative(term).catch(() => null)
     if (all === null) continue
-    const lengths = new Map(all.map(({ queue, waiting }) => [queue, waiting]))
-    for (const [name, queue] of watched) {
-      const length = lengths.get(name)
-      if (length === undefined || (dropsMessages(queue) && queue.store.length !== length)) queue.lookAgain()
+    const views = new Map(all.map((view) => [view.queue, view]))
+    for (const [store, queue] of watched) {
+      const view = views.get(store.native.queue)
+      if (view === undefined || !store.isQueueOf(view) || (needsLength(queue) && store.length !== view.waiting))
+        queue.lookAgain()
     }
   }
 }

@@ -6,6 +6,8 @@ import type { Keeps } from '../../protocol/storage.ts'
 import { isRefused, type Term } from '../term.ts'
 
 export type Native = { queue: string; channel: string }
+/** What the cluster says about a queue. `n` is the position at which it was made; older servers leave it out. */
+export type NativeView = Native & { waiting: number; n?: number }
 
 /** An age alone would not bound the disk: an acked message of 100 bytes leaves several hundred. */
 export const POLICY = { keep_ms: 86_400_000, keep_bytes: 100_000_000, deletable: true }
@@ -34,8 +36,8 @@ async function makeQueue(term: Term, queue: string): Promise<Data> {
   }
 }
 
-export async function listNative(term: Term): Promise<(Native & { waiting: number })[]> {
-  const all: (Native & { waiting: number })[] = []
+export async function listNative(term: Term): Promise<NativeView[]> {
+  const all: NativeView[] = []
   for (let after: unknown; after !== null; ) {
     const { queues, next } = await term.readFresh('queues', { after })
     all.push(...(queues as typeof all))

@@ -38,6 +38,7 @@ export class Queue {
   readonly consumers: Consumers
   readonly #host: QueueHost
   readonly #unused = new Alarm(() => void this.#host.retire(this))
+  #declarations = 0
   #isGone = false
   /** The dead letters for this queue that wait for a write of the queue that they leave. */
   #incoming = 0
@@ -99,7 +100,20 @@ export class Queue {
 
   /** Says that the queue is in use, for `x-expires`. */
   touch(): void {
-    this.#unused.set(this.consumers.size > 0 || this.#isGone ? NEVER : (this.settings.arguments['x-expires'] ?? NEVER))
+    const stays = this.consumers.size > 0 || this.#declarations > 0 || this.#isGone
+    this.#unused.set(stays ? NEVER : (this.settings.arguments['x-expires'] ?? NEVER))
+  }
+
+  /** The count for a declaration. The queue does not expire while the cluster is asked. */
+  async declare(): Promise<number> {
+    this.#declarations++
+    this.touch()
+    try {
+      return await this.count()
+    } finally {
+      this.#declarations--
+      this.touch()
+    }
   }
 
   put(message: Message, then: Stored): void {

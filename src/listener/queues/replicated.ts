@@ -10,13 +10,13 @@ import type { Complain } from '../../platform/logger/complaints.ts'
 import type { Saved, SavedRoutes } from '../saved.ts'
 import { isRefused, type Term } from '../term.ts'
 import type { ClusterStore } from './cluster-store.ts'
-import { listNative, type Native, openNative } from './native.ts'
+import { listNative, type Native, type NativeView, openNative } from './native.ts'
 import type { QueueSettings } from './settings.ts'
 
 /** The channels of deleted queues go after this time, or when there are so many. */
 const SWEEP = { everyMs: 3_600_000, count: 200 }
 
-type Loaded = Extract<Saved, { kind: 'queue' }> & { waiting: number }
+type Loaded = Extract<Saved, { kind: 'queue' }> & { view: NativeView }
 type Deleted = Extract<Saved, { kind: 'deleted' }>
 
 export class ReplicatedQueues {
@@ -35,15 +35,17 @@ export class ReplicatedQueues {
 
   /** Takes what an earlier term has saved. @returns the queues whose native ones still exist */
   async load(all: readonly Saved[]): Promise<Loaded[]> {
-    const existing = new Map((await listNative(this.#term)).map(({ queue, waiting }) => [queue, waiting]))
+    const views = new Map((await listNative(this.#term)).map((view) => [view.queue, view]))
+    const loaded: Loaded[] = []
     for (const saved of all) {
       if (saved.kind === 'deleted') this.#deleted.set(saved.name, saved)
-      else if (saved.kind === 'queue' && !existing.has(saved.queue)) await this.#noteDeleted(saved.name, saved)
+      if (saved.kind !== 'queue') continue
+      const view = views.get(saved.queue)
+      if (view?.channel === saved.channel) loaded.push({ ...saved, view })
+      else await this.#noteDeleted(saved.name, saved)
     }
     void this.#sweepRegularly()
-    return all.flatMap((saved) =>
-      saved.kind === 'queue' && existing.has(saved.queue) ? { ...saved, waiting: existing.get(saved.queue)! } : [],
-    )
+    return loaded
   }
 
   /** @throws {CallError} */

@@ -107,6 +107,8 @@ export type QueueView = Settings &
     workers: string[]
     /** False while a queue that began in the past has not read all of it. Then `waiting` is a lower bound. */
     counted: boolean
+    /** The position at which the queue was made. Servers of older releases leave it out. */
+    n?: number
   }
 
 /** A view takes long if very many timers have run out, so the reads of one step share it. */
@@ -146,6 +148,7 @@ function makeView(queue: Queue, now: number): QueueView {
     oldest_ms: Math.max(0, now - since),
     workers: [...queue.workers].flatMap(([worker, at]) => (now - at < recent ? [worker] : [])).sort(),
     counted: queue.loaded >= queue.since,
+    n: queue.since,
   }
 }
 

@@ -1,14 +1,16 @@
 /** A queue in memory, at moments that a client cannot choose. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Budget } from '../../../src/listener/budget.ts'
 import { MemoryStore } from '../../../src/listener/queues/memory-store.ts'
 import { Queue } from '../../../src/listener/queues/queue.ts'
 import { propertiesOf, writeProperties } from '../../../src/listener/wire/properties.ts'
+import { waitFor } from '../../support/wait.ts'
 
-function inMemory(budget = new Budget(1 << 20)) {
-  const host = { ended: new AbortController().signal, targetsOf: () => [], retire: async () => {}, onError() {} }
-  const settings = { durable: false, exclusive: true, auto_delete: false, arguments: {} }
+function inMemory(budget = new Budget(1 << 20), given = {}, retire = async () => {}) {
+  const host = { ended: new AbortController().signal, targetsOf: () => [], retire, onError() {} }
+  const settings = { durable: false, exclusive: true, auto_delete: false, arguments: given }
   const queue = new Queue(host, { name: 'q', settings, owner: null }, (events) => new MemoryStore(budget, 0, events))
   const put = (text: string, plain = {}) => {
     const properties = propertiesOf(plain)
@@ -51,4 +53,14 @@ test('an unacked message of a deleted queue takes memory until its channel lets 
   assert.equal(budget.isFull, true)
   await queue.requeue(entry)
   assert.equal(budget.isFull, false)
+})
+
+test('a queue does not expire while a declaration waits for its count, and does afterwards', async (t) => {
+  const retire = t.mock.fn(async () => {})
+  const { queue } = inMemory(undefined, { 'x-expires': 10 }, retire)
+  t.mock.method(queue.store, 'count', () => sleep(100, 0))
+  await queue.declare()
+  assert.equal(retire.mock.callCount(), 0)
+  await waitFor(() => retire.mock.callCount() === 1, 'the queue to expire')
+  queue.close()
 })

@@ -138,7 +138,8 @@ function queues(level: number): unknown {
     bench.now += 1100 * (i % 9)
   }
   const list = bench.call('queues', {})
-  // What a view says of a queue that is held back is no rule.
+  // What a view says of a queue's position, and of a queue that is held back, is no rule.
+  for (const view of list.queues) delete view.n
   for (const view of list.queues) if (view.held_by) Object.assign(view, { held_by: undefined, oldest_ms: 0 })
   return [SIZES, LIMITS.leaseBytes, taken, list]
 }
