@@ -242,6 +242,7 @@ export class Vhost {
       worker: this.#worker,
       name,
       view,
+      isSaved: async () => (await this.#saved.read()).some((one) => one.kind === 'queue' && one.name === name),
       mostPriority,
     }
     const queue = new Queue(this.#host, { name, settings, owner: null }, (events) => new ClusterStore(options, events))

@@ -36,6 +36,8 @@ export type ClusterStoreOptions = {
   name: string
   worker: string
   view: NativeView
+  /** Asks the cluster whether it still has this queue's route. */
+  isSaved(): Promise<boolean>
   mostPriority: number
 }
 
@@ -52,6 +54,8 @@ export class ClusterStore implements Store {
   /** The writes under way that change the number of ready jobs, and how many have begun in all. */
   #writes = { open: 0, begun: 0 }
   #isGone = false
+  /** Whether another queue has the native name. A take may have got that one's jobs, which must still be finished. */
+  #isReplaced = false
   /** A new queue learns it from its first count. */
   #madeAt: number | undefined
 
@@ -123,7 +127,7 @@ export class ClusterStore implements Store {
   }
 
   finish(n: number, ending: Ending): Promise<void> {
-    if (this.#isGone) return Promise.resolve()
+    if (this.#isGone && !this.#isReplaced) return Promise.resolve()
     // The acks of one turn share their promise.
     const isAck = ending.how === 'done' && ending.forwards === undefined
     return isAck ? this.#finisher.add({ n, ending, followUps: NO_FOLLOW_UPS }) : this.#finishOther(n, ending)
@@ -157,18 +161,18 @@ export class ClusterStore implements Store {
     const { open, begun } = this.#writes
     const { queues } = await this.#options.term.readFresh('queues', { queue: this.native.queue })
     const [view] = queues as NativeView[]
-    if (view === undefined || !this.isQueueOf(view)) {
-      this.#lose()
+    if (view === undefined || !(this.knows(view) || (await this.#mayAdopt(view)))) {
+      this.#lose(view !== undefined)
       return 0
     }
-    this.#madeAt ??= view.n
+    this.#madeAt = view.n ?? this.#madeAt
     // Otherwise it is not known which writes the count includes.
     if (open === 0 && begun === this.#writes.begun) this.length = view.waiting
     return view.waiting
   }
 
-  /** False for a later queue with this name. That may read another channel, and an erasure has taken its routes. */
-  isQueueOf({ channel, n = this.#madeAt }: NativeView): boolean {
+  /** False for a later queue with this name. */
+  knows({ channel, n = this.#madeAt }: NativeView): boolean {
     return channel === this.native.channel && n === (this.#madeAt ?? n)
   }
 
@@ -182,6 +186,11 @@ export class ClusterStore implements Store {
     this.#end()
     await this.#outbox.drained
     await this.#unlessGone(this.#options.term.write('queue.delete', { queue: this.native.queue }))
+  }
+
+  /** A later queue takes this one's place if it reads the same channel, and no erasure has removed the routes. */
+  async #mayAdopt({ channel }: NativeView): Promise<boolean> {
+    return channel === this.native.channel && this.#options.isSaved()
   }
 
   #jobOf(message: Message): Data | null {
@@ -218,8 +227,9 @@ export class ClusterStore implements Store {
     this.#isGone = true
   }
 
-  #lose(): void {
+  #lose(isReplaced = false): void {
     if (this.#isGone) return
+    this.#isReplaced = isReplaced
     this.#end()
     this.#events.onGone()
   }
@@ -228,7 +238,7 @@ export class ClusterStore implements Store {
     try {
       return await reply
     } catch (error) {
-      if (!isUnknownQueue(error)) throw error
+      if (reasonOf(error) !== 'unknown_queue') throw error
       this.#lose()
       return null
     }
@@ -236,10 +246,10 @@ export class ClusterStore implements Store {
 
   #note(error: unknown, what: string): void {
     const { term, complain, name } = this.#options
-    if (isUnknownQueue(error)) this.#lose()
+    const reason = reasonOf(error)
+    if (reason === 'unknown_queue' || reason === 'other_channel') this.#lose(reason === 'other_channel')
     else if (!term.ended.aborted) complain(what, { queue: name, why: (error as Error).message })
   }
 }
 
-const isUnknownQueue = (error: unknown): boolean =>
-  error instanceof CallError && (error.reason === 'unknown_queue' || error.reason === 'other_channel')
+const reasonOf = (error: unknown): unknown => (error instanceof CallError ? error.reason : undefined)

@@ -51,14 +51,21 @@ export async function openNative(term: Term, name: string): Promise<Native> {
   const own = keepsName(name) ? await tryName(term, name) : null
   if (own !== null) return own
   const queue = hashed(name)
+  const existing = await findNative(term, queue)
+  if (existing !== null) return existing
   await makeQueue(term, queue)
   return { queue, channel: queue }
 }
 
+async function findNative(term: Term, queue: string): Promise<Native | null> {
+  const [existing] = (await term.readFresh('queues', { queue })).queues as Native[]
+  return existing === undefined ? null : { queue, channel: existing.channel }
+}
+
 /** @returns null if the name belongs to a channel without this queue, so that a chat never turns into jobs */
 async function tryName(term: Term, queue: string): Promise<Native | null> {
-  const [existing] = (await term.readFresh('queues', { queue })).queues as Native[]
-  if (existing !== undefined) return { queue, channel: existing.channel }
+  const existing = await findNative(term, queue)
+  if (existing !== null) return existing
   try {
     const { keeps } = await makeQueue(term, queue)
     // A request for a policy succeeds on a channel for which an operator has set one.

@@ -92,7 +92,7 @@ export class Queue {
     if (!this.#isRunning) void this.#run()
   }
 
-  /** Says that others may have added messages, or deleted the queue. */
+  /** Says that others may have added messages. */
   lookAgain(): void {
     this.#mayExpire = this.#isHeadNew = true
     this.count().catch(() => {})

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
 import type { Message } from 'amqplib'
+import type { QueueView } from '../../../src/services/queues/view.ts'
 import { untilCertain } from '../../support/clients.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { startListener, type TestListener } from '../../support/listener.ts'
@@ -25,10 +26,18 @@ after(async () => {
   await cluster.stop()
 })
 
-async function openAfterDeletion(t: TestContext, queue: string) {
+async function openBound(t: TestContext, queue: string) {
   const opened = await open(t, listener.url)
-  await opened.channel.assertQueue(queue)
-  await opened.channel.bindQueue(queue, 'amq.direct', queue)
+  const declare = async () => {
+    await opened.channel.assertQueue(queue)
+    await opened.channel.bindQueue(queue, 'amq.direct', queue)
+  }
+  await declare()
+  return { ...opened, declare }
+}
+
+async function openAfterDeletion(t: TestContext, queue: string) {
+  const opened = await openBound(t, queue)
   await client.call('queue.delete', { queue })
   return opened
 }
@@ -71,8 +80,7 @@ test('a binding to a deleted queue is refused', async (t) => {
 const hasBinding = async (queue: string) =>
   JSON.stringify(await untilCertain(() => client.call('routes' as string, {}))).includes(`"destination":"${queue}"`)
 
-// An erasure removes the saved routes, so the listener must not take a later queue for the one that it knows.
-for (const [queue, channel] of Object.entries({ 'is gone': null, 'is made again': 'is made again', moves: 'away' }))
+for (const [queue, channel] of Object.entries({ 'is gone': null, moves: 'away' }))
   test(`the listener forgets a deleted queue that ${queue}, and returns its messages`, async (t) => {
     const amqp = (await openAfterDeletion(t, queue)).channel
     if (channel !== null) await client.call('queue.set', { queue, channel })
@@ -83,6 +91,50 @@ for (const [queue, channel] of Object.entries({ 'is gone': null, 'is made again'
     await amqp.waitForConfirms()
     assert.deepEqual(textsOf(returned), ['back'])
   })
+
+/** The listener cannot look at the cluster meanwhile. */
+async function unseen(change: () => Promise<unknown>) {
+  listener.child.kill('SIGSTOP')
+  await change().finally(() => listener.child.kill('SIGCONT'))
+}
+
+test('a queue that is made again before the listener notices keeps its bindings', async (t) => {
+  const { channel } = await openBound(t, 'again')
+  await unseen(async () => {
+    await client.call('queue.delete', { queue: 'again' })
+    await client.call('queue.set', { queue: 'again' })
+  })
+  await channel.checkQueue('again')
+  assert.equal(await hasBinding('again'), true)
+})
+
+test('a declaration saves its routes again if the queue was erased and made again', async (t) => {
+  const { declare } = await openBound(t, 'erased')
+  await unseen(async () => {
+    await client.call('queue.delete', { queue: 'erased' })
+    await client.call('channel.delete', { channel: 'erased' })
+    const make = () => client.call('queue.set', { queue: 'erased' }).catch(() => null)
+    await waitFor(make, 'the erasure to end', 60_000)
+    await waitFor(async () => !(await hasBinding('erased')), 'the routes to go', 60_000)
+  })
+  await declare()
+  assert.equal(await hasBinding('erased'), true)
+})
+
+test('a job that a client has got from a queue on another channel does not stay leased', async (t) => {
+  const { channel } = await openBound(t, 'taken')
+  await unseen(async () => {
+    await client.call('queue.delete', { queue: 'taken' })
+    await client.call('queue.set', { queue: 'taken', channel: 'foreign' })
+    await client.call('enqueue', { channel: 'foreign', payload: 'job' })
+  })
+  // The listener may notice the change first, and then refuses the get.
+  const message = await channel.get('taken').catch(() => false as const)
+  if (message) channel.ack(message)
+  if (message) await channel.close()
+  const [{ leased, done }] = (await readFresh(client, 'queues', { queue: 'taken' })).queues as [QueueView]
+  assert.deepEqual({ leased, done }, { leased: 0, done: message ? 1 : 0 })
+})
 
 test('a new term forgets a queue that has moved to another channel', async (t) => {
   const { channel } = await open(t, listener.url)
