@@ -66,7 +66,8 @@ export function summarise(processes: ProcessClocks[]): Clocks {
 const apart = (offsets: readonly number[]): number | null =>
   offsets.length < 2 ? null : Math.max(...offsets) - Math.min(...offsets)
 
-type ProcessAddress = { name: string; role: ProcessPlan['role']; url: string }
+/** A listener in a container has no `name` here, because only its answer says which one it is. */
+type ProcessAddress = { name?: string; role: ProcessPlan['role']; url: string }
 
 /**
  * Asks broker, proxy, HTTP gateway, listeners and bots. Bots, and listeners in containers, are left out if they do not
@@ -100,17 +101,18 @@ async function containerPlaces({ brokerUrls, proxyOutUrls, healthPort }: Config)
     ...brokerUrls.map((url) => onHost(hostOf(url), 'broker')),
     ...proxyOutUrls.map((url) => onHost(hostOf(url), 'proxy')),
     onHost('console', 'console'),
-    ...gateways.map((url): ProcessAddress => ({ name: 'listener', role: 'listener', url })),
+    ...gateways.map((url): ProcessAddress => ({ role: 'listener', url })),
     ...bots.map((url, index): ProcessAddress => ({ name: `bot-${index + 1}`, role: 'client', url })),
   ]
 }
 
-async function readHealth({ name, role, url }: ProcessAddress): Promise<ProcessClocks> {
+async function readHealth({ name: given, role, url }: ProcessAddress): Promise<ProcessClocks> {
+  const name = given ?? role
   try {
     const body = (await getJson(`${url}/healthz`)) as { role?: unknown; clock?: unknown; listener?: unknown }
     // Another program may use the port of a bot that does not run.
     if (body.role !== role) return { name, role, clock: null }
-    return { name: typeof body.listener === 'string' ? body.listener : name, role, clock: readClock(body.clock) }
+    return { name: given ?? String(body.listener), role, clock: readClock(body.clock) }
   } catch {
     return { name, role, clock: null }
   }
