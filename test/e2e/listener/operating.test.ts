@@ -6,6 +6,7 @@ import { createServer } from 'node:net'
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type Message } from 'amqplib'
+import type { Clocks } from '../../../src/cli/commands/clocks/read.ts'
 import type { Finding } from '../../../src/cli/commands/doctor/finding.ts'
 import type { LogRecord } from '../../../src/platform/logger/phrases.ts'
 import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
@@ -128,6 +129,17 @@ test('status and top say which listener is active, and history shows the meta of
   await runUntil(listsFirst, ['status', '--json'])
   await runUntil((out) => assert.match(out, /^listener is active: .* published\/s/m), ['top', '--once'])
   assert.match(await run(['history', QUEUE]), /"tea" {2}meta \{.*"correlation_id":"<i>7<\/i>"/)
+})
+
+test('clocks finds the listener without AMQP_PORT, and names it as the launcher does', async () => {
+  const hasItsRow = (json: string) => {
+    const rows = (JSON.parse(json) as Clocks).processes.filter(({ role }) => ['listener', 'amqp'].includes(role))
+    assert.deepEqual(
+      rows.map(({ name, clock }) => [name, clock !== null]),
+      [['listener', true]],
+    )
+  }
+  await runUntil(hasItsRow, ['clocks', '--json'])
 })
 
 test('the console shows the listener, its routes and meta, in both languages', { skip: hasNoBrowser() }, async (t) => {

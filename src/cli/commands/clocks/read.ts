@@ -70,14 +70,18 @@ const apart = (offsets: readonly number[]): number | null =>
 type ProcessAddress = { name?: string; role: ProcessPlan['role']; url: string }
 
 /**
- * Asks broker, proxy, HTTP gateway, listeners and bots. Bots, and listeners in containers, are left out if they do not
- * answer: nobody knows how many there are.
+ * Asks broker, proxy, gateways, listeners and bots. A process that does not answer is left out unless the cluster is
+ * known to have it: nobody knows how many bots there are, or how many listeners in containers.
  */
 async function readOthers(config: Config): Promise<ProcessClocks[]> {
   const isHere = isLocal(config.brokerUrls[0]!)
   const places = isHere ? localPlaces(config) : await containerPlaces(config)
   const found = await Promise.all(places.map(readHealth))
-  return found.filter(({ role, clock }) => clock !== null || (role !== 'client' && (isHere || role !== 'listener')))
+  const mayBeAbsent = (role: ProcessClocks['role']): boolean =>
+    role === 'client' ||
+    (role === 'amqp' && config.amqpUrl === null) ||
+    (role === 'listener' && (!isHere || config.amqpPort === null))
+  return found.filter(({ role, clock }) => clock !== null || !mayBeAbsent(role))
 }
 
 /** The command looks for up to this many bots more than the configuration has. */
@@ -85,7 +89,8 @@ const MORE_BOTS = 8
 
 function localPlaces(config: Config): ProcessAddress[] {
   const bots = Math.min(99, config.bots + MORE_BOTS)
-  return planCluster({ ...config, bots }, {})
+  // The cluster may have been started with an AMQP_URL or an AMQP_PORT that this command does not have.
+  return planCluster({ ...config, bots, amqpUrl: config.amqpUrl ?? '', amqpPort: config.amqpPort ?? 0 }, {})
     .filter(({ role }) => role !== 'server' && role !== 'ref')
     .map(({ name, role, healthPort }) => ({ name, role, url: `http://${reachable(config.bindHost)}:${healthPort}` }))
 }
