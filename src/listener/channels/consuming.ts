@@ -31,7 +31,7 @@ export class Consuming {
   /** The prefetch for each later consumer, and for all together; 0 is no limit. */
   #prefetch = { each: 0, all: 0 }
   /** Whether every prefetch is for all consumers together, and they have no limits of their own. */
-  #isShared = false
+  #sharesPrefetch = false
   /** The unacked deliveries to consumers, and those of `basic.get`. */
   #held = { consumers: 0, gets: 0 }
 
@@ -46,8 +46,8 @@ export class Consuming {
 
   setPrefetch({ prefetchSize, prefetchCount, global }: Methods['BasicQos']): void {
     if (prefetchSize !== 0) refuse('NOT_IMPLEMENTED', `prefetch_size!=0 (${prefetchSize}); use prefetch_count`)
-    this.#isShared ||= !global && this.#consumers.size > 0 && this.#channel.link.mayOmitGlobal
-    this.#prefetch[global || this.#isShared ? 'all' : 'each'] = prefetchCount
+    this.#sharesPrefetch ||= !global && this.#consumers.size > 0 && this.#channel.link.mayOmitGlobal
+    this.#prefetch[global || this.#sharesPrefetch ? 'all' : 'each'] = prefetchCount
     this.stir()
   }
 
@@ -61,7 +61,7 @@ export class Consuming {
     if (unknown !== undefined) refuse('PRECONDITION_FAILED', `${unknown}: Compasso supports no arguments of consumers`)
     const queue = fields.queue === REPLY_TO ? await this.#openReplies(noAck) : channel.queue(fields.queue, 'work')
     const prefetch = this.#prefetch.each || MOST
-    const ownCredit = (): number => (this.#isShared ? MOST : prefetch) - consumer.held
+    const ownCredit = (): number => (this.#sharesPrefetch ? MOST : prefetch) - consumer.held
     const consumer: Subscription = {
       queue,
       held: 0,

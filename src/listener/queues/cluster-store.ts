@@ -56,7 +56,7 @@ export class ClusterStore implements Store {
   #isGone = false
   /** Whether another queue has the native name. A take may have got that one's jobs, which must still be finished. */
   #isReplaced = false
-  /** A new queue learns it from its first count. */
+  /** The position at which the native queue was made. A new queue learns it from its first count. */
   #madeAt: number | undefined
 
   constructor(options: ClusterStoreOptions, events: StoreEvents) {
