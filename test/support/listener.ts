@@ -26,6 +26,17 @@ export type TestListener = {
   stop(signal?: NodeJS.Signals): Promise<void>
 }
 
+/** Waits until the cluster is ready, and then until a new listener is its active one. */
+export async function startActiveListener(cluster: Cluster): Promise<TestListener> {
+  await cluster.ready
+  const listener = await startListener(cluster)
+  await listener.becomes('active').catch(async (error) => {
+    await listener.stop()
+    throw error
+  })
+  return listener
+}
+
 /** It does not wait for a term. @param env further variables, which override the others */
 export async function startListener(
   { config }: Pick<Cluster, 'config'>,

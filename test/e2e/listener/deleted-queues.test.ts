@@ -5,7 +5,7 @@ import type { Message } from 'amqplib'
 import type { QueueView } from '../../../src/services/queues/view.ts'
 import { untilCertain } from '../../support/clients.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { startListener, type TestListener } from '../../support/listener.ts'
+import { startActiveListener, type TestListener } from '../../support/listener.ts'
 import { connectPatiently, type PatientClient, readFresh } from '../../support/patient-client.ts'
 import { open, textsOf } from './connecting.ts'
 
@@ -15,14 +15,12 @@ let listener: TestListener
 
 before(async () => {
   cluster = await startCluster({ bots: 0 })
-  await cluster.ready
+  listener = await startActiveListener(cluster)
   client = connectPatiently(cluster)
-  listener = await startListener(cluster)
-  await listener.becomes('active')
 })
 after(async () => {
-  await listener.stop()
-  await client.close(0)
+  await listener?.stop()
+  await client?.close(0)
   await cluster.stop()
 })
 
@@ -143,7 +141,6 @@ test('a new term forgets a queue that has moved to another channel', async (t) =
   await listener.stop()
   await client.call('queue.delete', { queue: 'between terms' })
   await client.call('queue.set', { queue: 'between terms', channel: 'far' })
-  listener = await startListener(cluster)
-  await listener.becomes('active')
+  listener = await startActiveListener(cluster)
   assert.equal(await hasBinding('between terms'), false)
 })

@@ -11,7 +11,7 @@ import { methodFrame } from '../../../src/listener/wire/methods.ts'
 import { writeProperties } from '../../../src/listener/wire/properties.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { startListener, type TestListener } from '../../support/listener.ts'
+import { startActiveListener, type TestListener } from '../../support/listener.ts'
 import { connectPatiently } from '../../support/patient-client.ts'
 import { rpc } from '../amqp/clients.ts'
 import { open, openRaw } from './connecting.ts'
@@ -36,12 +36,10 @@ const peakBytes = () =>
 
 before(async () => {
   cluster = await startCluster({ servers: 1 })
-  await cluster.ready
-  listener = await startListener(cluster)
-  await listener.becomes('active')
+  listener = await startActiveListener(cluster)
 })
 after(async () => {
-  await listener.stop()
+  await listener?.stop()
   await cluster.stop()
 })
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
 import { type Cluster, startCluster } from '../../support/cluster.ts'
-import { startListener, type TestListener } from '../../support/listener.ts'
+import { startActiveListener, type TestListener } from '../../support/listener.ts'
 import { open } from './connecting.ts'
 
 let cluster: Cluster
@@ -10,12 +10,10 @@ let listener: TestListener
 
 before(async () => {
   cluster = await startCluster({ bots: 0 })
-  await cluster.ready
-  listener = await startListener(cluster)
-  await listener.becomes('active')
+  listener = await startActiveListener(cluster)
 })
 after(async () => {
-  await listener.stop()
+  await listener?.stop()
   await cluster.stop()
 })
 

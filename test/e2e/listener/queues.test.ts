@@ -8,8 +8,9 @@ import { type Channel, connect as connectAmqp, type Message } from 'amqplib'
 import { LAST_WRITES_MS } from '../../../src/listener/listener.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { textIn } from '../../support/files.ts'
-import { startListener, type TestListener } from '../../support/listener.ts'
+import { startActiveListener, startListener, type TestListener } from '../../support/listener.ts'
 import { connectPatiently, type PatientClient, readFresh } from '../../support/patient-client.ts'
+import { open as openAt } from './connecting.ts'
 
 let cluster: Cluster
 let client: PatientClient
@@ -17,28 +18,16 @@ let listener: TestListener
 
 before(async () => {
   cluster = await startCluster({ bots: 0 })
-  await cluster.ready
+  listener = await startActiveListener(cluster)
   client = connectPatiently(cluster)
-  listener = await startListener(cluster)
-  await listener.becomes('active')
 })
 after(async () => {
-  await listener.stop()
-  await client.close(0)
+  await listener?.stop()
+  await client?.close(0)
   await cluster.stop()
 })
 
-async function open(t: TestContext) {
-  const connection = await connectAmqp(listener.url, { noDelay: true })
-  const channel = await connection.createConfirmChannel()
-  for (const one of [connection, channel]) one.on('error', () => {})
-  t.after(() => connection.close().catch(() => {}))
-  const send = (queue: string, ...texts: unknown[]) => {
-    for (const text of texts) channel.sendToQueue(queue, Buffer.from(`${text}`))
-    return channel.waitForConfirms()
-  }
-  return { connection, channel, send }
-}
+const open = (t: TestContext) => openAt(t, listener.url)
 
 /** @returns a function that waits until so many messages have come in all */
 async function collect(channel: Channel, queue: string, options = {}) {
