@@ -117,7 +117,9 @@ async function readHealth({ name: given, role, url }: ProcessAddress): Promise<P
     const body = (await getJson(`${url}/healthz`)) as { role?: unknown; clock?: unknown; listener?: unknown }
     // Another program may use the port of a bot that does not run.
     if (body.role !== role) return { name, role, clock: null }
-    return { name: given ?? String(body.listener), role, clock: readClock(body.clock) }
+    // A listener that is starting does not say its name yet.
+    const own = typeof body.listener === 'string' ? body.listener : role
+    return { name: given ?? own, role, clock: readClock(body.clock) }
   } catch {
     return { name, role, clock: null }
   }
