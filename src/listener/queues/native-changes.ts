@@ -27,9 +27,9 @@ export async function watchForNativeChanges(term: Term, queues: ReadonlyMap<stri
     const views = new Map(all.map((view) => [view.queue, view]))
     for (const [store, queue] of watched) {
       const view = views.get(store.native.queue)
-      // The count decides what becomes of a queue that is gone or new.
-      if (view === undefined || !store.knows(view)) queue.count().catch(() => {})
-      else if (needsLength(queue) && store.length !== view.waiting) queue.lookAgain()
+      // The count decides what becomes of a queue that is gone or new, and of the jobs that it finds.
+      if (view === undefined || !store.knows(view) || (needsLength(queue) && store.length !== view.waiting))
+        queue.count().catch(() => {})
     }
   }
 }

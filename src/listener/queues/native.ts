@@ -4,6 +4,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { checkName } from '../../protocol/names.ts'
 import type { Keeps } from '../../protocol/storage.ts'
 import { isRefused, type Term } from '../term.ts'
+import { refuse } from '../wire/refusal.ts'
 
 export type Native = { queue: string; channel: string }
 /** What the cluster says about a queue. `n` is the position at which it was made; older servers leave it out. */
@@ -46,14 +47,19 @@ export async function listNative(term: Term): Promise<NativeView[]> {
   return all
 }
 
-/** @throws {CallError} if the cluster has no room for another queue */
+/**
+ * @throws {CallError} if the cluster has no room for another queue
+ * @throws {Refusal} if a queue on another channel has the hashed name
+ */
 export async function openNative(term: Term, name: string): Promise<Native> {
   const own = keepsName(name) ? await tryName(term, name) : null
   if (own !== null) return own
   const queue = hashed(name)
   const existing = await findNative(term, queue)
-  if (existing !== null) return existing
-  await makeQueue(term, queue)
+  if (existing === null) await makeQueue(term, queue)
+  // A key's rights are checked for the name in AMQP, so they say nothing about that channel.
+  else if (existing.channel !== queue)
+    refuse('PRECONDITION_FAILED', `the native queue '${queue}' reads another channel`)
   return { queue, channel: queue }
 }
 

@@ -92,12 +92,6 @@ export class Queue {
     if (!this.#isRunning) void this.#run()
   }
 
-  /** Says that others may have added messages. */
-  lookAgain(): void {
-    this.#mayExpire = this.#isHeadNew = true
-    this.count().catch(() => {})
-  }
-
   /** Says that the queue is in use, for `x-expires`. */
   touch(): void {
     const stays = this.consumers.size > 0 || this.#declarations > 0 || this.#isGone
@@ -138,7 +132,7 @@ export class Queue {
   }
 
   count(): Promise<number> {
-    return this.#afterPass(async () => (this.#isGone ? 0 : this.store.count()))
+    return this.#afterPass(async () => (this.#isGone ? 0 : this.#count()))
   }
 
   /** @returns the next message and how many are left, or null */
@@ -149,7 +143,7 @@ export class Queue {
         const [entry] = this.#isGone ? [] : await this.#take(1)
         if (entry === undefined) return null
         const reason = this.#whyDead(entry, this.store.now() + 1)
-        if (reason === null) return { entry, left: await this.store.count() }
+        if (reason === null) return { entry, left: await this.#count() }
         await this.drop(entry, reason)
       }
     })
@@ -158,7 +152,7 @@ export class Queue {
   /** @returns how many messages it has removed */
   purge(): Promise<number> {
     return this.#afterPass(async () => {
-      const count = this.#isGone ? 0 : await this.store.count()
+      const count = this.#isGone ? 0 : await this.#count()
       if (count > 0) await this.store.purge()
       this.#isHeadNew = true
       return count
@@ -176,7 +170,9 @@ export class Queue {
   }
 
   drop({ n, message }: Entry, reason: Reason): Promise<void> {
-    const forwards = this.#isGone ? [] : this.#forwards(message, reason)
+    // A queue that is gone makes no dead letters, and the job may be one of the native queue that has replaced it.
+    if (this.#isGone) return this.store.finish(n, { how: 'released' })
+    const forwards = this.#forwards(message, reason)
     const finished = this.store.finish(n, { how: 'done', result: reason, forwards })
     if (!this.store.isShared || forwards.length === 0) return finished
     for (const { queue } of forwards) queue.#incoming++
@@ -226,6 +222,14 @@ export class Queue {
     this.#mayExpire ||= ttl !== undefined || properties.expiration !== undefined
     this.#isHeadNew ||= this.#wasEmpty || mostPriority !== undefined
     this.stir()
+  }
+
+  /** Messages that the store did not know of are from native producers, and may have to expire. */
+  async #count(): Promise<number> {
+    const known = this.store.length
+    const count = await this.store.count()
+    if (count > known && 'x-message-ttl' in this.settings.arguments) this.#mayExpire = this.#isHeadNew = true
+    return count
   }
 
   /** Runs a method at the end of a pass that begins after this call, while no take is under way. */
@@ -339,7 +343,7 @@ export class Queue {
   async #trim(): Promise<void> {
     const { 'x-max-length': most = NEVER, 'x-overflow': overflow = 'drop-head' } = this.settings.arguments
     if (overflow !== 'drop-head' || this.store.length <= most) return
-    for (let excess = (await this.store.count()) - most; excess > 0; ) {
+    for (let excess = (await this.#count()) - most; excess > 0; ) {
       const entries = await this.#take(excess)
       await Promise.all(entries.map((entry) => this.drop(entry, 'maxlen')))
       excess = entries.length === 0 ? 0 : excess - entries.length

@@ -48,7 +48,7 @@ export class ReplicatedQueues {
     return loaded
   }
 
-  /** @throws {CallError} */
+  /** @throws {CallError | Refusal} */
   create(name: string, settings: QueueSettings): Promise<Native> {
     return this.#inTurn(name, async () => {
       const native = await openNative(this.#term, name)

@@ -103,7 +103,9 @@ test('a queue that is made again before the listener notices keeps its bindings'
     await client.call('queue.set', { queue: 'again' })
   })
   await channel.checkQueue('again')
-  assert.equal(await hasBinding('again'), true)
+  channel.publish('amq.direct', 'again', Buffer.from('routed'))
+  await channel.waitForConfirms()
+  assert.deepEqual([await hasBinding('again'), await waitingIn('again')], [true, 1])
 })
 
 test('a declaration saves its routes again if the queue was erased and made again', async (t) => {
@@ -119,19 +121,86 @@ test('a declaration saves its routes again if the queue was erased and made agai
   assert.equal(await hasBinding('erased'), true)
 })
 
-test('a job that a client has got from a queue on another channel does not stay leased', async (t) => {
-  const { channel } = await openBound(t, 'taken')
+test('a job expires in a queue that is made again before the listener notices', async (t) => {
+  const { channel, collect } = await open(t, listener.url)
+  await channel.assertQueue('due')
+  await channel.assertQueue('delay', { messageTtl: 1, deadLetterExchange: '', deadLetterRoutingKey: 'due' })
   await unseen(async () => {
-    await client.call('queue.delete', { queue: 'taken' })
-    await client.call('queue.set', { queue: 'taken', channel: 'foreign' })
-    await client.call('enqueue', { channel: 'foreign', payload: 'job' })
+    await client.call('queue.delete', { queue: 'delay' })
+    await client.call('queue.set', { queue: 'delay' })
+    await client.call('enqueue', { channel: 'delay', payload: 'late' })
   })
-  // The listener may notice the change first, and then refuses the get.
-  const message = await channel.get('taken').catch(() => false as const)
-  if (message) channel.ack(message)
-  if (message) await channel.close()
-  const [{ leased, done }] = (await readFresh(client, 'queues', { queue: 'taken' })).queues as [QueueView]
-  assert.deepEqual({ leased, done }, { leased: 0, done: message ? 1 : 0 })
+  assert.deepEqual(textsOf(await (await collect('due'))(1)), ['late'])
+})
+
+type Opened = Awaited<ReturnType<typeof open>>
+
+/**
+ * Moves a native queue to another channel, and lets a client take a job from it. The listener may notice the change
+ * first, and then another queue is tried.
+ */
+async function takeFromMoved(
+  t: TestContext,
+  name: string,
+  take: (opened: Opened, queue: string) => Promise<Message | false | null>,
+) {
+  for (let attempt = 1; attempt <= 10; attempt++) {
+    const queue = `${name} ${attempt}`
+    const opened = await open(t, listener.url)
+    await client.call('queue.set', { queue, channel: `${queue} old` })
+    await opened.channel.assertQueue(queue, { deadLetterExchange: 'amq.fanout' })
+    await unseen(async () => {
+      await client.call('queue.delete', { queue })
+      await client.call('queue.set', { queue, channel: `${queue} new` })
+      await client.call('enqueue', { channel: `${queue} new`, payload: 'job' })
+    })
+    const message = await take(opened, queue).catch((error) => (error.code === 404 ? null : Promise.reject(error)))
+    if (!message) continue
+    /** Closes the channel, which waits for its outcomes. */
+    const jobsAfterClosing = async () => {
+      await opened.channel.close()
+      const [{ waiting, leased, done }] = (await readFresh(client, 'queues', { queue })).queues as [QueueView]
+      return { waiting, leased, done }
+    }
+    return { ...opened, queue, message, jobsAfterClosing }
+  }
+  assert.fail('the listener has noticed every change first')
+}
+
+const get = ({ channel }: Opened, queue: string) => channel.get(queue)
+
+test('a job that a client gets from a moved queue and acks is done', async (t) => {
+  const { channel, message, jobsAfterClosing } = await takeFromMoved(t, 'acked', get)
+  channel.ack(message)
+  assert.deepEqual(await jobsAfterClosing(), { waiting: 0, leased: 0, done: 1 })
+})
+
+test('a job that a client gets from a moved queue and rejects goes back, because it gets no dead letter', async (t) => {
+  const { channel, message, jobsAfterClosing } = await takeFromMoved(t, 'rejected', get)
+  channel.reject(message, false)
+  assert.deepEqual(await jobsAfterClosing(), { waiting: 1, leased: 0, done: 0 })
+})
+
+test('an ack counts after a refused publish has told the listener that the queue has moved', async (t) => {
+  const consume = async ({ channel }: Opened, queue: string) => {
+    await channel.prefetch(1)
+    return new Promise<Message | null>((resolve, reject) => channel.consume(queue, resolve).catch(reject))
+  }
+  const { channel, send, queue, message, jobsAfterClosing } = await takeFromMoved(t, 'refused', consume)
+  // It gets a confirm instead of a nack if the listener has noticed meanwhile.
+  await send(queue, 'for the old channel').catch((error) => assert.match(error.message, /nack/))
+  channel.ack(message)
+  assert.deepEqual(await jobsAfterClosing(), { waiting: 0, leased: 0, done: 1 })
+})
+
+test('a declaration is refused if the native queue with its hashed name reads another channel', async (t) => {
+  const { channel } = await open(t, listener.url)
+  await channel.assertQueue('amqp.hashed')
+  const { queues } = await readFresh(client, 'queues', {})
+  const { queue } = (queues as QueueView[]).find((one) => one.queue.startsWith('amqp.amqp.hashed~'))!
+  await client.call('queue.delete', { queue })
+  await client.call('queue.set', { queue, channel: 'private' })
+  await assert.rejects(channel.assertQueue('amqp.hashed'), /406.*reads another channel/)
 })
 
 test('a new term forgets a queue that has moved to another channel', async (t) => {

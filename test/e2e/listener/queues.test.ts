@@ -309,6 +309,15 @@ test("a native producer's jobs expire and overflow in queues without consumers",
   assert.deepEqual(textsOf(await (await collect(channel, 'native dead'))(2)).sort(), ['expired', 'pushed out'])
 })
 
+test("a native producer's job expires although a declaration has counted it first", async (t) => {
+  const { channel } = await open(t)
+  await channel.assertQueue('counted dead')
+  await channel.assertQueue('counted', { messageTtl: 1, deadLetterExchange: '', deadLetterRoutingKey: 'counted dead' })
+  await client.call('enqueue', { channel: 'counted', payload: 'expired' })
+  await channel.checkQueue('counted')
+  assert.deepEqual(textsOf(await (await collect(channel, 'counted dead'))(1)), ['expired'])
+})
+
 test('dead letters on their way count for the length of a queue that rejects what is too much', async (t) => {
   const { channel, send } = await open(t)
   for (const [target, exclusive] of [
