@@ -10,6 +10,10 @@ const HEAD_BYTES = 128
 /** What a client's id and a position may add to the first line. */
 const ID_BYTES = 256
 
+/** The description for a repeated request, of which only the code is stored. */
+export const describeLongChain = (what: string): string =>
+  `${what} take more than ${LIMITS.chainBytes} bytes in the files`
+
 /** @param what begins the description */
 export function checkChain(what: string, first: Data, followUps: readonly FollowUp[]): Refusal | null {
   let bytes = ID_BYTES + HEAD_BYTES + bytesOfJson(first)

@@ -11,7 +11,7 @@ import { untilLevel } from '../levels.ts'
 import { PUBLICATIONS, publicationOf } from '../publication.ts'
 import { name, omissible } from '../schema.ts'
 import { termField } from '../terms.ts'
-import { checkChain } from './chain.ts'
+import { checkChain, describeLongChain } from './chain.ts'
 import { findDedupe, isAtLimit, openJobs } from './feed.ts'
 import { listOf, mapOf } from './fields.ts'
 import { describeFull } from './full.ts'
@@ -57,6 +57,7 @@ const schema = Object.defineProperty(described, 'safeParse', {
 function describe(code: ErrorCode, request: Request): string {
   const channel = quote(request.channel)
   if (code === 'not_found') return `channel ${channel} has no queue; queue.set makes one`
+  if (code === 'too_large') return describeLongChain('the jobs')
   if ('jobs' in request)
     return code === 'full'
       ? `${request.jobs.length} more open jobs would exceed the limit of a queue of channel ${channel}; none was added`
@@ -119,7 +120,7 @@ const single = orderedService({
       body: { user: user ?? undefined, channel: channel.name, key, due, dedupe, limited, priority, meta, payload },
     }
   },
-  reasons: { not_found: 'unknown_queue' },
+  reasons: { not_found: 'unknown_queue', too_large: 'lines_too_large' },
   describe,
   successAt: (n): Added => ({ status: 'OK', n }),
   publication: { topic: ({ channel }) => channel as string, map: publicationOf },

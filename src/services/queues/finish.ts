@@ -9,7 +9,7 @@ import { isCount } from '../../protocol/replica.ts'
 import { orderedService } from '../define.ts'
 import { omissible, payloadField, shown } from '../schema.ts'
 import { termField } from '../terms.ts'
-import { checkChain } from './chain.ts'
+import { checkChain, describeLongChain } from './chain.ts'
 import { followUpsOf } from './enqueue.ts'
 import { awaitsSweep } from './erased.ts'
 import { findQueue, flag, jobField, lacksQueue, leaseField, listOf, mapOf, noQueue, queueField } from './fields.ts'
@@ -99,9 +99,10 @@ export const finish = orderedService({
     const refusal = checkChain('the results, errors and follow-ups', body, followUps)
     return refusal === null ? { body, followUps } : { refusal }
   },
-  reasons: { not_found: 'unknown_queue' },
+  reasons: { not_found: 'unknown_queue', too_large: 'lines_too_large' },
   describe(code, request) {
     if (code === 'not_found') return noQueue(request.queue)
+    if (code === 'too_large') return describeLongChain('the results, errors and follow-ups')
     return code === 'lease_lost' ? lost(request) : `this request was refused with ${code}`
   },
 })

@@ -192,6 +192,22 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     assert.deepEqual([error.added.length, (await view('parts')).waiting], [1000, 1006])
   })
 
+  test('a repeated request whose lines are too large gets the same reason, so that clients still split it', async () => {
+    const queue = await made<number>('repeated')
+    await queue.add(1)
+    const { lease, jobs } = await client.call('queue.take', { queue: 'repeated' })
+    const large = Array(6).fill({ payload: Array(30_000).fill(false) })
+    const send = large.map((job) => ({ channel: 'repeated', ...job }))
+    const requests = {
+      enqueue: { channel: 'repeated', jobs: large },
+      'queue.finish': { queue: 'repeated', lease, done: [{ n: jobs[0]!.n }], send },
+    }
+    const refusal = { code: 'too_large', reason: 'lines_too_large', description: /bytes in the files/ }
+    for (const [service, request] of Object.entries(requests))
+      for (let copy = 0; copy < 2; copy++)
+        await assert.rejects(client.call(service, request, { id: `repeated ${service}` }), refusal, service)
+  })
+
   test('an urgent job overtakes a backlog in the files, and a purge ends that backlog', async (t) => {
     const queue = await made<string, string>('long')
     const backlog = await queue.addMany(Array(14_000).fill({ payload: 'usual' }))
