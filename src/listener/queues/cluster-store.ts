@@ -54,11 +54,8 @@ export class ClusterStore implements Store {
   /** The writes under way that change the number of ready jobs, and how many have begun in all. */
   #writes = { open: 0, begun: 0 }
   #isGone = false
-  /**
-   * Whether the listener itself has deleted it. Otherwise a later queue may have the native name, and a take may have
-   * got that one's jobs, which must still be finished.
-   */
-  #isDestroyed = false
+  /** Whether another queue has the native name. A take may have got that one's jobs, which must still be finished. */
+  #isReplaced = false
   /** The position at which the native queue was made. A new queue learns it from its first count. */
   #madeAt: number | undefined
 
@@ -130,7 +127,7 @@ export class ClusterStore implements Store {
   }
 
   finish(n: number, ending: Ending): Promise<void> {
-    if (this.#isDestroyed) return Promise.resolve()
+    if (this.#isGone && !this.#isReplaced) return Promise.resolve()
     // The acks of one turn share their promise.
     const isAck = ending.how === 'done' && ending.forwards === undefined
     return isAck ? this.#finisher.add({ n, ending, followUps: NO_FOLLOW_UPS }) : this.#finishOther(n, ending)
@@ -165,7 +162,7 @@ export class ClusterStore implements Store {
     const { queues } = await this.#options.term.readFresh('queues', { queue: this.native.queue })
     const [view] = queues as NativeView[]
     if (view === undefined || !(this.knows(view) || (await this.#mayAdopt(view)))) {
-      this.#lose()
+      this.#lose(view !== undefined)
       return 0
     }
     this.#madeAt = view.n ?? this.#madeAt
@@ -186,7 +183,6 @@ export class ClusterStore implements Store {
 
   async destroy(): Promise<void> {
     if (this.#isGone) return
-    this.#isDestroyed = true
     this.#end()
     await this.#outbox.drained
     await this.#unlessGone(this.#options.term.write('queue.delete', { queue: this.native.queue }))
@@ -231,8 +227,9 @@ export class ClusterStore implements Store {
     this.#isGone = true
   }
 
-  #lose(): void {
+  #lose(isReplaced = false): void {
     if (this.#isGone) return
+    this.#isReplaced = isReplaced
     this.#end()
     this.#events.onGone()
   }
@@ -250,7 +247,8 @@ export class ClusterStore implements Store {
   #note(error: unknown, what: string): void {
     const { term, complain, name } = this.#options
     const reason = reasonOf(error)
-    if (reason === 'unknown_queue' || reason === 'other_channel') this.#lose()
+    // The refusal of a message is about the channel, and does not say whether another queue has the native name.
+    if (reason === 'unknown_queue' || reason === 'other_channel') this.#events.onDoubt()
     else if (!term.ended.aborted) complain(what, { queue: name, why: (error as Error).message })
   }
 }

@@ -79,7 +79,11 @@ export class Queue {
     this.owner = owner
     this.#host = host
     this.consumers = new Consumers(settings.arguments['x-single-active-consumer'] === true)
-    this.store = open({ onArrived: (message) => this.#noteArrival(message), onGone: () => void host.retire(this) })
+    this.store = open({
+      onArrived: (message) => this.#noteArrival(message),
+      onDoubt: () => this.#countSoon(),
+      onGone: () => void host.retire(this),
+    })
     this.#hasUnseen = this.store.isShared
     this.touch()
     this.stir()
@@ -113,7 +117,7 @@ export class Queue {
   put(message: Message, then: Stored): void {
     if (!this.#isFull()) return this.store.put(message, then)
     // The length may be a guess, which a count corrects.
-    if (this.#methods.length === 0) this.count().catch(() => {})
+    this.#countSoon()
     const forwards = this.settings.arguments['x-overflow'] === 'reject-publish' ? [] : this.#forwards(message, 'maxlen')
     void putAll(forwards).then(() => then(OVERFLOW))
   }
@@ -171,7 +175,8 @@ export class Queue {
 
   drop({ n, message }: Entry, reason: Reason): Promise<void> {
     // A queue that is gone makes no dead letters, and the job may be one of the native queue that has replaced it.
-    if (this.#isGone) return this.store.finish(n, { how: 'released' })
+    if (this.#isGone && 'x-dead-letter-exchange' in this.settings.arguments)
+      return this.store.finish(n, { how: 'requeued' })
     const forwards = this.#forwards(message, reason)
     const finished = this.store.finish(n, { how: 'done', result: reason, forwards })
     if (!this.store.isShared || forwards.length === 0) return finished
@@ -224,11 +229,15 @@ export class Queue {
     this.stir()
   }
 
-  /** Messages that the store did not know of are from native producers, and may have to expire. */
+  #countSoon(): void {
+    if (this.#methods.length === 0) this.count().catch(() => {})
+  }
+
+  /** If the store's length was wrong, native producers may have added messages that must expire. */
   async #count(): Promise<number> {
     const known = this.store.length
     const count = await this.store.count()
-    if (count > known && 'x-message-ttl' in this.settings.arguments) this.#mayExpire = this.#isHeadNew = true
+    if (count !== known && 'x-message-ttl' in this.settings.arguments) this.#mayExpire = this.#isHeadNew = true
     return count
   }
 

@@ -29,6 +29,8 @@ export type TakeOptions = {
 /** What a store tells its queue. */
 export type StoreEvents = {
   onArrived(message: Message): void
+  /** Somebody else may have deleted or replaced it. A count decides. */
+  onDoubt(): void
   /** Somebody else has deleted it. */
   onGone(): void
 }

@@ -176,9 +176,12 @@ test('a job that a client gets from a moved queue and acks is done', async (t) =
 })
 
 test('a job that a client gets from a moved queue and rejects goes back, because it gets no dead letter', async (t) => {
-  const { channel, message, jobsAfterClosing } = await takeFromMoved(t, 'rejected', get)
+  const { channel, newChannel, queue, message, jobsAfterClosing } = await takeFromMoved(t, 'rejected', get)
   channel.reject(message, false)
   assert.deepEqual(await jobsAfterClosing(), { waiting: 1, leased: 0, done: 0 })
+  const other = await newChannel()
+  await other.assertQueue(queue)
+  assert.equal(((await other.get(queue)) as Message).fields.redelivered, true)
 })
 
 test('an ack counts after a refused publish has told the listener that the queue has moved', async (t) => {
@@ -192,6 +195,24 @@ test('an ack counts after a refused publish has told the listener that the queue
   channel.ack(message)
   assert.deepEqual(await jobsAfterClosing(), { waiting: 0, leased: 0, done: 1 })
 })
+
+for (const queue of ['noticed by a count', 'noticed by a publish'])
+  test(`a delivery of a deleted queue does not affect the queue that is made later: ${queue}`, async (t) => {
+    const first = await openBound(t, queue)
+    await first.send(queue, 'held')
+    assert.ok(await first.channel.get(queue))
+    await client.call('queue.delete', { queue })
+    if (queue.endsWith('publish'))
+      await first.send(queue, 'refused').catch((error) => assert.match(error.message, /nack/))
+    else await assert.rejects((await first.newChannel()).checkQueue(queue), /404/)
+    await waitFor(async () => !(await hasBinding(queue)), 'the binding to go', 60_000)
+    // It reads the channel from the beginning, so it has the same job.
+    await client.call('queue.set', { queue })
+    const second = await openBound(t, queue)
+    assert.ok(await second.channel.get(queue))
+    await first.channel.close()
+    assert.equal(await waitingIn(queue), 0)
+  })
 
 test('a declaration is refused if the native queue with its hashed name reads another channel', async (t) => {
   const { channel } = await open(t, listener.url)

@@ -318,6 +318,24 @@ test("a native producer's job expires although a declaration has counted it firs
   assert.deepEqual(textsOf(await (await collect(channel, 'counted dead'))(1)), ['expired'])
 })
 
+test("a native producer's job expires in a queue that a native client has emptied", async (t) => {
+  const { channel, send } = await open(t)
+  await channel.assertQueue('emptied dead')
+  await channel.assertQueue('emptied', {
+    messageTtl: 300,
+    deadLetterExchange: '',
+    deadLetterRoutingKey: 'emptied dead',
+  })
+  await send('emptied', ...range(3))
+  await client.call('queue.purge', { queue: 'emptied' })
+  // Meanwhile the listener looks for the expired messages, and finds none.
+  await sleep(500)
+  await client.call('enqueue', { channel: 'emptied', payload: 'late' })
+  await channel.checkQueue('emptied')
+  const dead = await (await collect(channel, 'emptied dead'))(0)
+  await waitFor(() => textsOf(dead).includes('late'), 'its dead letter')
+})
+
 test('dead letters on their way count for the length of a queue that rejects what is too much', async (t) => {
   const { channel, send } = await open(t)
   for (const [target, exclusive] of [
