@@ -8,12 +8,12 @@ import type { Term } from '../term.ts'
 import { ClusterStore } from './cluster-store.ts'
 import { listNative } from './native.ts'
 import type { Queue } from './queue.ts'
+import { hasTtlOrLength } from './settings.ts'
 
 const EVERY_MS = 5000
 
 /** Whether it drops messages, and has no take under way that would tell it of new ones. */
-const needsLength = ({ settings: { arguments: given }, consumers }: Queue): boolean =>
-  (given['x-message-ttl'] ?? given['x-max-length']) !== undefined && consumers.credit(1) === 0
+const needsLength = ({ settings, consumers }: Queue): boolean => hasTtlOrLength(settings) && consumers.credit(1) === 0
 
 /** Runs until the term ends. */
 export async function watchForNativeChanges(term: Term, queues: ReadonlyMap<string, Queue>): Promise<void> {

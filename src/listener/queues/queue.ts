@@ -8,7 +8,7 @@ import type { Message } from '../message.ts'
 import { Alarm } from './alarm.ts'
 import { type Consumer, Consumers } from './consumers.ts'
 import { type DeadLetter, deadLetterOf, type Reason } from './dead-letters.ts'
-import type { QueueSettings } from './settings.ts'
+import { hasTtlOrLength, type QueueSettings } from './settings.ts'
 import { type Dated, type Entry, type Forward, putAll, type Store, type Stored, type StoreEvents } from './store.ts'
 
 /** The failure of a message for a full queue with `reject-publish`. */
@@ -237,7 +237,7 @@ export class Queue {
   async #count(): Promise<number> {
     const known = this.store.length
     const count = await this.store.count()
-    if (count !== known && 'x-message-ttl' in this.settings.arguments) this.#mayExpire = this.#isHeadNew = true
+    if (count !== known && hasTtlOrLength(this.settings)) this.#mayExpire = this.#isHeadNew = true
     return count
   }
 

@@ -85,3 +85,6 @@ export function comparable({ durable, auto_delete, arguments: given }: QueueSett
   const all: QueueArguments = { 'x-queue-type': 'classic', ...given }
   return { durable, auto_delete, ...Object.fromEntries(NAMES.map((name) => [name, all[name]])) }
 }
+
+export const hasTtlOrLength = ({ arguments: given }: QueueSettings): boolean =>
+  (given['x-message-ttl'] ?? given['x-max-length']) !== undefined

@@ -127,7 +127,7 @@ test('a job expires in a queue that is made again before the listener notices', 
   await channel.assertQueue('delay', { messageTtl: 1, deadLetterExchange: '', deadLetterRoutingKey: 'due' })
   await unseen(async () => {
     await client.call('queue.delete', { queue: 'delay' })
-    await client.call('queue.set', { queue: 'delay' })
+    await client.call('queue.set', { queue: 'delay', from: 'last' })
     await client.call('enqueue', { channel: 'delay', payload: 'late' })
   })
   assert.deepEqual(textsOf(await (await collect('due'))(1)), ['late'])

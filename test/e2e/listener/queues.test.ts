@@ -336,6 +336,16 @@ test("a native producer's job expires in a queue that a native client has emptie
   await waitFor(() => textsOf(dead).includes('late'), 'its dead letter')
 })
 
+test("a native producer's job with an expiration of its own leaves a queue that has only a length", async (t) => {
+  const { channel } = await open(t)
+  await channel.assertQueue('bounded dead')
+  await channel.assertQueue('bounded', { maxLength: 1, deadLetterExchange: '', deadLetterRoutingKey: 'bounded dead' })
+  const meta = { exchange: '', routing_key: 'bounded', expiration: '1' }
+  await client.call('enqueue', { channel: 'bounded', meta, payload: 'expired' })
+  await channel.checkQueue('bounded')
+  assert.deepEqual(textsOf(await (await collect(channel, 'bounded dead'))(1)), ['expired'])
+})
+
 test('dead letters on their way count for the length of a queue that rejects what is too much', async (t) => {
   const { channel, send } = await open(t)
   for (const [target, exclusive] of [
