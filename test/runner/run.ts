@@ -10,10 +10,9 @@ import { alone, type Job, share } from './sharing.ts'
 
 /**
  * How many test files run at the same time: one more than there are cores, because tests also wait for disks and timers.
- * More e2e files only slow each other down, and their clients go on writing meanwhile. Docker tests share one engine.
+ * An e2e test waits for half of its time, so four fill two cores. Docker tests share one Docker engine.
  */
-const USUAL = availableParallelism() + 1
-const AT_ONCE = { unit: USUAL, sim: USUAL, e2e: Math.min(USUAL, 4), docker: 1 }
+const AT_ONCE = { unit: availableParallelism() + 1, sim: availableParallelism() + 1, e2e: 4, docker: 1 }
 /** These files take all the processor that they can get, and would starve the others. They run afterwards. */
 const HEAVY = /^e2e\/(overload\/|clients\/(client-package|many-|gateway-streams)|commands\/bench|faults\/chaos)/
 const HEAVY_AT_ONCE = 2
