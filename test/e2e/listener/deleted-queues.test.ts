@@ -209,7 +209,7 @@ for (const queue of ['noticed by a count', 'noticed by a publish'])
     // It reads the channel from the beginning, so it has the same job.
     await client.call('queue.set', { queue })
     const second = await openBound(t, queue)
-    assert.ok(await second.channel.get(queue))
+    await waitFor(() => second.channel.get(queue), 'the queue to load the job')
     await first.channel.close()
     assert.equal(await waitingIn(queue), 0)
   })
