@@ -20,7 +20,7 @@ for (const name of plan.names) parentPort!.postMessage(await feed(name, TARGETS[
 
 async function feed(name: string, target: Target): Promise<Result> {
   const result: Result = { name, inputs: 0, accepted: 0, failure: null }
-  const before = usedMemory()
+  const before = liveMemory()
   const until = performance.now() + plan.msEach
   // Most inputs are refused, and a stack trace costs more than the decoding.
   Error.stackTraceLimit = 0
@@ -38,7 +38,9 @@ async function feed(name: string, target: Target): Promise<Result> {
       break
     }
     if (!isLast && count % INPUTS_PER_LOOK.memory !== 0) continue
-    const growth = usedMemory() - before
+    // A collection is slow, and can only make the growth smaller.
+    let growth = usedMemory() - before
+    if (growth > MAX_GROWTH_BYTES) growth = liveMemory() - before
     if (growth > MAX_GROWTH_BYTES) result.failure = `memory: it grew by ${growth} bytes`
     if (isLast || result.failure !== null) break
   }
@@ -46,10 +48,14 @@ async function feed(name: string, target: Target): Promise<Result> {
   return result
 }
 
-function usedMemory(): number {
+function liveMemory(): number {
   // Buffers that one collection finds dead are counted until the next one.
   collectGarbage()
   collectGarbage()
+  return usedMemory()
+}
+
+function usedMemory(): number {
   const { heapUsed, arrayBuffers } = process.memoryUsage()
   return heapUsed + arrayBuffers
 }
