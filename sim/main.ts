@@ -112,7 +112,7 @@ function writeTrace(seed: number, options: RunOptions, file: string): void {
 /** The seed's weather, as JSON. */
 function describeWeather(seed: number, options: RunOptions): string {
   const { slowLinks, ...weather } = drawWeather(seed, createRandom(seed), options.profile, options)
-  return `weather ${JSON.stringify({ ...weather, slowLinks: [...slowLinks] })}`
+  return `weather ${JSON.stringify({ ...weather, rage: options.rage ?? weather.rage, slowLinks: [...slowLinks] })}`
 }
 
 async function many(plan: Parameters<typeof runSeeds>[0]): Promise<number> {

@@ -15,12 +15,13 @@ test('replaying a seed gives the same output and trace, byte for byte', async (t
   t.after(() => rmSync(folder, { recursive: true }))
   const replay = async (seed: number): Promise<string> => {
     const file = join(folder, 'trace.log')
-    const args = [main, '--seed', String(seed), '--profile', 'storm', '--trace', file]
+    const args = [main, '--seed', String(seed), '--profile', 'storm', '--rage', '15000', '--trace', file]
     const { stdout } = await promisify(execFile)(process.execPath, args)
     return stdout + readFileSync(file, 'latin1')
   }
   const once = await replay(7)
   assert.ok(once.length > 10_000, once)
+  assert.match(once, /^weather .*"rage":15000,/m)
   assert.equal(await replay(7), once)
   assert.notEqual(await replay(8), once)
 })
