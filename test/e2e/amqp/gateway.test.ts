@@ -6,9 +6,12 @@ import { type, version } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { after, before, describe, type TestContext, test } from 'node:test'
+import type { Clocks } from '../../../src/cli/commands/clocks/read.ts'
 import { connect } from '../../../src/client/client.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { variablesOf } from '../../support/operator.ts'
 import { AWKWARD } from '../../support/payloads.ts'
 import { freePorts } from '../../support/ports.ts'
 import { type Rabbit, rabbitIsMissing, startRabbit } from '../../support/rabbitmq.ts'
@@ -96,6 +99,16 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
     for (const { queue, body, contentType, answer } of exchanges)
       assert.equal(await ask(queue, body, contentType), answer, body)
     assert.equal(await ask('service_info', '{}'), `{"so": "${type()}", "versao": "${version()}"}`)
+  })
+
+  test('has a row in clocks, also if the command has no AMQP_URL', async () => {
+    const hasRow = async (): Promise<boolean> => {
+      const { code, out } = await compasso(['clocks', '--json'], variablesOf(cluster))
+      return (
+        code === 0 && (JSON.parse(out) as Clocks).processes.some(({ name, clock }) => name === 'amqp' && clock !== null)
+      )
+    }
+    await waitFor(hasRow, 'a row for the gateway', LIMIT_MS)
   })
 
   test('shares plays, playlists and the catalogue with all other clients', async (t) => {
