@@ -138,32 +138,36 @@ const ATTACKS: [what: string, attack: (forger: Forger, lives: Lives) => Promise<
   ],
 ]
 
-for (const [what, attack] of ATTACKS) {
-  test(what, async (t) => {
-    const outside = temporaryFolder(t)
-    const folder = join(outside, 'data')
-    mkdirSync(folder)
-    const lives = await startLives(t, 3, folder)
-    await lives.running.ready
-    await lives.write(30)
-    await lives.settled()
-    const forging = await forger(t, lives)
-    await attack(forging, lives)
-    await lives.write(60)
-    await lives.settled()
-    for (const name of NAMES)
-      assert.equal(lives.running.starts(name), 1, `${name} died:\n${lives.running.log().slice(-4000)}`)
-    const { view } = await ask(lives.running.config.refUrl, 'status')
-    assert.deepEqual(view, forging.view, 'nobody was left out')
-    assert.deepEqual(readdirSync(outside), ['data'])
+test('forged messages do no harm', async (t) => {
+  const outside = temporaryFolder(t)
+  const folder = join(outside, 'data')
+  mkdirSync(folder)
+  const lives = await startLives(t, 3, folder)
+  await lives.running.ready
+  await lives.write(30)
+  await lives.settled()
+  const forging = await forger(t, lives)
 
+  for (const [what, attack] of ATTACKS)
+    await t.test(what, async () => {
+      await attack(forging, lives)
+      await lives.write(60)
+      await lives.settled()
+      for (const name of NAMES)
+        assert.equal(lives.running.starts(name), 1, `${name} died:\n${lives.running.log().slice(-4000)}`)
+      const { view } = await ask(lives.running.config.refUrl, 'status')
+      assert.deepEqual(view, forging.view, 'nobody was left out')
+      assert.deepEqual(readdirSync(outside), ['data'])
+    })
+
+  await t.test('the cluster restarts after all of them', async () => {
     await lives.stop()
     await (await lives.start()).ready
     await lives.write(30)
     await lives.settled()
     assert.ok(!lives.running.log().includes('damaged'), lives.running.log())
     assert.deepEqual(readdirSync(outside), ['data'])
-    // The folder is removed before the hook that would stop the cluster.
-    await lives.stop()
   })
-}
+  // The folder is removed before the hook that would stop the cluster.
+  await lives.stop()
+})
