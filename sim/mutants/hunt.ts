@@ -5,17 +5,13 @@ import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
+import { NODE_FLAGS } from '../node-flags.ts'
 import type { Mutant } from './mutant.ts'
 import { applyMutant } from './mutants.ts'
 import type { Trial } from './trials.ts'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const PARTS = ['src/core', 'src/compaction', 'src/protocol', 'src/services', 'src/broker', 'src/platform', 'sim']
-/**
- * Nearly all objects of a simulation live for milliseconds, so a large young generation saves copying them. Most
- * processes end before inlining has repaid its time in the compiler.
- */
-const NODE_FLAGS = ['--min-semi-space-size=16', '--no-turbo-inlining']
 
 export type Hunt = {
   /** The seed that a check failed in, or else the first one that crashed; null if all seeds passed. */

@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from '
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { NODE_FLAGS } from '../../sim/node-flags.ts'
 import { DIST, ROOT, type Suite, suiteOf } from './files.ts'
 import { alone, type Job, share } from './sharing.ts'
 
@@ -38,6 +39,7 @@ export async function runTests(names: readonly string[], { options, leavesToSoak
   const suites: Suite[] = names.map(suiteOf)
   const limit = Math.max(...suites.map((suite) => LIMIT_MS[suite]))
   const atOnce = Math.min(...suites.map((suite) => (suite === 'e2e' && !isLong ? AT_ONCE.unit : AT_ONCE[suite])))
+  const flags = suites.every((suite) => suite === 'sim') ? NODE_FLAGS : []
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'compasso-tests-')))
   const times = join(folder, 'times')
   writeFileSync(times, '')
@@ -52,9 +54,8 @@ export async function runTests(names: readonly string[], { options, leavesToSoak
   const run = async (jobs: readonly Job[], atOnce: number): Promise<boolean> => {
     const preload = PRELOADED.flatMap((path) => ['--import', pathToFileURL(path).href])
     const runner = ['--test', '--test-reporter=spec', `--test-concurrency=${atOnce}`, `--test-timeout=${limit}`]
-    return (
-      jobs.length === 0 || (await runNode([...preload, ...runner, ...options, ...jobs.map(({ path }) => path)], env))
-    )
+    const paths = jobs.map(({ path }) => path)
+    return jobs.length === 0 || (await runNode([...flags, ...preload, ...runner, ...options, ...paths], env))
   }
   try {
     // An option such as --test-name-pattern would have to match the suites of a shared process too.

@@ -5,12 +5,10 @@ import { leftToSoak } from '../support/soak.ts'
 import { check } from './check.ts'
 
 for (const profile of PROFILE_NAMES) {
-  test(`seeds with batches in the weather "${profile}"`, () => {
-    check(1, `${profile}, batches`)
-    check(2, `${profile}, moody, batches`)
-  })
+  test(`a seed with batches in the weather "${profile}"`, () => check(2, `${profile}, moody, batches`))
 
   test(`seeds in the weather "${profile}"`, { skip: leftToSoak }, () => {
+    check(1, `${profile}, batches`)
     for (let seed = 2; seed <= 10; seed++) check(seed, profile)
     for (let seed = 1; seed <= 3; seed++) check(seed, `${profile}, moody`)
   })
