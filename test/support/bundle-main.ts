@@ -59,7 +59,7 @@ for (const name of PROGRAMS) writeFileSync(join(BUNDLES, name, 'main.js'), MAIN)
 
 // V8 compiles a function when it is first called, so a real cluster makes the code.
 process.env.NODE_TEST_CONTEXT = 'bundling'
-const cluster = await startCluster({ servers: 1, bots: 1, env: { KEEP_COMPILED: '1' } })
+const cluster = await startCluster({ servers: 1, bots: 1, env: { KEEP_COMPILED: '1', AMQP_PORT: '5672' } })
 try {
   await cluster.ready
   await compasso(['channels'], { PORT_OFFSET: String(cluster.portOffset), KEEP_COMPILED: '1' })

@@ -5,7 +5,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 
-const BEAT_MS = 100
+const BEAT_MS = 250
 const AFTERWARDS_MS = 200
 
 let waiting = 0
