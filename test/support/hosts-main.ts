@@ -85,6 +85,7 @@ async function resumes(load: Load, fault: string, limitMs: number): Promise<void
 
 /** The host stays away until the others have shown that they need nothing from it. */
 async function cutOff(load: Load, host: Host): Promise<void> {
+  await load.more(3)
   await host.plug(false)
   await resumes(load, `host ${host.number} cut off`, RESUME_LIMIT_MS)
   await assertGoesOnWithout(`server-${host.number}`, cluster, load)

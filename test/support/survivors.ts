@@ -4,6 +4,7 @@ import type { Cluster } from './cluster.ts'
 import { assertPrefixes, without } from './files.ts'
 import { assertSettled } from './history.ts'
 import type { Load } from './load.ts'
+import { atFullSpeed } from './pace.ts'
 import { waitFor } from './wait.ts'
 
 const LIMIT_MS = 90_000
@@ -20,7 +21,7 @@ export async function assertGoesOnWithout(
   // After this, no request from before the loss is on its way.
   await load.more(5)
   const [logins, exact] = [load.logins(), load.reads.exact]
-  await waitFor(() => load.logins() > logins, `a login without ${server}`, LIMIT_MS)
+  await atFullSpeed(waitFor(() => load.logins() > logins, `a login without ${server}`, LIMIT_MS))
   await waitFor(() => load.reads.exact > exact, `an exact read without ${server}`, LIMIT_MS)
   const others = { ...cluster, publicFiles: () => without(server, cluster.publicFiles()) }
   await load.rest(async () => {

@@ -154,7 +154,8 @@ test('a server that comes back amid frequent compactions joins, although the wri
   for (let megabytes = 0; megabytes < 20; megabytes++) await times(20, () => tell(message))
   await keepAndCut(cluster, { channel: 'sensors', bytes: 10_000_000 })
   const loops = startLoops([
-    () => times(8, () => client.call('publish', { user: 'rita', channel: 'sensors', message })),
+    // At the pace of a test that waits, this is 4 MB, and thus a compaction, each second.
+    () => times(20, () => client.call('publish', { user: 'rita', channel: 'sensors', message })),
     () => tell('hello'),
   ])
   const untilCuts = async (count: number): Promise<void> => {
