@@ -42,14 +42,16 @@ test('--json has a row for each workload, with every round', async () => {
 test('the workloads with queues run without a failure, and have what they are compared with', {
   skip: leftToSoak,
 }, async () => {
-  const args = [program, '--json', '--quick', '--seconds', '1', '--servers', '1', '--work', 'jobs-1,pipeline']
+  const works = 'jobs-1,publish-queue,pipeline'
+  const args = [program, '--json', '--quick', '--seconds', '1', '--servers', '1', '--work', works]
   const { stdout } = await promisify(execFile)(process.execPath, args, { maxBuffer: 1 << 24 })
   const { filesAreEqual, rows } = JSON.parse(stdout) as { filesAreEqual: boolean; rows: Row[] }
   assert.equal(filesAreEqual, true)
   assert.deepEqual(
     rows.map(({ work, unit, base, rounds }) => [work, unit, base?.name, rounds[0]!.load!.doubled]),
     [
-      ['jobs-1', 'ms', 'publish-1', undefined],
+      ['jobs-1', 'ms', undefined, undefined],
+      ['publish-queue', 'per second', 'publish', undefined],
       ['pipeline', 'per second', undefined, 0],
     ],
   )
