@@ -154,7 +154,7 @@ test('a server that comes back amid frequent compactions joins, although the wri
   for (let megabytes = 0; megabytes < 20; megabytes++) await times(20, () => tell(message))
   await keepAndCut(cluster, { channel: 'sensors', bytes: 10_000_000 })
   const loops = startLoops([
-    // At the pace of a test that waits, this is 4 MB, and thus a compaction, each second.
+    // While the test waits, this loop writes 4 MB a second, which causes about one compaction a second.
     () => times(20, () => client.call('publish', { user: 'rita', channel: 'sensors', message })),
     () => tell('hello'),
   ])
