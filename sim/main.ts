@@ -4,8 +4,10 @@
  * erasures, `--mixed` an upgrade, `--priorities` queues with all their features, `--terms` listeners and deletable
  * channels, and `--first` stops at the first failure. `--rage MS` says how long the faults last.
  *
+ * `--amqp` runs the listener and the library instead (amqp/run.ts). `--profile P` then names one of its programs.
+ *
  * `--seed S` replays one seed and prints what led to its failure, if it fails. `--trace FILE` writes all of its events: for
- * the console's Lab if the name ends in `.json`, otherwise for ShiViz.
+ * the console's Lab if the name ends in `.json`, otherwise for ShiViz. With `--amqp`, it is plain text.
  */
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
@@ -13,14 +15,14 @@ import { type RunOptions, runSeed } from './cluster/cluster.ts'
 import { CUT_CASES } from './cuts/plan.ts'
 import { PRIORITY_CASES, QUEUE_CASES, TERM_CASES } from './queues/plan.ts'
 import { createRandom } from './random.ts'
-import { type Result, runOne, runSeeds } from './run.ts'
+import { isAmqp, type Plan, type Result, runOne, runSeeds } from './run.ts'
 import { SHIVIZ_PARSER } from './trace.ts'
 import { FAULT_KINDS } from './weather/faults.ts'
 import { VERSION_CASES } from './weather/versions.ts'
 import { drawWeather, isProfile, PROFILE_NAMES } from './weather/weather.ts'
 
 const USAGE =
-  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--rage MS] [--first] | --seed S [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--rage MS] [--trace FILE]'
+  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--amqp] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--rage MS] [--first] | --seed S [--amqp] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--rage MS] [--trace FILE]'
 /** After this many seeds, every kind of fault must have happened. */
 const ENOUGH_SEEDS = 1000
 const TRACE_LINES = 80
@@ -38,6 +40,7 @@ async function main(): Promise<number> {
       profile: text,
       rage: text,
       trace: text,
+      amqp: { type: 'boolean' },
       queues: { type: 'boolean' },
       cuts: { type: 'boolean' },
       mixed: { type: 'boolean' },
@@ -46,8 +49,11 @@ async function main(): Promise<number> {
       first: { type: 'boolean' },
     },
   })
-  const { profile, queues, cuts, mixed, priorities, terms } = values
-  if (profile !== undefined && !isProfile(profile))
+  const { queues, cuts, mixed, priorities, terms } = values
+  const profile = values.amqp && !isAmqp(values.profile) ? `amqp ${values.profile ?? ''}`.trim() : values.profile
+  if (isAmqp(profile) && (queues || cuts || mixed || priorities || terms))
+    throw new Error('--amqp cannot be combined with --queues, --cuts, --mixed, --priorities or --terms')
+  if (profile !== undefined && !isAmqp(profile) && !isProfile(profile))
     throw new Error(
       `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues", ", cuts", ", mixed", ", priorities" and ", terms" appended`,
     )
@@ -87,11 +93,13 @@ function positive(text: string): number {
   return value
 }
 
-function replay(seed: number, options: RunOptions, file: string | undefined): number {
-  if (file !== undefined) writeTrace(seed, options, file)
-  const result = runOne(seed, options)
-  for (const line of result.trace.slice(-TRACE_LINES)) console.log(line)
-  console.log(describeWeather(seed, options))
+async function replay(seed: number, options: RunOptions, file: string | undefined): Promise<number> {
+  const amqp = isAmqp(options.profile)
+  if (file !== undefined && !amqp) writeTrace(seed, options, file)
+  const result = await runOne(seed, { ...options, trace: amqp })
+  if (file !== undefined && amqp) writeFileSync(file, `${result.trace.join('\n')}\n`)
+  if (result.failures.length > 0) for (const line of result.trace.slice(-TRACE_LINES)) console.log(line)
+  if (!amqp) console.log(describeWeather(seed, options))
   console.log(describe(result))
   return result.failures.length > 0 ? 1 : 0
 }
@@ -115,10 +123,12 @@ function describeWeather(seed: number, options: RunOptions): string {
   return `weather ${JSON.stringify({ ...weather, rage: options.rage ?? weather.rage, slowLinks: [...slowLinks] })}`
 }
 
-async function many(plan: Parameters<typeof runSeeds>[0]): Promise<number> {
+/** What must happen in enough seeds. */
+async function casesOf(plan: Plan): Promise<readonly string[]> {
+  if (isAmqp(plan.profile)) return (await import('./amqp/run.ts')).AMQP_CASES
   // Jobs are erased only in weather without queues of its own (cuts/guests.ts).
   const ofCuts = [...CUT_CASES, ...(plan.queues || plan.priorities ? [] : ['story of a job erased'])]
-  const kinds = [
+  return [
     ...FAULT_KINDS,
     ...QUEUE_CASES,
     ...(plan.priorities ? PRIORITY_CASES : []),
@@ -127,7 +137,10 @@ async function many(plan: Parameters<typeof runSeeds>[0]): Promise<number> {
     ...(plan.cuts ? ofCuts : []),
     ...(plan.mixed ? VERSION_CASES : []),
   ]
-  const faults = new Map<string, number>(kinds.map((kind) => [kind, 0]))
+}
+
+async function many(plan: Plan): Promise<number> {
+  const faults = new Map<string, number>((await casesOf(plan)).map((kind) => [kind, 0]))
   const sum = { seeds: 0, failed: 0, virtualMs: 0, positions: 0, acknowledged: 0, slowest: 0 }
   const begun = performance.now()
   await runSeeds(plan, (result) => {
@@ -144,6 +157,7 @@ async function many(plan: Parameters<typeof runSeeds>[0]): Promise<number> {
     console.log(
       `${describe(result)}\n  to replay it: npm run sim -- --seed ${result.seed} --profile '${result.profile}'${rage}`,
     )
+    if (isAmqp(plan.profile)) return console.log('  to see all that happened: add --trace run.log')
     console.log("  to see it: add --trace run.json, and drop that file on the console's Lab")
   })
   const seconds = (performance.now() - begun) / 1000
@@ -154,7 +168,7 @@ async function many(plan: Parameters<typeof runSeeds>[0]): Promise<number> {
   )
   console.log(`${virtual} virtual seconds in ${seconds.toFixed(1)} s: ${Math.round(virtual / seconds)} per second`)
   const never = [...faults].filter(([, times]) => times === 0).map(([kind]) => kind)
-  const lacking = plan.profile === undefined && sum.seeds >= ENOUGH_SEEDS && never.length > 0
+  const lacking = [undefined, 'amqp'].includes(plan.profile) && sum.seeds >= ENOUGH_SEEDS && never.length > 0
   if (lacking) console.log(`these faults never happened: ${never.join(', ')}`)
   return sum.failed > 0 || lacking ? 1 : 0
 }

@@ -19,6 +19,8 @@ export type Result = {
   profile: string
   servers: number
   failures: readonly string[]
+  /** Whether the first failure comes from the code under test, and not from a check. */
+  crashed: boolean
   trace: readonly string[]
   faults: ReadonlyMap<string, number>
   positions: number
@@ -38,12 +40,34 @@ export type Plan = RunOptions & {
   stopAtFailure?: boolean
 }
 
-export function runOne(seed: number, options: RunOptions): Result {
-  const { weather, failures, trace, faults, positions, acknowledged, virtualMs, wholeAfterMs } = runSeed(seed, options)
+/** Whether a profile is one of sim/amqp. That folder is loaded only then, because it replaces Node's timers. */
+export const isAmqp = (profile: string | undefined): boolean => /^amqp\b/.test(profile ?? '')
+
+export async function runOne(seed: number, options: RunOptions): Promise<Result> {
+  if (isAmqp(options.profile)) {
+    const outcome = await (await import('./amqp/run.ts')).runAmqpSeed(seed, options.profile, options.rage)
+    return { ...outcome, seed, trace: outcome.failures.length > 0 || options.trace ? outcome.trace : [] }
+  }
+  const { weather, failures, crashed, trace, faults, positions, acknowledged, virtualMs, wholeAfterMs } = runSeed(
+    seed,
+    options,
+  )
   const profile = nameOf(weather)
   const { servers } = weather
   const kept = failures.length > 0 ? trace : []
-  return { seed, profile, servers, failures, trace: kept, faults, positions, acknowledged, virtualMs, wholeAfterMs }
+  return {
+    seed,
+    profile,
+    servers,
+    failures,
+    crashed,
+    trace: kept,
+    faults,
+    positions,
+    acknowledged,
+    virtualMs,
+    wholeAfterMs,
+  }
 }
 
 /**
@@ -81,8 +105,8 @@ export async function runSeeds(plan: Plan, onResult: (result: Result) => void): 
 
 if (!isMainThread && parentPort !== null) {
   const port = parentPort
-  port.on('message', (seed: number | null) => {
+  port.on('message', async (seed: number | null) => {
     if (seed === null) port.close()
-    else port.postMessage(runOne(seed, workerData as RunOptions))
+    else port.postMessage(await runOne(seed, workerData as RunOptions))
   })
 }

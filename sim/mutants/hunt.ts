@@ -11,7 +11,7 @@ import { applyMutant } from './mutants.ts'
 import type { Trial } from './trials.ts'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
-const PARTS = ['src/core', 'src/compaction', 'src/protocol', 'src/services', 'src/broker', 'src/platform', 'sim']
+const PARTS = ['src', 'sim']
 
 export type Hunt = {
   /** The seed that a check failed in, or else the first one that crashed; null if all seeds passed. */

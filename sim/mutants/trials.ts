@@ -3,7 +3,7 @@
  * loaded the core, and then a `Trial` for each seed, as a line of JSON.
  */
 import { writeSync } from 'node:fs'
-import { runSeed } from '../cluster/cluster.ts'
+import { runOne } from '../run.ts'
 
 export type Trial = {
   seed: number
@@ -20,7 +20,7 @@ const print = (line: string): number => writeSync(1, `${line}\n`)
 const [profile, ...seeds] = process.argv.slice(2)
 print('loaded')
 for (const seed of seeds.map(Number)) {
-  const { failures, crashed } = runSeed(seed, { profile })
+  const { failures, crashed } = await runOne(seed, { profile })
   const verdict = failures.length === 0 ? 'passed' : crashed ? 'crashed' : 'caught'
   const { user, system } = process.cpuUsage()
   const trial: Trial = { seed, verdict, why: failures[0]?.split('\n')[0] ?? '', cpuMs: (user + system) / 1000 }

@@ -3,15 +3,16 @@
  * sort in the order of their creation.
  */
 import { randomFillSync } from 'node:crypto'
+import { perProcess } from '../platform/base/per-process.ts'
 
 const DIGITS = '0123456789ABCDEFGHJKMNPQRSTVWXYZ'
 /** All 32,768 groups of three digits, so that the counter is converted with two look-ups. */
 const GROUPS = Array.from({ length: 32 ** 3 }, (_, i) => DIGITS[i >> 10]! + DIGITS[(i >> 5) & 31]! + DIGITS[i & 31]!)
 const COUNTER_END = 2 ** 30
 const RANDOM_BYTES = 14
+const POOL_BYTES = 1024 * RANDOM_BYTES
 /** Random bytes, generated in advance, because each call of the system's generator takes longer than everything else here. */
-const pool = Buffer.alloc(1024 * RANDOM_BYTES)
-let used = pool.length
+const pool = perProcess(() => ({ bytes: Buffer.alloc(POOL_BYTES), used: POOL_BYTES }))
 
 /**
  * Creates a generator.
@@ -39,12 +40,12 @@ export function createUlids(): (now: number) => string {
 }
 
 function nextRandom(): Buffer {
-  if (used === pool.length) {
-    randomFillSync(pool)
-    used = 0
+  if (pool.used === POOL_BYTES) {
+    randomFillSync(pool.bytes)
+    pool.used = 0
   }
-  used += RANDOM_BYTES
-  return pool.subarray(used - RANDOM_BYTES, used)
+  pool.used += RANDOM_BYTES
+  return pool.bytes.subarray(pool.used - RANDOM_BYTES, pool.used)
 }
 
 function timeDigits(ms: number): string {

@@ -28,6 +28,8 @@ export const LISTENER_LIMITS = {
   furtherKeys: 100,
   /** Of one consumer, and of the `basic.get` of one channel. */
   unacked: 65_535,
+  /** The channels of deleted queues go after this time. */
+  sweepMs: 3_600_000,
   memoryQueues: 10_000,
   exchanges: 10_000,
   bindings: 100_000,

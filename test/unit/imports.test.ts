@@ -34,7 +34,9 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   'new-log': [...SHARED, ...STORAGE, 'server', 'ref'],
   cli: [...SHARED, ...STORAGE, 'client', 'services', 'cluster', 'conformance', 'new-log'],
   // The broker's rules (broker/traffic.ts) take time and sockets as arguments, as the core does.
-  sim: ['core', 'compaction', 'protocol', 'services', 'broker'],
+  sim: ['sim of processes', 'core', 'compaction', 'protocol', 'services', 'broker'],
+  // These run whole processes, whose timers and sockets `sim/virtual` replaces.
+  'sim of processes': [...SHARED, ...STORAGE, 'sim', 'services', 'broker', 'server', 'client', 'rpc', 'listener'],
 }
 /** The packages of the folders that must stay free of input and output. */
 const PACKAGES: Readonly<Record<string, readonly string[]>> = {
@@ -69,7 +71,8 @@ const targetsOf = (file: string): string[] =>
   importsOf(file)
     .filter((name) => name.startsWith('.'))
     .map((name) => join(dirname(file), name))
-const unitOf = (file: string): string => (isBelow(file, 'sim') ? 'sim' : file.split('/')[1]!)
+const unitOf = (file: string): string =>
+  /^sim\/(amqp|virtual)\//.test(file) ? 'sim of processes' : isBelow(file, 'sim') ? 'sim' : file.split('/')[1]!
 
 function assertNoCycle(edges: ReadonlyMap<string, readonly string[]>): void {
   const done = new Set<string>()

@@ -12,7 +12,7 @@ import { Extender } from './extender.ts'
 import { countFitting, type Finishing, finishAll } from './finish.ts'
 import { Attempt, type AttemptHost, JobError, type Outcome } from './job.ts'
 import { Progress } from './progress.ts'
-import { betweenHandlers, openLeases, watchPromises } from './turns.ts'
+import { betweenHandlers, handlers, watchPromises } from './turns.ts'
 import type { Handler } from './types.ts'
 
 export type Taken = {
@@ -98,7 +98,7 @@ export class Lease {
     })
     endAtDeadline({ until })
     if (Number.isFinite(deadline)) this.#limitTo(deadline - timestamp)
-    openLeases.add(this)
+    handlers.openLeases.add(this)
   }
 
   get isOverdue(): boolean {
@@ -107,7 +107,7 @@ export class Lease {
 
   /** Starts the jobs. Each gets a callback of its own, so that what its promises do is over before the next begins. */
   run(): void {
-    if (this.held > 1 || openLeases.size > 1) watchPromises()
+    if (this.held > 1 || handlers.openLeases.size > 1) watchPromises()
     if (!this.#finishing.isSerial) for (let i = 1; i < this.#unstarted.length; i++) setImmediate(this.#startNext)
     this.#startNext()
   }
@@ -231,7 +231,7 @@ export class Lease {
     if (this.held > 0) return
     this.#extender.stop()
     clearTimeout(this.#timeLimit)
-    openLeases.delete(this)
+    handlers.openLeases.delete(this)
   }
 
   /** A result is still offered: it counts if nobody else has taken the job meanwhile. */

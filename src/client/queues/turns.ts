@@ -4,49 +4,53 @@
  * one batch of replies, run as one row of promise callbacks, and only a hook of V8 gets between those.
  */
 import v8 from 'node:v8'
+import { perProcess } from '../../platform/base/per-process.ts'
 
 /** A turn of the event loop that has run handlers for longer than this starts no further ones. */
 const TURN_MS = 20
 
 /** `catchUp` makes the requests that are due. If there are any, it returns the function that sends them at once. */
-export const openLeases = new Set<{ catchUp(isBlocked: boolean): (() => void) | null }>()
+type OpenLease = { catchUp(isBlocked: boolean): (() => void) | null }
 
-let turnBeganAt: number | null = null
-let caughtUpAt = 0
+export const handlers = perProcess(() => ({
+  openLeases: new Set<OpenLease>(),
+  turnBeganAt: null as number | null,
+  caughtUpAt: 0,
+  isHooked: false,
+}))
 
 const endTurn = (): void => {
-  turnBeganAt = null
+  handlers.turnBeganAt = null
 }
 
 /** @returns whether another handler may start in this turn */
 export function betweenHandlers(onlyIfBlocked = false): boolean {
   const now = performance.now()
-  if (turnBeganAt === null) {
-    turnBeganAt = now
+  if (handlers.turnBeganAt === null) {
+    handlers.turnBeganAt = now
     setImmediate(endTurn)
   }
-  const isBlocked = now - turnBeganAt > TURN_MS
-  if (now - caughtUpAt > TURN_MS && (isBlocked || !onlyIfBlocked)) {
-    caughtUpAt = now
-    for (const flush of new Set([...openLeases].map((lease) => lease.catchUp(isBlocked)))) flush?.()
+  const isBlocked = now - handlers.turnBeganAt > TURN_MS
+  if (now - handlers.caughtUpAt > TURN_MS && (isBlocked || !onlyIfBlocked)) {
+    handlers.caughtUpAt = now
+    for (const flush of new Set([...handlers.openLeases].map((lease) => lease.catchUp(isBlocked)))) flush?.()
   }
   return !isBlocked
 }
 
 const UNHOOK_MS = 1000
-let isHooked = false
 
 /** Call this before handlers run beside each other. The hook stays until the process has no leases. */
 export function watchPromises(): void {
-  if (isHooked) return
-  isHooked = true
+  if (handlers.isHooked) return
+  handlers.isHooked = true
   try {
     const unhook = v8.promiseHooks.onBefore(() => void betweenHandlers(true))
     const timer = setInterval(() => {
-      if (openLeases.size > 0) return
+      if (handlers.openLeases.size > 0) return
       clearInterval(timer)
       unhook()
-      isHooked = false
+      handlers.isHooked = false
     }, UNHOOK_MS).unref()
   } catch {
     // Other runtimes than Node lack these hooks.

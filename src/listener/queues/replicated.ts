@@ -7,14 +7,15 @@
  */
 import { pause } from '../../platform/base/waiting.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
+import { LISTENER_LIMITS } from '../limits.ts'
 import type { Saved, SavedRoutes } from '../saved.ts'
 import { isRefused, type Term } from '../term.ts'
 import type { ClusterStore } from './cluster-store.ts'
 import { listNative, type Native, type NativeView, openNative } from './native.ts'
 import type { QueueSettings } from './settings.ts'
 
-/** The channels of deleted queues go after this time, or when there are so many. */
-const SWEEP = { everyMs: 3_600_000, count: 200 }
+/** The channels of deleted queues go early when there are so many. */
+const MOST_DELETED = 200
 
 type Loaded = Extract<Saved, { kind: 'queue' }> & { view: NativeView }
 type Deleted = Extract<Saved, { kind: 'deleted' }>
@@ -71,7 +72,7 @@ export class ReplicatedQueues {
     // A channel with another name is not the queue's own. The name of one that was erased must not be written again.
     if (channel !== queue || !(await this.#exists(channel))) return this.#saved.remove([deleted])
     await this.#saved.set(deleted, channel)
-    if (this.#deleted.set(name, deleted).size >= SWEEP.count) this.#sweepNow()
+    if (this.#deleted.set(name, deleted).size >= MOST_DELETED) this.#sweepNow()
   }
 
   #exists(channel: string): Promise<boolean> {
@@ -92,7 +93,7 @@ export class ReplicatedQueues {
   async #sweepRegularly(): Promise<void> {
     const { ended } = this.#term
     while (!ended.aborted) {
-      await pause(SWEEP.everyMs, ended, (release) => {
+      await pause(LISTENER_LIMITS.sweepMs, ended, (release) => {
         this.#sweepNow = release
       })
       await Promise.all(

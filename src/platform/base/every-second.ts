@@ -3,13 +3,13 @@
  * half a millisecond of CPU time, however little it does. That moment is the clock's full second, so the processes of
  * a cluster wake up together, and their messages find each other awake.
  */
+import { perProcess } from './per-process.ts'
 
 const SECOND_MS = 1000
 /** Some jobs count their runs as seconds. So after a late run, the next ones catch up only a little each. */
 const SHORTEST_MS = 950
 
-const jobs = new Set<() => void>()
-let timer: NodeJS.Timeout | null = null
+const own = perProcess(() => ({ jobs: new Set<() => void>(), timer: null as NodeJS.Timeout | null }))
 
 /** The time until the clock's next full second, but at least `leastMs`. Setting the clock later does not move it. */
 export function untilSecond(leastMs: number): number {
@@ -19,8 +19,8 @@ export function untilSecond(leastMs: number): number {
 
 function runJobs(): void {
   const pause = untilSecond(SHORTEST_MS)
-  timer = setTimeout(runJobs, pause > SECOND_MS + 2 ? SHORTEST_MS : pause).unref()
-  for (const one of jobs) one()
+  own.timer = setTimeout(runJobs, pause > SECOND_MS + 2 ? SHORTEST_MS : pause).unref()
+  for (const one of own.jobs) one()
 }
 
 /**
@@ -28,12 +28,12 @@ function runJobs(): void {
  * @returns a function that ends it
  */
 export function everySecond(job: () => void): () => void {
-  jobs.add(job)
-  timer ??= setTimeout(runJobs, untilSecond(0)).unref()
+  own.jobs.add(job)
+  own.timer ??= setTimeout(runJobs, untilSecond(0)).unref()
   return () => {
-    jobs.delete(job)
-    if (jobs.size > 0 || timer === null) return
-    clearTimeout(timer)
-    timer = null
+    own.jobs.delete(job)
+    if (own.jobs.size > 0 || own.timer === null) return
+    clearTimeout(own.timer)
+    own.timer = null
   }
 }

@@ -2,6 +2,7 @@
  * The metrics of this process. Each part keeps plain numbers, and says here how to read them. They are read only when
  * somebody asks, so an unwatched process does no more than count.
  */
+import { perProcess } from '../base/per-process.ts'
 import { METRICS, type MetricName } from './catalogue.ts'
 import type { Histogram } from './histogram.ts'
 
@@ -19,18 +20,18 @@ export type Readings = { [Name in MetricName]?: ValueOf<(typeof METRICS)[Name]> 
 /** `isScrape` is false if the readings are for the console's summary, which is made every second. */
 type Source = (isScrape: boolean) => Readings
 
-const sources: Source[] = []
+const own = perProcess(() => ({ sources: [] as Source[] }))
 
 /** Adds a source of metrics, for as long as the process runs. */
 export function measure(source: Source): void {
-  sources.push(source)
+  own.sources.push(source)
 }
 
 /** Reads all sources. Several may contribute to a metric that has a label. */
 export function readMetrics(isScrape = false): Readings {
   const all: Record<string, unknown> = {}
   // Object.assign would lose a label `__proto__`.
-  for (const [name, value] of sources.flatMap((source) => Object.entries(source(isScrape))))
+  for (const [name, value] of own.sources.flatMap((source) => Object.entries(source(isScrape))))
     all[name] = 'label' in METRICS[name as MetricName] ? { ...(all[name] as object), ...(value as object) } : value
   return all
 }

@@ -5,11 +5,14 @@ import type { Reason } from '../../protocol/errors.ts'
 import { createClock } from '../../protocol/lamport.ts'
 import { readReason } from '../../protocol/read-reason.ts'
 import { type RefStatus, readRefStatus, readServerStatus, type ServerReply } from '../../protocol/status.ts'
+import { perProcess } from '../base/per-process.ts'
 import type { Port } from './ports.ts'
 import type { createExchanges, Destination } from './zmtp/exchange.ts'
 
+const own = perProcess(() => ({ clock: 0 }))
+
 /** The Lamport clock of a process that asks: it sends and receives messages, so it keeps one like every other. */
-export const ownClock = createClock()
+export const ownClock = createClock(() => own)
 
 /** With `kept`, the request uses those connections and their key; otherwise it makes a connection of its own. */
 export type AskTarget = Destination & {

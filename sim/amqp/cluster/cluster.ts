@@ -1,0 +1,146 @@
+/** A cluster in virtual time: the real broker, servers on one log, and real listeners. */
+import '../../virtual/seam.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import pino from 'pino'
+import { startBroker } from '../../../src/broker/start.ts'
+import { type Client, connect } from '../../../src/client/client.ts'
+import { counts } from '../../../src/listener/counts.ts'
+import { LISTENER_LIMITS } from '../../../src/listener/limits.ts'
+import type { Listener } from '../../../src/listener/listener.ts'
+import { startListener } from '../../../src/listener/start.ts'
+import { loadConfig } from '../../../src/platform/config/config.ts'
+import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { withTell } from '../../../src/platform/logger/logger.ts'
+import type { RoleContext } from '../../../src/platform/process/role.ts'
+import { NEWEST_LEVEL, type Offer } from '../../../src/protocol/levels.ts'
+import { SIZES } from '../../../src/services/queues/snapshot.ts'
+import type { Sizes } from '../../../src/services/queues/types.ts'
+import { type Network, networkOf } from '../../virtual/network.ts'
+import { Process, running, Scheduler } from '../../virtual/scheduler.ts'
+import { compactRegularly } from './compaction.ts'
+import { Log } from './log.ts'
+import { type Server, startServer } from './server.ts'
+
+const CONFIG = loadConfig({})
+const KEY = new ClusterKey(Buffer.alloc(32))
+const FIRST_PORT = 5672
+
+export type ClusterOptions = {
+  servers?: number
+  listeners?: number
+  sizes?: Partial<Sizes>
+  /** They replace those of the listener during the run. */
+  limits?: { [Name in keyof typeof LISTENER_LIMITS]?: unknown }
+  /** The level of rules, which stays until `rules.holds` is cleared. */
+  level?: number
+}
+
+/** One run of a listener's process. `listener` and `counters` are missing until it has started. */
+export type ListenerProcess = {
+  process: Process
+  port: number
+  listener?: Listener
+  counters?: Record<string, number>
+  /** Like SIGTERM. */
+  stop(): void
+}
+
+export class Cluster {
+  readonly scheduler: Scheduler
+  readonly network: Network
+  readonly log: Log
+  readonly rules: Offer = { knows: NEWEST_LEVEL, holds: true }
+  readonly listeners: ListenerProcess[] = []
+  /** What has happened, with the warnings of all processes. */
+  readonly trace: string[] = []
+  servers: Server[] = []
+  broker!: Process
+
+  constructor(seed: number) {
+    this.scheduler = new Scheduler(seed)
+    this.network = networkOf(this.scheduler)
+    this.log = new Log(this.scheduler)
+  }
+
+  get active(): ListenerProcess | undefined {
+    return this.listeners.find(({ process, listener }) => !process.isDead && listener?.standing.is === 'active')
+  }
+
+  note(text: string): void {
+    this.trace.push(`${this.scheduler.now.toFixed(1).padStart(9)} ${running!.name}: ${text}`)
+  }
+
+  /** Starts all processes, and runs `main` once a listener is active. @throws the first error of any process */
+  async run(options: ClusterOptions, main: () => Promise<unknown>): Promise<void> {
+    const usual = { ...LISTENER_LIMITS }
+    Object.assign(LISTENER_LIMITS, options.limits)
+    try {
+      await this.scheduler.run(() => this.#start(options).then(main))
+    } finally {
+      Object.assign(LISTENER_LIMITS, usual)
+    }
+  }
+
+  /** A client of the library, for the running process. */
+  connect(): Client {
+    return connect({ broker: CONFIG.brokerUrls, log: this.#role().logger })
+  }
+
+  startBroker(): void {
+    this.broker = this.scheduler.spawn('broker', () => startBroker(this.#role()))
+  }
+
+  /** Starts a listener, or starts it again after its death. */
+  startListener(index: number): void {
+    const [name, port, stoppers] = [`listener-${index + 1}`, FIRST_PORT + index, [] as (() => unknown)[]]
+    const process = this.scheduler.spawn(name, async () => {
+      const config = { ...CONFIG, name, amqpPort: port }
+      started.counters = counts.total
+      started.listener = await startListener({ ...this.#role(), config, onStop: (one) => void stoppers.unshift(one) })
+    })
+    const stop = async (): Promise<void> => {
+      for (const stopper of stoppers.splice(0)) await stopper()
+      process.kill()
+    }
+    const started: ListenerProcess = { process, port, stop: () => process.after(0, stop) }
+    process.skewMs = this.listeners[index]?.process.skewMs ?? 0
+    this.listeners[index] = started
+  }
+
+  async #start({ servers = 1, listeners = 1, sizes, level = NEWEST_LEVEL }: ClusterOptions): Promise<void> {
+    const { log, rules, scheduler } = this
+    const ranks = Array.from({ length: servers }, (_, index) => index + 1)
+    const common = { ranks, log, rules, level, brokerUrl: CONFIG.brokerBackUrls[0]!, sizes: { ...SIZES, ...sizes } }
+    this.startBroker()
+    this.servers = await Promise.all(
+      ranks.map((rank) =>
+        new Process(scheduler, `server-${rank}`).run(() => startServer(this.#role(), { ...common, rank })),
+      ),
+    )
+    void compactRegularly(this.servers[0]!)
+    for (let index = 0; index < listeners; index++) {
+      this.startListener(index)
+      do await sleep(50)
+      while (this.active === undefined)
+    }
+  }
+
+  #role(): RoleContext {
+    const write = (line: string): void => this.note(line.trimEnd())
+    return {
+      config: CONFIG,
+      logger: withTell(pino({ level: 'warn', base: null, timestamp: false }, { write })),
+      messages: null,
+      clusterKey: KEY,
+      clientKey: undefined,
+      audit() {},
+      onStop() {},
+      setHealth() {},
+      setWhereabouts() {},
+      setClock() {},
+      fatal(message) {
+        throw new Error(message)
+      },
+    }
+  }
+}

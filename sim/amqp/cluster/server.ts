@@ -1,0 +1,128 @@
+/** A server with the real intake, log engine, services and replies. Only its files and its log are simulated. */
+import { createFollower, firstCheckpoint, stepFollower } from '../../../src/core/log-engine/follower.ts'
+import type { Follower, FollowerEffect, FollowerInput } from '../../../src/core/log-engine/state.ts'
+import { stateOf } from '../../../src/core/log-engine/state.ts'
+import { REFUSALS, SKIPPED } from '../../../src/core/records/lines.ts'
+import type { ClientRequest } from '../../../src/core/types.ts'
+import { createWindow } from '../../../src/core/writes/window.ts'
+import type { RoleContext } from '../../../src/platform/process/role.ts'
+import { createClock } from '../../../src/protocol/lamport.ts'
+import type { Offer } from '../../../src/protocol/levels.ts'
+import { LIMITS } from '../../../src/protocol/limits.ts'
+import type { Cluster, Rank } from '../../../src/protocol/replica.ts'
+import { type Application, checkRequest } from '../../../src/protocol/service.ts'
+import { createIntake } from '../../../src/server/clients/intake.ts'
+import { answer, type ReplyTo } from '../../../src/server/clients/replies.ts'
+import type { ServerContext } from '../../../src/server/context.ts'
+import type { ServerParts } from '../../../src/server/engine.ts'
+import { connectOutcomes } from '../../../src/server/outcomes.ts'
+import { createSteps } from '../../../src/server/steps.ts'
+import { createApplication, type State, withInternal } from '../../../src/services/index.ts'
+import { QUEUES_LOG } from '../../../src/services/queues/logs.ts'
+import { createQueues } from '../../../src/services/queues/snapshot.ts'
+import type { Sizes } from '../../../src/services/queues/types.ts'
+import { type Process, running } from '../../virtual/scheduler.ts'
+import { MemoryFiles } from './files.ts'
+import type { Leases, Line, Log } from './log.ts'
+
+export const APP: Application<State> = withInternal(createApplication())
+
+const OPTIONS = { requestTimeoutMs: 3000, quorum: 1, keptBytes: Number.MAX_SAFE_INTEGER, queueBytes: 16 << 20 }
+const WINDOW_POSITIONS = 100_000
+const TICK_MS = 250
+/** A server whose batch has been away for this long answers reads as stale, as the built-in engine does. */
+const STALE_MS = 500
+const NO_SUBSCRIBERS = { wanted: () => false, flush() {} }
+
+export type ServerOptions = {
+  rank: number
+  ranks: number[]
+  brokerUrl: string
+  log: Log
+  sizes: Sizes
+  level: number
+  rules: Offer
+}
+
+export type Server = { process: Process; state: State; onRequests(requests: readonly ClientRequest[]): void }
+
+export function startServer(role: RoleContext, options: ServerOptions): Server {
+  const { ranks, log, rules } = options
+  const [process, rank, leased] = [running!, options.rank as Rank, new Map<number, Leases>()]
+  const app = { ...APP, rules, folds: notingLeases(leased) } as Application
+  const state = { ...APP.create(), level: options.level, queues: createQueues(options.sizes) }
+  const follower = createFollower(
+    { app, rank, session: process.name, options: OPTIONS, now: performance.now() },
+    { state, window: createWindow(WINDOW_POSITIONS), held: new Map(), checkpoint: firstCheckpoint('c' as Cluster) },
+  )
+  // As with LOG_URL, nothing corrects a wrong clock.
+  const time = { now: () => Date.now(), agreed: () => Date.now() }
+  const [clock, complain] = [createClock(() => follower), (text: string): void => role.logger.warn(text)]
+  const context = { ...role, time, clock, complain, jobsInMemory: LIMITS.jobsInMemory } as unknown as ServerContext
+  const onRequests = (requests: readonly ClientRequest[]): void =>
+    steps.request(requests.filter((request) => !answerAsStale(follower, request)))
+  const intake = createIntake(context, { urls: [options.brokerUrl], app, onRequests, onExchange() {} })
+  const [files, lines] = [new MemoryFiles(), [] as Line[]]
+  const parts = { app, rank, intake, publisher: NO_SUBSCRIBERS } as unknown as ServerParts
+  const canWrite = (): boolean => stateOf(follower) === 'following'
+  const outcomes = connectOutcomes(context, parts, follower, { files, canWrite, ranks: () => ranks, onRequests })
+
+  const carryOut = (effect: FollowerEffect): void => {
+    if (effect.type === 'append') log.append(effect.record)
+    else if (effect.type === 'reply') outcomes.reply(effect, effect.position)
+    else if (effect.type === 'stop' || effect.type === 'behind') throw new Error(effect.why)
+    else if (effect.type === 'write') {
+      files.append(effect.log, effect.lines)
+      if (effect.last <= log.position || effect.log === SKIPPED || effect.log === REFUSALS) return
+      for (const text of effect.lines.toString().trimEnd().split('\n')) {
+        const line: Line = JSON.parse(text)
+        lines.push(Object.assign(line, { log: effect.log }, leased.get(line.n)))
+      }
+    }
+  }
+  const step = (now: number, inputs: FollowerInput[]): FollowerEffect[] => {
+    // The connection to the log is never given up, because a new one would be no faster.
+    if (follower.connection !== null) follower.connection.heardAt = now
+    return stepFollower(follower, now, inputs)
+  }
+  const stepDone = (): void => {
+    log.note(lines.splice(0))
+    outcomes.stepDone()
+    if (canWrite()) intake.connect()
+  }
+  const steps = createSteps<FollowerInput, FollowerEffect>(step, app, context.time, {
+    announce() {},
+    carryOut,
+    stepDone,
+  })
+  log.follow(process, (entry) => steps.post({ type: 'entry', entry }))
+  steps.post({ type: 'connected' })
+  setInterval(() => steps.post({ type: 'tick', time: Date.now(), roster: { ranks, live: ranks } }), TICK_MS)
+  return { process, state, onRequests }
+}
+
+/** @param leased gets the result of each take, by its position */
+function notingLeases(leased: Map<number, Leases>): Application<State>['folds'] {
+  const service = APP.folds.get(QUEUES_LOG)!
+  return new Map(APP.folds).set(QUEUES_LOG, {
+    ...service,
+    apply(event, state) {
+      const code = service.apply!(event, state)
+      const leases = state.queues.byName.get(event.body.queue as string)?.leases
+      const jobs = leases?.get(event.n)?.jobs.map(({ n }) => n) ?? []
+      if (event.body.op === 'take') leased.set(event.n, { leased: jobs, stillLeased: new Set(leases?.keys()) })
+      return code
+    },
+  })
+}
+
+/** @returns whether it has answered */
+function answerAsStale({ batch, state }: Follower, { service: name, data, replyTo }: ClientRequest): boolean {
+  const service = APP.services.get(name)
+  if (service?.ack !== 'read' || batch === null || performance.now() - batch.madeAt < STALE_MS) return false
+  const checked = checkRequest(service.schema, data)
+  const result =
+    'request' in checked && !service.largeReplies && service.read(checked.request, state as State, Date.now())
+  if (result && 'data' in result) answer(replyTo as ReplyTo, { ...result, stale: true })
+  return result && 'data' in result
+}

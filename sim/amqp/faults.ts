@@ -1,0 +1,108 @@
+/** What goes wrong in a run. Each fault is over when its promise resolves; a wrong clock may stay. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { VirtualSocket } from '../virtual/network.ts'
+import type { Process } from '../virtual/scheduler.ts'
+import { installSnapshot } from './cluster/compaction.ts'
+import type { Stage } from './stage.ts'
+
+type Fault = (stage: Stage, ms: number) => unknown
+
+const HOUR_MS = 3_600_000
+
+const anyServer = ({ cluster, random }: Stage): Process => random.pick(cluster.servers).process
+const anyListener = ({ cluster, random }: Stage): Process => (cluster.active ?? random.pick(cluster.listeners)).process
+const anyNative = ({ natives, random }: Stage): Process | undefined => random.pick([...natives.keys()])
+
+/** One direction of the connections between the broker and another process. */
+function linkTo({ cluster: { network, broker }, random }: Stage, other: Process): VirtualSocket[] {
+  return random.chance(0.6) ? network.between(broker, other) : network.between(other, broker)
+}
+
+async function restartListener({ cluster }: Stage, victim: Process, ms: number): Promise<void> {
+  do await sleep(ms)
+  while (!victim.isDead)
+  const index = cluster.listeners.findIndex(({ process }) => process === victim)
+  if (index !== -1) cluster.startListener(index)
+}
+
+export const FAULTS: Readonly<Record<string, Fault>> = {
+  'log stalls': ({ cluster }, ms) => cluster.log.stall(ms),
+  'server falls behind': (stage, ms) => stage.cluster.log.holdBack(anyServer(stage), ms),
+  'server is paused': (stage, ms) => anyServer(stage).pause(ms),
+  'server installs a snapshot': ({ cluster, random }) => installSnapshot(random.pick(cluster.servers)),
+  'link to a server stalls': (stage, ms) => linkTo(stage, anyServer(stage)).map((socket) => socket.stall(ms)),
+  'link to a server breaks': (stage) => linkTo(stage, anyServer(stage)).map((socket) => socket.reset()),
+  'link to a listener stalls': (stage, ms) => linkTo(stage, anyListener(stage)).map((socket) => socket.stall(ms)),
+  'link to a listener breaks': (stage) => linkTo(stage, anyListener(stage)).map((socket) => socket.reset()),
+  'broker is paused': ({ cluster }, ms) => cluster.broker.pause(ms),
+  async 'broker is killed'({ cluster }, ms) {
+    cluster.broker.kill()
+    await sleep(ms)
+    if (cluster.broker.isDead) cluster.startBroker()
+  },
+  'listener is paused': (stage, ms) => anyListener(stage).pause(ms),
+  'listener is killed'(stage, ms) {
+    const victim = anyListener(stage)
+    victim.kill()
+    return restartListener(stage, victim, ms)
+  },
+  /** Most moments between two requests are too short for chance to find. */
+  async 'listener is killed before a write'(stage, ms) {
+    const [{ network }, victim] = [stage.cluster, anyListener(stage)]
+    const service = stage.random.pick(['queue.finish', 'queue.finish', 'enqueue', 'routes.set'])
+    let left = stage.random.between(1, 3)
+    network.onSend = ({ owner }, bytes) => owner === victim && bytes.includes(service) && --left === 0 && victim.kill()
+    for (let waited = 0; waited < 4000 && !victim.isDead; waited += 100) await sleep(100)
+    network.onSend = null
+    if (victim.isDead) await restartListener(stage, victim, ms)
+  },
+  'listener stops'(stage, ms) {
+    const { active } = stage.cluster
+    active?.stop()
+    return active && restartListener(stage, active.process, ms)
+  },
+  'client loses its connection'(stage) {
+    const { network, scheduler } = stage.cluster
+    stage.random.pick(network.between(scheduler.kernel, anyListener(stage)))?.reset()
+  },
+  'native program is paused': (stage, ms) => anyNative(stage)?.pause(ms),
+  async 'native program is killed'(stage, ms) {
+    const victim = anyNative(stage)
+    const restart = victim && stage.natives.get(victim)
+    if (victim !== undefined && stage.natives.delete(victim)) victim.kill()
+    await sleep(ms)
+    restart?.()
+  },
+}
+
+/** Sets one process's clock wrong. In half of the runs, it is set right again before the faults end. */
+export async function setClockWrong(stage: Stage, busyMs: number): Promise<void> {
+  const { cluster, random, ledger } = stage
+  const isServer = cluster.servers.length > 1 && random.chance(0.7)
+  const set = (skewMs: number): void => {
+    const { process } = (isServer ? cluster.servers : cluster.listeners)[0]!
+    process.skewMs = skewMs
+    cluster.note(`the clock of ${process.name} is ${skewMs} ms ahead`)
+  }
+  ledger.count('clock is wrong')
+  await sleep(random.pick([1, busyMs / 3]))
+  set(random.pick([HOUR_MS, -HOUR_MS, 5000, -5000]))
+  await sleep(busyMs / 2)
+  if (random.chance(0.5)) set(0)
+}
+
+/** Each run has only some kinds of faults, so that the rarer ones meet each other too. */
+export async function injectFaults(stage: Stage): Promise<void> {
+  const { random, cluster, ledger } = stage
+  const kinds = Array.from({ length: random.pick([0, 1, 2, 3, 6]) }, () => random.pick(Object.keys(FAULTS)))
+  const [pauseMs, begun] = [random.pick([1500, 4000]), [] as unknown[]]
+  for (;;) {
+    await sleep(random.between(1, pauseMs))
+    if (!stage.isBusy || kinds.length === 0) break
+    const [kind, ms] = [random.pick(kinds), random.between(50, random.pick([500, 2000, 5000]))]
+    cluster.note(`FAULT: ${kind}, ${ms} ms`)
+    ledger.count(kind)
+    begun.push(FAULTS[kind]!(stage, ms), sleep(ms))
+  }
+  await Promise.all(begun)
+}

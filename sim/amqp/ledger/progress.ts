@@ -1,0 +1,54 @@
+/** Nothing is stuck: what must happen once the faults have ended. */
+import type { Ledger } from './ledger.ts'
+import { type Copy, fail, mayBeDead, NEVER, type QueueRecord } from './records.ts'
+
+/** Something is stuck if it is overdue in so many seconds in a row. */
+export const STUCK_SECONDS = 7
+
+/** @returns a function to call every second without faults, which says whether anything is overdue */
+export function watchProgress(ledger: Ledger): () => boolean {
+  let seconds = new Map<string, number>()
+  return () => {
+    const overdue = [...ledger.queues.values()].flatMap((queue) => [...overdueIn(queue, ledger.term.since)])
+    seconds = new Map(overdue.map((what) => [what, (seconds.get(what) ?? 0) + 1]))
+    for (const [what, count] of seconds) if (count >= STUCK_SECONDS) fail('stuck', what)
+    return overdue.length > 0
+  }
+}
+
+/** Each text changes with any progress on what it describes. */
+function* overdueIn(queue: QueueRecord, termSince: number): Generator<string> {
+  const [{ plan, ready, drops }, now] = [queue, performance.now()]
+  const consumers = [...queue.consumers].filter(({ receiver }) => receiver.isOpen)
+  const isWanted = consumers.length > 0 && consumers[plan.singleActive ? 'every' : 'some'](({ isHung }) => !isHung)
+  const waits = (copy: Copy): boolean => copy.isOwed && copy.hasRoute && !copy.holder?.isOpen && !mayBeDead(copy, now)
+  if (isWanted && (plan.inMemory ? [...queue.copies.values()].some(waits) : ready.length > 0))
+    yield `${plan.name} has messages and a consumer, and stays at ${queue.deliveries} deliveries and ${drops} drops`
+  const unheld = [...queue.jobs.values()].filter(({ lease, holder }) => lease?.isOfListener && !holder?.isOpen)
+  // These wait for room in another queue, and so do those behind them.
+  if (plan.atLeastOnce && unheld.some((copy) => mayBeDead(copy, now))) return
+  for (const copy of unheld) yield `${copy} is in lease ${copy.lease!.n}, and no client has it after ${drops} drops`
+  if (queue.channel !== queue.routedChannel || queue.declaredAt === NEVER) return
+  // If the clocks disagree, a new term cannot know how old a message is.
+  if (ready[0] !== undefined && now > Math.max(ready[0].storedAt, termSince) + ready[0].ttl)
+    yield `the head of ${plan.name} has expired, and the queue stays at ${drops} drops`
+  if (!queue.rejectsOverflow && ready.length > (plan.maxLength ?? NEVER))
+    yield `${plan.name} is too long, and stays at ${drops} drops`
+}
+
+/** @returns a copy that consumers of all queues must still get, if there is one */
+export function findOutstanding(ledger: Ledger): Copy | undefined {
+  const isMissing = (copy: Copy, path: readonly QueueRecord[]): boolean => {
+    const { queue, parent } = copy
+    if (copy.n > 0) return true
+    if (!copy.hasRoute || (queue.plan.inMemory && queue.asked.has('purge'))) return false
+    if (parent !== null && queue.rejectsOverflow && copy.mayHaveMetFullQueue && !parent.queue.plan.atLeastOnce)
+      return false
+    if (!queue.plan.inMemory || !mayBeDead(copy, performance.now())) return true
+    const targets = (queue.plan.deadTo ?? []).map((name) => ledger.queues.get(name)!)
+    return targets.some((next) => !path.includes(next) && isMissing(copy.letterFor(next), [...path, queue]))
+  }
+  return [...ledger.queues.values()]
+    .flatMap(({ copies }) => [...copies.values()])
+    .find((copy) => (copy.isOwed || copy.parent?.hasDied) && isMissing(copy, []))
+}

@@ -1,0 +1,160 @@
+/** What the ledger knows. All times are true times, in ms since the run began. */
+import { Violation } from '../../checks/violation.ts'
+
+export const NEVER = Number.POSITIVE_INFINITY
+
+export function fail(rule: 'lost' | 'doubled' | 'stuck' | 'silent' | 'unbounded' | 'wrong', what: string): never {
+  throw new Violation(`${rule}: ${what}`)
+}
+
+/** A queue as its program declares it. A message has one path to each queue, so it is there once at a time. */
+export type QueuePlan = {
+  name: string
+  inMemory?: boolean
+  autoDelete?: boolean
+  ttl?: number | undefined
+  expires?: number | undefined
+  maxLength?: number | undefined
+  overflow?: string | undefined
+  deliveryLimit?: number | undefined
+  maxPriority?: number | undefined
+  singleActive?: boolean
+  atLeastOnce?: boolean
+  /** The queues that get its dead letters. */
+  deadTo?: string[]
+  /** Arguments that change nothing for the ledger. */
+  hints?: Record<string, unknown>
+}
+
+/** The body begins with the id and a colon. */
+export type Sent = {
+  id: string
+  body: Buffer
+  /** A header, as long as a stack trace may be. */
+  trace?: string | undefined
+  ttl?: number | undefined
+  priority?: number | undefined
+  /** The AMQP channel that has published it. */
+  publisher?: object
+}
+
+/** An AMQP channel. `term` is that of the moment in which its connection was opened. */
+export type Receiver = { readonly isOpen: boolean; readonly term: number }
+export type Consumer = { receiver: Receiver; isHung: boolean }
+
+/** One stay of a message in a queue, from the moment in which it may be on its way there. */
+export class Copy {
+  readonly message: Sent
+  readonly queue: QueueRecord
+  /** The copy of which this is the dead letter. */
+  readonly parent: Copy | null
+  /** It has not entered the queue before this time. */
+  readonly since: number
+  /** Whether a confirm, or a line in the log, has promised it. */
+  isOwed = false
+  /** Its line; 0 before that, and in a queue in memory. */
+  n = 0
+  storedAt = NEVER
+  /** The priority that its line has. */
+  priority = 0
+  /** When it was first leased. */
+  takenAt = NEVER
+  lease: { n: number; isOfListener: boolean } | null = null
+  /** The takes that may have led to a delivery, and the deliveries that clients have seen. */
+  attempts = 0
+  deliveries = 0
+  holder: Receiver | null = null
+  readonly verdicts = new Set<'ack' | 'reject'>()
+  /** Whether its last take has left at least `x-max-length` messages behind it. */
+  wasExcess = false
+  /** Whether its dead letters may appear, and whether they must. */
+  isForwarded = false
+  hasDied = false
+  /** What its consumers have published before their acks. One of these must be stored when an ack is. */
+  readonly successors: Copy[] = []
+
+  constructor(message: Sent, queue: QueueRecord, parent: Copy | null, since: number) {
+    this.message = message
+    this.queue = queue
+    this.parent = parent
+    this.since = since
+  }
+
+  /** A dead letter has no expiration of its own. */
+  get ttl(): number {
+    return Math.min(this.queue.plan.ttl ?? NEVER, (this.parent === null ? this.message.ttl : null) ?? NEVER)
+  }
+
+  /** The listener may date a dead letter as soon as it has the message. */
+  letterFor(queue: QueueRecord): Copy {
+    return new Copy(this.message, queue, this, this.takenAt === NEVER ? this.since : this.takenAt)
+  }
+
+  /** Whether its queue, and those in memory before it, have existed all the time. */
+  get hasRoute(): boolean {
+    const { queue, parent } = this
+    return queue.declaredAt <= (parent ?? this).since && (parent?.queue.plan.inMemory !== true || parent.hasRoute)
+  }
+
+  get mayHaveMetFullQueue(): boolean {
+    return this.queue.fullAt >= (this.parent ?? this).since
+  }
+
+  toString(): string {
+    return `${this.message.id} (job ${this.n}) in ${this.queue.plan.name}`
+  }
+}
+
+export class QueueRecord {
+  readonly plan: QueuePlan
+  /** The open copies by their ids, and the stored ones by their positions. */
+  readonly copies = new Map<string, Copy>()
+  readonly jobs = new Map<number, Copy>()
+  readonly consumers = new Set<Consumer>()
+  /** The channel of the native queue while that exists, and the one that the listener has saved in its route. */
+  channel: string | null = null
+  routedChannel: string | null = null
+  /** Since when it has surely existed, with its bindings. */
+  declaredAt = NEVER
+  deletedAt = -1
+  /** When it was last surely in use, and when it may last have been full. */
+  usedAt = 0
+  fullAt = -1
+  /** What clients have asked for, whether or not they got an answer. */
+  readonly asked = new Set<'delivery' | 'no ack' | 'purge' | 'delete' | 'delete if empty' | 'native work'>()
+  /** For each publisher, the number of its last message that has entered. */
+  readonly lastOf = new Map<object, number>()
+  deliveries = 0
+  drops = 0
+  erased = 0
+
+  constructor(plan: QueuePlan) {
+    this.plan = plan
+  }
+
+  get rejectsOverflow(): boolean {
+    return this.plan.overflow?.startsWith('reject-publish') === true
+  }
+
+  /** The stored copies without a lease, in the order of their delivery. */
+  get ready(): Copy[] {
+    return [...this.jobs.values()].filter(({ lease }) => lease === null).sort(inOrder)
+  }
+}
+
+export const inOrder = (a: Copy, b: Copy): number => b.priority - a.priority || a.n - b.n
+
+/** Clocks are read in whole ms. */
+export const ROUNDING_MS = 2
+
+/** The reasons that AMQP gives for a dead letter, and whether each is true at a time. */
+export const REASONS: Record<string, (copy: Copy, now: number) => boolean> = {
+  rejected: ({ verdicts }) => verdicts.has('reject'),
+  expired: ({ since, ttl }, now) => now + ROUNDING_MS >= since + ttl,
+  delivery_limit: ({ attempts, queue }) => attempts > (queue.plan.deliveryLimit ?? NEVER),
+  maxlen: (copy) => (copy.n > 0 ? copy.wasExcess : copy.mayHaveMetFullQueue),
+}
+
+export const mayBeDead = (copy: Copy, now: number): boolean => Object.values(REASONS).some((is) => is(copy, now))
+
+export const idIn = (text: string): string => /m\d+(?=:)/.exec(text)?.[0] ?? fail('wrong', `nobody has sent ${text}`)

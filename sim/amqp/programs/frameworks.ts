@@ -1,0 +1,104 @@
+/** What frameworks build from queues. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { callTx } from '../channel.ts'
+import { askServer } from '../cluster/compaction.ts'
+import type { Program } from '../stage.ts'
+
+/** Laravel and Symfony declare a queue for each delay, which expires soon after its messages. */
+export const delays: Program = async (stage) => {
+  const { random } = stage
+  const ttl = random.pick([300, 1000])
+  const [delay, due] = await stage.declare({ name: 'delay', ttl, expires: 2 * ttl, deadTo: ['due'] }, { name: 'due' })
+  stage.serve({}, (channel) => channel.work(due, 0))
+  stage.repeat({ pauseMs: 4 * ttl }, async (channel) => {
+    await channel.declare(delay)
+    for (let left = random.pick([1, 1, 10, 60]); left > 0; left--) channel.publish([delay])
+  })
+}
+
+/** A rejected message waits in a second queue, and comes back. An operator erases some while a consumer has them. */
+export const retries: Program = async (stage) => {
+  const { random, cluster } = stage
+  const [tasks, pause] = await stage.declare(
+    { name: 'tasks', deadTo: ['pause'] },
+    { name: 'pause', inMemory: random.chance(0.5), ttl: 400, deadTo: ['tasks'] },
+  )
+  if (pause.plan.inMemory) await stage.own([pause])
+  stage.repeat({ pauseMs: 1000 }, (channel) => channel.publish([tasks]))
+  stage.serve({}, (channel) =>
+    channel.consume(tasks, {}, async (delivery) => {
+      const message = delivery.copy?.n
+      if (message && random.chance(0.1))
+        void askServer(random.pick(cluster.servers), '(erase)', { kind: 'message', message })
+      await sleep(random.between(1, 100))
+      channel.settle(
+        delivery,
+        (delivery.message.properties.headers?.['x-death']?.[0]?.count ?? 0) < 2 ? 'reject' : 'ack',
+      )
+    }),
+  )
+}
+
+/** Spring publishes a failed message with its stack trace, without confirms, and then acks the original. */
+export const republishing: Program = async (stage) => {
+  const { random, ledger } = stage
+  const [input, errors] = await stage.declare({ name: 'input' }, { name: 'errors' })
+  stage.repeat({ pauseMs: 800 }, (channel) => channel.publish([input]))
+  stage.serve({ confirms: false }, (channel) =>
+    channel.work(input, 5, ({ copy }) => {
+      const trace = 'x'.repeat(random.pick([100, 100, 6000, 13_000, 20_000, 60_000]))
+      const published = channel.publish([errors], ledger.newMessage({ trace }))
+      copy?.successors.push(...published)
+      return 'ack'
+    }),
+  )
+}
+
+/** A transaction acks an input, and publishes to a queue that is often full. */
+export const transactions: Program = async (stage) => {
+  const { ledger } = stage
+  const [from, to] = await stage.declare({ name: 'from' }, { name: 'to', maxLength: 2, overflow: 'reject-publish' })
+  stage.repeat({ pauseMs: 600 }, (channel) => channel.publish([from]))
+  stage.serve({}, (channel) => channel.amqp.prefetch(1).then(() => channel.work(to, 900)))
+  stage.repeat({ pauseMs: 400, confirms: false, mayGet: /partial tx completion/ }, async (channel) => {
+    await callTx(channel.amqp, 'select')
+    const delivery = await channel.get(from)
+    if (delivery === null) return
+    const [output] = channel.publish([to])
+    delivery.copy?.successors.push(output!)
+    channel.settle(delivery, 'ack')
+    await callTx(channel.amqp, 'commit')
+    ledger.confirmed(output!)
+  })
+}
+
+/** Celery holds its delayed tasks unacked, while other clients poll a queue that is mostly empty. */
+export const polling: Program = async (stage) => {
+  const [held, polled] = await stage.declare({ name: 'held' }, { name: 'polled', ttl: 600_000 })
+  stage.serve({}, (channel) => {
+    channel.publish([held])
+    return channel.consume(held, { isHung: true }, () => {})
+  })
+  stage.repeat({ pauseMs: 800 }, async (channel) => {
+    for (let delivery = await channel.get(polled); delivery !== null; delivery = await channel.get(polled))
+      channel.settle(delivery, 'ack')
+    channel.publish([polled])
+  })
+}
+
+/** Queues that go with their last consumer, or are deleted if they are empty, while messages arrive. */
+export const deletions: Program = async (stage) => {
+  const { random } = stage
+  const autoDelete = random.chance(0.5)
+  const [brief] = await stage.declare({ name: 'brief', autoDelete, deadTo: ['remains'] }, { name: 'remains' })
+  stage.repeat({ pauseMs: 150 }, (channel) => channel.publish([brief]))
+  stage.repeat({ pauseMs: 500, mayGet: /not empty|NOT_FOUND/ }, async (channel) => {
+    await channel.declare(brief)
+    const cancel = await channel.work(brief, 0, () => random.pick(['ack', 'reject'] as const))
+    await sleep(random.between(1, 500))
+    await cancel()
+    if (autoDelete) return
+    brief.asked.add('delete if empty')
+    await channel.amqp.deleteQueue('brief', { ifEmpty: true })
+  })
+}

@@ -1,0 +1,8 @@
+/** Every function that these files export is a program. Programs run side by side, so their queues' names differ. */
+import type { Program } from '../stage.ts'
+import * as frameworks from './frameworks.ts'
+import * as native from './native.ts'
+import * as overload from './overload.ts'
+import * as topology from './topology.ts'
+
+export const PROGRAMS: Readonly<Record<string, Program>> = { ...topology, ...frameworks, ...overload, ...native }

@@ -1,0 +1,170 @@
+/** One seed: programs work under faults, then in calm, and at last all queues are drained. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Violation } from '../checks/violation.ts'
+import type { Random } from '../random.ts'
+import { Cluster, type ClusterOptions } from './cluster/cluster.ts'
+import type { Line } from './cluster/log.ts'
+import { FAULTS, injectFaults, setClockWrong } from './faults.ts'
+import { Ledger } from './ledger/ledger.ts'
+import { LineJudge } from './ledger/lines.ts'
+import { findOutstanding, STUCK_SECONDS, watchProgress } from './ledger/progress.ts'
+import { fail, NEVER, type QueueRecord, REASONS } from './ledger/records.ts'
+import { PROGRAMS } from './programs/index.ts'
+import { Stage } from './stage.ts'
+
+const BUSY_MS = 8000
+/** The time that clients and leases need to find each other again after the last fault. */
+const RECOVERY_MS = 2000
+const DRAIN_SECONDS = 90
+const MEMORY_BYTES = 1 << 20
+/** A message, or the dead letters of one take, may pass the limit. */
+const MOST_MEMORY_BYTES = 4 * MEMORY_BYTES
+const LIMITS = {
+  memoryBytes: MEMORY_BYTES,
+  deadLetterBytes: 1.5 * MEMORY_BYTES,
+  unackedBytes: 2 * MEMORY_BYTES,
+  sweepMs: 2000,
+}
+
+/** What many seeds together must have met. */
+export const AMQP_CASES: readonly string[] = [
+  ...Object.keys(FAULTS),
+  ...Object.keys(REASONS).map((reason) => `message dropped: ${reason}`),
+  ...['clock is wrong', 'message refused', 'message erased', 'channel erased', 'queue expired', 'queue purged'],
+  ...['queue deleted by a client', 'queue deleted with its last consumer', 'step done'],
+]
+
+export type AmqpOutcome = {
+  /** `amqp`, or with one program `amqp NAME`. */
+  profile: string
+  servers: number
+  failures: string[]
+  /** Whether the failure comes from the code under test, and not from a check. */
+  crashed: boolean
+  trace: string[]
+  faults: Map<string, number>
+  positions: number
+  acknowledged: number
+  virtualMs: number
+  wholeAfterMs: number
+}
+
+export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_MS): Promise<AmqpOutcome> {
+  const [cluster, ledger] = [new Cluster(seed), new Ledger()]
+  const [stage, judge] = [new Stage(cluster, ledger), new LineJudge(ledger)]
+  const [options, programs] = [drawCluster(stage.random), programsOf(profile, stage.random)]
+  cluster.log.onLine = (line) => {
+    cluster.note(describe(line))
+    judge.take(line)
+  }
+  let calmAt = NEVER
+  const error = await cluster
+    .run(options, async () => {
+      cluster.note(`${programs.join(', ')}; ${JSON.stringify(options)}`)
+      await runBusy(stage, programs, busyMs)
+      calmAt = performance.now()
+      await drain(stage)
+      checkCounters(stage)
+    })
+    .catch((thrown: Error) => thrown)
+  const { now } = cluster.scheduler
+  return {
+    profile,
+    servers: cluster.servers.length,
+    failures: error ? [error instanceof Violation ? error.message : String(error.stack ?? error)] : [],
+    crashed: error !== undefined && !(error instanceof Violation),
+    trace: cluster.trace,
+    faults: ledger.cases,
+    positions: cluster.log.position,
+    acknowledged: ledger.cases.get('message confirmed') ?? 0,
+    virtualMs: now,
+    wholeAfterMs: Math.max(0, Math.round(now - calmAt)),
+  }
+}
+
+function programsOf(profile: string, random: Random): string[] {
+  const [names, only] = [Object.keys(PROGRAMS), profile.slice('amqp '.length)]
+  if (only === '') return [...new Set([random.pick(names), random.chance(0.6) ? 'topology' : random.pick(names)])]
+  if (!names.includes(only))
+    throw new Error(`there is no program ${JSON.stringify(only)}; the programs are ${names.join(', ')}`)
+  return [only]
+}
+
+/** With small sizes, backlogs come from the files, and priorities meet their limit. */
+const drawCluster = (random: Random): ClusterOptions => ({
+  servers: random.pick([1, 2, 3]),
+  listeners: random.pick([1, 2]),
+  sizes: { dedupe: 10_000, ...(random.chance(0.4) && { ready: 30, tail: 10, load: 15, entries: 100 }) },
+  limits: LIMITS,
+})
+
+function describe({ log, clock, origin, seq, id, time, stillLeased, meta, payload, ...rest }: Line): string {
+  return `${log} ${JSON.stringify({ ...rest, payload: typeof payload === 'string' ? payload.slice(0, 12) : undefined })}`
+}
+
+async function runBusy(stage: Stage, programs: readonly string[], busyMs: number): Promise<void> {
+  const { cluster, random } = stage
+  cluster.log.commitMs = random.pick([2, 2, 10, 30])
+  cluster.network.latencyMs = random.pick([0.2, 2])
+  cluster.scheduler.afterEach = () => checkMemory(cluster)
+  for (const name of programs) await PROGRAMS[name]!(stage)
+  const faults = Promise.all([injectFaults(stage), random.chance(0.3) && setClockWrong(stage, busyMs)])
+  await sleep(busyMs)
+  stage.isBusy = false
+  await faults
+  cluster.note('the faults have ended')
+  await sleep(RECOVERY_MS)
+}
+
+async function drain(stage: Stage): Promise<void> {
+  const { ledger, cluster } = stage
+  const isOverdue = watchProgress(ledger)
+  const waitFor = async (find: () => unknown, what: (found: unknown) => never): Promise<void> => {
+    for (let second = 0; find() !== undefined; second++, await sleep(1000)) if (second === DRAIN_SECONDS) what(find())
+  }
+  await waitFor(
+    () => (cluster.active ? undefined : true),
+    () => fail('stuck', 'no listener is active'),
+  )
+  for (let second = 0; second < STUCK_SECONDS + 2 && isOverdue(); second++) await sleep(1000)
+  cluster.note('the queues are drained')
+  stage.draining.abort()
+  const queues = [...ledger.queues.values()]
+  let isDrained = false
+  for (const queue of queues.filter(({ channel, routedChannel }) => channel !== null && routedChannel !== null))
+    void stage.client({ stays: true, mayGet: /NOT_FOUND/ }, async (channel) => {
+      await channel.declare(queue)
+      await channel.work(queue, 0, ({ copy }) => {
+        copy?.successors.splice(0)
+        return 'ack'
+      })
+      while (channel.isOpen && !isDrained) await sleep(500)
+    })
+  await sleep(1000)
+  await waitFor(
+    () => findOutstanding(ledger),
+    (copy) => fail('lost', `${copy} never reaches a consumer`),
+  )
+  isDrained = true
+  const outlives = ({ plan, channel }: QueueRecord): boolean => plan.expires !== undefined && channel !== null
+  await waitFor(
+    () => queues.find(outlives)?.plan.name,
+    (name) => fail('stuck', `${name} does not expire`),
+  )
+}
+
+function checkMemory({ active }: Cluster): void {
+  const standing = active?.listener!.standing
+  if (standing?.is === 'active' && standing.vhost.memory.used > MOST_MEMORY_BYTES)
+    fail('unbounded', `the listener holds ${standing.vhost.memory.used} bytes, and its limit is ${MEMORY_BYTES}`)
+}
+
+/** The counters begin anew with a process, and also count queues in memory. */
+function checkCounters({ ledger: { cases }, cluster }: Stage): void {
+  if (cases.get('term begun') !== 1) return
+  const counters = cluster.active!.counters!
+  const seen = [['refused', 'message refused'], ...Object.keys(REASONS).map((one) => [one, `message dropped: ${one}`])]
+  for (const [counter, name] of seen as [string, string][])
+    if ((counters[counter] ?? 0) < (cases.get(name) ?? 0))
+      fail('silent', `the counter ${counter} shows ${counters[counter]} of ${cases.get(name)} messages`)
+}
