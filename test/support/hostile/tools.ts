@@ -1,10 +1,20 @@
-/** The tools that faults need. In CI all must be installed; elsewhere, tests that need a missing one are skipped with a reason. */
+/** The tools that tests need. In CI all must be installed; elsewhere, tests that need a missing one are skipped with a reason. */
 import { execFile, execFileSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
 import { promisify } from 'node:util'
 
-/** A tool, or a feature of the system, that a fault needs. */
-export type Tool = 'strace' | 'faketime' | 'disks' | 'proc' | 'etcd' | 'openssl' | 'namespaces' | 'promtool'
+/** A tool, or a feature of the system, that a test needs. */
+export type Tool =
+  | 'strace'
+  | 'faketime'
+  | 'disks'
+  | 'proc'
+  | 'etcd'
+  | 'openssl'
+  | 'namespaces'
+  | 'promtool'
+  | 'zsh'
+  | 'fish'
 
 const run = promisify(execFile)
 
@@ -30,6 +40,8 @@ const WHY_NOT: Readonly<Record<Tool, () => string | null>> = {
   etcd: () => canRun('etcd', '--version'),
   openssl: () => canRun('openssl', 'version'),
   promtool: () => canRun('promtool', '--version'),
+  zsh: () => canRun('zsh', '--version'),
+  fish: () => canRun('fish', '--version'),
   namespaces: () => canRun('ip', '-V') ?? canRun('nsenter', '-V') ?? notRoot('creating network namespaces'),
   proc: () => (existsSync('/proc/net/tcp') ? null : 'this system has no /proc/net/tcp'),
 }

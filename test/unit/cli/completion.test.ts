@@ -1,4 +1,4 @@
-/** Completion scripts, run by the shells they are for; bash is everywhere, the others where they are installed. */
+/** Completion scripts, run by the shells they are for. */
 
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -9,6 +9,7 @@ import { after, test } from 'node:test'
 import { SCRIPTS } from '../../../src/cli/commands/completion.ts'
 import { complete } from '../../../src/cli/complete.ts'
 import { createProgram } from '../../../src/cli/program.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'compasso-completion-'))
 after(() => rmSync(root, { recursive: true, force: true }))
@@ -19,7 +20,19 @@ const scriptOf = (shell: 'bash' | 'zsh' | 'fish'): string => {
   writeFileSync(path, SCRIPTS[shell])
   return path
 }
-const has = (shell: string): boolean => spawnSync(shell, ['-c', 'exit 0']).status === 0
+
+/** The lines that a shell prints. It neither reads nor writes the user's settings. */
+function linesFrom(shell: string, ...args: string[]): string[] {
+  const done = spawnSync(shell, args, {
+    encoding: 'utf8',
+    cwd: root,
+    env: { PATH: process.env.PATH, HOME: root },
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })
+  assert.equal(done.stderr, '')
+  assert.equal(done.status, 0)
+  return done.stdout.split('\n').filter((line) => line !== '')
+}
 
 /** What bash offers for the last of these words. */
 function inBash(path: string, ...words: string[]): string[] {
@@ -28,10 +41,7 @@ function_name=$(complete -p "$1" | sed -E 's/.*-F ([^ ]+).*/\\1/')
 COMP_LINE="$*"; COMP_POINT=\${#COMP_LINE}; COMPREPLY=()
 "$function_name"
 printf '%s\\n' "\${COMPREPLY[@]}"`
-  const done = spawnSync('bash', ['-c', lines, 'bash', ...words], { encoding: 'utf8' })
-  assert.equal(done.status, 0, done.stderr)
-  assert.equal(done.stderr, '')
-  return done.stdout.split('\n').filter((word) => word !== '')
+  return linesFrom('bash', '-c', lines, 'bash', ...words)
 }
 
 test('completion offers every command, and files only for path arguments', async () => {
@@ -55,12 +65,23 @@ test('bash completes commands, subcommands, options, services and shells', () =>
   assert.deepEqual(inBash(path, 'compasso', 'completion', ''), ['bash', 'zsh', 'fish'])
 })
 
-test('zsh and fish accept their completion scripts', (t) => {
-  for (const shell of ['zsh', 'fish'] as const) {
-    if (!has(shell)) t.diagnostic(`no ${shell} here: its script is not tried`)
-    else assert.equal(spawnSync(shell, ['-n', scriptOf(shell)], { encoding: 'utf8' }).stderr, '')
-  }
-  if (!has('fish')) return
-  const done = spawnSync('fish', ['-c', `source ${scriptOf('fish')}; complete -C 'compasso sta'`], { encoding: 'utf8' })
-  assert.deepEqual(done.stdout.match(/^\w+/gm), ['start', 'status'])
+test('zsh completes commands, fields without a space after them, and files', { skip: isMissing('zsh') }, () => {
+  // The completion system works only at a prompt, so these functions print what it would be given.
+  const lines = `compdef() { [[ $2 == compasso ]] && completer=$1 }
+compadd() { [[ $@[-1] == -- ]] || print -r -- "\${(@q-)@}" }
+_files() { print files }
+source ${scriptOf('zsh')}
+words=(compasso "$@"); CURRENT=$#words
+$completer`
+  const inZsh = (...words: string[]): string[] => linesFrom('zsh', '-fc', lines, 'zsh', ...words)
+  assert.deepEqual(inZsh('sta'), ['-- start status'])
+  assert.deepEqual(inZsh('call', 'sum', 'a=1', ''), ["-S '' -- b="])
+  assert.deepEqual(inZsh('verify', '--data', ''), ['files'])
+})
+
+test('fish completes commands and files', { skip: isMissing('fish') }, () => {
+  const inFish = (line: string): string[] =>
+    linesFrom('fish', '-c', `source ${scriptOf('fish')}; complete -C 'compasso ${line}' | cut -f 1`)
+  assert.deepEqual(inFish('sta'), ['start', 'status'])
+  assert.deepEqual(inFish('verify --data script.f'), ['script.fish'])
 })
