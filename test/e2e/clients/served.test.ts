@@ -17,6 +17,7 @@ import { compasso, startCommand } from '../../support/command.ts'
 import { freeOffset } from '../../support/ports.ts'
 import { runPython, startPython } from '../../support/python.ts'
 import { PYTHON, PYTHON_ENV, packageIsMissing } from '../../support/python-package.ts'
+import { healthProbe, repeatIfStalled } from '../../support/stalls.ts'
 import { freePorts, local, pythonIsMissing, type Running, startRole } from '../processes/broker-harness.ts'
 
 const skip = pythonIsMissing()
@@ -138,12 +139,15 @@ test('a worker serves both brokers within its concurrency, and a slow call does 
   const replies = await Promise.all(ids.map((id, i) => callers[i % 2]!.call('wait', { ms: 50 }, { id, ...PATIENT })))
   assert.deepEqual([replies.map(({ result }) => result), runs.length, most], [ids, 12, 2])
 
-  // On a loaded machine a broker may really be silent for half a second, so one of several calls must run once.
-  await waitFor(async () => {
-    runs.length = 0
-    await connectTo(t, brokers).call('wait', { ms: 1500 }, PATIENT)
-    return runs.length === 1
-  }, 'a slow call that runs once')
+  // A client rightly leaves a broker that stalls. unit/client/calls-retry has the exact times.
+  let attempts = 0
+  await repeatIfStalled([healthProbe(cluster.healthUrl('broker'))], async () => {
+    const id = `slow ${++attempts}`
+    const caller = connectTo(t, brokers)
+    await caller.call('wait', { ms: 0 }, PATIENT)
+    await caller.call('wait', { ms: 1500 }, { id, ...PATIENT })
+    assert.equal(runs.filter((one) => one === id).length, 1)
+  })
 })
 
 /** Without its table of sentences, the client has only the reason to go by. */

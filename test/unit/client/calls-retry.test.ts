@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { Signs } from '../../../src/broker/served/signs.ts'
 import { type Outcome, ok, type Sent, start, unavailable } from './calls-harness.ts'
 
 test('an unanswered call is resent with the same id after half a second, then with backoff', () => {
@@ -94,6 +95,28 @@ test('the client moves to the next broker when one stops answering', () => {
   add('sum')
   table.flush(520)
   assert.equal(sent[2]!.broker, 1)
+})
+
+test("a broker's signs of life keep a slow call there, until they have been missing for half a second", () => {
+  const { table, sent, add, failovers } = start(2)
+  let now = 0
+  let signedAt = 0
+  const send = ([batch, , body]: Uint8Array[]): void => {
+    signedAt = now
+    assert.equal(table.receive(0, Buffer.from(batch!).readUIntBE(0, 6), Buffer.from(body!), now), null)
+  }
+  const signs = new Signs()
+  add('slow')
+  table.flush(now)
+  signs.begin({ route: [Buffer.from('caller'), Buffer.from('000000000001', 'hex')], connection: { send } })
+  for (; now <= 10_000; now += 50) {
+    table.sweep(now)
+    signs.send(now)
+  }
+  table.sweep(signedAt + 499)
+  assert.deepEqual([new Set(sent.map(({ broker }) => broker)), failovers], [new Set([0]), []])
+  table.sweep(signedAt + 500)
+  assert.deepEqual([sent.at(-1)!.broker, failovers], [1, ['0>1']])
 })
 
 test('every call is settled exactly once, despite lost and repeated messages', () => {
