@@ -14,6 +14,7 @@ import { isMissing } from '../../support/hostile/tools.ts'
 import { startTrial } from '../../support/hostile/trial.ts'
 import { ask } from '../../support/keys.ts'
 import { leftToSoak } from '../../support/soak.ts'
+import { diskProbe, healthProbe, repeatIfStalled } from '../../support/stalls.ts'
 
 type Heard = { topic: string; body: Buffer }
 
@@ -72,20 +73,27 @@ test('servers go on through the proxy while their links are cut', {
   })
 
   await t.test('a cut link costs nobody its place, whether one direction is cut or both', async () => {
-    const viewsDuring = async (directions: Direction[]): Promise<number> => {
+    const keepsItsView = async (directions: Direction[]): Promise<void> => {
+      await mend()
       const before = views()
       network.cut(directions)
-      await routesAre(cluster, '2|1|')
-      // Without the route, one of the two would be left out by the time that their connections are given up.
-      const until = Date.now() + 4500
-      while (Date.now() < until) await load.more(5)
-      await mend()
-      return views() - before
+      try {
+        await routesAre(cluster, '2|1|')
+        // Without the route, one of the two would be left out by the time that their connections are given up.
+        const until = Date.now() + 4500
+        while (Date.now() < until) await load.more(5)
+      } finally {
+        await mend()
+      }
+      assert.equal(views(), before, `the cut has caused a new view; the log ends\n${cluster.log().slice(-4000)}`)
     }
-    // A busy machine may cost a healthy server its place, but not every time.
+    // A server that stalls rightly loses its place. unit/server/route-choice has the exact times.
+    const probes = [
+      ...['ref', 'proxy', ...servers].map((name) => healthProbe(cluster.healthUrl(name))),
+      diskProbe(join(hostile.directory, 'probe')),
+    ]
     for (const directions of [[{ from: 'server-2', to: 'server-1' }], between('server-1', ['server-2'])])
-      for (let attempt = 1; (await viewsDuring(directions)) > 0; attempt++)
-        assert.ok(attempt < 4, cluster.log().slice(-4000))
+      await repeatIfStalled(probes, () => keepsItsView(directions))
   })
 
   await t.test('without any link, clients are served and a restarted server copies and rejoins', async () => {
