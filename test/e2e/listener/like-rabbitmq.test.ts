@@ -4,38 +4,45 @@ import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { startCluster } from '../../support/cluster.ts'
 import { rabbitIsMissing, startRabbit } from '../../support/rabbitmq.ts'
-import { runSequence } from './sequences.ts'
+import { clearSequence, runSequence } from './sequences.ts'
 
 const [FIRST, LAST] = (process.env.SEEDS ?? '1-100').split('-').map(Number) as [number, number]
 const AT_ONCE = 8
+const MAX_ATTEMPTS = 20
 
 /** RabbitMQ may send a delivery after its `channel.close`, and amqplib then closes the connection. */
-function excuse(error: Error & { stackAtStateChange?: string }): null {
-  if (error.stackAtStateChange?.includes('Frame on unknown channel')) return null
-  throw error
-}
+const isLateFrame = (error: unknown): boolean =>
+  (error as { stackAtStateChange?: string }).stackAtStateChange?.includes('Frame on unknown channel') ?? false
 
 test('random sequences of methods get the same answers as from RabbitMQ', { skip: rabbitIsMissing() }, async (t) => {
+  assert.ok(FIRST <= LAST, 'SEEDS must be FIRST-LAST')
   const [rabbit, cluster] = await Promise.all([startRabbit(), startCluster({ env: { AMQP_PORT: '5672' } })])
   t.after(() => Promise.all([rabbit.stop(), cluster.stop()]))
   await cluster.ready
   const url = `amqp://127.0.0.1:${cluster.config.amqpPort}`
+  const askRabbit = async (seed: number): Promise<unknown[]> => {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await runSequence(rabbit.url, seed)
+      } catch (error) {
+        if (!isLateFrame(error) || attempt === MAX_ATTEMPTS)
+          throw new Error(`RabbitMQ did not finish seed ${seed}`, { cause: error })
+        t.diagnostic(`seed ${seed} is repeated on RabbitMQ, which sent a frame on a closed channel`)
+        await clearSequence(rabbit.url, seed)
+      }
+    }
+  }
   const differences: string[] = []
   let next = FIRST
   const compareNext = async () => {
     for (let seed = next++; seed <= LAST; seed = next++) {
-      const askRabbit = () => runSequence(rabbit.url, seed).catch(excuse)
-      const [ours, first] = await Promise.all([runSequence(url, seed), askRabbit()])
-      // On a busy machine, RabbitMQ may not be at rest when it is asked for a count. A run that was cut short has
-      // left its queues behind, so it cannot be repeated.
-      const theirs = first === null || isDeepStrictEqual(ours, first) ? first : await askRabbit()
-      if (theirs === null) {
-        t.diagnostic(`seed ${seed} is left out: RabbitMQ sent a frame on a closed channel`)
-        continue
-      }
+      const [ours, first] = await Promise.all([runSequence(url, seed), askRabbit(seed)])
+      // On a busy machine, RabbitMQ may not be at rest when it is asked for a count. Compasso gets no second run.
+      const theirs = isDeepStrictEqual(ours, first) ? first : await askRabbit(seed)
+      if (!isDeepStrictEqual(theirs, first)) t.diagnostic(`RabbitMQ has answered seed ${seed} in two ways`)
       try {
-        for (const [index, answer] of ours.entries())
-          assert.deepEqual({ index, answer }, { index, answer: theirs[index] })
+        for (let index = 0; index < Math.max(ours.length, theirs.length); index++)
+          assert.deepEqual({ index, answer: ours[index] }, { index, answer: theirs[index] })
       } catch (error) {
         const { actual, expected } = error as assert.AssertionError
         differences.push(`seed ${seed}\n  Compasso ${JSON.stringify(actual)}\n  RabbitMQ ${JSON.stringify(expected)}`)

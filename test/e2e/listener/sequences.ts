@@ -5,17 +5,40 @@
  */
 import { type Channel, type ConfirmChannel, connect, type Message } from 'amqplib'
 import { createRandom } from '../../../sim/random.ts'
+import { waitFor } from '../../support/wait.ts'
 
 const STEPS = 45
 const KEYS = ['a', 'a.b', 'b', '']
 const PATTERNS = [...KEYS, '#', '*', 'a.#', '*.b', '#.b.#']
 /** A dead letter may pass two queues, and RabbitMQ sends a delivery after the count that follows it. */
 const ROUNDS_TO_REST = 3
+const RESOURCE_LOCKED = 405
+
+const namesOf = (seed: number) => ({
+  queues: ['p', 'q', 'r'].map((name) => `${name}-${seed}`),
+  exchanges: ['x', 'y', 'z'].map((name) => `${name}-${seed}`),
+})
+
+async function deleteAll(channel: Channel, seed: number): Promise<true> {
+  const { queues, exchanges } = namesOf(seed)
+  for (const name of queues) await channel.deleteQueue(name)
+  for (const name of exchanges) await channel.deleteExchange(name)
+  return true
+}
+
+/** Removes what a sequence has left behind that was cut short, so that it can run again. */
+export async function clearSequence(url: string, seed: number): Promise<void> {
+  const connection = await connect(url, { noDelay: true })
+  const isCleared = async (): Promise<boolean> => {
+    const channel = (await connection.createChannel()).on('error', () => {})
+    return deleteAll(channel, seed).catch((error) => (error.code === RESOURCE_LOCKED ? false : Promise.reject(error)))
+  }
+  await waitFor(isCleared, 'the exclusive queues to end with their connection').finally(() => connection.close())
+}
 
 export async function runSequence(url: string, seed: number): Promise<unknown[]> {
   const random = createRandom(seed)
-  const queues = ['p', 'q', 'r'].map((name) => `${name}-${seed}`)
-  const exchanges = ['x', 'y', 'z'].map((name) => `${name}-${seed}`)
+  const { queues, exchanges } = namesOf(seed)
   const connection = await connect(url, { noDelay: true })
   const answers: unknown[] = []
   connection.on('error', ({ message }) => answers.push(message))
@@ -150,8 +173,7 @@ export async function runSequence(url: string, seed: number): Promise<unknown[]>
     for (let i = 0; i < STEPS; i++) await step(random.pick(random.chance(0.2) ? rare : usual))
     await channel.close()
     await open()
-    for (const name of queues) await channel.deleteQueue(name)
-    for (const name of exchanges) await channel.deleteExchange(name)
+    await deleteAll(channel, seed)
     return answers
   } finally {
     await connection.close().catch(() => {})
