@@ -9,6 +9,9 @@ import { connect, type Message } from 'amqplib'
 import type { Clocks } from '../../../src/cli/commands/clocks/read.ts'
 import type { Finding } from '../../../src/cli/commands/doctor/finding.ts'
 import type { LogRecord } from '../../../src/platform/logger/phrases.ts'
+import { getJson } from '../../../src/platform/net/http.ts'
+import type { Summary } from '../../../src/protocol/console/summary.ts'
+import type { ListenerHealth } from '../../../src/protocol/listener-health.ts'
 import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
 import { makeCertificate } from '../../support/certificates.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
@@ -16,6 +19,7 @@ import { compasso } from '../../support/command.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { startListener, type TestListener } from '../../support/listener.ts'
 import { freeOffset } from '../../support/ports.ts'
+import { healthProbe, repeatIfStalled } from '../../support/stalls.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const QUEUE = '<b>orders</b>'
@@ -41,21 +45,18 @@ function run(args: readonly string[], ...watched: TestListener[]): Promise<strin
   return compasso(args, env).then(({ out }) => out)
 }
 
-/** Repeats a command until its output passes a check. On a busy machine, a process may answer too late for it. */
-async function runUntil(check: (out: string) => void, args: string[], ...watched: TestListener[]): Promise<void> {
-  let failure: unknown
-  const passes = (): Promise<boolean> =>
-    run(args, ...watched)
-      .then(check)
-      .then(
-        () => true,
-        (error) => {
-          failure = error
-          return false
-        },
-      )
-  await waitFor(passes, () => `${args.join(' ')} to pass its check: ${failure}`, 60_000)
+const probesOf = (...names: string[]) => names.map((name) => healthProbe(cluster.healthUrl(name)))
+
+/** Runs a command, and checks its output. A command rightly reports a process that stalls as missing. */
+function runAndCheck(check: (out: string) => void, args: string[], ...watched: TestListener[]): Promise<void> {
+  const probes = probesOf('ref', 'broker', 'server-1', 'console', 'listener')
+  probes.push(...watched.map(({ healthUrl }) => healthProbe(healthUrl)))
+  return repeatIfStalled(probes, async () => check(await run(args, ...watched)))
 }
+
+/** Waits until the JSON at a URL has the state that a command must then report. */
+const reports = <Body>(url: string, what: string, has: (body: Body) => boolean | undefined): Promise<true> =>
+  waitFor(() => (getJson(url) as Promise<Body>).then(has, () => false), `${url} to report ${what}`, 60_000)
 
 const findingsIn = (json: string, check: string): string[] =>
   (JSON.parse(json).findings as Finding[])
@@ -121,13 +122,16 @@ test('status and top say which listener is active, and history shows the meta of
     `listener: first at ${first.address} is active`,
     `listener: second at 127.0.0.1:${standby.port} stands by`,
   ]
-  await runUntil((out) => assert.deepEqual(out.match(/^listener.*/gm), lines), ['status'], standby)
+  await runAndCheck((out) => assert.deepEqual(out.match(/^listener.*/gm), lines), ['status'], standby)
   const listsFirst = (json: string) => {
     const { listeners } = JSON.parse(json)
     assert.deepEqual(listeners, [{ ...first, state: 'active', term: listeners[0].term }])
   }
-  await runUntil(listsFirst, ['status', '--json'])
-  await runUntil((out) => assert.match(out, /^listener is active: .* published\/s/m), ['top', '--once'])
+  await runAndCheck(listsFirst, ['status', '--json'])
+  await reports<Summary>(`${consoleUrl(cluster)}/summary`, 'the active listener', ({ others }) =>
+    others.some(({ listener }) => listener?.standing === 'active'),
+  )
+  await runAndCheck((out) => assert.match(out, /^listener is active: .* published\/s/m), ['top', '--once'])
   assert.match(await run(['history', QUEUE]), /"tea" {2}meta \{.*"correlation_id":"<i>7<\/i>"/)
 })
 
@@ -139,7 +143,7 @@ test('clocks finds the listener without AMQP_PORT, and names it as the launcher 
       [['listener', true]],
     )
   }
-  await runUntil(hasItsRow, ['clocks', '--json'])
+  await runAndCheck(hasItsRow, ['clocks', '--json'])
 })
 
 test('the console shows the listener, its routes and meta, in both languages', { skip: hasNoBrowser() }, async (t) => {
@@ -174,7 +178,7 @@ test('doctor warns of a certificate that expires soon, and names an unusable one
     assert.match(findingsIn(json, 'listener').join('\n'), /^ok: first .* is active; \nok: third .* stands by; $/)
     assert.match(findingsIn(json, 'certificate').join(), /^warning: that of third expires on \d{4}-/)
   }
-  await runUntil(warns, ['doctor', '--json'], secure)
+  await runAndCheck(warns, ['doctor', '--json'], secure)
 
   writeFileSync(key, '')
   const env = { ...tls, AMQP_PORT: '5672', PORT_OFFSET: String(await freeOffset({ AMQP_PORT: '5672' })) }
@@ -199,18 +203,20 @@ test('doctor names a standby that cannot reach the active listener, and status o
   await hidden.becomes('standby')
   cluster.kill('listener', 'SIGSTOP')
   await hidden.becomes('active').finally(() => cluster.kill('listener', 'SIGCONT'))
+  await reports<ListenerHealth>(cluster.healthUrl('listener'), 'that it cannot reach the other', ({ why }) =>
+    why?.includes('ADVERTISE_HOST'),
+  )
   const namesBoth = (json: string) => {
     const findings = findingsIn(json, 'listener')
     assert.match(findings[0]!, /^ok: hidden .* is active/)
     assert.match(findings[1]!, /^wrong: first .* takes no new clients: hidden:\d+ .* check its ADVERTISE_HOST/)
   }
-  await runUntil(namesBoth, ['doctor', '--json'], hidden)
+  await runAndCheck(namesBoth, ['doctor', '--json'], hidden)
 
   cluster.kill('listener', 'SIGSTOP')
   t.after(() => cluster.kill('listener', 'SIGCONT'))
   await hidden.stop('SIGKILL')
-  await runUntil(
-    (out) => assert.match(out, /^listener: hidden at \S+ was active last, and does not answer$/m),
-    ['status'],
+  await repeatIfStalled(probesOf('ref', 'broker', 'server-1'), async () =>
+    assert.match(await run(['status']), /^listener: hidden at \S+ was active last, and does not answer$/m),
   )
 })

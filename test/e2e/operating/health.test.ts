@@ -1,12 +1,13 @@
 /** What an operator sees while ref is away, and when the order stands still. The tests build on each other. */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import type { Browser } from 'playwright-core'
 import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { monitoringToken } from '../../../src/platform/keys/tokens.ts'
-import { ask } from '../../../src/platform/net/ask.ts'
+import { type AskTarget, ask } from '../../../src/platform/net/ask.ts'
 import type { Summary } from '../../../src/protocol/console/summary.ts'
-import type { ListedServer, Whereabouts } from '../../../src/protocol/status.ts'
+import type { ListedServer, RefStatus, Whereabouts } from '../../../src/protocol/status.ts'
 import { type Apart, planApart } from '../../support/apart.ts'
 import { hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
 import { compasso, type Ended } from '../../support/command.ts'
@@ -14,6 +15,7 @@ import type { TestLog } from '../../support/engines.ts'
 import { startEtcd } from '../../support/etcd.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { leftToSoak } from '../../support/soak.ts'
+import { diskProbe, healthProbe, repeatIfStalled } from '../../support/stalls.ts'
 import { waitFor } from '../../support/wait.ts'
 
 const LIMIT_MS = 90_000
@@ -35,14 +37,61 @@ async function answers(name: string, code: number, fields: Record<string, unknow
   await waitFor(matches, () => `${code} ${JSON.stringify(fields)} from ${name}, not ${seen}`, LIMIT_MS)
 }
 
-/** Repeats a command until its output matches: on a busy machine, a server may fail to answer it in time. */
-async function prints(line: string, ...patterns: RegExp[]): Promise<Ended> {
-  let last: Ended
-  const matches = async (): Promise<Ended | false> => {
-    last = await run(line)
-    return patterns.every((pattern) => pattern.test(last.out + last.errors)) && last
+async function peerOf(name: string): Promise<AskTarget> {
+  const key = readClusterKey(cluster.config.keysDir)
+  const headers = { authorization: `Bearer ${monitoringToken(key)}` }
+  const { endpoint } = (await (await fetch(cluster.healthUrl(name, '/peer'), { headers })).json()) as Whereabouts
+  return { url: endpoint.peer, port: 'peers', credentials: key.credentials, limitMs: LIMIT_MS }
+}
+
+/** Waits until the cluster is in the state that a command must report. It does not use the command line. */
+type Scene = () => Promise<unknown>
+
+const membersIn = (status: unknown): string =>
+  (status as RefStatus).servers
+    .flatMap(({ name, alive, member }) => (alive && member ? name : []))
+    .sort()
+    .join()
+
+/** These servers serve, in a view without any other. */
+const serving =
+  (...names: string[]): Scene =>
+  async () => {
+    for (const name of names) {
+      await answers(name, 200, { stalledMs: 0 })
+      const peer = await peerOf(name)
+      const serves = async (): Promise<boolean> => {
+        const { view } = (await ask(peer, 'roster')) as RefStatus
+        const { state } = await ask(peer, 'status')
+        return state === 'following' || (state === 'installed' && view?.members.length === names.length)
+      }
+      await waitFor(serves, `${name} to serve among ${names}`, LIMIT_MS)
+    }
   }
-  return waitFor(matches, () => `${patterns.join(' and ')} from ${line}:\n${last.out}${last.errors}`, LIMIT_MS)
+
+/** The same, and ref knows it. */
+const servingWithRef =
+  (...names: string[]): Scene =>
+  async () => {
+    const { credentials } = readClusterKey(cluster.config.keysDir)
+    const ref: AskTarget = { url: cluster.config.refUrl, port: 'ref', credentials, limitMs: LIMIT_MS }
+    await waitFor(async () => membersIn(await ask(ref, 'status')) === names.join(), `ref to list ${names}`, LIMIT_MS)
+    await serving(...names)()
+  }
+
+const standstill: Scene = () => answers('server-1', 503, { why: 'the order stands still', refAway: true })
+
+/** Runs a command in a scene, and checks its output. A command rightly reports a process that stalls as missing. */
+function prints(scene: Scene, line: string, ...patterns: RegExp[]): Promise<Ended> {
+  const probes = cluster.names.map((name) => healthProbe(cluster.healthUrl(name)))
+  const attempt = async (): Promise<Ended> => {
+    await scene()
+    const ended = await run(line)
+    for (const pattern of patterns) assert.match(ended.out + ended.errors, pattern)
+    return ended
+  }
+  // Processes that are still starting answer slowly, which must not count as a stall.
+  return scene().then(() => repeatIfStalled([...probes, diskProbe(join(cluster.config.dataDir, 'probe'))], attempt))
 }
 
 suite('on the built-in engine', () => {
@@ -85,15 +134,21 @@ suite('on the built-in engine', () => {
 
   test('status, doctor and clocks show the servers and say that ref is away', async () => {
     const status = await prints(
+      serving(...SERVERS),
       'status',
       /^ref \S+ is away; the servers say: view \d+, members 1, 2, 3 of 3/,
       /(serving.*){3}/s,
     )
     assert.equal(status.code, 0)
     assert.doesNotMatch(status.out, /stands still|majority/)
-    const doctor = await prints('doctor', /✗ ref +ref is down/, /✓ servers +3 of 3 servers are members/)
+    const doctor = await prints(
+      serving(...SERVERS),
+      'doctor',
+      /✗ ref +ref is down/,
+      /✓ servers +3 of 3 servers are members/,
+    )
     assert.equal(doctor.code, 1)
-    await prints('clocks', /^ref +- +no answer$/m, /^server-3 +\d/m)
+    await prints(serving(...SERVERS), 'clocks', /^ref +- +no answer$/m, /^server-3 +\d/m)
   })
 
   test('the operator can set a password without ref, but forget says that it needs ref', async () => {
@@ -116,7 +171,12 @@ suite('on the built-in engine', () => {
 
   test('when a server dies too, another one stands in for ref, and the order goes on', async (t) => {
     await cluster.kill('server-2')
-    await prints('status', /is away; the servers say: view \d+, members 1, 3 of 3/, /serving.* down .*serving/s)
+    await prints(
+      serving('server-1', 'server-3'),
+      'status',
+      /is away; the servers say: view \d+, members 1, 3 of 3/,
+      /serving.* down .*serving/s,
+    )
     assert.equal((await run('call login rui --deadline 60')).code, 0)
     const issued = /this server stands in for ref and issues view \d+\n.* WARN server 2 is gone; servers 1 and 3 go on/
     assert.match(cluster.log('server-1') + cluster.log('server-3'), issued)
@@ -131,10 +191,14 @@ suite('on the built-in engine', () => {
     await cluster.shows('server-1', /WARN the order stands still on this server, which waits for\s+servers?\s+\d/)
     assert.match(await metricsOf('server-1'), /^compasso_order_stalled_seconds ([5-9]|\d\d)/m)
     const still = /the order stands still: nothing has been ordered for \d+ s/
-    await prints('status', / stalled .* down .* down /s, /^no majority: /m, still)
-    await prints('status --json', /"refAway": ?true,\s*"stalled": ?true/)
-    await prints('doctor', /✗ order +the order stands still/)
-    await prints('call login ana --deadline 1', /no majority: only 1 of 3 servers is running, and ref is down/)
+    await prints(standstill, 'status', / stalled .* down .* down /s, /^no majority: /m, still)
+    await prints(standstill, 'status --json', /"refAway": ?true,\s*"stalled": ?true/)
+    await prints(standstill, 'doctor', /✗ order +the order stands still/)
+    await prints(
+      standstill,
+      'call login ana --deadline 1',
+      /no majority: only 1 of 3 servers is running, and ref is down/,
+    )
     await headerSays(t, 'No majority: the order stands still; ref is away')
   })
 
@@ -142,7 +206,10 @@ suite('on the built-in engine', () => {
     cluster.start('ref', 'server-2', 'server-3')
     await answers('server-1', 200, { refAway: false, stalledMs: 0 })
     await cluster.shows('server-1', /the order goes on after \d/)
-    assert.doesNotMatch((await prints('status', /(serving.*){3}/s)).out, /away|stands still/)
+    assert.doesNotMatch(
+      (await prints(servingWithRef(...SERVERS), 'status', /(serving.*){3}/s)).out,
+      /away|stands still/,
+    )
   })
 })
 
@@ -155,7 +222,7 @@ suite('on a log, with ACCESS=keys', { skip: leftToSoak || isMissing('etcd') }, (
     env = { PORT_OFFSET: String(portOffset), DATA_DIR: dataDir, ACCESS: 'keys' }
     cluster.start('ref', 'server-1', 'server-2')
     for (const name of ['server-1', 'server-2']) await answers(name, 200)
-    await prints('status', /2 of 2 servers follow the log/)
+    await prints(servingWithRef('server-1', 'server-2'), 'status', /2 of 2 servers follow the log/)
     // A server learns of the other one from the answer to its next heartbeat.
     await waitFor(async () => (await ask(await peerOf('server-1'), 'roster')).total === 2, 'server 1 to know both')
     await cluster.kill('ref', 'server-2')
@@ -165,21 +232,18 @@ suite('on a log, with ACCESS=keys', { skip: leftToSoak || isMissing('etcd') }, (
     await log.stop()
   })
 
-  async function peerOf(name: string): Promise<Parameters<typeof ask>[0]> {
-    const key = readClusterKey(cluster.config.keysDir)
-    const headers = { authorization: `Bearer ${monitoringToken(key)}` }
-    const { endpoint } = (await (await fetch(cluster.healthUrl(name, '/peer'), { headers })).json()) as Whereabouts
-    return { url: endpoint.peer, port: 'peers' as const, credentials: key.credentials, limitMs: LIMIT_MS }
-  }
-
   test('status needs neither ref nor a broker, and a server tells its port only to those with the token', async () => {
-    await prints('status', /is away; the servers say: 1 of 2 servers follow the log/, /server-2 .* down /)
+    await prints(
+      serving('server-1'),
+      'status',
+      /is away; the servers say: 1 of 2 servers follow the log/,
+      /server-2 .* down /,
+    )
     assert.equal((await fetch(cluster.healthUrl('server-1', '/peer'))).status, 401)
   })
 
   test('when the log is gone, the order stands still even if nobody writes', async () => {
     await log.stop()
-    await answers('server-1', 503, { why: 'the order stands still', refAway: true })
-    await prints('status', /^the order stands still: /m)
+    await prints(standstill, 'status', /^the order stands still: /m)
   })
 })
