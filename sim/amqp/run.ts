@@ -154,7 +154,7 @@ async function drain(stage: Stage): Promise<void> {
 }
 
 function checkMemory({ active }: Cluster): void {
-  const standing = active?.listener!.standing
+  const standing = active?.listener?.standing
   if (standing?.is === 'active' && standing.vhost.memory.used > MOST_MEMORY_BYTES)
     fail('unbounded', `the listener holds ${standing.vhost.memory.used} bytes, and its limit is ${MEMORY_BYTES}`)
 }
