@@ -1,4 +1,5 @@
 /** The consumers of a channel, and the deliveries that it has not acked. */
+import { checkArguments } from '../arguments.ts'
 import { counts } from '../counts.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { headersOf, type Message, sizeOf, withHeaders } from '../message.ts'
@@ -57,9 +58,9 @@ export class Consuming {
     const { noAck, exclusive } = fields
     const consumerTag = fields.consumerTag || uniqueName('amq.ctag-')
     if (this.#consumers.has(consumerTag)) refuse('NOT_ALLOWED', `attempt to reuse consumer tag '${consumerTag}'`)
-    const unknown = Object.keys(fields.arguments).find((name) => name.startsWith('x-'))
-    if (unknown !== undefined) refuse('PRECONDITION_FAILED', `${unknown}: Compasso supports no arguments of consumers`)
-    const queue = fields.queue === REPLY_TO ? await this.#openReplies(noAck) : channel.queue(fields.queue, 'work')
+    checkArguments('consumer', fields.arguments)
+    const isForReplies = fields.queue === REPLY_TO
+    const queue = isForReplies ? await this.#openReplies(noAck) : channel.queue(fields.queue, 'work')
     const prefetch = this.#prefetch.each || MOST
     const ownCredit = (): number => (this.#sharesPrefetch ? MOST : prefetch) - consumer.held
     const consumer: Subscription = {

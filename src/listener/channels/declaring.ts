@@ -4,6 +4,7 @@ import { EVENTS_EXCHANGE } from '../../amqp/events.ts'
 import { RPC_QUEUE } from '../../amqp/rpc-handler.ts'
 import type { Right } from '../../protocol/rights.ts'
 import { EVERY_NAME, type Guard } from '../access/rights.ts'
+import { checkArguments } from '../arguments.ts'
 import { comparable, isReplicated, type QueueSettings, readSettings } from '../queues/settings.ts'
 import { argumentsOf, type Binding, EXCHANGE_TYPES, type ExchangeSettings, idOf } from '../routing/exchange.ts'
 import type { Vhost } from '../vhost.ts'
@@ -39,9 +40,7 @@ function readExchange({
   arguments: given,
 }: Methods['ExchangeDeclare']): ExchangeSettings {
   const { 'alternate-exchange': alternate = null } = given
-  const unknown = Object.keys(given).find((name) => name.startsWith('x-'))
-  if (unknown !== undefined)
-    refuse('PRECONDITION_FAILED', `${unknown}: Compasso does not support this argument; leave it out`)
+  checkArguments('exchange', given)
   if (alternate !== null && (typeof alternate !== 'string' || Buffer.byteLength(alternate) > 255))
     refuse('PRECONDITION_FAILED', 'alternate-exchange: must be the name of an exchange')
   return { type, durable, auto_delete: autoDelete, internal, alternate }

@@ -1,4 +1,5 @@
-/** What a `queue.declare` says about its queue. An argument that Compasso would not act on is refused by name. */
+/** What a `queue.declare` says about its queue. The settings have only the arguments that Compasso acts on. */
+import { between, checkArguments, oneOf, type Rule } from '../arguments.ts'
 import { LONGEST_TTL_MS } from '../message.ts'
 import type { Arguments, Methods } from '../wire/methods.ts'
 import { refuse } from '../wire/refusal.ts'
@@ -15,19 +16,10 @@ export type QueueArguments = {
   'x-single-active-consumer'?: boolean
   'x-max-priority'?: number
   'x-queue-type'?: string
-  'x-queue-mode'?: string
 }
 
 export type QueueSettings = { durable: boolean; exclusive: boolean; auto_delete: boolean; arguments: QueueArguments }
 
-/** What a value must be, and whether it is. */
-type Rule = [what: string, fits: (value: unknown) => boolean]
-
-const between = (least: number, most: number): Rule => [
-  `a whole number from ${least} to ${most}`,
-  (value) => Number.isInteger(value) && (value as number) >= least && (value as number) <= most,
-]
-const oneOf = (...values: unknown[]): Rule => [values.join(' or '), (value) => values.includes(value)]
 const NAME: Rule = [
   'a text of at most 255 bytes',
   (value) => typeof value === 'string' && Buffer.byteLength(value) <= 255,
@@ -45,15 +37,8 @@ const RULES: Record<keyof QueueArguments, Rule> = {
   'x-single-active-consumer': oneOf(true, false),
   'x-max-priority': between(0, 255),
   'x-queue-type': oneOf('classic', 'quorum'),
-  'x-queue-mode': oneOf('default', 'lazy'),
 }
 const NAMES = Object.keys(RULES) as (keyof QueueArguments)[]
-
-function whyUnknown(name: string): string {
-  return name === 'x-max-length-bytes'
-    ? 'Compasso limits only the number; use x-max-length'
-    : 'Compasso does not support this argument; leave it out'
-}
 
 /** @throws {Refusal} */
 export function readSettings({
@@ -62,14 +47,7 @@ export function readSettings({
   autoDelete,
   arguments: given,
 }: Methods['QueueDeclare']): QueueSettings {
-  const known: Arguments = {}
-  for (const [name, value] of Object.entries(given)) {
-    if (!name.startsWith('x-')) continue
-    const [what, fits] =
-      RULES[name as keyof QueueArguments] ?? refuse('PRECONDITION_FAILED', `${name}: ${whyUnknown(name)}`)
-    if (!fits(value)) refuse('PRECONDITION_FAILED', `${name}: Compasso needs ${what}`)
-    known[name] = value
-  }
+  const known = checkArguments('queue', given, RULES)
   if ('x-dead-letter-routing-key' in known && !('x-dead-letter-exchange' in known))
     refuse('PRECONDITION_FAILED', 'x-dead-letter-routing-key: needs x-dead-letter-exchange')
   if (known['x-queue-type'] === 'quorum' && (!durable || exclusive || autoDelete))
