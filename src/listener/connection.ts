@@ -29,7 +29,7 @@ const UNSENT = { deliveries: 512 * 1024, reading: LISTENER_LIMITS.bodyBytes + (4
 const UNCONFIRMED_BYTES = 8 << 20
 /** A publisher that has waited for this long is told that it is blocked. */
 const BLOCKED_MS = 1000
-/** How long a client has to answer `connection.close`. */
+/** How long a client has to answer `connection.close`, and to close its socket after `close-ok`. */
 const CLOSING_MS = 3000
 
 export class Connection implements Link, Holder {
@@ -62,7 +62,10 @@ export class Connection implements Link, Holder {
     this.vhost = vhost
     this.#socket = socket
     this.#outlet = new Outlet(socket, () => this.#noteWritten())
-    this.#handshake = new Handshake((name, fields) => this.send(0, name, fields), admit)
+    this.#handshake = new Handshake(
+      (name, fields) => this.send(0, name, fields),
+      (user, password) => this.#awaitLogin(admit(user, password)),
+    )
     this.#timer = setTimeout(() => socket.destroy(), LISTENER_LIMITS.handshakeMs)
     this.ended = new Promise((resolve) => {
       this.#onEnded = resolve
@@ -256,6 +259,13 @@ export class Connection implements Link, Holder {
     return null
   }
 
+  /** The wait for the cluster has a limit of its own, and is not the client's fault. */
+  #awaitLogin(login: Promise<Login | null>): Promise<Login | null> {
+    const { loginMs, handshakeMs } = LISTENER_LIMITS
+    this.#limitTo(loginMs + handshakeMs)
+    return login.finally(() => this.#state === 'open' && this.#limitTo(handshakeMs))
+  }
+
   #noteOpen(): void {
     this.#beat()
     const close = (): void => void this.close(new Refusal('CONNECTION_FORCED', 'the key was changed or removed'))
@@ -264,8 +274,9 @@ export class Connection implements Link, Holder {
 
   #open(id: number): null {
     const most = this.#handshake.channels
-    if (id > most) refuse('NOT_ALLOWED', `the number of a channel must be at most the negotiated channel_max (${most})`)
     if (this.#channels.has(id)) refuse('CHANNEL_ERROR', "second 'channel.open' seen")
+    if (this.#channels.size >= most)
+      refuse('NOT_ALLOWED', `the number of open channels has reached the negotiated channel_max (${most})`)
     if (counts.now.channels >= LISTENER_LIMITS.all.channels)
       refuse('NOT_ALLOWED', `Compasso allows at most ${LISTENER_LIMITS.all.channels} channels of all connections`)
     const channel: Channel = new Channel(this, id, (refusal) => channel.isClosed || this.#fail(refusal, id))
@@ -287,7 +298,9 @@ export class Connection implements Link, Holder {
     await Promise.all([...this.#channels.values()].map((channel) => channel.drain()))
     await this.#clear()
     this.send(0, 'ConnectionCloseOk')
-    this.#hangUp()
+    // The client closes the socket. Go's reports a broken connection if the server does so first.
+    this.#state = 'closed'
+    this.#limitTo(CLOSING_MS)
   }
 
   get #fullBudget(): Budget | undefined {

@@ -10,6 +10,8 @@ export const LISTENER_LIMITS = {
   all: { channels: 50_000, consumers: 100_000 },
   frameBytes: 128 * KIB,
   handshakeMs: 10_000,
+  /** How long a login waits for the cluster. Some clients take any refusal for a wrong password, and give up. */
+  loginMs: 30_000,
   /** Body and properties of a message for a replicated queue. As Base64, the body must fit into a payload. */
   replicatedBytes: 180 * KIB,
   /** The body of any other. */

@@ -11,7 +11,7 @@ import type { RoleContext } from '../platform/process/role.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { createMethods } from '../rpc/methods.ts'
 import { createApplication, NO_HOST } from '../services/index.ts'
-import { createLogins } from './access/logins.ts'
+import { createLogins, warnOfGuest } from './access/logins.ts'
 import { Listener } from './listener.ts'
 import { createAnswers } from './own/requests.ts'
 import { createTls, openPort } from './port.ts'
@@ -69,6 +69,7 @@ export async function startListener(context: RoleContext): Promise<Listener> {
     error.code === 'EADDRINUSE' ? fatal(`address ${host}:${port} ${AMQP_PORT_IN_USE}`) : Promise.reject(error),
   )
   logger.tell('info', 'taking AMQP clients', { url: `${listenerTls ? 'amqps' : 'amqp'}://${address}` })
+  void warnOfGuest(forUsers, config, (line) => logger.warn(line))
   listener.start()
   onStop(async () => {
     server.close()

@@ -1,12 +1,16 @@
 /** Who may log in: a user with a password, the name of a key with its token, and `guest` until it has a password. */
 import { createHmac, randomBytes } from 'node:crypto'
 import { CallError, type CallOptions, type Client, type Data } from '../../client/client.ts'
+import { commandName } from '../../platform/base/installation.ts'
+import type { Config } from '../../platform/config/config.ts'
 import type { ClusterKey } from '../../platform/keys/cluster-key.ts'
 import type { KeyList } from '../../platform/keys/list.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { credentialsOfToken, isKeyToken } from '../../platform/keys/tokens.ts'
 import type { Audit } from '../../platform/logger/audit.ts'
+import { isLoopback } from '../../platform/process/open-ports.ts'
 import { isPasswordLogin } from '../../rpc/calls.ts'
+import { LISTENER_LIMITS } from '../limits.ts'
 import { refuse } from '../wire/refusal.ts'
 import { Guard } from './rights.ts'
 
@@ -32,7 +36,6 @@ export type LoginOptions = {
 
 /** Clients connect often, and each check of a password is a hash and an event. */
 const REMEMBERED = { ms: 60_000, count: 10_000 }
-const DEADLINE_MS = 5000
 
 const isGuest = (user: string, password: string): boolean => user === 'guest' && password === 'guest'
 
@@ -47,6 +50,20 @@ export function createLogins({ client, audit, keys }: LoginOptions): Admit {
   }
 }
 
+/** RabbitMQ admits `guest` only from its own machine, and operators may expect that. It waits for the cluster. */
+export async function warnOfGuest(
+  client: Client,
+  { bindHost, access }: Pick<Config, 'bindHost' | 'access'>,
+  warn: (line: string) => void,
+): Promise<void> {
+  if (isLoopback(bindHost) || access === 'keys') return
+  const account = await client.call('account', { user: 'guest' }, { deadlineMs: Infinity }).catch(() => null)
+  if (account === null) return
+  warn(
+    `everybody who reaches the AMQP port on ${bindHost} can log in as guest, with all rights; run ${commandName()} password guest, or set ACCESS=keys`,
+  )
+}
+
 /** As over HTTP, a user cannot give a name its first password, which would let others in. */
 function withoutClaims(client: Client): Client {
   const call = (service: string, data: Data, options?: CallOptions): Promise<Data> =>
@@ -59,7 +76,7 @@ function createPasswordCheck(client: Client): (user: string, password: string) =
   const checks = new Map<string, { until: number; isRight: Promise<boolean> }>()
   const ask = async (user: string, password: string): Promise<boolean> => {
     try {
-      const options = { deadlineMs: DEADLINE_MS }
+      const options = { deadlineMs: LISTENER_LIMITS.loginMs }
       // `account` refuses a name that has a password. Without `claim`, `login` would give a name its first one.
       if (isGuest(user, password)) await client.call('account', { user }, options)
       else await client.call('login', { user, password, claim: false }, options)

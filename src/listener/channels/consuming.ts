@@ -33,6 +33,8 @@ export class Consuming {
   #prefetch = { each: 0, all: 0 }
   /** Whether every prefetch is for all consumers together, and they have no limits of their own. */
   #sharesPrefetch = false
+  /** Whether the prefetch for all came with `global`. While such a one is full, consumers without acks wait too. */
+  #isGlobal = false
   /** The unacked deliveries to consumers, and those of `basic.get`. */
   #held = { consumers: 0, gets: 0 }
 
@@ -49,6 +51,7 @@ export class Consuming {
     if (prefetchSize !== 0) refuse('NOT_IMPLEMENTED', `prefetch_size!=0 (${prefetchSize}); use prefetch_count`)
     this.#sharesPrefetch ||= !global && this.#consumers.size > 0 && this.#channel.link.mayOmitGlobal
     this.#prefetch[global || this.#sharesPrefetch ? 'all' : 'each'] = prefetchCount
+    if (global || this.#sharesPrefetch) this.#isGlobal = global
     this.stir()
   }
 
@@ -63,11 +66,13 @@ export class Consuming {
     const queue = isForReplies ? await this.#openReplies(noAck) : channel.queue(fields.queue, 'work')
     const prefetch = this.#prefetch.each || MOST
     const ownCredit = (): number => (this.#sharesPrefetch ? MOST : prefetch) - consumer.held
+    const noAckCredit = (): number => (this.#isGlobal && !isForReplies && this.#sharedCredit() <= 0 ? 0 : MOST)
     const consumer: Subscription = {
       queue,
       held: 0,
-      isExclusive: exclusive,
-      credit: () => this.#credit(queue, noAck ? MOST : Math.min(ownCredit(), this.#sharedCredit())),
+      // RabbitMQ's quorum queues ignore the flag.
+      isExclusive: exclusive && queue.settings.arguments['x-queue-type'] !== 'quorum',
+      credit: () => this.#credit(queue, noAck ? noAckCredit() : Math.min(ownCredit(), this.#sharedCredit())),
       deliver: (entry) => this.#hand('BasicDeliver', { consumerTag }, queue, entry, noAck ? undefined : consumer),
       onCancelled: () => {
         if (this.#forget(consumerTag, consumer) && channel.link.hearsCancels)
