@@ -1,4 +1,5 @@
 /** A message, and what its properties mean to the listener. */
+import { isUtf8 } from 'node:buffer'
 import { LISTENER_LIMITS } from './limits.ts'
 import { type Properties, readProperties, writeProperties } from './wire/properties.ts'
 import { refuse } from './wire/refusal.ts'
@@ -56,7 +57,17 @@ export function keysIn(message: Message, header: 'CC' | 'BCC'): string[] {
   const [keys, most] = [readList(field.bytes), LISTENER_LIMITS.furtherKeys]
   if (keys.length > most || keys.some(({ bytes }) => bytes.length > KEY_BYTES))
     refuse('PRECONDITION_FAILED', `the header ${header} may have at most ${most} routing keys of ${KEY_BYTES} bytes`)
-  return keys.flatMap(({ type, bytes }) => (type === 'S' ? bytes.toString() : []))
+  return keys.flatMap(({ type, bytes }) => (type === 'S' ? keyOf(bytes) : []))
+}
+
+/** A word that is not UTF-8 gets lone surrogates in place of U+FFFD. No name has those, so only a wildcard matches it. */
+function keyOf(bytes: Buffer): string {
+  if (isUtf8(bytes)) return bytes.toString()
+  const words = bytes
+    .toString('latin1')
+    .split('.')
+    .map((word) => Buffer.from(word, 'latin1'))
+  return words.map((word) => (isUtf8(word) ? `${word}` : `${word}`.replaceAll('\ufffd', '\udc00'))).join('.')
 }
 
 /** A native producer may have stored an `expiration` that is not valid. It counts as none. */

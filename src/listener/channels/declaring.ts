@@ -6,7 +6,8 @@ import type { Right } from '../../protocol/rights.ts'
 import { EVERY_NAME, type Guard } from '../access/rights.ts'
 import { checkArguments } from '../arguments.ts'
 import { comparable, isReplicated, type QueueSettings, readSettings } from '../queues/settings.ts'
-import { argumentsOf, type Binding, EXCHANGE_TYPES, type ExchangeSettings, idOf } from '../routing/exchange.ts'
+import { type Binding, EXCHANGE_TYPES, type ExchangeSettings } from '../routing/exchange.ts'
+import { readBindingArguments } from '../routing/headers.ts'
 import type { Vhost } from '../vhost.ts'
 import type { Arguments, Methods } from '../wire/methods.ts'
 import { refuse } from '../wire/refusal.ts'
@@ -136,7 +137,7 @@ export async function deleteQueue(channel: ChannelContext, fields: Methods['Queu
 type BindFields = Methods['QueueBind'] | Methods['ExchangeBind']
 
 function bindingOf(channel: ChannelContext, fields: BindFields): Binding {
-  const rest = { key: fields.routingKey, arguments: argumentsOf(fields.arguments) }
+  const rest = { key: fields.routingKey, ...readBindingArguments(fields.arguments, fields.table) }
   if ('source' in fields)
     return {
       source: exchangeName(fields.source),
@@ -165,7 +166,7 @@ export async function bind(channel: ChannelContext, fields: BindFields): Promise
 /** @throws {Refusal} without the rights, or if an end is missing */
 function checkBinding(channel: ChannelContext, binding: Binding): void {
   const { source, to, destination } = binding
-  const isNew = channel.vhost.exchanges.get(source)?.bindings.has(idOf(binding)) !== true
+  const isNew = !channel.vhost.exchanges.get(source)?.find(binding).length
   if (isNew) channel.guard?.demand('read', source === EVENTS_EXCHANGE ? EVERY_NAME : source)
   channel.exchange(source)
   if (to === 'queue') channel.queue(destination, isNew ? 'send' : 'any')

@@ -1,12 +1,9 @@
 /** An exchange, with the bindings of which it is the source. */
-import { isDeepStrictEqual } from 'node:util'
-import { isDeeper } from '../../protocol/envelope.ts'
-import { LISTENER_LIMITS } from '../limits.ts'
-import type { Message } from '../message.ts'
-import type { Arguments } from '../wire/methods.ts'
-import { refuse } from '../wire/refusal.ts'
-import { plainOf } from '../wire/tables.ts'
-import { matchesTopic, wordsOf } from './topic.ts'
+import { headersOf, type Message } from '../message.ts'
+import { type BindingArguments, conditionOf, subsetAutomaton, tokensOf } from './headers.ts'
+import { KeyIndex } from './key-index.ts'
+import { patternOf, topicAutomaton } from './topic.ts'
+import { type Automaton, collect, type Destination, type Search, Trie } from './trie.ts'
 
 export const EXCHANGE_TYPES: readonly string[] = ['direct', 'fanout', 'topic', 'headers']
 
@@ -19,103 +16,117 @@ export type ExchangeSettings = {
   alternate: string | null
 }
 
-/** `arguments` is JSON, in the form that `argumentsOf` gives. */
-export type Binding = { source: string; to: 'queue' | 'exchange'; destination: string; key: string; arguments: string }
+export type Binding = { source: string; to: Destination['to']; destination: string; key: string } & BindingArguments
 
-export const idOf = ({ source, to, destination, key, arguments: text }: Binding): string =>
-  JSON.stringify([source, to, destination, key, text])
-
-/** The same arguments in any order give the same text. Values take the form that `plainOf` gives those of headers. */
-export function argumentsOf(given: Arguments): string {
-  const { bytes, depth } = LISTENER_LIMITS.bindingArguments
-  const tooLarge = `the arguments of a binding may have ${bytes} bytes as JSON, and be nested ${depth} deep`
-  if (isDeeper(given, depth)) refuse('PRECONDITION_FAILED', tooLarge)
-  const plain = (_: string, value: Arguments | null): unknown => {
-    if (value?.type === 'Buffer') return Buffer.from(value.data as number[]).toString('base64')
-    const { places, digits } = (value?.value ?? {}) as Record<string, number>
-    return value?.['!'] === 'decimal' ? digits! / 10 ** places! : value?.['!'] === 'timestamp' ? value.value : value
-  }
-  const text = JSON.stringify(Object.fromEntries(Object.entries(given).sort(([a], [b]) => (a < b ? -1 : 1))), plain)
-  return Buffer.byteLength(text) > bytes ? refuse('PRECONDITION_FAILED', tooLarge) : text
-}
+export const idOf = ({ source, to, destination, key, arguments: text, exact }: Binding): string =>
+  JSON.stringify([source, to, destination, key, text, ...(typeof exact === 'string' ? [exact] : [])])
 
 /** What the bindings look at. Each part is made once, and only if one needs it. */
 export class Address {
   readonly keys: readonly string[]
+  /** The work of making the parts. */
+  steps = 0
   readonly #message: Message
-  #words: string[][] | undefined
-  #headers: Arguments | undefined
+  #topics: Automaton<bigint>[] | undefined
+  readonly #tokens: { exact?: Set<string>; loose?: Set<string> } = {}
 
   constructor(message: Message, keys: readonly string[]) {
     this.#message = message
     this.keys = keys
   }
 
-  get words(): string[][] {
-    this.#words ??= this.keys.map(wordsOf)
-    return this.#words
+  get topics(): Automaton<bigint>[] {
+    if (this.#topics === undefined) {
+      this.#topics = this.keys.map(topicAutomaton)
+      for (const { alphabet } of this.#topics) this.steps += alphabet.size
+    }
+    return this.#topics
   }
 
-  get headers(): Arguments {
-    this.#headers ??= plainOf({ type: 'F', bytes: this.#message.properties.headers ?? Buffer.alloc(0) }) as Arguments
-    return this.#headers
+  tokens(withLoose: boolean): Set<string> {
+    const kind = withLoose ? 'loose' : 'exact'
+    if (this.#tokens[kind] === undefined) {
+      const headers = headersOf(this.#message)
+      this.#tokens[kind] = tokensOf(headers, withLoose)
+      this.steps += headers.length
+    }
+    return this.#tokens[kind]
   }
 }
 
-type Matcher = (address: Address) => boolean
-
-/** @returns null if the binding matches exactly its key  @throws {Refusal} */
-function matcherOf(type: string, binding: Binding): Matcher | null {
-  if (type === 'fanout') return () => true
-  if (type === 'headers') return headersMatcher(JSON.parse(binding.arguments))
-  const pattern = wordsOf(binding.key)
-  if (type === 'direct' || !(pattern.includes('*') || pattern.includes('#'))) return null
-  return ({ words }) => words.some((one) => matchesTopic(pattern, one))
+/** Where a binding is indexed: under keys of which any must match exactly, or under a path. @throws {Refusal} */
+function placeOf(type: string, binding: Binding): { keys?: string[]; path?: string[] } {
+  if (type === 'fanout') return {}
+  if (type === 'headers') {
+    const { needsAll, tokens } = conditionOf(binding)
+    return needsAll ? { path: tokens } : { keys: tokens }
+  }
+  const path = type === 'topic' ? patternOf(binding.key) : null
+  return path === null ? { keys: [binding.key] } : { path }
 }
 
-function headersMatcher({ 'x-match': how = 'all', ...wanted }: Arguments): Matcher {
-  const [, quantifier, withX] = /^(all|any)(-with-x)?$/.exec(typeof how === 'string' ? how : '') ?? []
-  if (quantifier === undefined) refuse('PRECONDITION_FAILED', 'x-match must be all, any, all-with-x or any-with-x')
-  const entries = Object.entries(wanted).filter(([name]) => withX !== undefined || !name.startsWith('x-'))
-  return ({ headers }) =>
-    // A value of void asks only for the header.
-    entries[quantifier === 'all' ? 'every' : 'some'](
-      ([name, value]) => Object.hasOwn(headers, name) && (value === null || isDeepStrictEqual(headers[name], value)),
-    )
-}
+const isLoose = ({ exact, arguments: text }: Binding): boolean => exact === undefined && text !== '{}'
 
 export class Exchange {
   readonly name: string
   readonly settings: ExchangeSettings
   /** By their ids. */
   readonly bindings = new Map<string, Binding>()
-  readonly #byKey = new Map<string, Set<Binding>>()
-  readonly #matchers = new Map<Binding, Matcher>()
+  readonly #destinations = new Map<string, Destination>()
+  readonly #byKey = new KeyIndex()
+  readonly #byPath = new Trie()
+  #looseBindings = 0
 
   constructor(name: string, settings: ExchangeSettings) {
     this.name = name
     this.settings = settings
   }
 
+  /** The bindings that a client means by this one: the equal one, and a loose one with the same JSON. */
+  find(binding: Binding): Binding[] {
+    const twin = typeof binding.exact === 'string' && this.bindings.get(idOf({ ...binding, exact: true }))
+    const equal = this.bindings.get(idOf(binding))
+    return [...(equal ? [equal] : []), ...(twin && isLoose(twin) ? [twin] : [])]
+  }
+
   /** @param binding one that the exchange does not have yet  @throws {Refusal} */
   add(binding: Binding): void {
-    const matcher = matcherOf(this.settings.type, binding)
+    this.#index('add', binding)
     this.bindings.set(idOf(binding), binding)
-    if (matcher !== null) this.#matchers.set(binding, matcher)
-    else this.#byKey.set(binding.key, (this.#byKey.get(binding.key) ?? new Set<Binding>()).add(binding))
   }
 
   /** @param binding one of `bindings` */
   remove(binding: Binding): void {
+    this.#index('remove', binding)
     this.bindings.delete(idOf(binding))
-    this.#matchers.delete(binding)
-    const ofKey = this.#byKey.get(binding.key)
-    if (ofKey?.delete(binding) && ofKey.size === 0) this.#byKey.delete(binding.key)
   }
 
-  matching(address: Address): Binding[] {
-    const found = [...new Set(address.keys)].flatMap((key) => [...(this.#byKey.get(key) ?? [])])
-    for (const [binding, matches] of this.#matchers) if (matches(address)) found.push(binding)
-    return found
+  search(address: Address): Search {
+    const { type } = this.settings
+    const search: Search = { found: new Set(), most: this.#destinations.size, steps: 1 }
+    if (search.most === 0) return search
+    if (type === 'fanout') collect(this.#destinations.values(), search)
+    else if (type === 'headers') {
+      const tokens = address.tokens(this.#looseBindings > 0)
+      this.#byKey.search(tokens, search)
+      this.#byPath.search(subsetAutomaton(tokens), search)
+    } else {
+      this.#byKey.search(address.keys, search)
+      if (!this.#byPath.isEmpty) for (const topic of address.topics) this.#byPath.search(topic, search)
+    }
+    return search
+  }
+
+  #index(change: 'add' | 'remove', binding: Binding): void {
+    const { keys = [], path } = placeOf(this.settings.type, binding)
+    const { to, destination: name } = binding
+    const [id, difference] = [`${to} ${name}`, change === 'add' ? 1 : -1]
+    const destination = this.#destinations.get(id) ?? { to, name, bindings: 0 }
+    for (const key of keys) this.#byKey[change](key, destination)
+    if (path !== undefined) this.#byPath[change](path, destination)
+    if (isLoose(binding)) this.#looseBindings += difference
+    destination.bindings += difference
+    if (destination.bindings === 0) this.#destinations.delete(id)
+    else this.#destinations.set(id, destination)
   }
 }

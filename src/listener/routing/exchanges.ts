@@ -18,10 +18,16 @@ export class Exchanges {
   readonly #byName = new Map<string, Exchange>()
   readonly #incoming = { queue: new Map<string, Set<Binding>>(), exchange: new Map<string, Set<Binding>>() }
   #bindings = 0
+  #steps = 0
 
   constructor() {
     for (const type of EXCHANGE_TYPES) this.add(`amq.${type}`, { type, ...BUILT_IN })
     this.add('amq.match', { type: 'headers', ...BUILT_IN })
+  }
+
+  /** The work of all calls of `route`. A step is one exchange, header, lookup, segment of a path, or destination. */
+  get steps(): number {
+    return this.#steps
   }
 
   /** The default exchange is not among them. */
@@ -50,9 +56,10 @@ export class Exchanges {
     return true
   }
 
+  /** With the very object that `bind` has added, it undoes only that call. */
   unbind(binding: Binding): Removed {
-    const known = this.#byName.get(binding.source)?.bindings.get(idOf(binding))
-    return this.#remove([], known === undefined ? [] : [known])
+    const known = this.#byName.get(binding.source)?.find(binding) ?? []
+    return this.#remove([], known.includes(binding) ? [binding] : known)
   }
 
   unbindQueue(name: string): Removed {
@@ -91,10 +98,12 @@ export class Exchanges {
       if (name === '') for (const key of keys) queues.add(key)
       const exchange = this.#byName.get(name)
       if (exchange === undefined) continue
-      const bindings = exchange.matching(address)
-      for (const { to, destination } of bindings) (to === 'queue' ? queues : reached).add(destination)
-      if (bindings.length === 0 && exchange.settings.alternate !== null) reached.add(exchange.settings.alternate)
+      const { found, steps } = exchange.search(address)
+      this.#steps += steps
+      for (const destination of found) (destination.to === 'queue' ? queues : reached).add(destination.name)
+      if (found.size === 0 && exchange.settings.alternate !== null) reached.add(exchange.settings.alternate)
     }
+    this.#steps += keys.length + address.steps
     return queues
   }
 }

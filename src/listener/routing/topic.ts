@@ -1,17 +1,39 @@
 /** The patterns of a topic exchange: `*` stands for one word, and `#` for any number of them. */
+import type { Automaton } from './trie.ts'
 
-export const wordsOf = (key: string): string[] => (key === '' ? [] : key.split('.'))
+const wordsOf = (key: string): string[] => (key === '' ? [] : key.split('.'))
 
-/** After a mismatch, only the last `#` takes one more word. So the time is at most the product of the lengths. */
-export function matchesTopic(pattern: readonly string[], words: readonly string[]): boolean {
-  let [inPattern, inWords, lastHash, afterHash] = [0, 0, -1, 0]
-  while (inWords < words.length) {
-    const part = pattern[inPattern]
-    if (part === '#') [lastHash, afterHash] = [inPattern++, inWords]
-    else if (part === '*' || part === words[inWords]) [inPattern, inWords] = [inPattern + 1, inWords + 1]
-    else if (lastHash === -1) return false
-    else [inPattern, inWords] = [lastHash + 1, ++afterHash]
+/** A run of wildcards becomes its stars and at most one `#`, which means the same. @returns null without wildcards */
+export function patternOf(key: string): string[] | null {
+  const pattern: string[] = []
+  for (const word of wordsOf(key)) {
+    const followsHash = pattern.at(-1) === '#'
+    if (followsHash && word === '*') pattern.splice(-1, 0, word)
+    else if (!followsHash || word !== '#') pattern.push(word)
   }
-  while (pattern[inPattern] === '#') inPattern++
-  return inPattern === pattern.length
+  return pattern.includes('*') || pattern.includes('#') ? pattern : null
+}
+
+/**
+ * Accepts the patterns that match a key. Bit `i` of the state says that the pattern so far matches the first `i` words
+ * (shift-and). So a `#` takes one step, and nothing is tried twice.
+ */
+export function topicAutomaton(key: string): Automaton<bigint> {
+  const positions = new Map<string, bigint>()
+  let end = 1n
+  for (const word of wordsOf(key)) {
+    positions.set(word, (positions.get(word) ?? 0n) | end)
+    end <<= 1n
+  }
+  positions.set('*', end - 1n).set('#', 2n * end - 1n)
+  return {
+    alphabet: positions,
+    start: 1n,
+    next(state, word) {
+      const mask = positions.get(word) ?? 0n
+      // `state | -state` has every bit from the lowest one of `state` upwards.
+      return (word === '#' ? (state | -state) & mask : (state & mask) << 1n) || null
+    },
+    accepts: (state) => state >= end,
+  }
 }

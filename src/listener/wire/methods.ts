@@ -1,11 +1,13 @@
 /** Reads and writes methods with the code that amqplib has generated from the specification. */
+import { isUtf8 } from 'node:buffer'
 import { createRequire } from 'node:module'
 import { Refusal, refuse } from './refusal.ts'
+import { Cursor } from './tables.ts'
 
 type Definitions = {
   decode(id: number, bytes: Buffer): unknown
   encodeMethod(id: number, channel: number, fields: object): Buffer
-  info(id: number): { name: string }
+  info(id: number): { name: string; args: { name: string; type: string }[] }
 } & Record<string, unknown>
 
 // The package does not export this file, so it is loaded by its path.
@@ -16,7 +18,8 @@ export type Arguments = Record<string, unknown>
 
 type Empty = Record<never, never>
 type Ending = { deliveryTag: number; multiple?: boolean; requeue?: boolean }
-type Binding = { routingKey: string; arguments: Arguments }
+/** `table` has the bytes of the arguments. */
+type Binding = { routingKey: string; arguments: Arguments; table: Buffer }
 
 /** The methods that clients send, with the fields that the listener reads. Those with a reply may have `nowait`. */
 export type Methods = {
@@ -73,6 +76,22 @@ export type Method = {
   [Name in keyof Methods]: { id: number; name: Name; fields: Methods[Name] & { nowait?: boolean } }
 }[keyof Methods]
 
+const SIZES: Record<string, number> = { octet: 1, short: 2, long: 4, longlong: 8 }
+
+/** The bytes of a method's text or table, without their length. */
+function bytesOf(payload: Buffer, field: string): Buffer {
+  const cursor = new Cursor(payload)
+  let previous = ''
+  for (const { name, type } of definitions.info(cursor.take(4).readUInt32BE()).args) {
+    // Adjacent bits share a byte, and no method has more than eight.
+    const size = type === 'bit' ? Number(previous !== 'bit') : SIZES[type]
+    const bytes = size !== undefined ? cursor.take(size) : type === 'shortstr' ? cursor.short() : cursor.long()
+    if (name === field) return bytes
+    previous = type
+  }
+  throw new Error(`the method has no field ${field}`)
+}
+
 /** @returns also the methods that only servers send, although the type does not say so */
 export function readMethod(payload: Buffer): Method {
   try {
@@ -80,8 +99,14 @@ export function readMethod(payload: Buffer): Method {
     const fields = definitions.decode(id, payload.subarray(4)) as Record<string, unknown>
     // amqplib replaces what is not UTF-8, so two names could become one.
     for (const field in fields)
-      if (typeof fields[field] === 'string' && fields[field].includes('\ufffd') && field !== 'replyText')
+      if (
+        typeof fields[field] === 'string' &&
+        fields[field].includes('\ufffd') &&
+        field !== 'replyText' &&
+        !isUtf8(bytesOf(payload, field))
+      )
         refuse('SYNTAX_ERROR', `${field} is not UTF-8, which Compasso needs for names and routing keys`)
+    if ('routingKey' in fields && 'arguments' in fields) fields.table = bytesOf(payload, 'arguments')
     return { id, name: definitions.info(id).name, fields } as Method
   } catch (error) {
     throw error instanceof Refusal ? error : new Refusal('FRAME_ERROR', 'a method cannot be decoded')

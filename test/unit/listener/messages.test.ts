@@ -1,9 +1,7 @@
-/** A message as a job and back, and the patterns of topics. */
+/** A message as a job and back. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRandom } from '../../../sim/random.ts'
 import { jobOf, messageOf } from '../../../src/listener/queues/jobs.ts'
-import { matchesTopic, wordsOf } from '../../../src/listener/routing/topic.ts'
 import { methodFrame, readMethod } from '../../../src/listener/wire/methods.ts'
 import { type Properties, plainProperties, writeProperties } from '../../../src/listener/wire/properties.ts'
 import { fieldOf, type Table, tableField } from '../../../src/listener/wire/tables.ts'
@@ -85,20 +83,4 @@ test("a native job's meta becomes the headers, and a payload that is no text bec
   assert.deepEqual(seen({ message: 'olá' }), ['q', { delivery_mode: 2 }, 'olá'])
   const wrong = { exchange: '', routing_key: 'k', raw: '!', priority: 300, type: 'x'.repeat(256), app_id: 'a' }
   assert.deepEqual(seen({ payload: '', meta: wrong }), ['k', { app_id: 'a' }, ''])
-})
-
-test('a topic matches as the definition says, and a pattern of many # takes no exponential time', () => {
-  const byDefinition = ([first, ...rest]: string[], words: string[]): boolean => {
-    if (first === undefined) return words.length === 0
-    if (first === '#' && byDefinition(rest, words)) return true
-    const fits = words.length > 0 && ['#', '*', words[0]].includes(first)
-    return fits && byDefinition(first === '#' ? [first, ...rest] : rest, words.slice(1))
-  }
-  const random = createRandom(1)
-  const draw = (words: string[]) => Array.from({ length: random.between(0, 5) }, () => random.pick(words))
-  for (let i = 0; i < 20_000; i++) {
-    const [pattern, words] = [draw(['a', '', '*', '#']), draw(['a', 'b', '', '#'])]
-    assert.equal(matchesTopic(pattern, words), byDefinition(pattern, words), `${pattern} and ${words}`)
-  }
-  assert.equal(matchesTopic(wordsOf(`${'#.a.'.repeat(60)}b`), wordsOf(`${'a.'.repeat(120)}c`)), false)
 })
