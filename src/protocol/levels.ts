@@ -17,6 +17,8 @@ export const LEVELS = {
   fullJobs: 9,
   /** Q19 to Q21 there, with routes, `upto`, `keep_bytes` and `channel.delete`. */
   terms: 10,
+  /** Q22 to Q26 there, with a larger `meta` for listeners. */
+  fences: 11,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

@@ -36,6 +36,8 @@ export const LIMITS = {
   /** A job's `meta` and its progress, as JSON. */
   meta: { bytes: 16 * 1024, depth: 6 },
   progress: { bytes: 1024, depth: 6 },
+  /** The `meta` in a request with a term. With the largest payload, it still fits into `chainBytes`. */
+  listenerMeta: { bytes: 250 * 1024, depth: 6 },
   /** Most jobs whose progress one `queue.extend` reports. */
   progressJobs: 250,
   /** Most schedules of a cluster, the length of all their payloads as JSON, and the period of one. */

@@ -2,10 +2,12 @@
 
 import type { Data } from '../protocol/envelope.ts'
 import { refuse } from '../protocol/errors.ts'
+import { hashOf } from '../protocol/hash.ts'
 import { namedIn } from '../protocol/logs.ts'
 import type { FollowUp, Occasion, Prepared, Service } from '../protocol/service.ts'
-import type { Storage, StorageState } from '../protocol/storage.ts'
+import type { Storage } from '../protocol/storage.ts'
 import { CATALOG } from './logs.ts'
+import type { QueueState } from './queues/types.ts'
 
 /** The description names nothing, because clients log it. */
 export const CLOSED = {
@@ -25,14 +27,20 @@ export function isClosed({ open }: Storage, log: string, fields: Data): boolean 
   })
 }
 
+/** Q26: whether a line is a message for a channel that the listener is about to delete if it finds no new message. */
+function isClosing({ term, queues }: QueueState, log: string, { channel }: Data): boolean {
+  if (log !== CATALOG.publications || typeof channel !== 'string' || queues.channels.has(channel)) return false
+  return term.closing?.includes(hashOf(channel)) === true
+}
+
 /** Lets a write service refuse closed names. Other services stay as they are. */
-export function unlessClosed<State extends StorageState>(service: Service<State>): Service<State> {
+export function unlessClosed<State extends QueueState>(service: Service<State>): Service<State> {
   if (!('log' in service)) return service
   const prepare = (request: Data, state: State, occasion: Occasion): Prepared => {
     const prepared = service.prepare(request, state, occasion)
-    if (state.storage.open.length === 0) return prepared
+    if (state.storage.open.length === 0 && !state.term.closing?.length) return prepared
     const lines = linesOf(service.log, request, prepared)
-    return lines.some(({ log, body }) => isClosed(state.storage, log, body)) ? CLOSED : prepared
+    return lines.some(({ log, body }) => isClosed(state.storage, log, body) || isClosing(state, log, body)) ? CLOSED : prepared
   }
   return { ...service, prepare }
 }

@@ -3,6 +3,7 @@
 import { floorIn, type Manifest } from '../../compaction/manifest.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { hiddenBy } from '../../protocol/erasure.ts'
+import { LIMITS } from '../../protocol/limits.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
 import { allows, type Rights } from '../../protocol/rights.ts'
 import type { JobQuery, Query } from '../../protocol/service.ts'
@@ -73,6 +74,16 @@ const PREVIEW_LENGTH = 200
 function previewOf({ payload, message }: Data): string {
   const text = (payload as Payload | undefined)?.text ?? String(message)
   return text.length > PREVIEW_LENGTH ? `${text.slice(0, PREVIEW_LENGTH).replace(/[\ud800-\udbff]$/, '')}…` : text
+}
+
+/** A page ends early if the `meta` of a listener's jobs would take more than half of its frame. */
+function withinFrame(page: JobPage): JobPage {
+  let bytes = 0
+  for (const [index, { meta }] of page.jobs.entries()) {
+    bytes += meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(meta))
+    if (index > 0 && bytes > LIMITS.frameBytes / 2) return { jobs: page.jobs.slice(0, index), next: page.jobs[index - 1]!.n }
+  }
+  return page
 }
 
 const rising = (positions: readonly number[]): number[] =>
@@ -203,7 +214,7 @@ export function createCompletion(files: Files, state: QueueState): Completion {
           ...(meta && message?.meta !== undefined && { meta: message.meta as Data }),
         }
       })
-      return { ...page, jobs: jobs.filter(({ n }) => !hidden.includes(n)) }
+      return withinFrame({ ...page, jobs: jobs.filter(({ n }) => !hidden.includes(n)) })
     },
     async finished(queue, { older, limit, previews }, position) {
       const none = { jobs: [], next: null, finished: [], older: null }

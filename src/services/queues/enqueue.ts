@@ -17,6 +17,7 @@ import { listOf, mapOf } from './fields.ts'
 import { describeFull } from './full.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { channelField, job, keyOf, type LineFields, lineFieldsOf, type Sent, type SentJob } from './message.ts'
+import { listenerMetaField } from './meta.ts'
 import { hasRoomAhead, lackOfRoom, type MemoryState } from './room.ts'
 import type { Channel, QueueEvent, QueueState, Queues } from './types.ts'
 
@@ -26,12 +27,14 @@ const { priority, meta, ...firstFields } = job
 
 /** Parameters by position need this order. */
 const one = z.object({ channel: channelField, ...firstFields, user, priority, meta })
-const many = z.object({
+const listing = (list: typeof jobs) => z.object({
   channel: channelField,
   user,
-  jobs: jobs.refine(({ length }) => length > 0, 'must not be empty'),
+  jobs: list.refine(({ length }) => length > 0, 'must not be empty'),
   term: termField,
 })
+const many = listing(jobs)
+const manyOfListener = listing(listOf(mapOf({ ...job, meta: listenerMetaField }), 'the jobs'))
 const described = one.extend({
   payload: job.payload.optional().describe('any value'),
   jobs: omissible(jobs),
@@ -50,7 +53,8 @@ const schema = Object.defineProperty(described, 'safeParse', {
     // Only the event before a list of jobs can be refused for its term.
     if (data.jobs == null) return data.term == null ? one.safeParse(data) : refused('term', 'needs jobs')
     const stray = Object.keys(job).find((field) => data[field] != null)
-    return stray === undefined ? many.safeParse(data) : refused(stray, 'with jobs, it belongs into each of them')
+    if (stray !== undefined) return refused(stray, 'with jobs, it belongs into each of them')
+    return (data.term == null ? many : manyOfListener).safeParse(data)
   },
 }) as unknown as z.ZodType<Request, z.input<typeof described>>
 

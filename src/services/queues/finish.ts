@@ -14,8 +14,10 @@ import { followUpsOf } from './enqueue.ts'
 import { awaitsSweep } from './erased.ts'
 import { findQueue, flag, jobField, lacksQueue, leaseField, listOf, mapOf, noQueue, queueField } from './fields.ts'
 import { backoffOf, closeJob, hasAttempts, letWait, move, noteWorker } from './jobs.ts'
+import { madeField } from './listeners/fences.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { delayField, message } from './message.ts'
+import { listenerMetaField } from './meta.ts'
 import { DEAD, type Job, LEASED, type Queue, type QueueEvent, type QueueState, type Queues } from './types.ts'
 
 const error = z
@@ -43,26 +45,37 @@ const fields = z.object({
   released: omissible(listOf(jobField, 'the jobs to give back without using up an attempt')),
   send: omissible(listOf(mapOf(message), 'messages that are published if and only if this request counts')),
   term: termField.describe("for a listener: its term; without lease, the jobs may be in any of the term's leases"),
+  made: madeField,
+  held: omissible(listOf(jobField, 'with term: jobs that stay leased; the request counts only if they are')),
 })
 
 type Request = z.output<typeof fields>
 
-const numbersOf = ({ done, failed, released }: Request): number[] => [
+const numbersOf = ({ done, failed, released, held }: Request): number[] => [
   ...(done ?? []).map(({ n }) => n),
   ...(failed ?? []).map(({ n }) => n),
   ...(released ?? []),
+  ...(held ?? []),
 ]
 
 /** Most lists are in rising order, and need no set. */
 const hasRepeats = (numbers: readonly number[]): boolean =>
   numbers.some((n, index) => index > 0 && n <= numbers[index - 1]!) && new Set(numbers).size < numbers.length
 
-const schema = fields.check(({ value, issues }) => {
+function checkJobs({ value, issues }: z.core.ParsePayload<Request>): void {
   const numbers = numbersOf(value)
   const wrong = (message: string): void => void issues.push({ code: 'custom', input: value, message })
   if (value.lease == null && value.term == null) wrong('lease: is missing')
   else if (numbers.length === 0) wrong('name at least one job in done, failed or released')
   else if (hasRepeats(numbers)) wrong('name each job only once')
+}
+
+const ofWorker = fields.check(checkJobs)
+const ofListener = fields
+  .extend({ send: omissible(listOf(mapOf({ ...message, meta: listenerMetaField }), 'the follow-ups')) })
+  .check(checkJobs)
+const schema: typeof ofWorker = Object.create(ofWorker, {
+  safeParse: { value: (data: Data) => (data.term == null ? ofWorker : ofListener).safeParse(data) },
 })
 
 const lost = ({ queue, lease }: Request, what = 'a job'): string =>
@@ -144,8 +157,11 @@ export function applyFinish({ n, now, body }: QueueEvent, queue: Queue, all: Que
   const numbers = [...done.map((one) => one.n), ...failed.map((one) => one.n), ...released]
   const jobs = numbers.map((number) => queue.jobs.get(number as number))
   if (!jobs.every((job) => mayFinish(queue, job, lease))) return 'lease_lost'
-  if (jobs.length === 0 || hasRepeats(numbers as number[])) return 'bad_request'
+  const held = level >= LEVELS.fences && Array.isArray(body.held) ? body.held : []
+  if (!held.every((number) => mayFinish(queue, queue.jobs.get(number), lease))) return 'lease_lost'
+  if (jobs.length + held.length === 0 || hasRepeats(numbers as number[])) return 'bad_request'
   if (typeof worker === 'string') noteWorker(queue, worker, now)
+  for (const number of held) queue.jobs.get(number)!.namedAt = n
   queue.done += done.length
   for (let index = 0; index < jobs.length; index++) {
     const job = jobs[index]!

@@ -1,6 +1,7 @@
 /** The services of queues, and the one `apply` for all events of `queues.jsonl`. */
 
 import type { ErrorCode } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { isCount, readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
 import { isOfOldTerm, withTerm } from '../terms.ts'
@@ -9,6 +10,7 @@ import { hasErased } from './erased.ts'
 import { applyExtend, extend } from './extend.ts'
 import { recount, refill, watch } from './feed.ts'
 import { applyFinish, finish } from './finish.ts'
+import { isOtherQueue, mustStay, withFences } from './listeners/fences.ts'
 import { applyLoad, load } from './load.ts'
 import { applyDelete, applyDrop, applyRetry, deleteQueue, drop, retry } from './manage.ts'
 import { applyPurge, purge } from './purge.ts'
@@ -23,16 +25,16 @@ import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 export const QUEUE_SERVICES = [
   strict(withTerm(setQueue)),
   strict(withTerm(enqueue)),
-  strict(withTerm(take)),
-  strict(withTerm(finish)),
+  strict(withFences(take)),
+  strict(withFences(finish)),
   extend,
   readJob,
   listQueues,
   listJobs,
   retry,
   drop,
-  withTerm(purge),
-  withTerm(deleteQueue),
+  withFences(purge),
+  withFences(deleteQueue),
   strict(setSchedule),
   deleteSchedule,
   listSchedules,
@@ -50,6 +52,8 @@ const CHANGES = new Map<unknown, (event: QueueEvent, queue: Queue, all: Queues, 
   ['drop', applyDrop],
   ['purge', applyPurge],
 ])
+
+const OF_WORKERS: readonly unknown[] = ['take', 'finish', 'extend']
 
 /** These events name no queue. */
 const OF_CHANNELS = new Map<unknown, (event: QueueEvent, state: QueueState) => ErrorCode | null>([
@@ -70,11 +74,14 @@ function apply({ n, origin, body }: AppliedEvent, state: QueueState): ErrorCode 
   if (ofChannel !== undefined) return ofChannel(event, state)
   const queue = op === 'set' ? applySet(event, state) : (all.byName.get(body.queue as string) ?? 'not_found')
   if (typeof queue === 'string') return queue
-  if (op === 'delete') return applyDelete(queue, all)
+  const hasFences = state.level >= LEVELS.fences
+  if (hasFences && isOtherQueue(body, queue)) return 'not_found'
+  if (op === 'delete') return hasFences && mustStay(queue, body, now) ? 'already_exists' : applyDelete(queue, all)
   const change = CHANGES.get(op)
   const code = op === 'set' ? null : change === undefined ? 'bad_request' : change(event, queue, all, state.level)
   if (code !== null) return code
   if (op === 'load' && hasErased(state.storage)) recount(queue)
+  if (queue.watch !== undefined && body.term === undefined && OF_WORKERS.includes(op)) queue.watch.isUsed = true
   queue.stirredAt = n
   queue.stirredBy = event.rank
   refill(state, queue, now)

@@ -43,6 +43,8 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
     leased: 0,
     dead: 0,
     workers: new Map(),
+    lastTake: undefined,
+    watch: undefined,
     ...counts,
   }
   all.byName.set(name, queue)

@@ -6,6 +6,7 @@ import { orderedService } from '../define.ts'
 import { termField } from '../terms.ts'
 import { findQueue, jobField, lacksQueue, listOf, noQueue, queueField } from './fields.ts'
 import { closeJob, letWait } from './jobs.ts'
+import { DELETE_FENCES } from './listeners/fences.ts'
 import { QUEUES_LOG } from './logs.ts'
 import type { Job, Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
@@ -68,7 +69,7 @@ export function applyDrop(event: QueueEvent, queue: Queue, all: Queues): ErrorCo
 export const deleteQueue = orderedService({
   name: 'queue.delete',
   summary: 'Deletes a queue. Its channel and the messages stay.',
-  schema: z.object({ queue: queueField, term: termField }),
+  schema: z.object({ queue: queueField, term: termField, ...DELETE_FENCES }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ manage: [queue] }),
   prepare(request, state: QueueState, { now }) {
@@ -76,7 +77,7 @@ export const deleteQueue = orderedService({
     return queue === undefined ? lacksQueue(request.queue) : { body: { op: 'delete', queue: queue.name, now } }
   },
   reasons: { not_found: 'unknown_queue' },
-  describe: (_, { queue }) => noQueue(queue),
+  describe: (code, { queue }) => (code === 'already_exists' ? `queue ${quote(queue)} has jobs or workers, and stays` : noQueue(queue)),
 })
 
 export function applyDelete(queue: Queue, all: Queues): null {

@@ -2,19 +2,19 @@
 import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
-import { checkJson } from '../../protocol/json-values.ts'
+import { checkJson, type JsonLimits } from '../../protocol/json-values.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { refusing, shown } from '../schema.ts'
 
-export const metaField = z
+const metaWithin = (limits: JsonLimits) => z
   .unknown()
   .check(
     refusing((meta) => {
       if (meta == null) return null
       return isMap(meta)
-        ? checkJson('meta', meta, LIMITS.meta)
+        ? checkJson('meta', meta, limits)
         : refuse('bad_request', `must be a map, got ${shown(meta)}`)
     }),
   )
@@ -23,6 +23,10 @@ export const metaField = z
     description: 'a map of JSON values beside the payload, such as a trace id',
     type: ['object', 'null'],
   }) as unknown as z.ZodOptional<z.ZodType<Data | null, Data | null>>
+
+export const metaField = metaWithin(LIMITS.meta)
+/** A listener keeps the properties of a message here, which may fill a frame of AMQP. */
+export const listenerMetaField = metaWithin(LIMITS.listenerMeta)
 
 /** Only a key can look like this, because quotes in texts are escaped. */
 const SOUGHT_KEY = /(?<=[{,]")[pmr](?=(?:ayload|essage|esult)":)/g

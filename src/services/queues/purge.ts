@@ -6,6 +6,7 @@ import { termField } from '../terms.ts'
 import { setLoaded } from './feed.ts'
 import { findQueue, lacksQueue, noQueue, queueField } from './fields.ts'
 import { closeJob } from './jobs.ts'
+import { keepLeasesOfTerm, madeField } from './listeners/fences.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { endLeases, leasesToEnd } from './take.ts'
 import { LEASED, type Queue, type QueueEvent, type QueueState, type Queues } from './types.ts'
@@ -14,7 +15,7 @@ export const purge = orderedService({
   name: 'queue.purge',
   summary: 'Drops all jobs of a queue that are not leased, however many they are.',
   since: LEVELS.fullJobs,
-  schema: z.object({ queue: queueField, term: termField }),
+  schema: z.object({ queue: queueField, term: termField, made: madeField }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ manage: [queue] }),
   prepare(request, state: QueueState, { now }) {
@@ -28,7 +29,8 @@ export const purge = orderedService({
   describe: (_, { queue }) => noQueue(queue),
 })
 
-export function applyPurge({ n, now, body }: QueueEvent, queue: Queue, all: Queues): null {
+export function applyPurge({ n, now, body }: QueueEvent, queue: Queue, all: Queues, level: number): null {
+  if (level >= LEVELS.fences && body.made !== undefined) keepLeasesOfTerm(queue, now)
   endLeases(queue, body.ends, now)
   // From the last, so that no job becomes ready because the one before it with its key is closed.
   const jobs = [...queue.jobs.values()].filter(({ place }) => place !== LEASED).reverse()

@@ -9,9 +9,10 @@ import type { Refused } from '../../protocol/service.ts'
 import { NOTHING, readService } from '../define.ts'
 import { name, omissible, oneOf, optional, optionalText } from '../schema.ts'
 import { detailsOf } from './details.ts'
-import { findDedupe } from './feed.ts'
+import { findDedupe, isBehind } from './feed.ts'
 import { findQueue, flag, jobField, lacksQueue, queueField, waitField } from './fields.ts'
 import { OLDER } from './finished.ts'
+import { headOf, viewForListener } from './listeners/fences.ts'
 import type { JobStory } from './story.ts'
 import type { QueueState } from './types.ts'
 import type { FinishedJob, QueueDetails } from './view.ts'
@@ -39,9 +40,10 @@ export const listQueues = readService({
     after: omissible(name('after', 'the value of `next` in the previous page')),
     queue: omissible(name('queue', 'only this queue')),
     details: flag('whether each queue says why its jobs wait, and how old its oldest lease is'),
+    listener: flag('whether each queue has what a listener needs to follow it'),
   }),
   needs: NOTHING,
-  read({ limit, after, queue: only, details }, state: QueueState, now, rights): { data: QueuePage } {
+  read({ limit, after, queue: only, details, listener }, state: QueueState, now, rights): { data: QueuePage } {
     const all = state.queues
     const asked = only == null ? [...all.byName.keys()] : [findQueue(state, only)?.name ?? []].flat()
     const isShown = (one: string): boolean => rights === undefined || allows(rights, 'read', one)
@@ -49,7 +51,7 @@ export const listQueues = readService({
     const page = names.slice(0, pageSize(limit))
     const queues = page.map((one) => {
       const queue = all.byName.get(one)!
-      const view = viewQueue(queue, now)
+      const view = { ...viewQueue(queue, now), ...(listener && viewForListener(queue, now)) }
       return details ? { ...view, ...detailsOf(queue, view, now) } : view
     })
     const data = { queues, next: names.length > page.length ? page.at(-1)! : null, entries: all.entries }
@@ -93,6 +95,7 @@ export const listJobs = readService({
         'must be the value of `older` in the previous page',
       ),
       meta: flag(`whether each open job has its meta; a page then has at most ${MOST_READ}`),
+      head: flag('whether to list only the job that is handed out next; `next` is 0 while that is being loaded'),
     })
     .refine(({ finished, state, after }) => !finished || (state ?? after) == null, 'finished takes no state or after')
     .refine(({ finished, older }) => finished || older == null, 'older needs finished'),
@@ -107,6 +110,10 @@ export const listJobs = readService({
     if ((request.previews || request.meta) && rights !== undefined && !allows(rights, 'read', queue.channel.name))
       return { refusal: noRight(`the key lacks the right --read for ${JSON.stringify(queue.channel.name)}`) }
     if (request.finished) return { data: { jobs: [], next: null } }
+    if (request.head) {
+      const head = headOf(queue, now)
+      return { data: { jobs: head ? [viewJob(queue, head, now)] : [], next: !head && isBehind(queue) ? 0 : null } }
+    }
     const jobs: OpenJob[] = []
     let [looks, last] = [0, 0]
     for (const n of queue.jobs.numbersAfter(request.after ?? 0)) {

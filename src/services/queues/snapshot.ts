@@ -28,6 +28,8 @@ type Head = {
     handed?: Queue['handed']
     /** The leases that belong to the term. */
     ofTerm?: number[] | undefined
+    lastTake?: Queue['lastTake']
+    watch?: Queue['watch']
   }[]
   schedules?: StoredSchedules | undefined
 }
@@ -71,6 +73,8 @@ function headOf({ sizes, channels, byName, schedules }: Queues): Head {
       jobs: queue.jobs.size,
       ...(queue.handed.length > 0 && { handed: queue.handed }),
       ofTerm: leasesOfTerm(queue),
+      lastTake: queue.lastTake,
+      watch: queue.watch,
     })),
     schedules: storeSchedules(schedules),
   }
@@ -125,10 +129,13 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
   const all = createQueues(head.sizes)
   if (head.schedules !== undefined) all.schedules = restoreSchedules(head.schedules)
   const channels = new Map(head.channels.map((one): [string, Channel] => [one.name, { ...one, queues: [], skip: 0 }]))
-  for (const { name, channel, settings, counts, workers, leases, jobs, handed = [], ofTerm = [] } of head.queues) {
+  for (const stored of head.queues) {
+    const { name, channel, settings, counts, workers, leases, jobs, handed = [], ofTerm = [] } = stored
     const queue = addQueue(all, name, channels.get(channel)!, settings, counts)
     queue.workers = new Map(workers)
     queue.handed = handed
+    queue.lastTake = stored.lastTake
+    queue.watch = stored.watch
     for (const lease of leases) addLease(queue, ...lease)
     for (const n of ofTerm) queue.leases.get(n)!.isOfTerm = true
     for (let left = jobs; left > 0; left--) readJob(all, queue, next)

@@ -13,6 +13,7 @@ import { optional, optionalText } from '../schema.ts'
 import { termField } from '../terms.ts'
 import { findQueue, flag, lacksQueue, noQueue, queueField, waitField } from './fields.ts'
 import { addLease, backoffOf, hasAttempts, heldBy, isWaiting, letWait, mostAttempts, move, noteWorker } from './jobs.ts'
+import { beginTurn, countWaiting, isOvertaken, strayLeaseOf, TAKE_FENCES } from './listeners/fences.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { overdueLeases, PROBE_MS } from './outages.ts'
 import { allowance, nextAllowed, noteHanded } from './pace.ts'
@@ -100,6 +101,7 @@ export const take = orderedService({
     busy: flag('whether the worker runs other jobs; it then gets none that must run alone'),
     upto: optional(1, Number.MAX_SAFE_INTEGER, 'the lease ends before the first job with a higher number'),
     term: termField,
+    ...TAKE_FENCES,
   }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ work: [queue] }),
@@ -109,7 +111,10 @@ export const take = orderedService({
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
     const nothing = (): { data: Data } => ({ data: { ...nothingFrom(queue, state), [UNRECORDED]: id } })
-    if (nextChange(queue, now) > now && !freesJob(previous, queue, now)) return nothing()
+    if (isOvertaken(queue, request.turn)) return nothing()
+    // Even without jobs, the event ends a stray lease, or shows a listener that a native worker is waiting.
+    const isNews = request.term == null ? queue.watch?.isUsed === false : strayLeaseOf(queue, request.known) !== undefined
+    if (!isNews && nextChange(queue, now) > now && !freesJob(previous, queue, now)) return nothing()
     const body: Data = {
       op: 'take',
       queue: queue.name,
@@ -173,9 +178,13 @@ export function endLeases(queue: Queue, ends: unknown, now: number): void {
   if (Array.isArray(ends)) for (const lease of ends) endLease(queue, queue.leases.get(lease), now)
 }
 
-export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+export function applyTake(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+  const { n, now, body } = event
   const { max, worker = '', ends, busy } = body
   if (!isCount(max) || max < 1 || max > LIMITS.leaseJobs || typeof worker !== 'string') return 'bad_request'
+  const { turn, leave }: Data = level >= LEVELS.fences ? body : {}
+  if (isOvertaken(queue, turn)) return null
+  if (isCount(turn)) beginTurn(queue, event)
   if (queue.settings.paused) return null
   const { upto = Number.POSITIVE_INFINITY, term }: Data = level >= LEVELS.terms ? body : {}
   queue.appetite = max
@@ -183,8 +192,9 @@ export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queue
   if (level < LEVELS.fairAttempts) while (endLease(queue, queue.deadlines.first, now));
   else endLeases(queue, ends, now)
   const { serial, lease_ms: leaseMs, timeout_ms: timeoutMs } = queue.settings
+  const spare = isCount(leave) ? countWaiting(queue, now) - leave : max
   // The jobs of a serial lease run one after the other, so they could not each have their time.
-  const most = Math.min(serial && timeoutMs !== undefined ? 1 : max, allowance(queue, now))
+  const most = Math.min(serial && timeoutMs !== undefined ? 1 : max, spare, allowance(queue, now))
   if (most <= 0) return null
   const deadline = now + (timeoutMs ?? Number.POSITIVE_INFINITY)
   let bytes = 0

@@ -124,6 +124,10 @@ export type Queue = Counts & {
   dead: number
   /** When each of the last workers was heard. */
   workers: Map<string, number>
+  /** The position and the fields of the term's last take that had a turn (listeners/fences.ts). */
+  lastTake: { n: number; turn: number; isPeek: boolean } | undefined
+  /** The position from which a listener watches the queue, and whether a native worker has used it since. */
+  watch: { n: number; isUsed: boolean } | undefined
 }
 
 /** A channel that has queues. */
@@ -166,7 +170,14 @@ export type Queues = {
 }
 
 /** The time of the active listener. `n` is the position at which it began, or 0. `challengedAt` is a time, or 0. */
-export type Term = { n: number; name: string; address: string; challengedAt: number }
+export type Term = {
+  n: number
+  name: string
+  address: string
+  challengedAt: number
+  /** The hashes of the channels that the listener is about to delete. */
+  closing?: number[]
+}
 
 /** `n` is the position of the event that has set it, and `json` its value. It goes when its channel is erased. */
 export type Route = { n: number; json: string; channel?: string }

@@ -89,6 +89,7 @@ export function createWaking(rank: number, sharesCommits = false): Waking {
         stirredAt = Math.max(stirredAt, queue.stirredAt)
         // Only the maker of the last event wakes workers, or each job would wake one for every server.
         if (queue.stirredBy === rank && isNews(queue, now)) wake(keyOfTake(queue), workersFor(queue, now))
+        if (queue.watch !== undefined && queue.watch.n > before) wake(keyOfTake(queue), ALL)
         const waiting = parked.get(queue)
         if (waiting === undefined || waiting.ended === endedIn(queue)) continue
         waiting.ended = endedIn(queue)

@@ -5,12 +5,14 @@
  */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
+import { hashOf } from '../../../protocol/hash.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { orderedService, readService } from '../../define.ts'
-import { optionalText } from '../../schema.ts'
+import { untilLevel } from '../../levels.ts'
+import { name as nameField, omissible, optional, optionalText } from '../../schema.ts'
 import { termField, withTerm } from '../../terms.ts'
-import { flag } from '../fields.ts'
+import { flag, listOf } from '../fields.ts'
 import type { QueueEvent, QueueState, Term } from '../types.ts'
 import { endLeasesOfTerm, extendLeasesOfTerm } from './leases.ts'
 import { ROUTES_LOG } from './logs.ts'
@@ -38,9 +40,12 @@ const schema = z
     address: optionalText(ADDRESS_LENGTH, 'for a new term: where other listeners reach it'),
     term: termField.describe('instead of name: the term to renew, with all its leases'),
     release: flag('with term: whether the term ends'),
+    watch: optional(1, Number.MAX_SAFE_INTEGER, 'with term: the `n` of a queue whose use by native workers is noted from now on'),
+    closing: omissible(listOf(nameField('channel', 'a channel'), 'with term: the channels that take no messages while they have no queue')),
   })
   .refine(({ name, term }) => (name == null) !== (term == null), 'give either name or term')
   .refine(({ release, term }) => !release || term != null, 'release needs term')
+  .refine(({ watch, closing, term }) => (watch ?? closing) == null || term != null, 'watch and closing need term')
 
 export const hold = withTerm(
   orderedService({
@@ -49,8 +54,12 @@ export const hold = withTerm(
     since: LEVELS.terms,
     schema,
     log: ROUTES_LOG,
-    prepare({ name, address, term, release }, state: QueueState, { now }) {
-      if (term != null) return { body: { op: release ? 'release' : 'renew', now } }
+    prepare({ name, address, term, release, watch, closing }, state: QueueState, { now }) {
+      const early = (watch ?? closing) == null ? null : untilLevel(state, LEVELS.fences, watch ? 'watch' : 'closing')
+      if (early !== null) return early
+      // The line has no names, so that it need not be erased with the channels.
+      const fences = { watch: watch ?? undefined, closing: closing?.map((one) => hashOf(state.channels.spelt(one))) }
+      if (term != null) return { body: { op: release ? 'release' : 'renew', now, ...fences } }
       if (state.term.challengedAt !== 0 && !mayBegin(state.term, name, now))
         return { data: { status: 'OK', held: false, ...viewOf(state.term) } }
       return { body: { op: 'hold', now, name, address: address ?? '' } }
@@ -64,7 +73,7 @@ export const readListener = readService({
   summary: 'Says which listener is active, and whether another one has challenged it.',
   since: LEVELS.terms,
   schema: z.object({}),
-  read: (_, { term }: QueueState) => ({ data: viewOf(term) }),
+  read: (_, { term, level }: QueueState) => ({ data: { ...viewOf(term), level } }),
 })
 
 export function applyHold(event: QueueEvent, state: QueueState): ErrorCode | null {
@@ -78,9 +87,17 @@ export function applyHold(event: QueueEvent, state: QueueState): ErrorCode | nul
   return null
 }
 
-export function applyRenew({ now }: QueueEvent, state: QueueState): null {
+export function applyRenew({ n, rank, now, body }: QueueEvent, state: QueueState): null {
   extendLeasesOfTerm(state, now)
   state.term = { ...state.term, challengedAt: 0 }
+  if (state.level < LEVELS.fences) return null
+  const { watch, closing } = body
+  for (const queue of state.queues.byName.values())
+    if (queue.since === watch) Object.assign(queue, { watch: { n, isUsed: false }, stirredAt: n, stirredBy: rank })
+  if (!Array.isArray(closing)) return null
+  state.term.closing = closing
+  // Q26: a server that is behind may have accepted a message for one of them.
+  if (closing.length > 0) state.barrier = n
   return null
 }
 

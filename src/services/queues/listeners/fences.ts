@@ -1,0 +1,142 @@
+/**
+ * A listener decides from what it has read, and its request may arrive much later. So the request states what the
+ * decision rests on, and the event checks that (Q22 to Q25).
+ */
+import type { Data } from '../../../protocol/envelope.ts'
+import { refuse } from '../../../protocol/errors.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import type { Occasion, Prepared, WriteService } from '../../../protocol/service.ts'
+import { untilLevel } from '../../levels.ts'
+import { optional } from '../../schema.ts'
+import { withTerm } from '../../terms.ts'
+import { prolong } from '../extend.ts'
+import { findQueue, flag, lacksQueue } from '../fields.ts'
+import { heldBy, isWaiting, letWait } from '../jobs.ts'
+import { hasRunOut } from '../outages.ts'
+import type { Job, Lease, Queue, QueueEvent, QueueState } from '../types.ts'
+
+const count = (description: string) => optional(0, Number.MAX_SAFE_INTEGER, `with term: ${description}`)
+
+export const madeField = count("the queue's `n`; a later queue with its name counts as missing")
+const knownField = count("the newest of the queue's leases that the listener has received")
+
+export const TAKE_FENCES = {
+  made: madeField,
+  turn: count('a number that rises with each take; a take after one with a higher number has no effect'),
+  known: knownField,
+  leave: count('so many waiting jobs stay'),
+  peek: flag('with turn: whether the jobs go to no consumer, so that the end of the term costs them no attempt'),
+}
+
+export const DELETE_FENCES = {
+  made: madeField,
+  known: knownField,
+  if_empty: flag('with term: whether the queue stays if it has a job that is not leased'),
+  if_unused: flag('with term: whether the queue stays if a native worker uses it'),
+}
+
+const FIELDS = [...Object.keys({ ...TAKE_FENCES, ...DELETE_FENCES }), 'held']
+
+/** Q22. */
+export const isOtherQueue = ({ made }: Data, queue: Queue): boolean => made != null && made !== queue.since
+
+/** Like `withTerm`, for a write to one queue. It also passes the fences on to the event. */
+export function withFences<Service extends WriteService<QueueState>>(service: Service): Service {
+  const prepare = (request: Data, state: QueueState, occasion: Occasion): Prepared => {
+    const given = FIELDS.filter((field) => request[field] != null)
+    if (given.length === 0) return service.prepare(request, state, occasion)
+    if (request.term == null) return { refusal: refuse('bad_request', `${given[0]}: needs term`) }
+    const early = untilLevel(state, LEVELS.fences, given[0]!)
+    if (early !== null) return early
+    const queue = findQueue(state, request.queue as string)
+    if (queue !== undefined && isOtherQueue(request, queue)) return lacksQueue(queue.name)
+    const prepared = service.prepare(request, state, occasion)
+    if ('body' in prepared) for (const field of given) prepared.body[field] = request[field]
+    return prepared
+  }
+  return withTerm<QueueState, Service>({ ...service, prepare })
+}
+
+/**
+ * Nothing records an empty answer to a take, so a late copy of it may still lease jobs, and its reply reaches nobody.
+ * Only the last lease can be such a *stray* one, because each take either knows the one before it, or ends it.
+ */
+export function strayLeaseOf({ lastTake, leases }: Queue, known: unknown): Lease | undefined {
+  return typeof known === 'number' && lastTake !== undefined && lastTake.n > known ? leases.get(lastTake.n) : undefined
+}
+
+export const isOvertaken = ({ lastTake }: Queue, turn: unknown): boolean =>
+  typeof turn === 'number' && lastTake !== undefined && turn <= lastTake.turn
+
+/** Q23: call this before a take with a turn chooses its jobs. */
+export function beginTurn(queue: Queue, { n, now, body: { turn, known, peek } }: QueueEvent): void {
+  const stray = strayLeaseOf(queue, known)
+  for (const job of stray === undefined ? [] : heldBy(stray)) {
+    letWait(queue, job, 0, now)
+    job.attempt--
+    job.lease = 0
+  }
+  queue.lastTake = { n, turn: turn as number, isPeek: peek === true }
+  keepLeasesOfTerm(queue, now)
+}
+
+/** Q24: a listener that writes is alive, whatever this server's clock says of its leases. */
+export function keepLeasesOfTerm(queue: Queue, now: number): void {
+  const overdue: Lease[] = []
+  queue.deadlines.upTo(now, (lease) => lease.isOfTerm && overdue.push(lease))
+  for (const lease of overdue.sort((a, b) => a.n - b.n)) prolong(queue, lease, now)
+}
+
+/** The jobs that are neither leased, dead nor delayed. A lease counts until an event has ended it. */
+export function countWaiting({ jobs, unloaded, leased, dead, timers }: Queue, now: number): number {
+  let delayed = timers.size
+  timers.upTo(now, () => delayed--)
+  return jobs.size + unloaded - leased - dead - delayed
+}
+
+function isUsedNatively({ watch, leases }: Queue, now: number): boolean {
+  if (watch?.isUsed) return true
+  for (const { isOfTerm, until } of leases.values()) if (!isOfTerm && until > now) return true
+  return false
+}
+
+/** Q25: whether a `queue.delete` with these fields must leave the queue. */
+export function mustStay(queue: Queue, { known, if_empty, if_unused }: Data, now: number): boolean {
+  if (strayLeaseOf(queue, known) !== undefined || (if_unused === true && isUsedNatively(queue, now))) return true
+  return if_empty === true && queue.jobs.size + queue.unloaded > queue.leased
+}
+
+/** The jobs of native workers whose leases the next take would end. */
+function abandonedJobs(queue: Queue, now: number): Job[] {
+  const jobs: Job[] = []
+  queue.deadlines.upTo(now, (lease) => !lease.isOfTerm && hasRunOut(queue, lease, now) && jobs.push(...heldBy(lease)))
+  return jobs
+}
+
+/** The job with which a take would probably begin. */
+export function headOf(queue: Queue, now: number): Job | undefined {
+  const next = queue.settings.serial ? queue.jobs.first : (queue.ready.first ?? queue.timers.first)
+  return next !== undefined && isWaiting(next) && next.due <= now ? next : abandonedJobs(queue, now)[0]
+}
+
+/** What `queues` adds with `listener`. */
+export type ListenerView = {
+  /** Unlike `waiting`, it has no job of the term's leases, whatever the server's clock says. */
+  ready: number
+  /** The first ready job, the last event of the queue, and the term's last lease if that still has jobs; or 0. */
+  head: number
+  changed: number
+  lease: number
+  /** Whether a native worker has used the queue since `listener.hold` began to watch it; null if it never has. */
+  used: boolean | null
+}
+
+export function viewForListener(queue: Queue, now: number): ListenerView {
+  return {
+    ready: countWaiting(queue, now) + abandonedJobs(queue, now).length,
+    head: headOf(queue, now)?.n ?? 0,
+    changed: queue.stirredAt,
+    lease: strayLeaseOf(queue, 0)?.n ?? 0,
+    used: queue.watch === undefined ? null : isUsedNatively(queue, now),
+  }
+}
