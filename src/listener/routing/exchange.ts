@@ -2,7 +2,7 @@
 import { headersOf, type Message } from '../message.ts'
 import { type BindingArguments, conditionOf, subsetAutomaton, tokensOf } from './headers.ts'
 import { KeyIndex } from './key-index.ts'
-import { patternOf, topicAutomaton } from './topic.ts'
+import { pathOf, topicAutomaton } from './topic.ts'
 import { type Automaton, collect, type Destination, type Search, Trie } from './trie.ts'
 
 export const EXCHANGE_TYPES: readonly string[] = ['direct', 'fanout', 'topic', 'headers']
@@ -61,7 +61,7 @@ function placeOf(type: string, binding: Binding): { keys?: string[]; path?: stri
     const { needsAll, tokens } = conditionOf(binding)
     return needsAll ? { path: tokens } : { keys: tokens }
   }
-  const path = type === 'topic' ? patternOf(binding.key) : null
+  const path = type === 'topic' ? pathOf(binding.key) : null
   return path === null ? { keys: [binding.key] } : { path }
 }
 

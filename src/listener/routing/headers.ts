@@ -64,7 +64,17 @@ const pairsIn = (table: Buffer): Pair[] =>
   readTable(table)
     .map(([name, field]): Pair => [name, canonical(field)])
     .sort(byName)
-const pairsOf = (plain: unknown): Pair[] => (isMap(plain) ? pairsIn(fieldOf(plain).bytes) : [])
+
+/** The pairs that JSON stands for. A new term loads all bindings in one turn, so the usual values take no buffers. */
+function pairsOf(plain: unknown): Pair[] {
+  const pairs = Object.entries(isMap(plain) ? plain : {}).map(
+    ([name, value]): Pair => [
+      /^[ -~]*$/.test(name) ? name : Buffer.from(name).toString('latin1'),
+      typeof value === 'string' ? `S${value}` : Number.isSafeInteger(value) ? `n${value}` : canonical(fieldOf(value)),
+    ],
+  )
+  return pairs.sort(byName)
+}
 
 /** @param table the bytes of `given`  @throws {Refusal} */
 export function readBindingArguments(given: Arguments, table: Buffer): BindingArguments {
@@ -76,13 +86,18 @@ export function readBindingArguments(given: Arguments, table: Buffer): BindingAr
 }
 
 /** A token has no dot, so it can be a segment of a path. */
-const tokenOf = (name: string, value: string): string => JSON.stringify([name, value]).split('.').join('\\u002e')
-const loose = (plain: unknown): string =>
-  `~${JSON.stringify(plain, (_, value) => (isMap(value) ? sorted(value) : value))}`
+function tokenOf(name: string, value: string): string {
+  const text = JSON.stringify([name, value])
+  return text.includes('.') ? text.split('.').join('\\u002e') : text
+}
+
+const inOrder = (_: string, value: unknown): unknown => (isMap(value) ? sorted(value) : value)
+const loose = (plain: unknown): string => `~${JSON.stringify(plain, typeof plain === 'object' ? inOrder : undefined)}`
 
 /** @returns the tokens in the order of their names  @throws {Refusal} */
 export function conditionOf({ arguments: text, exact }: BindingArguments): { needsAll: boolean; tokens: string[] } {
-  const { 'x-match': how = 'all', ...wanted } = JSON.parse(text) as Arguments
+  const wanted: Arguments = JSON.parse(text)
+  const { 'x-match': how = 'all' } = wanted
   const [, quantifier, withX] = /^(all|any)(-with-x)?$/.exec(typeof how === 'string' ? how : '') ?? []
   if (quantifier === undefined) refuse('PRECONDITION_FAILED', 'x-match must be all, any, all-with-x or any-with-x')
   let pairs: Pair[]

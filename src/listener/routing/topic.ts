@@ -3,15 +3,22 @@ import type { Automaton } from './trie.ts'
 
 const wordsOf = (key: string): string[] => (key === '' ? [] : key.split('.'))
 
-/** A run of wildcards becomes its stars and at most one `#`, which means the same. @returns null without wildcards */
-export function patternOf(key: string): string[] | null {
+const isWildcard = (word: string): boolean => word === '*' || word === '#'
+const BEFORE_ANCHOR = -1n
+
+/**
+ * A pattern's path begins with an *anchor*: its last plain word, which a key must have somewhere. That rules out early
+ * the patterns that would fail only at their end. A run of wildcards becomes its stars and at most one `#`.
+ * @returns null without wildcards
+ */
+export function pathOf(key: string): string[] | null {
   const pattern: string[] = []
   for (const word of wordsOf(key)) {
     const followsHash = pattern.at(-1) === '#'
     if (followsHash && word === '*') pattern.splice(-1, 0, word)
     else if (!followsHash || word !== '#') pattern.push(word)
   }
-  return pattern.includes('*') || pattern.includes('#') ? pattern : null
+  return pattern.some(isWildcard) ? [pattern.findLast((word) => !isWildcard(word)) ?? '#', ...pattern] : null
 }
 
 /**
@@ -28,8 +35,9 @@ export function topicAutomaton(key: string): Automaton<bigint> {
   positions.set('*', end - 1n).set('#', 2n * end - 1n)
   return {
     alphabet: positions,
-    start: 1n,
+    start: BEFORE_ANCHOR,
     next(state, word) {
+      if (state === BEFORE_ANCHOR) return positions.has(word) ? 1n : null
       const mask = positions.get(word) ?? 0n
       // `state | -state` has every bit from the lowest one of `state` upwards.
       return (word === '#' ? (state | -state) & mask : (state & mask) << 1n) || null

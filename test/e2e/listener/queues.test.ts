@@ -65,11 +65,12 @@ test('a confirmed message is a line that grep finds, and native workers share th
 test('a name that the cluster cannot give gets a hashed form, and a chat does not turn into jobs', async (t) => {
   const { channel, send } = await open(t)
   await client.call('channel', { channel: 'chat' })
-  const names = ['chat', 'replica-work', 'x'.repeat(255), 'serviço', 'servic\u0327o']
+  const names = ['chat', 'a\ufffd', 'replica-work', 'x'.repeat(255), 'serviço', 'servic\u0327o']
   for (const name of names) await channel.assertQueue(name).then(() => send(name, name))
   for (const name of names) assert.equal(`${((await channel.get(name, { noAck: true })) as Message).content}`, name)
   const native = (await readFresh(client, 'queues', {})).queues.map(({ queue }) => queue.replace(/~\w{16}$/, '~'))
   const expected = [
+    'amqp.a_~',
     'amqp.chat~',
     'amqp.replica-work~',
     'amqp.servic_o~',

@@ -8,15 +8,19 @@ import { startCluster } from '../../support/cluster.ts'
 import { startListener } from '../../support/listener.ts'
 import { open, textsOf } from './connecting.ts'
 
-const FIXTURE = join(import.meta.dirname, '..', '..', '..', '..', 'test', 'vectors', 'listener-routes-1.jsonl')
+const VECTORS = join(import.meta.dirname, '..', '..', '..', '..', 'test', 'vectors')
+const linesOf = (format: number) =>
+  readFileSync(join(VECTORS, `listener-routes-${format}.jsonl`), 'utf8')
+    .trimEnd()
+    .split('\n')
 
-test('a listener uses the routes of format 1, and can remove each of them', async (t) => {
+test('a listener uses the routes of formats 1 and 2, and can remove each of them', async (t) => {
   const cluster = await startCluster({ servers: 1 })
   await cluster.ready
   const client = connect({ broker: cluster.config.brokerUrls })
   const { term } = await client.call('listener.hold', { name: 'earlier' })
   await client.call('channel', { channel: 'news' })
-  for (const line of readFileSync(FIXTURE, 'utf8').trimEnd().split('\n')) {
+  for (const line of [1, 2].flatMap(linesOf)) {
     const { channel, ...route } = JSON.parse(line)
     if (route.value.kind === 'queue') await client.call('queue.set', { queue: route.value.queue })
     await client.call('routes.set', { term, channel, routes: [route] })
@@ -40,6 +44,10 @@ test('a listener uses the routes of format 1, and can remove each of them', asyn
   channel.publish('shop', 'order.new', Buffer.from('fits'), { headers: { size: 5 } })
   channel.reject((await orders(2))[1]!, false)
   assert.deepEqual(textsOf(await (await collect('dead letters ☠'))(1)), ['fits'])
+  await channel.bindQueue('orders', 'sorted', '\ufffd', { tag: Buffer.from('b') })
+  for (const [at, tag] of ['/w==', Buffer.of(0xff), Buffer.from('a'), 'b'].entries())
+    channel.publish('shop', 'order.\ufffd', Buffer.from(`${at}`), { headers: { tag } })
+  assert.deepEqual(textsOf(await orders(5)).slice(2), ['1', '2', '3'])
 
   await channel.assertQueue('gone')
   for (const queue of ['orders', 'dead letters ☠', 'gone']) await channel.deleteQueue(queue)

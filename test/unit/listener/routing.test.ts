@@ -98,7 +98,12 @@ const CROWDS: Record<string, [(n: number) => Binding, key: string, queues: strin
     `${'a.'.repeat(120)}7`,
     ['7'],
   ],
-  'runs of wildcards': [(n) => bindingOf('amq.topic', `${n}`, `${bits(n, '*#')}.z`), bits(0, 'a'), []],
+  'patterns that match until their last word': [
+    (n) => bindingOf('amq.topic', `${n}`, `${bits(n, '*a')}.${n}.#`),
+    `${bits(0, 'a')}.7`,
+    ['7'],
+  ],
+  'runs of wildcards': [(n) => bindingOf('amq.topic', `${n}`, `${bits(n, '*#')}.z.a`), bits(0, 'a'), []],
   'matching patterns of one queue': [(n) => bindingOf('amq.topic', 'q', bits(n, '*a')), bits(0, 'a'), ['q']],
   'keys of one queue on a fanout': [(n) => bindingOf('amq.fanout', 'q', `${n}`), '', ['other', 'q']],
   'arguments of one queue and key': [(n) => bindingOf('amq.direct', 'q', 'k', { n }), 'k', ['q']],
