@@ -31,6 +31,23 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'server is paused': (stage, ms) => anyServer(stage).pause(ms),
   'server installs a snapshot': ({ cluster, random }) => installSnapshot(random.pick(cluster.servers)),
   'link to a server stalls': (stage, ms) => linkTo(stage, anyServer(stage)).map((socket) => socket.stall(ms)),
+  /** The broker repeats it on another server, so the first copy comes when the listener has gone on. */
+  async 'write of a listener is late'(stage, ms) {
+    const [{ network, broker, servers }, service] = [
+      stage.cluster,
+      stage.random.pick(['queue.take', 'queue.take', '.delete']),
+    ]
+    let isSent = false
+    network.onSend = (socket, bytes) => {
+      isSent ||= bytes.includes(service)
+      if (!isSent || socket.owner !== broker || !servers.some(({ process }) => process === socket.peer!.owner)) return
+      socket.stall(1000 + ms)
+      network.onSend = null
+    }
+    await sleep(1500)
+    network.onSend = null
+    await sleep(1000 + ms)
+  },
   'link to a server breaks': (stage) => linkTo(stage, anyServer(stage)).map((socket) => socket.reset()),
   'link to a listener stalls': (stage, ms) => linkTo(stage, anyListener(stage)).map((socket) => socket.stall(ms)),
   'link to a listener breaks': (stage) => linkTo(stage, anyListener(stage)).map((socket) => socket.reset()),
@@ -95,6 +112,7 @@ export async function setClockWrong(stage: Stage, busyMs: number): Promise<void>
 export async function injectFaults(stage: Stage): Promise<void> {
   const { random, cluster, ledger } = stage
   const kinds = Array.from({ length: random.pick([0, 1, 2, 3, 6]) }, () => random.pick(Object.keys(FAULTS)))
+  if (random.chance(0.5)) kinds.push(...stage.favoured)
   const [pauseMs, begun] = [random.pick([1500, 4000]), [] as unknown[]]
   for (;;) {
     await sleep(random.between(1, pauseMs))

@@ -3,7 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { ChannelModel, ConfirmChannel } from 'amqplib'
 import { CallError, type Client } from '../../src/client/client.ts'
 import { aborted } from '../../src/platform/base/waiting.ts'
-import { Violation } from '../checks/violation.ts'
 import type { Random } from '../random.ts'
 import type { Process } from '../virtual/scheduler.ts'
 import { amqplib } from '../virtual/seam.ts'
@@ -25,7 +24,8 @@ export type ClientOptions = {
 
 const RECONNECT_MS = 300
 /** What amqplib throws when a connection or a channel has ended. */
-const ENDED = /clos(ed|ing)|Channel ended|ECONN|Unexpected close|Operation failed|Handshake terminated|nacked/i
+const ENDED =
+  /clos(ed|ing)|Channel ended|ECONN|Unexpected close|Operation failed|Handshake terminated|ConnectionClose|nacked/i
 
 export class Stage {
   readonly cluster: Cluster
@@ -35,6 +35,8 @@ export class Stage {
   readonly natives = new Map<Process, () => void>()
   /** When it is aborted, the programs' clients end, and others take what is left. */
   readonly draining = new AbortController()
+  /** The faults to which the programs are most exposed. Half of the runs have them. */
+  readonly favoured: string[] = []
   /** Publishers and faults go on while this is true. */
   isBusy = true
 
@@ -62,7 +64,8 @@ export class Stage {
   /** Starts a client that keeps queues in memory, and empties them at the end. `work` may add consumers. */
   own(queues: readonly QueueRecord[], work?: (channel: Channel) => Promise<unknown>): Promise<void> {
     return new Promise((resolve) => {
-      void this.client({ stays: true }, async (channel) => {
+      // The listener may not have noticed the end of the previous connection yet.
+      void this.client({ stays: true, mayGet: /RESOURCE_LOCKED/ }, async (channel) => {
         for (const queue of queues) await channel.declare(queue)
         resolve()
         await work?.(channel)
@@ -93,7 +96,7 @@ export class Stage {
       try {
         if (await this.#session(options, work)) return
       } catch (error) {
-        if (error instanceof Violation || !ENDED.test(String(error))) throw error
+        if (!ENDED.test(String(error))) throw error
       }
     }
   }
@@ -119,8 +122,7 @@ export class Stage {
     const connection: ChannelModel = await amqplib.connect(`amqp://listener:${port}`)
     const onError = ({ code, message }: Error & { code?: unknown }): void => {
       if (typeof code !== 'number' || term !== ledger.term.n || mayGet?.test(message)) return
-      // amqplib would catch the error.
-      queueMicrotask(() => fail('wrong', `a client is refused: ${message}`))
+      fail('wrong', `a client is refused: ${message}`)
     }
     connection.on('error', onError)
     let channel: Channel | undefined

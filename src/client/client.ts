@@ -14,9 +14,9 @@ import { createComplaints } from '../platform/logger/complaints.ts'
 import { createMessageLog } from '../platform/logger/message-log.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { quote } from '../protocol/errors.ts'
-import { asExact, asValue } from '../protocol/msgpack/payload-values.ts'
 import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
 import { isDirectMessage, topicOf } from './pages.ts'
+import { payloadReaderFor } from './payload-reader.ts'
 import { watchProxyRefusal, withFallback } from './proxy-refusal.ts'
 import { createAdding } from './queues/adding.ts'
 import { createContact } from './queues/contact.ts'
@@ -92,7 +92,7 @@ export function connect(options: ClientOptions): Client {
   const complain = createComplaints(options.log)
   const warn = createWarn(options.log)
   const messages = createMessageLog(options.log)
-  const readPayload = options.exactPayloads === true ? asExact : asValue
+  const readPayload = payloadReaderFor(options)
   const shared = { credentials, clock, complain, messages, readPayload }
   const requests = createRequests(brokers, shared)
   // A client that cannot subscribe must still make calls, because a key file always names proxies.

@@ -22,6 +22,11 @@ export class Budget {
     return this.#isFull
   }
 
+  /** Whether a holder of so many bytes may take more. Each leaves as much as it has, so none can shut the others out. */
+  allows(held: number): boolean {
+    return held < this.#limit - this.#used
+  }
+
   /** Calls the waiter once, soon after the budget has ceased to be full. Adding it twice changes nothing. */
   onRoom(waiter: () => void): void {
     this.#waiters.add(waiter)

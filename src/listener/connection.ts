@@ -3,6 +3,7 @@
  * for the cluster, for memory, or for the client to read. So a client cannot make the listener buffer without bound.
  */
 import type { Duplex } from 'node:stream'
+import { setImmediate as turn } from 'node:timers/promises'
 import { onAbort } from '../platform/base/waiting.ts'
 import type { Admit, Login } from './access/logins.ts'
 import { Blocked } from './blocked.ts'
@@ -14,6 +15,7 @@ import { counts } from './counts.ts'
 import { Handshake } from './handshake.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
+import { Pending } from './pending.ts'
 import type { Vhost } from './vhost.ts'
 import { contentFrames, FRAME, type Frame, FrameReader, HEARTBEAT_FRAME, PROTOCOL_HEADER } from './wire/frames.ts'
 import { closing, type Method, methodFrame, readMethod } from './wire/methods.ts'
@@ -31,10 +33,13 @@ const UNCONFIRMED_BYTES = 8 << 20
 const BLOCKED_MS = 1000
 /** How long a client has to answer `connection.close`, and to close its socket after `close-ok`. */
 const CLOSING_MS = 3000
+/** So many steps of routing take some tens of ms. */
+const STEPS_PER_TURN = 20_000
 
 export class Connection implements Link, Holder {
   readonly vhost: Vhost
   readonly unconfirmed = new Budget(UNCONFIRMED_BYTES)
+  readonly storing = new Pending()
   /** Resolves when the socket has closed, and all that the connection had is given back. */
   readonly ended: Promise<void>
   readonly #socket: Duplex
@@ -57,6 +62,8 @@ export class Connection implements Link, Holder {
   #methodId = 0
   #unfinishedBytes = 0
   #consumers = 0
+  /** The steps of routing at the time when it last let others have their turn. */
+  #yieldedAt = 0
 
   constructor(socket: Duplex, vhost: Vhost, admit: Admit) {
     this.vhost = vhost
@@ -241,7 +248,8 @@ export class Connection implements Link, Holder {
     if (method?.name === 'ChannelClose') return this.#closeChannel(id, channel, true)
     if (channel.isClosed) return method?.name === 'ChannelCloseOk' ? this.#closeChannel(id, channel, false) : null
     if (method !== null) return channel.take(method)
-    if (type === FRAME.header && this.#fullBudget !== undefined) return this.#takeWithRoom(channel, frame)
+    const waited = type === FRAME.header ? this.throttle() : null
+    if (waited !== null) return this.#takeLater(channel, frame, waited)
     channel.takeContent(frame)
     return null
   }
@@ -308,26 +316,45 @@ export class Connection implements Link, Holder {
     return memory.isFull ? memory : buffers.isFull ? buffers : this.unconfirmed.isFull ? this.unconfirmed : undefined
   }
 
+  throttle(): Promise<unknown> | null {
+    return this.#fullBudget === undefined ? this.#yieldIfDue() : this.#untilRoom()
+  }
+
+  /** One read may have thousands of messages, and each may go to thousands of queues. */
+  #yieldIfDue(): Promise<unknown> | null {
+    const { exchanges } = this.vhost
+    if (exchanges.steps - this.#yieldedAt < STEPS_PER_TURN) return null
+    return turn().then(() => {
+      this.#yieldedAt = exchanges.steps
+    })
+  }
+
   /** A message waits at its content header, while the listener has too many of this publisher's or of all. */
-  async #takeWithRoom(channel: Channel, header: Frame): Promise<void> {
+  async #takeLater(channel: Channel, header: Frame, waited: Promise<unknown>): Promise<void> {
+    this.#unfinishedBytes += header.payload.length
+    this.#account()
+    await waited
+    this.#unfinishedBytes -= header.payload.length
+    if (this.#state === 'open' && !channel.isClosed) channel.takeContent(header)
+  }
+
+  async #untilRoom(): Promise<void> {
     const blocked = new Blocked(this, this.#handshake.clientHas('connection.blocked'))
     const timer = setInterval(() => {
       blocked.begin(this.#fullBudget === this.unconfirmed ? 'the cluster takes no writes' : 'low on memory')
       // Only a write finds out that a client has died whose socket is not read.
       this.#outlet.add(HEARTBEAT_FRAME)
     }, BLOCKED_MS)
-    this.#unfinishedBytes += header.payload.length
-    this.#account()
     for (let full = this.#fullBudget; full !== undefined && this.#isReading; full = this.#fullBudget) {
       full.onRoom(this.#noteRoom)
       await this.#untilWoken()
     }
-    this.#unfinishedBytes -= header.payload.length
     clearInterval(timer)
     blocked.end(this.#isReading)
     // Otherwise publishers that give up and connect again would fill the memory. Nothing of this is confirmed.
-    if (this.#isDisconnected && this.vhost.memory.isFull) this.#state = 'closed'
-    else if (this.#state === 'open' && !channel.isClosed) channel.takeContent(header)
+    if (!this.#isDisconnected || !this.vhost.memory.isFull) return
+    this.#state = 'closed'
+    void this.#clear()
   }
 
   readonly #noteRoom = (): void => {
@@ -341,7 +368,7 @@ export class Connection implements Link, Holder {
     this.#wake?.()
     if (!this.#wasFull) return
     this.#wasFull = false
-    for (const channel of this.#channels.values()) channel.stir()
+    for (const channel of this.#channels.values()) channel.noteCredit()
   }
 
   /** A client is dead after two silent periods, but not while the listener does not read. */

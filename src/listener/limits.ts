@@ -12,7 +12,7 @@ export const LISTENER_LIMITS = {
   handshakeMs: 10_000,
   /** How long a login waits for the cluster. Some clients take any refusal for a wrong password, and give up. */
   loginMs: 30_000,
-  /** Body and properties of a message for a replicated queue. As Base64, the body must fit into a payload. */
+  /** The body of a message for a replicated queue. As Base64, it must fit into a payload. */
   replicatedBytes: 180 * KIB,
   /** The body of any other. */
   bodyBytes: 16 * MIB,
@@ -22,8 +22,10 @@ export const LISTENER_LIMITS = {
   bufferBytes: 128 * MIB,
   /** With so much in memory queues or on its way to the cluster, publishers are blocked. */
   memoryBytes: 256 * MIB,
-  /** Dead letters cannot wait. With so much, those for memory queues are dropped. */
+  /** With so much, the dead letters that need more wait in their queues. */
   deadLetterBytes: 384 * MIB,
+  /** The jobs that the listener keeps, because they may become dead letters. One channel gets at most half. */
+  unackedBytes: 512 * MIB,
   /** The requests for `compasso.rpc` and the old queues that are not done, and the time for each. */
   requests: { bytes: 64 * MIB, ms: 30_000 },
   /** In the header `CC`, and in `BCC`. */

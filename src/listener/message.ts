@@ -12,6 +12,10 @@ export type Message = {
   /** The same as bytes. */
   raw: Buffer
   body: Buffer
+  /** The routing keys of the header `BCC`, which is removed. A dead letter is routed by them too. */
+  hiddenKeys?: readonly string[] | undefined
+  /** The payload of a native job whose body is beyond the limit. Its dead letter can be stored in the same form. */
+  payload?: unknown
 }
 
 /** What a message takes in memory besides its bytes. */
@@ -20,7 +24,8 @@ export const KEY_BYTES = 255
 /** RabbitMQ's limit, ten years. */
 export const LONGEST_TTL_MS = 315_360_000_000
 
-export const sizeOf = ({ raw, body }: Message): number => OBJECT_BYTES + raw.length + body.length
+export const sizeOf = ({ raw, body, hiddenKeys }: Message): number =>
+  OBJECT_BYTES + raw.length + body.length + (hiddenKeys?.length ?? 0) * KEY_BYTES
 
 export const headersOf = ({ properties: { headers } }: Message): Table => (headers ? readTable(headers) : [])
 

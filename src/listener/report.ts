@@ -90,13 +90,15 @@ function readingsOf({ standing, connections, relays }: Listener): Readings {
   const queues = [...(vhost?.queues.values() ?? [])]
   const replicated = queues.filter(({ settings }) => isReplicated(settings)).length
   const { published, delivered, acked, returned } = counts.total
-  const { memoryBytes, bufferBytes } = LISTENER_LIMITS
+  const { memoryBytes, unackedBytes, bufferBytes } = LISTENER_LIMITS
   return {
     listener_active: Number(vhost !== null),
     connections: { served: connections.size, passed_on: relays.size },
     listener_consumers: counts.now.consumers,
     listener_queues: { replicated, memory: queues.length - replicated },
-    listener_messages_total: { published, delivered, acked, returned },
+    listener_messages_total: { published, delivered, acked, returned, demoted: counts.demoted },
+    listener_dropped_total: counts.dropped,
+    listener_held_dead_letters: counts.now.heldDeadLetters,
     listener_blocked_publishers: counts.now.blocked,
     ...(vhost !== null && {
       queue_length: {
@@ -104,7 +106,7 @@ function readingsOf({ standing, connections, relays }: Listener): Readings {
         unacked_bytes: vhost.unacked.used,
         socket_bytes: vhost.buffers.used,
       },
-      queue_limit: { message_bytes: memoryBytes, unacked_bytes: memoryBytes, socket_bytes: bufferBytes },
+      queue_limit: { message_bytes: memoryBytes, unacked_bytes: unackedBytes, socket_bytes: bufferBytes },
     }),
   }
 }

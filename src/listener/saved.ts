@@ -4,10 +4,13 @@ import type { QueueSettings } from './queues/settings.ts'
 import { type Binding, type ExchangeSettings, idOf } from './routing/exchange.ts'
 import type { Term } from './term.ts'
 
-/** `queue` and `channel` are the native names. A queue that is `deleted` has left its channel behind. */
+/**
+ * `queue` and `channel` are the native names. With `keepsChannel`, native programs had the channel first. A queue that
+ * is `deleted` has left its channel behind.
+ */
 export type Saved =
   | { kind: 'exchange'; name: string; settings: ExchangeSettings }
-  | { kind: 'queue'; name: string; settings: QueueSettings; queue: string; channel: string }
+  | { kind: 'queue'; name: string; settings: QueueSettings; queue: string; channel: string; keepsChannel?: true }
   | { kind: 'deleted'; name: string; channel: string }
   | ({ kind: 'binding' } & Binding)
   /** The publications up to `n` are copied to this exchange. */

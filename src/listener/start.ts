@@ -1,5 +1,6 @@
 /** Starts the listener: its clients of the cluster, its logins and its port. */
 import { type Client, connect } from '../client/client.ts'
+import { PAYLOAD_READER } from '../client/payload-reader.ts'
 import { SHARED_CLOCK } from '../client/shared-clock.ts'
 import type { Credentials } from '../platform/keys/pair.ts'
 import { createComplaints } from '../platform/logger/complaints.ts'
@@ -15,6 +16,7 @@ import { createLogins, warnOfGuest } from './access/logins.ts'
 import { Listener } from './listener.ts'
 import { createAnswers } from './own/requests.ts'
 import { createTls, openPort } from './port.ts'
+import { readJobPayload } from './queues/jobs.ts'
 import { createReport } from './report.ts'
 import { greetingOf } from './standby.ts'
 
@@ -31,7 +33,8 @@ export async function startListener(context: RoleContext): Promise<Listener> {
   const open = listenerTls && createTls(listenerTls, complain)
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const options = { broker: config.brokerUrls, log: logger, [SHARED_CLOCK]: ownClock }
-  const client = connect({ ...options, key: clientKey })
+  const forQueues = { ...options, key: clientKey, [PAYLOAD_READER]: readJobPayload }
+  const client = connect(forQueues)
   // The calls of users have clients of their own, because JSON-RPC passes payloads on as they are.
   const connectWith = (key: Credentials | undefined): Client => connect({ ...options, key, exactPayloads: true })
   const forUsers = connectWith(clientKey)

@@ -3,15 +3,27 @@ import { CallError } from '../client/error.ts'
 import type { Requests, WaitOptions } from '../client/requests.ts'
 import { pause } from '../platform/base/waiting.ts'
 import type { Data } from '../protocol/envelope.ts'
+import { LEVELS } from '../protocol/levels.ts'
+import { LIMITS } from '../protocol/limits.ts'
+import { Ages } from './ages.ts'
+import { Budget } from './budget.ts'
 
 /** How often the active listener looks for a challenge, ms. */
 const LOOK_MS = 500
 const RELEASE_MS = 400
 const STALE_MS = 100
 const CUT_OFF_MS = 3000
+/** Each request has its own copy of its messages, so a fan-out must not send all at once. */
+const SENDING_BYTES = 16 << 20
 
 export class Term {
   readonly n: number
+  readonly ages = new Ages()
+  /** Whether the level of rules in force has the fences of services/queues/listeners. It may rise during a term. */
+  hasFences = false
+  /** The number of takes so far. */
+  turns = 0
+  readonly #sending = new Budget(SENDING_BYTES)
   readonly #call: Requests['call']
   readonly #ending = new AbortController()
   /** The jobs in the term's leases, and the shortest time that one of these leases lasts. */
@@ -19,12 +31,14 @@ export class Term {
   #leaseMs = Number.POSITIVE_INFINITY
   /** No lease of the term has begun or was renewed before this time. */
   #renewedAt = 0
-  #clockAheadMs = 0
+  /** A challenge that can end the term has come after this time. */
+  #unchallengedAt = Number.NEGATIVE_INFINITY
   #answeredAt = performance.now()
 
   constructor(call: Requests['call'], n: number) {
     this.#call = call
     this.n = n
+    this.ages.notePosition(n)
     void this.#watch()
   }
 
@@ -38,15 +52,22 @@ export class Term {
     return performance.now() - this.#answeredAt > CUT_OFF_MS
   }
 
-  /** The servers' time, by which jobs are dated. */
-  now(): number {
-    return Date.now() + this.#clockAheadMs
+  /** Finds out whether the term is still the current one at this moment. @returns null if that is certain already */
+  checkCurrent(): Promise<boolean> | null {
+    const calledAt = performance.now()
+    const isCurrent = (): boolean => calledAt - this.#unchallengedAt < LIMITS.challengeMs
+    if (isCurrent()) return null
+    const wait = async (): Promise<boolean> => {
+      while (!isCurrent() && !this.ended.aborted) await pause(LOOK_MS, this.ended)
+      return isCurrent()
+    }
+    return wait()
   }
 
   /** Repeats a request with the same id until it has a final answer, or the term ends. */
   async read(service: string, data: Data, options: WaitOptions = {}): Promise<Data> {
     const reply = await this.#call(service, data, { ...options, deadlineMs: Infinity, signal: this.ended })
-    this.#clockAheadMs = (reply.timestamp as number) - Date.now()
+    this.ages.noteReply(reply.timestamp as number)
     if (reply.stale !== true) this.#answeredAt = performance.now()
     return reply
   }
@@ -69,6 +90,26 @@ export class Term {
       this.ended.throwIfAborted()
       throw error
     }
+  }
+
+  /** For a write with about so many bytes of messages. Nobody may change the data afterwards. */
+  async writeMessages(service: string, data: Data, bytes: number): Promise<Data> {
+    while (bytes > 0 && this.#sending.isFull) await this.#sending.untilRoom(this.ended)
+    this.#sending.add(bytes)
+    try {
+      return await this.write(service, data, { isCopy: true })
+    } finally {
+      this.#sending.add(-bytes)
+    }
+  }
+
+  /** Asks who is active, and which level is in force. Call this before the first write. */
+  async readStanding(): Promise<Data> {
+    const askedAt = performance.now()
+    const reply = await this.read('listener', {})
+    this.hasFences ||= Number(reply.level) >= LEVELS.fences
+    if (reply.term === this.n && !reply.challenged && reply.stale !== true) this.#unchallengedAt = askedAt
+    return reply
   }
 
   /** @param count negative for jobs that have left their leases */
@@ -100,12 +141,13 @@ export class Term {
 
   /** Renews the term if that is due. @returns false if it has ended */
   async #look(): Promise<boolean> {
-    const { term, challenged, stale } = await this.read('listener', {})
+    const { term, challenged, stale } = await this.readStanding()
     if (term !== this.n) return stale === true && Number(term) < this.n
     const now = performance.now()
     if (!challenged && (this.#held === 0 || now - this.#renewedAt < this.#leaseMs / 3)) return true
     await this.write('listener.hold', {})
     this.#renewedAt = Math.max(this.#renewedAt, now)
+    this.#unchallengedAt = Math.max(this.#unchallengedAt, now)
     return true
   }
 }

@@ -11,7 +11,7 @@ import type { Message } from './message.ts'
 import { EventCopier } from './own/events.ts'
 import { type Answers, OWN_QUEUES, OwnRequests } from './own/requests.ts'
 import { ClusterStore } from './queues/cluster-store.ts'
-import { takeFirstLooks } from './queues/first-looks.ts'
+import { expireInheritedMessages } from './queues/inherited.ts'
 import { MemoryStore } from './queues/memory-store.ts'
 import type { Native, NativeView } from './queues/native.ts'
 import { watchForNativeChanges } from './queues/native-changes.ts'
@@ -33,11 +33,11 @@ export class Vhost {
   /** For the messages in memory queues, and those on their way to the cluster. */
   readonly memory = new Budget(LISTENER_LIMITS.memoryBytes)
   /** For unacked messages of replicated queues, which are kept if they may become dead letters. */
-  readonly unacked = new Budget(LISTENER_LIMITS.memoryBytes)
+  readonly unacked = new Budget(LISTENER_LIMITS.unackedBytes)
   readonly buffers = new Buffers()
   readonly requests: OwnRequests
   readonly complain: Complain
-  readonly #term: Term
+  readonly term: Term
   readonly #worker: string
   readonly #saved: SavedRoutes
   readonly #replicated: ReplicatedQueues
@@ -48,31 +48,38 @@ export class Vhost {
   /** The bindings that are routes too. */
   readonly #savedBindings = new WeakSet<Binding>()
   #memoryQueues = 0
-  #keepsQueues = false
 
   constructor(term: Term, { name: worker, complain, answers }: VhostOptions) {
     this.complain = complain
-    this.#term = term
+    this.term = term
     this.#worker = worker
     this.#saved = new SavedRoutes(term)
     this.#replicated = new ReplicatedQueues(term, this.#saved, complain)
     this.requests = new OwnRequests(this, answers, term.ended)
     this.#events = new EventCopier(this, term, this.#saved, answers.client)
     this.exchanges.add(EVENTS_EXCHANGE, { type: 'topic', ...BUILT_IN })
-    const onError = ({ name }: Queue, { message }: Error): void => {
-      if (!term.ended.aborted) complain('a queue has failed', { queue: name, why: message })
-    }
     this.#host = {
       ended: term.ended,
-      targetsOf: ({ message, keys, mayEnter }) =>
-        this.route(message, keys).filter((queue) => mayEnter(queue.name) && this.#takesDeadLetter(queue)),
-      retire: async (queue) => this.#keepsQueues || this.deleteQueue(queue).catch((error) => onError(queue, error)),
-      onError,
+      memory: this.memory,
+      unacked: this.unacked,
+      complain,
+      keepsQueues: false,
+      dropping: 0,
+      targetsOf: ({ message, keys, mayEnter }, source) =>
+        // A letter for a queue on the channel of its source enters the source too.
+        this.route(message, keys).filter((queue) =>
+          mayEnter(channelOf(queue) === channelOf(source) ? source.name : queue.name),
+        ),
+      forget: (queue) =>
+        this.#forgetQueue(queue).catch(({ message }: Error) => {
+          if (!term.ended.aborted) complain('a queue has failed', { queue: queue.name, why: message })
+        }),
     }
   }
 
   /** Reads what earlier terms have saved. */
   async load(): Promise<void> {
+    await this.term.readStanding()
     const all = await this.#saved.read()
     const queues = await this.#replicated.load(all)
     for (const saved of all) if (saved.kind === 'exchange') this.exchanges.add(saved.name, saved.settings)
@@ -87,14 +94,14 @@ export class Vhost {
       else dangling.push(saved)
     }
     this.#events.resume(all)
-    void watchForNativeChanges(this.#term, this.queues)
-    void takeFirstLooks([...this.queues.values()], this.#term.ended)
+    void watchForNativeChanges(this.term, this.queues)
+    void expireInheritedMessages([...this.queues.values()], this.term.ended)
     await this.#saved.remove(dangling)
   }
 
   /** Call this before the listener closes its connections, so that no durable queue goes with its last consumer. */
   keepQueues(): void {
-    this.#keepsQueues = true
+    this.#host.keepsQueues = true
   }
 
   /** For the end of the term. */
@@ -102,8 +109,10 @@ export class Vhost {
     for (const queue of this.queues.values()) queue.close()
   }
 
+  /** Of the queues that read one channel, it gives only one, because a job in the channel is in all of them. */
   route(message: Message, keys: readonly string[]): Queue[] {
-    return [...this.exchanges.route(message, keys)].flatMap((name) => this.queues.get(name) ?? [])
+    const queues = [...this.exchanges.route(message, keys)].flatMap((name) => this.queues.get(name) ?? [])
+    return queues.length < 2 ? queues : [...new Map(queues.map((queue) => [channelOf(queue), queue])).values()]
   }
 
   /** The names of the queues for a message that Compasso answers itself. */
@@ -115,7 +124,7 @@ export class Vhost {
 
   /** The channel of the native queue that a replicated one with this name would share, if there is one. */
   async sharedChannelOf(name: string): Promise<string | undefined> {
-    const { queues } = await this.#term.readFresh('queues', { queue: name }).catch((error) => {
+    const { queues } = await this.term.readFresh('queues', { queue: name }).catch((error) => {
       if (isRefused(error, 'bad_request', 'too_large')) return { queues: [] }
       throw error
     })
@@ -133,28 +142,28 @@ export class Vhost {
     if (!isReplicated(settings)) return this.#addInMemory(name, settings, settings.exclusive ? connection : null)
     const creating = this.#replicated
       .create(name, settings)
-      .then((native) => this.#addReplicated(name, settings, { ...native, waiting: 0 }), asRefusal)
+      .then((view) => this.#addReplicated(name, settings, view), asRefusal)
       .finally(() => this.#creating.delete(name))
     this.#creating.set(name, creating)
     return creating
   }
 
-  async deleteQueue(queue: Queue): Promise<void> {
+  async #forgetQueue(queue: Queue): Promise<void> {
     const { name, store, owner } = queue
     if (this.queues.get(name) !== queue) return
     this.queues.delete(name)
     queue.close()
     if (owner !== null) this.#owned.get(owner)?.delete(queue)
     if (!store.isShared) this.#memoryQueues--
-    const destroyed = store instanceof ClusterStore ? this.#replicated.delete(name, store) : store.destroy()
-    await Promise.all([destroyed, this.#forget(this.exchanges.unbindQueue(name))])
+    const route = store instanceof ClusterStore && this.#replicated.forget(name, store.native)
+    await Promise.all([route, this.#forget(this.exchanges.unbindQueue(name))])
   }
 
   /** Deletes the exclusive queues of a connection that has closed. */
   async deleteQueuesOf(connection: object): Promise<void> {
     const queues = [...(this.#owned.get(connection) ?? [])]
     this.#owned.delete(connection)
-    await Promise.all(queues.map(this.#host.retire))
+    await Promise.all(queues.map((queue) => queue.delete()))
   }
 
   /** @returns the exchange with this name, which may have other settings, or else a new one */
@@ -193,12 +202,6 @@ export class Vhost {
     return this.#forget(this.exchanges.unbind(binding))
   }
 
-  #takesDeadLetter({ name, store }: Queue): boolean {
-    if (store.isShared || this.memory.used <= LISTENER_LIMITS.deadLetterBytes) return true
-    this.complain('a dead letter is lost, because the memory is full', { queue: name })
-    return false
-  }
-
   async #save(saved: Saved, channel: string | undefined, undo: () => Removed): Promise<void> {
     try {
       await this.#saved.set(saved, channel)
@@ -234,22 +237,25 @@ export class Vhost {
   }
 
   #addReplicated(name: string, settings: QueueSettings, view: NativeView): Queue {
-    const mostPriority = settings.arguments['x-max-priority'] ?? 0
     const options = {
-      term: this.#term,
+      term: this.term,
       budget: this.memory,
       complain: this.complain,
       worker: this.#worker,
       name,
       view,
       isSaved: async () => (await this.#saved.read()).some((one) => one.kind === 'queue' && one.name === name),
-      mostPriority,
+      settings,
     }
     const queue = new Queue(this.#host, { name, settings, owner: null }, (events) => new ClusterStore(options, events))
     this.queues.set(name, queue)
     return queue
   }
 }
+
+/** A queue in memory has no channel, so its store stands for one. */
+const channelOf = ({ store }: Pick<Queue, 'store'>): unknown =>
+  store instanceof ClusterStore ? store.native.channel : store
 
 /** A limit of the cluster closes only the channel. */
 function asRefusal(error: unknown): never {

@@ -40,7 +40,9 @@ export function unlessClosed<State extends QueueState>(service: Service<State>):
     const prepared = service.prepare(request, state, occasion)
     if (state.storage.open.length === 0 && !state.term.closing?.length) return prepared
     const lines = linesOf(service.log, request, prepared)
-    return lines.some(({ log, body }) => isClosed(state.storage, log, body) || isClosing(state, log, body)) ? CLOSED : prepared
+    return lines.some(({ log, body }) => isClosed(state.storage, log, body) || isClosing(state, log, body))
+      ? CLOSED
+      : prepared
   }
   return { ...service, prepare }
 }

@@ -95,7 +95,7 @@ export class Cluster {
     const [name, port, stoppers] = [`listener-${index + 1}`, FIRST_PORT + index, [] as (() => unknown)[]]
     const process = this.scheduler.spawn(name, async () => {
       const config = { ...CONFIG, name, amqpPort: port }
-      started.counters = counts.total
+      started.counters = counts.dropped
       started.listener = await startListener({ ...this.#role(), config, onStop: (one) => void stoppers.unshift(one) })
     })
     const stop = async (): Promise<void> => {

@@ -92,7 +92,7 @@ export class Ledger {
     if (copy.holder === receiver) copy.holder = null
     if (verdict === 'requeue') return
     copy.verdicts.add(verdict)
-    if (!copy.queue.plan.inMemory) return
+    if (!copy.isInMemory) return
     if (verdict === 'reject') this.forward(copy)
     this.close(copy)
   }

@@ -1,10 +1,16 @@
 /** What the ledger knows. All times are true times, in ms since the run began. */
 import { Violation } from '../../checks/violation.ts'
+import { running } from '../../virtual/scheduler.ts'
 
 export const NEVER = Number.POSITIVE_INFINITY
+/** The largest body for a replicated queue, as docs/rabbitmq.md states it. */
+export const LARGEST_BYTES = 180 * 1024
 
 export function fail(rule: 'lost' | 'doubled' | 'stuck' | 'silent' | 'unbounded' | 'wrong', what: string): never {
-  throw new Violation(`${rule}: ${what}`)
+  const violation = new Violation(`${rule}: ${what}`)
+  // Libraries catch what their callbacks throw.
+  running?.scheduler.fail(violation)
+  throw violation
 }
 
 /** A queue as its program declares it. A message has one path to each queue, so it is there once at a time. */
@@ -88,6 +94,11 @@ export class Copy {
   /** The listener may date a dead letter as soon as it has the message. */
   letterFor(queue: QueueRecord): Copy {
     return new Copy(this.message, queue, this, this.takenAt === NEVER ? this.since : this.takenAt)
+  }
+
+  /** A dead letter that is too large to be replicated stays in memory, wherever it goes. */
+  get isInMemory(): boolean {
+    return this.queue.plan.inMemory === true || this.message.body.length > LARGEST_BYTES
   }
 
   /** Whether its queue, and those in memory before it, have existed all the time. */

@@ -9,6 +9,7 @@ export const delays: Program = async (stage) => {
   const { random } = stage
   const ttl = random.pick([300, 1000])
   const [delay, due] = await stage.declare({ name: 'delay', ttl, expires: 2 * ttl, deadTo: ['due'] }, { name: 'due' })
+  stage.favoured.push('broker is paused', 'listener is paused', 'write of a listener is late')
   stage.serve({}, (channel) => channel.work(due, 0))
   stage.repeat({ pauseMs: 4 * ttl }, async (channel) => {
     await channel.declare(delay)
@@ -43,6 +44,7 @@ export const retries: Program = async (stage) => {
 export const republishing: Program = async (stage) => {
   const { random, ledger } = stage
   const [input, errors] = await stage.declare({ name: 'input' }, { name: 'errors' })
+  stage.favoured.push('listener is killed before a write')
   stage.repeat({ pauseMs: 800 }, (channel) => channel.publish([input]))
   stage.serve({ confirms: false }, (channel) =>
     channel.work(input, 5, ({ copy }) => {
@@ -75,6 +77,7 @@ export const transactions: Program = async (stage) => {
 /** Celery holds its delayed tasks unacked, while other clients poll a queue that is mostly empty. */
 export const polling: Program = async (stage) => {
   const [held, polled] = await stage.declare({ name: 'held' }, { name: 'polled', ttl: 600_000 })
+  stage.favoured.push('write of a listener is late')
   stage.serve({}, (channel) => {
     channel.publish([held])
     return channel.consume(held, { isHung: true }, () => {})

@@ -114,8 +114,7 @@ export const workflow: Program = async (stage) => {
   work(stage, receipts!, true)
   work(stage, orders!, true, async (job, client) => {
     const result = await job.step('charge', client.queue<string, string>('charges'), job.payload)
-    // The worker would take the error for a failure of the job.
-    if (result !== `paid ${job.payload}`) queueMicrotask(() => fail('wrong', `${job.payload} got the result ${result}`))
+    if (result !== `paid ${job.payload}`) fail('wrong', `${job.payload} got the result ${result}`)
     job.send('receipts', job.payload)
     ledger.count('step done')
   })

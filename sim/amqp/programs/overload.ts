@@ -1,9 +1,7 @@
 /** Backlogs, full queues, and messages at the limits. */
 import { callTx } from '../channel.ts'
+import { LARGEST_BYTES } from '../ledger/records.ts'
 import type { Program } from '../stage.ts'
-
-/** docs/rabbitmq.md promises this size for a replicated queue. */
-const LARGEST_BYTES = 180 * 1024
 
 /** A consumer acks faster than a take returns, and still falls behind. */
 export const backlog: Program = async (stage) => {
@@ -50,6 +48,7 @@ export const largeMessages: Program = async (stage) => {
   const inMemory = random.chance(0.2)
   const [large] = await stage.declare({ name: 'large', inMemory, deadTo: targets.map(({ name }) => name) }, ...targets)
   const sizes = [{ bytes: 140_000 }, { bytes: inMemory ? 300_000 : LARGEST_BYTES - 50 }, { trace: 'x'.repeat(13_000) }]
+  stage.favoured.push('listener is killed before a write')
   const size = random.pick(sizes)
   if (inMemory) await stage.own([large], (channel) => channel.work(large, 0, () => 'reject'))
   else stage.serve({}, (channel) => channel.work(large, 0, () => 'reject'))

@@ -1,7 +1,8 @@
 /** One channel: which frame may come next, which method waits for what, and transactions. */
+import { OVERFLOW, type Stored } from '../queues/store.ts'
 import { FRAME, type Frame } from '../wire/frames.ts'
 import type { Method, Methods } from '../wire/methods.ts'
-import { type Refusal, refuse } from '../wire/refusal.ts'
+import { Refusal, refuse } from '../wire/refusal.ts'
 import { Confirms } from './confirms.ts'
 import { Consuming, type Delivery, type Verdict } from './consuming.ts'
 import { Content } from './content.ts'
@@ -32,18 +33,18 @@ export class Channel {
   /** Ends the deliveries, and resolves when the last confirms are sent. */
   async drain(): Promise<void> {
     this.#context.isClosing = true
-    await this.#context.settled
+    await this.#context.work.settled
   }
 
   /** Call this when the connection takes deliveries again. */
-  stir(): void {
-    this.#consuming.stir()
+  noteCredit(): void {
+    this.#consuming.noteCredit()
   }
 
   /** Resolves when all that the channel has published and acked is stored, and its other deliveries are ready again. */
   async close(): Promise<void> {
     await this.abandon()
-    await this.#context.settled
+    await this.#context.work.settled
   }
 
   /** The first part of `close`. It resolves when the consumers are gone. */
@@ -64,7 +65,8 @@ export class Channel {
     if (!isComplete) return
     this.#dropContent()
     const publication = readPublication(this.#context, content.fields, content.properties!, content.body)
-    if (this.#transaction === null) return publish(this.#context, publication, this.#confirms)
+    if (this.#transaction === null)
+      return publish(this.#context, publication, this.#confirms !== null, this.#answerPublish())
     this.#transaction.publications.push(publication)
     this.#context.link.holdUnfinished(bytesOf(publication))
   }
@@ -83,7 +85,7 @@ export class Channel {
 
   /** A method with a reply waits for the channel's earlier work, so that a count or a get sees it. */
   async #answer(method: Method): Promise<void> {
-    await this.#context.settled
+    await this.#context.work.settled
     if (this.isClosed) return
     const reply = await this.#carryOut(method)
     if (reply !== null && !method.fields.nowait) this.#context.send(`${method.name}Ok`, reply ?? {})
@@ -152,22 +154,47 @@ export class Channel {
     this.#consuming.settle(this.#consuming.collect(0, true), 'requeue')
   }
 
-  async #commit({ outcomes }: Transaction): Promise<void> {
-    for (const publication of this.#takePublications()) publish(this.#context, publication, null)
+  /** The acks count only if all messages are stored, so a commit that fails has lost nothing. */
+  async #commit({ publications, outcomes }: Transaction): Promise<void> {
+    const context = this.#context
+    let failure: string | null = null
+    const onStored: Stored = (why) => {
+      failure ??= why
+    }
+    // A channel that closes meanwhile empties both lists.
+    for (publications.reverse(); publications.length > 0; ) {
+      const waited = context.link.throttle()
+      if (waited !== null) await waited
+      const publication = publications.pop()
+      if (publication === undefined) return
+      context.link.holdUnfinished(-bytesOf(publication))
+      publish(context, publication, true, onStored)
+    }
+    await context.work.settled
+    if (failure !== null) refuse('PRECONDITION_FAILED', `partial tx completion: ${failure}`)
     for (const outcome of outcomes.splice(0)) this.#consuming.settle(...outcome)
-    await this.#context.settled
+    await context.work.settled
+  }
+
+  /** Tells the publisher of a message outside a transaction what has become of it. */
+  #answerPublish(): Stored {
+    const confirms = this.#confirms
+    if (confirms === null) return this.#closeOnFailure
+    const tag = confirms.nextTag()
+    return (failure) => (failure === null ? confirms.ack(tag) : confirms.nack(tag))
+  }
+
+  /** As in RabbitMQ, only confirms tell of a full queue. */
+  readonly #closeOnFailure: Stored = (failure) => {
+    if (failure === null || failure === OVERFLOW) return
+    this.#context.hasLostPublish = true
+    this.#context.fail(new Refusal('PRECONDITION_FAILED', `a message was not stored: ${failure}`))
   }
 
   #rollBack(): void {
-    this.#takePublications()
+    for (const one of this.#transaction?.publications.splice(0) ?? []) this.#context.link.holdUnfinished(-bytesOf(one))
     const outcomes = this.#transaction?.outcomes.splice(0) ?? []
     if (outcomes.length > 0) this.#consuming.restore(outcomes.flatMap(([deliveries]) => deliveries))
-  }
-
-  #takePublications(): Publication[] {
-    const publications = this.#transaction?.publications.splice(0) ?? []
-    for (const publication of publications) this.#context.link.holdUnfinished(-bytesOf(publication))
-    return publications
   }
 
   #dropContent(): void {

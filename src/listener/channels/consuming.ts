@@ -3,14 +3,16 @@ import { checkArguments } from '../arguments.ts'
 import { counts } from '../counts.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { headersOf, type Message, sizeOf, withHeaders } from '../message.ts'
+import { Alarm } from '../queues/alarm.ts'
 import type { Consumer } from '../queues/consumers.ts'
 import type { Queue } from '../queues/queue.ts'
-import type { Entry } from '../queues/store.ts'
+import { type Entry, isJob } from '../queues/store.ts'
 import type { Methods } from '../wire/methods.ts'
 import { refuse } from '../wire/refusal.ts'
 import { longField, without } from '../wire/tables.ts'
 import { type ChannelContext, REPLY_TO } from './context.ts'
 import { uniqueName } from './declaring.ts'
+import { SharedPrefetch } from './shared-prefetch.ts'
 
 type Subscription = Consumer & { queue: Queue; held: number }
 
@@ -19,6 +21,8 @@ export type Delivery = { tag: number; queue: Queue; entry: Entry; from: Subscrip
 export type Verdict = 'ack' | 'requeue' | 'reject'
 
 const MOST = LISTENER_LIMITS.unacked
+/** A channel without room for further unacked messages looks this often whether others have made some. */
+const ROOM_CHECK_MS = 500
 const REPLY_QUEUE = { durable: false, exclusive: true, auto_delete: true, arguments: {} }
 const NO_BYTES = Buffer.alloc(0)
 const FORGOTTEN: Message = { exchange: '', routingKey: '', properties: {}, raw: NO_BYTES, body: NO_BYTES }
@@ -29,30 +33,35 @@ export class Consuming {
   /** In the order of their tags. */
   #unacked = new Map<number, Delivery>()
   #lastTag = 0
-  /** The prefetch for each later consumer, and for all together; 0 is no limit. */
-  #prefetch = { each: 0, all: 0 }
+  /** The prefetch for each later consumer; 0 is no limit. */
+  #prefetch = 0
+  readonly #shared = new SharedPrefetch()
   /** Whether every prefetch is for all consumers together, and they have no limits of their own. */
   #sharesPrefetch = false
   /** Whether the prefetch for all came with `global`. While such a one is full, consumers without acks wait too. */
   #isGlobal = false
-  /** The unacked deliveries to consumers, and those of `basic.get`. */
-  #held = { consumers: 0, gets: 0 }
+  /** The unacked deliveries of `basic.get`, and what all take of the budget for unacked messages. */
+  #gets = 0
+  #keptBytes = 0
+  readonly #roomCheck = new Alarm(() => this.noteCredit())
 
   constructor(channel: ChannelContext) {
     this.#channel = channel
   }
 
   /** Call this when the consumers may have gained credit. */
-  readonly stir = (): void => {
-    for (const { queue } of this.#consumers.values()) queue.stir()
+  readonly noteCredit = (): void => {
+    for (const { queue } of this.#consumers.values()) queue.noteCredit()
   }
 
   setPrefetch({ prefetchSize, prefetchCount, global }: Methods['BasicQos']): void {
     if (prefetchSize !== 0) refuse('NOT_IMPLEMENTED', `prefetch_size!=0 (${prefetchSize}); use prefetch_count`)
     this.#sharesPrefetch ||= !global && this.#consumers.size > 0 && this.#channel.link.mayOmitGlobal
-    this.#prefetch[global || this.#sharesPrefetch ? 'all' : 'each'] = prefetchCount
-    if (global || this.#sharesPrefetch) this.#isGlobal = global
-    this.stir()
+    if (global || this.#sharesPrefetch) {
+      this.#shared.limit = prefetchCount
+      this.#isGlobal = global
+    } else this.#prefetch = prefetchCount
+    this.noteCredit()
   }
 
   /** It sends its own reply, which must come before the first delivery. */
@@ -64,16 +73,25 @@ export class Consuming {
     checkArguments('consumer', fields.arguments)
     const isForReplies = fields.queue === REPLY_TO
     const queue = isForReplies ? await this.#openReplies(noAck) : channel.queue(fields.queue, 'work')
-    const prefetch = this.#prefetch.each || MOST
+    if (queue.isDeleting) {
+      // Afterwards the queue has stayed, or the client is told that it is gone.
+      await queue.declare()
+      return channel.isClosed ? undefined : this.consume(fields)
+    }
+    const prefetch = this.#prefetch || MOST
     const ownCredit = (): number => (this.#sharesPrefetch ? MOST : prefetch) - consumer.held
-    const noAckCredit = (): number => (this.#isGlobal && !isForReplies && this.#sharedCredit() <= 0 ? 0 : MOST)
+    const noAckCredit = (): number => (this.#isGlobal && !isForReplies && this.#shared.free <= 0 ? 0 : MOST)
     const consumer: Subscription = {
       queue,
       held: 0,
-      // RabbitMQ's quorum queues ignore the flag.
-      isExclusive: exclusive && queue.settings.arguments['x-queue-type'] !== 'quorum',
-      credit: () => this.#credit(queue, noAck ? noAckCredit() : Math.min(ownCredit(), this.#sharedCredit())),
-      deliver: (entry) => this.#hand('BasicDeliver', { consumerTag }, queue, entry, noAck ? undefined : consumer),
+      isExclusive: exclusive && !ignoresExclusive(queue),
+      credit: () => this.#credit(queue, noAck ? noAckCredit() : Math.min(ownCredit(), this.#shared.creditOf(consumer))),
+      deliver: (entry) => this.#deliver(consumerTag, consumer, entry, noAck),
+      onMissed: (hasMissed) => {
+        const hasLostRace = hasMissed && !noAck && this.#credit(queue, ownCredit()) > 0
+        if (hasLostRace && this.#consumers.get(consumerTag) === consumer) this.#shared.claims.add(consumer)
+        else this.#dropClaim(consumer)
+      },
       onCancelled: () => {
         if (this.#forget(consumerTag, consumer) && channel.link.hearsCancels)
           channel.send('BasicCancel', { consumerTag, nowait: true })
@@ -95,7 +113,7 @@ export class Consuming {
 
   async get({ queue: name, noAck }: Methods['BasicGet']): Promise<void> {
     const queue = this.#channel.queue(name, 'work')
-    const isFull = this.#held.gets >= MOST || (keepsMessages(queue) && this.#channel.vhost.unacked.isFull)
+    const isFull = this.#gets >= MOST || this.#lacksRoom(queue)
     if (isFull && !noAck)
       refuse('PRECONDITION_FAILED', 'too many messages are unacked; ack some before the next basic.get')
     const found = await queue.get()
@@ -124,22 +142,21 @@ export class Consuming {
   }
 
   settle(deliveries: readonly Delivery[], verdict: Verdict): void {
+    const { work } = this.#channel
     if (verdict === 'ack') counts.total.acked += deliveries.length
-    for (const { queue, entry, from, bytes } of deliveries) {
+    for (const delivery of deliveries) {
+      const { queue, entry, from, bytes } = delivery
       // As in RabbitMQ, a requeued message finds the credit from before, and a dead letter that from afterwards.
-      if (verdict !== 'reject') this.#channel.track(queue[verdict](entry))
-      this.#channel.vhost.unacked.add(-bytes)
-      this.#held[from === null ? 'gets' : 'consumers']--
-      if (from !== null) from.held--
-      if (verdict === 'reject') this.#channel.track(queue.drop(entry, 'rejected'))
-      if (from !== null) queue.stir()
+      if (verdict !== 'reject') work.track(verdict === 'ack' ? this.#ack(delivery) : queue.requeue(entry))
+      this.#count(from, -1, bytes)
+      if (verdict === 'reject') work.track(queue.drop(entry, 'rejected'))
+      if (from !== null && this.#shared.limit === 0) queue.noteCredit()
     }
-    if (this.#prefetch.all > 0) this.stir()
+    if (this.#shared.limit > 0) this.noteCredit()
   }
 
   /** For a channel that has closed. Its consumers have no credit, so none of them gets a message again. */
   async close(): Promise<void> {
-    this.#channel.vhost.unacked.forget(this.stir)
     const deliveries = this.collect(0, true)
     const requeue = (isAutoDelete: boolean): void =>
       this.settle(
@@ -152,16 +169,45 @@ export class Consuming {
     requeue(true)
   }
 
-  #sharedCredit(): number {
-    return this.#prefetch.all === 0 ? MOST : this.#prefetch.all - this.#held.consumers
+  /** Frameworks publish a failed message elsewhere, without confirms, and then ack it. So the ack must not overtake. */
+  #ack({ queue, entry }: Delivery): Promise<void> {
+    const earlier = isJob(entry) ? this.#channel.link.storing.settled : null
+    return earlier?.then(() => queue[this.#channel.hasLostPublish ? 'requeue' : 'ack'](entry)) ?? queue.ack(entry)
+  }
+
+  /** @param sign 1 for a delivery, and -1 for its end */
+  #count(from: Subscription | null, sign: number, bytes: number): void {
+    this.#channel.vhost.unacked.add(sign * bytes)
+    this.#keptBytes += sign * bytes
+    if (from === null) this.#gets += sign
+    else for (const holder of [from, this.#shared]) holder.held += sign
+  }
+
+  #lacksRoom(queue: Queue): boolean {
+    return keepsMessages(queue) && !this.#channel.vhost.unacked.allows(this.#keptBytes)
   }
 
   #credit(queue: Queue, byPrefetch: number): number {
     const { isClosing, link, vhost } = this.#channel
-    const lacksRoom = keepsMessages(queue) && vhost.unacked.isFull
-    if (isClosing || link.isFull) return 0
-    if (lacksRoom) vhost.unacked.onRoom(this.stir)
-    return lacksRoom ? 0 : Math.max(0, byPrefetch)
+    if (isClosing || link.isFull || byPrefetch <= 0) return 0
+    if (!this.#lacksRoom(queue)) return byPrefetch
+    if (this.#roomCheck.isSet) return 0
+    this.#roomCheck.set(ROOM_CHECK_MS)
+    const fields = { queue: queue.name, user: link.login.user, bytes: this.#keptBytes }
+    vhost.complain('a channel gets no deliveries, because too many bytes are unacked', fields)
+    return 0
+  }
+
+  #deliver(consumerTag: string, consumer: Subscription, entry: Entry, noAck: boolean): void {
+    this.#hand('BasicDeliver', { consumerTag }, consumer.queue, entry, noAck ? undefined : consumer)
+    this.#shared.claims.delete(consumer)
+    // The others are woken first next time.
+    if (this.#shared.limit > 0 && this.#consumers.get(consumerTag) === consumer && this.#consumers.delete(consumerTag))
+      this.#consumers.set(consumerTag, consumer)
+  }
+
+  #dropClaim(consumer: Subscription): void {
+    if (this.#shared.claims.delete(consumer)) this.noteCredit()
   }
 
   /** @param from undefined if the client sends no ack */
@@ -175,18 +221,17 @@ export class Consuming {
     const sent = isCounted ? withDeliveryCount(message, attempt - 1) : message
     // V8 is much slower if the spread comes first.
     channel.send(method, { deliveryTag: tag, redelivered: attempt > 1, exchange, routingKey, ...fields }, sent)
-    if (from === undefined) return channel.track(queue.ack(entry))
-    const bytes = keepsMessages(queue) ? sizeOf(message) : 0
-    channel.vhost.unacked.add(bytes)
-    const kept = queue.store.isShared && bytes === 0 ? { ...entry, message: FORGOTTEN } : entry
+    if (from === undefined) return void channel.work.track(queue.ack(entry))
+    const bytes = isJob(entry) && keepsMessages(queue) ? sizeOf(message) : 0
+    const kept = isJob(entry) && bytes === 0 ? { ...entry, message: FORGOTTEN } : entry
     this.#unacked.set(tag, { tag, queue, entry: kept, from, bytes })
-    this.#held[from === null ? 'gets' : 'consumers']++
-    if (from !== null) from.held++
+    this.#count(from, 1, bytes)
   }
 
   #forget(tag: string, consumer: Subscription): boolean {
     if (this.#consumers.get(tag) !== consumer) return false
     this.#consumers.delete(tag)
+    this.#dropClaim(consumer)
     this.#channel.link.addConsumers(-1)
     if (consumer.queue.name === this.#channel.replyQueue) this.#channel.replyQueue = null
     return true
@@ -204,6 +249,10 @@ export class Consuming {
 /** The cluster has the message of a replicated queue. So the listener keeps it only to make a dead letter of it. */
 const keepsMessages = ({ store, settings }: Queue): boolean =>
   store.isShared && settings.arguments['x-dead-letter-exchange'] !== undefined
+
+/** As in RabbitMQ. Only one consumer gets the messages of such a queue anyway. */
+const ignoresExclusive = ({ settings: { arguments: given } }: Queue): boolean =>
+  given['x-queue-type'] === 'quorum' && given['x-single-active-consumer'] === true
 
 const withDeliveryCount = (message: Message, count: number): Message =>
   withHeaders(message, [

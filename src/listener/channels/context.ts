@@ -5,6 +5,7 @@ import type { Login } from '../access/logins.ts'
 import type { Guard } from '../access/rights.ts'
 import type { Budget } from '../budget.ts'
 import type { Message } from '../message.ts'
+import { Pending } from '../pending.ts'
 import type { Queue } from '../queues/queue.ts'
 import type { Exchange } from '../routing/exchange.ts'
 import type { Vhost } from '../vhost.ts'
@@ -25,21 +26,14 @@ export type Link = {
   readonly isFull: boolean
   /** For its publishes that are not stored yet. */
   readonly unconfirmed: Budget
+  /** Its publishes to replicated queues that have no answer yet. */
+  readonly storing: Pending
+  /** @returns a promise if the next message must wait: for memory, or so that other connections get their turn */
+  throttle(): Promise<unknown> | null
   send(channel: number, name: string, fields?: object, message?: Message): void
   /** Count what the connection's channels hold together. @throws {Refusal} beyond a limit */
   holdUnfinished(bytes: number): void
   addConsumers(count: number): void
-}
-
-/** The work that has begun since the last wait. `done` resolves when `isLast` is set and all of it has ended. */
-type Work = { count: number; isLast: boolean; done: Promise<void>; end(): void }
-
-function createWork(): Work {
-  const work = { count: 0, isLast: false } as Work
-  work.done = new Promise((resolve) => {
-    work.end = () => void (--work.count === 0 && work.isLast && resolve())
-  })
-  return work
 }
 
 export class ChannelContext {
@@ -48,6 +42,10 @@ export class ChannelContext {
   readonly guard: Guard | null
   /** Closes the channel because of work that has failed after its method. */
   readonly fail: (refusal: Refusal) => void
+  /** The publishes and outcomes that have no answer yet. */
+  readonly work = new Pending()
+  /** Whether a publish without confirms was not stored. The acks that wait for it then do not count. */
+  hasLostPublish = false
   /** It stands for a queue whose name is left empty. */
   lastQueue: string | null = null
   /** The queue for direct replies, while the channel consumes them. */
@@ -56,8 +54,6 @@ export class ChannelContext {
   isClosing = false
   isClosed = false
   readonly #id: number
-  #work = createWork()
-  #earlier: Promise<unknown> | null = null
 
   constructor(link: Link, id: number, fail: (refusal: Refusal) => void) {
     this.link = link
@@ -65,33 +61,6 @@ export class ChannelContext {
     this.guard = link.login.guard
     this.fail = fail
     this.#id = id
-  }
-
-  /**
-   * Resolves when the publishes and outcomes so far have their answers; null if they have. It does not wait for later
-   * ones, because a consumer without acks makes them for as long as there are messages.
-   */
-  get settled(): Promise<unknown> | null {
-    const work = this.#work
-    if (work.count === 0) return this.#earlier
-    this.#work = createWork()
-    const earlier: Promise<unknown> = Promise.all([this.#earlier, work.done]).then(() => {
-      if (this.#earlier === earlier) this.#earlier = null
-    })
-    this.#earlier = earlier
-    work.isLast = true
-    return earlier
-  }
-
-  /** @returns a function to call once, when the work has ended */
-  begin(): () => void {
-    this.#work.count++
-    return this.#work.end
-  }
-
-  /** @param work it must not reject */
-  track(work: Promise<unknown>): void {
-    void work.then(this.begin())
   }
 
   send(name: string, fields?: object, message?: Message): void {

@@ -102,7 +102,7 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
     return { queue: fields.queue, messageCount: 0, consumerCount: 1 }
   const known = vhost.queues.get(fields.passive ? channel.queueName(fields.queue) : withoutBreaks(fields.queue))
   // The count comes first, because it makes the listener forget a queue that a native client has deleted.
-  const counted = known?.store.isShared ? await channel.queue(known.name, 'any').declare() : null
+  const counted = known?.store.isShared || known?.isDeleting ? await channel.queue(known.name, 'any').declare() : null
   let queue = fields.passive ? channel.queue(fields.queue, 'any') : null
   if (queue === null) {
     const settings = readSettings(fields)
@@ -126,12 +126,9 @@ export async function purgeQueue(channel: ChannelContext, fields: Methods['Queue
 export async function deleteQueue(channel: ChannelContext, fields: Methods['QueueDelete']): Promise<object> {
   const queue = channel.findQueue(fields.queue, 'manage')
   if (queue === undefined) return { messageCount: 0 }
-  const messageCount = await queue.count()
-  const what = `queue '${queue.name}' in vhost '/'`
-  if (fields.ifEmpty && messageCount > 0) refuse('PRECONDITION_FAILED', `${what} not empty`)
-  if (fields.ifUnused && queue.consumers.size > 0) refuse('PRECONDITION_FAILED', `${what} in use`)
-  await channel.vhost.deleteQueue(queue)
-  return { messageCount }
+  const result = await queue.delete(fields)
+  if (typeof result === 'string') refuse('PRECONDITION_FAILED', `queue '${queue.name}' in vhost '/' ${result}`)
+  return { messageCount: result }
 }
 
 type BindFields = Methods['QueueBind'] | Methods['ExchangeBind']
@@ -155,12 +152,14 @@ export async function bind(channel: ChannelContext, fields: BindFields): Promise
   const binding = bindingOf(channel, fields)
   checkBinding(channel, binding)
   const queue = binding.to === 'queue' ? channel.vhost.queues.get(binding.destination) : undefined
-  if (queue?.store.isShared) {
+  if (!queue?.store.isShared) return channel.vhost.bind(binding)
+  // The client cannot use the queue while it waits for the cluster.
+  await queue.disuse.during(async () => {
     // The count makes the listener forget a queue that a native client has deleted.
     await queue.count()
     checkBinding(channel, binding)
-  }
-  await channel.vhost.bind(binding)
+    await channel.vhost.bind(binding)
+  })
 }
 
 /** @throws {Refusal} without the rights, or if an end is missing */

@@ -11,13 +11,12 @@ import {
   withHeaders,
   withProperties,
 } from '../message.ts'
-import { OVERFLOW } from '../queues/queue.ts'
+import { DELETED, OVERFLOW, type Stored } from '../queues/store.ts'
 import type { Vhost } from '../vhost.ts'
 import type { Methods } from '../wire/methods.ts'
 import { readProperties } from '../wire/properties.ts'
-import { Refusal, refuse } from '../wire/refusal.ts'
+import { refuse } from '../wire/refusal.ts'
 import { without } from '../wire/tables.ts'
-import type { Confirms } from './confirms.ts'
 import { type ChannelContext, REPLY_TO } from './context.ts'
 
 export type Publication = { message: Message; keys: string[]; isMandatory: boolean }
@@ -45,7 +44,9 @@ export function readPublication(
     const queue = channel.replyQueue ?? refuse('PRECONDITION_FAILED', 'fast reply consumer does not exist')
     message = withProperties(message, { reply_to: Buffer.from(queue) })
   }
-  const keys = [routingKey, ...keysIn(message, 'CC'), ...keysIn(message, 'BCC')]
+  const hiddenKeys = keysIn(message, 'BCC')
+  const keys = [routingKey, ...keysIn(message, 'CC'), ...hiddenKeys]
+  if (hiddenKeys.length > 0) message.hiddenKeys = hiddenKeys
   if (properties.headers?.includes('BCC')) message = withHeaders(message, without(headersOf(message), 'BCC'))
   return { message, keys, isMandatory: mandatory }
 }
@@ -60,38 +61,50 @@ function checkMaySend(vhost: Vhost, guard: Guard, { message, keys }: Publication
     guard.demandOnQueue('send', name, vhost.queues.get(name))
 }
 
-/** A message is confirmed when all its copies are stored. @throws {Refusal} before any is */
-export function publish(channel: ChannelContext, publication: Publication, confirms: Confirms | null): void {
-  const [{ vhost, link, guard }, { message, keys, isMandatory }] = [channel, publication]
+function noteUnroutable(channel: ChannelContext, { message, isMandatory }: Publication): void {
+  if (!isMandatory) return void counts.dropped.unroutable++
+  counts.total.returned++
+  channel.send('BasicReturn', { ...NO_ROUTE, exchange: message.exchange, routingKey: message.routingKey }, message)
+}
+
+/**
+ * Calls `then` when all copies of the message are stored or refused.
+ * @param isAnswered whether the publisher gets a confirm or a commit for it
+ * @throws {Refusal} before any copy is stored
+ */
+export function publish(channel: ChannelContext, publication: Publication, isAnswered: boolean, then: Stored): void {
+  const [{ vhost, link, guard }, { message, keys }] = [channel, publication]
   const [queues, own] = [vhost.route(message, keys), vhost.ownQueuesOf(message, keys)]
   if (guard !== null) checkMaySend(vhost, guard, publication, own)
   for (const name of own) vhost.requests.check(name, message)
   for (const { name, store } of queues) {
     const why = store.whyNot(message)
-    if (why !== null) refuse('PRECONDITION_FAILED', `message for queue '${name}': ${why}`)
+    if (why === null) continue
+    counts.dropped.refused++
+    refuse('PRECONDITION_FAILED', `message for queue '${name}': ${why}`)
   }
-  const { exchange, routingKey } = message
   counts.total.published++
-  if (queues.length + own.length === 0 && isMandatory) {
-    counts.total.returned++
-    channel.send('BasicReturn', { ...NO_ROUTE, exchange, routingKey }, message)
-  }
-  const [tag, size] = [confirms?.nextTag() ?? 0, sizeOf(message)]
-  const end = channel.begin()
-  let left = queues.length + own.length + 1
+  const [size, end] = [sizeOf(message), channel.work.begin()]
+  const endStoring = queues.some(({ store }) => store.isShared) ? link.storing.begin() : null
+  let routes = queues.length + own.length
+  let left = routes + 1
   let failure: string | null = null
-  const onStored = (why: string | null): void => {
-    if (why !== null && (failure === null || failure === OVERFLOW)) failure = why
+  const onStored: Stored = (why) => {
+    if (why === DELETED) routes--
+    else if (why !== null && (failure === null || failure === OVERFLOW)) failure = why
     if (--left > 0) return
     link.unconfirmed.add(-size)
-    if (confirms !== null) confirms[failure === null ? 'ack' : 'nack'](tag)
-    // Without confirms, only this tells the publisher.
-    else if (failure !== null && failure !== OVERFLOW)
-      channel.fail(new Refusal('PRECONDITION_FAILED', `a message was not stored: ${failure}`))
+    if (routes === 0) noteUnroutable(channel, publication)
+    if (failure !== null) counts.dropped.refused++
+    then(failure)
+    endStoring?.()
     end()
   }
   link.unconfirmed.add(size)
   for (const queue of queues) queue.put(message, onStored)
+  // No write finds out that this listener is replaced, and the next one may have a queue for the message.
+  const isCurrent = isAnswered && endStoring === null ? vhost.term.checkCurrent() : null
   for (const name of own) vhost.requests.put(name, message, link.login.client, onStored)
-  onStored(null)
+  if (isCurrent === null) onStored(null)
+  else void isCurrent.then((is) => onStored(is ? null : 'another listener has taken over'))
 }

@@ -6,9 +6,9 @@ import { EVENTS_EXCHANGE, eventOf, POLL_MS } from '../../amqp/events.ts'
 import type { Client } from '../../client/client.ts'
 import { type Item, type Page, readPage, watchFloor } from '../../client/pages.ts'
 import { pause } from '../../platform/base/waiting.ts'
-import { isMap } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Message } from '../message.ts'
+import { isFromListener } from '../queues/jobs.ts'
 import type { Saved, SavedRoutes } from '../saved.ts'
 import type { Term } from '../term.ts'
 import { propertiesOf, writeProperties } from '../wire/properties.ts'
@@ -125,4 +125,4 @@ export class EventCopier {
 }
 
 /** Messages that came through a listener are left out. Otherwise a bound queue would feed itself. */
-const isNative = ({ meta }: Item): boolean => !(isMap(meta) && 'exchange' in meta && 'routing_key' in meta)
+const isNative = (item: Item): boolean => !isFromListener(item)

@@ -1,32 +1,37 @@
 /** The messages of a replicated queue, which are the jobs of a native one. */
-import { randomUUID } from 'node:crypto'
-import { CallError } from '../../client/error.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import type { Data } from '../../protocol/envelope.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { bytesOfJson } from '../../protocol/payload/text.ts'
 import type { Budget } from '../budget.ts'
-import { type Message, readExpiration, sizeOf, ttlOf } from '../message.ts'
-import type { Term } from '../term.ts'
-import { Finisher, type FollowUp } from './finisher.ts'
-import { jobOf, messageOf } from './jobs.ts'
-import type { Native, NativeView } from './native.ts'
+import { type Message, sizeOf, ttlOf } from '../message.ts'
+import { Pending } from '../pending.ts'
+import { isRefused, type Term } from '../term.ts'
+import { Finisher, type Outcome, REQUEST_BYTES } from './finisher.ts'
+import { acceptedAtOf, bytesOfPayloadIn, isFromListener, jobOf, messageOf, withNotes } from './jobs.ts'
+import { MemoryStore } from './memory-store.ts'
+import { findNative, type NativeView } from './native.ts'
+import { isMissing, type NativeJob, NativeQueue } from './native-queue.ts'
 import { Outbox } from './outbox.ts'
+import type { QueueSettings } from './settings.ts'
 import {
-  type Dated,
+  type Conditions,
+  DELETED,
   type Ending,
   type Entry,
-  type Forward,
+  type Head,
+  isJob,
   priorityOf,
-  putAll,
   type Store,
   type Stored,
   type StoreEvents,
   type TakeOptions,
 } from './store.ts'
 
-const WAIT_MS = 25_000
 /** About what a job's line has besides its message. */
 const LINE_BYTES = 300
-const NO_FOLLOW_UPS: readonly FollowUp[] = []
+/** A queue counts as full only by a count that is at most this old, because native workers may have emptied it. */
+const RECENT_MS = 100
 
 export type ClusterStoreOptions = {
   term: Term
@@ -35,157 +40,219 @@ export type ClusterStoreOptions = {
   /** The queue's name in AMQP, and that of the listener. */
   name: string
   worker: string
+  settings: QueueSettings
   view: NativeView
   /** Asks the cluster whether it still has this queue's route. */
   isSaved(): Promise<boolean>
-  mostPriority: number
 }
+
+/** `lost`: the job is no longer this listener's, as after an erasure. `refused`: a target has not taken its letter. */
+export type Fate = 'dropped' | 'lost' | 'refused'
 
 export class ClusterStore implements Store {
   readonly isShared = true
-  readonly native: Native
-  length: number
+  readonly native: NativeQueue
   readonly #options: ClusterStoreOptions
   readonly #events: StoreEvents
   readonly #outbox: Outbox
   readonly #finisher: Finisher
-  /** The jobs that are taken and not finished. */
+  readonly #writes = new Pending()
+  /** Dead letters from queues in memory that are too large to be jobs. They stay in memory, and come first. */
+  readonly #oversized: MemoryStore
+  /** The jobs whose dead letters have been sent in several requests. */
+  readonly #divided = new WeakSet<Entry>()
+  /** The ready jobs, and those that are taken and not finished. */
+  #ready: number
   #held = 0
-  /** The writes under way that change the number of ready jobs, and how many have begun in all. */
-  #writes = { open: 0, begun: 0 }
+  /** The writes under way that add a ready job, and how many have begun in all. */
+  readonly #additions = { open: 0, begun: 0 }
+  /** The last count, and when it came. */
+  #view: NativeView
+  #countedAt = 0
+  #confirming: Promise<unknown> | null = null
   #isGone = false
-  /** Whether another queue has the native name. A take may have got that one's jobs, which must still be finished. */
+  /** Whether another queue has the native name. A take without fences may have got that one's jobs. */
   #isReplaced = false
-  /** The position at which the native queue was made. A new queue learns it from its first count. */
-  #madeAt: number | undefined
+  /** The last job that `head` has given. */
+  lastHead = 0
 
   constructor(options: ClusterStoreOptions, events: StoreEvents) {
-    const { term, view } = options
-    const native = { queue: view.queue, channel: view.channel }
+    const { term, view, settings, name, complain } = options
+    const native = new NativeQueue(term, options.worker, view)
     this.native = native
-    this.length = view.waiting
-    this.#madeAt = view.n
+    this.#ready = view.ready
+    this.#view = view
     this.#options = options
     this.#events = events
-    this.#outbox = new Outbox((jobs) => term.write('enqueue', { channel: native.channel, jobs }, { isCopy: true }))
-    this.#finisher = new Finisher(
-      (fields) => term.write('queue.finish', { queue: native.queue, ...fields }, { isCopy: true }),
-      (error) => this.#note(error, 'the outcome of a delivery was refused'),
-      (count) => this.#hold(-count),
-    )
+    this.#oversized = new MemoryStore(options.budget, 0, events)
+    this.#outbox = new Outbox(native.enqueue.bind(native), (text) => complain(text, { queue: name }))
+    this.#finisher = new Finisher(native.finish.bind(native), (outcomes) => this.#noteAnswers(outcomes))
+    const goesIfUnused = settings.auto_delete || 'x-expires' in settings.arguments
+    if (goesIfUnused && view.used === null) this.#writes.track(native.watch().catch(() => {}))
   }
 
-  now(): number {
-    return this.#options.term.now()
+  get length(): number {
+    return this.#ready + this.#oversized.length
+  }
+
+  get settled(): Promise<unknown> | null {
+    return this.#writes.settled
   }
 
   whyNot(message: Message): string | null {
-    const job = jobOf(message)
+    const job = jobOf(message, this.#options.term.hasFences)
     return typeof job === 'string' ? job : null
   }
 
   put(message: Message, then: Stored): void {
-    const { budget } = this.#options
-    const job = this.#jobOf(message)
-    if (this.#isGone || job === null) return then(this.#isGone ? 'the queue is deleted' : this.whyNot(message))
+    const failure = this.#isGone ? DELETED : this.whyNot(message)
+    if (failure !== null) return then(failure)
+    const [{ budget }, end] = [this.#options, this.#beginAddition()]
     budget.add(sizeOf(message))
-    this.#begin(1)
     this.#outbox.add({
-      job,
+      job: this.#jobOf(message),
       bytes: LINE_BYTES + 2 * message.raw.length + message.body.length,
       onAnswer: (error) => {
         budget.add(-sizeOf(message))
-        this.#writes.open--
-        if (error === null) this.#events.onArrived(message)
-        else {
-          this.length--
-          this.#note(error, 'a message was refused')
-        }
+        this.#endAddition(error === null ? message : null)
+        if (error !== null) this.#note(error, 'a message was refused')
+        end()
         then(error === null ? null : error.message)
       },
     })
   }
 
-  async take(max: number, { upto, hurry }: TakeOptions = {}): Promise<Entry[]> {
-    const { term, name, worker } = this.#options
-    if (hurry?.aborted) return []
-    const [request, id] = [{ queue: this.native.queue, max, upto, worker }, randomUUID()]
-    const waiting = term.write('queue.take', { ...request, wait_ms: hurry === undefined ? 0 : WAIT_MS }, { id, hurry })
-    // A call that is hurried gives up soon. It may have got jobs all the same, which would stay in the term's lease.
-    const again = (error: unknown): Promise<Data> =>
-      error instanceof CallError && error.retriable ? term.write('queue.take', request, { id }) : Promise.reject(error)
-    const reply = await this.#unlessGone(waiting.catch(again))
-    const jobs = (reply?.jobs ?? []) as (Data & { n: number; attempt: number; timestamp: number })[]
-    if (jobs.length > 0) this.#hold(jobs.length, reply!.lease_ms as number)
-    this.length = Math.max(0, this.length - jobs.length)
-    // A lease lists its jobs by number, although it has chosen them by priority.
-    jobs.sort((a, b) => Number(b.priority ?? 0) - Number(a.priority ?? 0))
+  putDeadLetter(message: Message, then: Stored): void {
+    if (this.whyNot(message) === null) return this.put(message, then)
+    this.#options.complain('a dead letter is too large to be replicated, and stays in memory', {
+      queue: this.#options.name,
+    })
+    this.#oversized.put(message, then)
+    // The count ends a long poll, which would not find it.
+    this.#events.onDoubt()
+  }
+
+  async take(max: number, options: TakeOptions = {}): Promise<Entry[]> {
+    if (options.endPoll?.aborted || this.#isGone) return []
+    if (this.#oversized.length > 0) return this.#oversized.take(max)
+    const { made } = this.native
+    const { jobs = [], leaseMs } = (await this.#unlessMissing(this.native.take(max, options))) ?? {}
+    if (jobs.length > 0) this.#hold(jobs.length, leaseMs)
+    this.#ready = Math.max(0, this.#ready - jobs.length)
     return jobs.map((job) => {
-      const message = messageOf(job, name)
-      return { n: job.n, time: job.timestamp, ttl: ttlOf(message), message, attempt: job.attempt }
+      const message = messageOf(job, this.#options.name)
+      if (job.priority === undefined) this.#outbox.noteTaken(job.n)
+      return { n: job.n, time: this.#timeOf(job), ttl: ttlOf(message), message, attempt: job.attempt, made }
     })
   }
 
-  finish(n: number, ending: Ending): Promise<void> {
+  finish(entry: Entry, ending: Ending): Promise<void> {
+    if (!isJob(entry)) return this.#oversized.finish(entry, ending)
     if (this.#isGone && !this.#isReplaced) return Promise.resolve()
-    // The acks of one turn share their promise.
-    const isAck = ending.how === 'done' && ending.forwards === undefined
-    return isAck ? this.#finisher.add({ n, ending, followUps: NO_FOLLOW_UPS }) : this.#finishOther(n, ending)
-  }
-
-  async #finishOther(n: number, ending: Ending): Promise<void> {
-    const forwards = (ending.how === 'done' && ending.forwards) || []
-    const [followUps, others] = [[] as FollowUp[], [] as Forward[]]
-    for (const forward of forwards) {
-      const followUp = forward.store instanceof ClusterStore ? forward.store.#followUp(forward.message) : null
-      if (followUp === null) others.push(forward)
-      else followUps.push(followUp)
-    }
-    if (ending.how !== 'done') this.#begin(1)
-    await this.#finisher.add({ n, ending, followUps })
-    if (ending.how !== 'done') this.#writes.open--
-    if (others.length > 0) await putAll(others)
-  }
-
-  async head(): Promise<Dated[]> {
-    const request = { queue: this.native.queue, state: 'waiting', meta: true }
-    const page = await this.#unlessGone(this.#options.term.readFresh('queue.jobs', request))
-    return ((page?.jobs ?? []) as { n: number; timestamp: number; meta?: Data }[]).map(({ n, timestamp, meta }) => {
-      const expiration =
-        meta?.routing_key !== undefined && typeof meta.expiration === 'string' ? meta.expiration : undefined
-      return { n, time: timestamp, ttl: readExpiration(expiration) ?? Number.POSITIVE_INFINITY }
+    const answered = this.#finisher.add({ n: entry.n, made: entry.made!, ending })
+    if (ending.how === 'done') return answered
+    const end = this.#beginAddition()
+    return answered.then(() => {
+      this.#additions.open--
+      end()
     })
+  }
+
+  /**
+   * Closes a job, and adds its dead letter to replicated queues in the same request. If the copies need several
+   * requests, the last one closes the job, and each copy has a `dedupe`, because the next listener may send it again.
+   */
+  async drop(entry: Entry, result: string, letter: Message, targets: readonly ClusterStore[]): Promise<Fate> {
+    const [{ n, attempt }, made, { term }] = [entry, entry.made!, this.#options]
+    const copies = targets.map((target): Data => ({ channel: target.native.channel, ...target.#jobOf(letter) }))
+    // Only several copies need their exact size, because one always fits.
+    const sizes = copies.map(({ meta }) => (copies.length > 1 ? bytesOfJson({ meta }) : 2 * letter.raw.length))
+    const each =
+      LINE_BYTES + Math.max(0, ...sizes) + (copies.length > 1 ? bytesOfPayloadIn(copies[0]!) : letter.body.length)
+    const most = Math.max(1, Math.floor(Math.min(REQUEST_BYTES / (each + LINE_BYTES), LIMITS.leaseJobs)))
+    if (copies.length > most || (attempt > 1 && n < term.n) || this.#divided.has(entry))
+      for (const copy of copies) copy.dedupe = `dead letter ${made} ${n}`
+    if (copies.length > most) this.#divided.add(entry)
+    const ends = targets.map((target) => target.#beginAddition())
+    let [sent, error]: [number, unknown] = [0, undefined]
+    do {
+      const followUps = copies.slice(sent, sent + most)
+      const ending = sent + most >= copies.length ? ({ how: 'done', result } as const) : ({ how: 'held' } as const)
+      error = await this.#report({ n, made, ending, followUps, bytes: each * followUps.length })
+      if (error === undefined) sent += followUps.length
+    } while (error === undefined && sent < copies.length)
+    for (const [index, target] of targets.entries()) {
+      target.#endAddition(index < sent ? letter : null)
+      if (isOfFollowUps(error)) target.#events.onDoubt()
+      ends[index]!()
+    }
+    return error === undefined ? 'dropped' : isOfFollowUps(error) ? 'refused' : 'lost'
+  }
+
+  async head(): Promise<Head | 'loading' | null> {
+    if (this.#oversized.length > 0 || this.#isGone) return this.#oversized.head()
+    const job = await this.#unlessMissing(this.native.head())
+    if (job === null || job === 'loading') return job
+    this.lastHead = job.n
+    const earliest = this.#options.term.ages.acceptedAfter(Math.min(job.timestamp, acceptedAtOf(job) ?? job.timestamp))
+    return { n: job.n, time: this.#timeOf(job), earliest, ttl: ttlOf(messageOf({ ...job, payload: '' }, '')) }
   }
 
   async count(): Promise<number> {
-    const { open, begun } = this.#writes
-    const { queues } = await this.#options.term.readFresh('queues', { queue: this.native.queue })
-    const [view] = queues as NativeView[]
-    if (view === undefined || !(this.knows(view) || (await this.#mayAdopt(view)))) {
-      this.#lose(view !== undefined)
+    if (this.#isGone) return 0
+    const overlap = this.#measureOverlap()
+    const view = await this.native.view()
+    if (view === undefined || !(this.native.is(view) || (await this.#mayAdopt(view)))) {
+      this.#isReplaced = view !== undefined
+      this.#end()
+      this.#events.onGone()
       return 0
     }
-    this.#madeAt = view.n ?? this.#madeAt
-    // Otherwise it is not known which writes the count includes.
-    if (open === 0 && begun === this.#writes.begun) this.length = view.waiting
-    return view.waiting
+    const ready = Math.max(view.ready, Math.min(this.#ready, view.ready + overlap()))
+    if (ready !== this.#ready || !this.native.is(view)) this.#events.onChanged()
+    if (view.ready === 0 && overlap() === 0) this.#outbox.noteTaken(Number.POSITIVE_INFINITY)
+    this.native.made = view.n
+    this.#ready = ready
+    this.#view = view
+    this.#countedAt = performance.now()
+    return view.ready + this.#oversized.length
   }
 
-  /** False for a later queue with this name. */
-  knows({ channel, n = this.#madeAt }: NativeView): boolean {
-    return channel === this.native.channel && n === (this.#madeAt ?? n)
+  confirmLength(): Promise<unknown> | null {
+    if (this.#confirming !== null || performance.now() - this.#countedAt < RECENT_MS) return this.#confirming
+    const overlap = this.#measureOverlap()
+    const confirm = async (): Promise<void> => {
+      const view = await findNative(this.#options.term, this.native.queue).catch(() => undefined)
+      this.#ready = Math.min(this.#ready, (view?.ready ?? 0) + overlap())
+      this.#countedAt = performance.now()
+      this.#confirming = null
+    }
+    this.#confirming = confirm()
+    return this.#confirming
+  }
+
+  async wasUsedNatively(): Promise<boolean> {
+    const { used, leased, workers } = this.#view
+    if (!this.#options.term.hasFences)
+      return leased > this.#held || workers.some((name) => name !== this.#options.worker)
+    if (used !== false) await this.native.watch()
+    return used !== false
   }
 
   async purge(): Promise<void> {
-    await this.#unlessGone(this.#options.term.write('queue.purge', { queue: this.native.queue }))
-    this.length = this.#writes.open
+    const overlap = this.#measureOverlap()
+    await Promise.all([this.#oversized.purge(), this.#unlessMissing(this.native.purge())])
+    this.#ready = overlap()
   }
 
-  async destroy(): Promise<void> {
-    if (this.#isGone) return
-    this.#end()
-    await this.#outbox.drained
-    await this.#unlessGone(this.#options.term.write('queue.delete', { queue: this.native.queue }))
+  async destroy(conditions: Conditions = {}): Promise<boolean> {
+    if (this.#isGone) return true
+    try {
+      if ((await this.#unlessMissing(this.native.delete(conditions))) !== null) this.#end()
+    } catch (error) {
+      if (!isRefused(error, 'already_exists')) throw error
+    }
+    return this.#isGone
   }
 
   /** A later queue takes this one's place if it reads the same channel, and no erasure has removed the routes. */
@@ -193,27 +260,67 @@ export class ClusterStore implements Store {
     return channel === this.native.channel && this.#options.isSaved()
   }
 
-  #jobOf(message: Message): Data | null {
-    const job = jobOf(message)
-    const priority = priorityOf(message, this.#options.mostPriority)
-    return typeof job === 'string' ? null : priority === 0 ? job : { priority, ...job }
+  /** `whyNot` must have allowed the message. */
+  #jobOf(message: Message): Data {
+    const { term, settings } = this.#options
+    const given = settings.arguments
+    const hasTtl = 'x-message-ttl' in given || message.properties.expiration !== undefined
+    const keepsKeys = term.hasFences && 'x-dead-letter-exchange' in given && !('x-dead-letter-routing-key' in given)
+    const plain = jobOf(message, term.hasFences) as Data
+    const job = withNotes(
+      plain,
+      hasTtl && term.hasFences ? term.ages.latestWallTime() : undefined,
+      keepsKeys ? message.hiddenKeys : undefined,
+    )
+    const priority = priorityOf(message, given['x-max-priority'] ?? 0)
+    return priority === 0 ? job : { priority, ...job }
   }
 
-  /** A dead letter for this queue. @returns null if it does not fit */
-  #followUp(message: Message): FollowUp | null {
-    const job = this.#jobOf(message)
-    if (job === null) return null
-    const onSent = (): void => {
-      this.length++
-      this.#events.onArrived(message)
+  #timeOf(job: NativeJob): number {
+    const { term } = this.#options
+    // A listener without fences has noted no time. A takeover must not make the delays of its messages begin anew.
+    const accepted = acceptedAtOf(job) ?? (job.n < term.n && isFromListener(job) ? 0 : undefined)
+    return term.ages.storedBy(job.n, accepted === undefined ? undefined : Math.max(accepted, job.timestamp))
+  }
+
+  /** @returns why the outcome does not count, or undefined */
+  async #report(outcome: Outcome): Promise<unknown> {
+    const { term } = this.#options
+    if (outcome.ending.how !== 'held' || term.hasFences) return this.#finisher.add(outcome).then(() => outcome.error)
+    const send = ({ channel, ...job }: Data): Promise<unknown> => term.write('enqueue', { channel, jobs: [job] })
+    return Promise.all(outcome.followUps!.map(send)).then(
+      () => undefined,
+      () => UNSENT,
+    )
+  }
+
+  #noteAnswers(outcomes: readonly Outcome[]): void {
+    for (const { ending, error, followUps } of outcomes) {
+      const staysLeased = error === undefined ? ending.how === 'held' : followUps !== undefined && isOfFollowUps(error)
+      if (!staysLeased) this.#hold(-1)
+      if (error !== undefined) this.#note(error, 'the outcome of a delivery was refused')
     }
-    return { job: { channel: this.native.channel, ...job }, onSent, instead: () => putAll([{ store: this, message }]) }
   }
 
-  #begin(added: number): void {
-    this.length += added
-    this.#writes.open++
-    this.#writes.begun++
+  /** @returns a function that says how many additions a read that begins now may have missed */
+  #measureOverlap(): () => number {
+    const { open, begun } = this.#additions
+    return () => open + this.#additions.begun - begun
+  }
+
+  /** @returns a function to call last, for `settled` */
+  #beginAddition(): () => void {
+    this.#ready++
+    this.#additions.open++
+    this.#additions.begun++
+    return this.#writes.begin()
+  }
+
+  /** @param stored null after a refusal */
+  #endAddition(stored: Message | null): void {
+    this.#additions.open--
+    if (stored === null) this.#ready = Math.max(0, this.#ready - 1)
+    else this.#events.onArrived(stored)
   }
 
   #hold(count: number, leaseMs?: number): void {
@@ -225,32 +332,29 @@ export class ClusterStore implements Store {
   #end(): void {
     this.#hold(-this.#held)
     this.#isGone = true
+    void this.#oversized.destroy()
   }
 
-  #lose(isReplaced = false): void {
-    if (this.#isGone) return
-    this.#isReplaced = isReplaced
-    this.#end()
-    this.#events.onGone()
-  }
-
-  async #unlessGone(reply: Promise<Data>): Promise<Data | null> {
+  /** If the queue is missing, a count either forgets it, or adopts the one that has taken its place. */
+  async #unlessMissing<Reply>(reply: Promise<Reply>): Promise<Reply | null> {
     try {
       return await reply
     } catch (error) {
-      if (reasonOf(error) !== 'unknown_queue') throw error
-      this.#lose()
+      if (!isMissing(error)) throw error
+      await this.count()
       return null
     }
   }
 
   #note(error: unknown, what: string): void {
     const { term, complain, name } = this.#options
-    const reason = reasonOf(error)
-    // The refusal of a message is about the channel, and does not say whether another queue has the native name.
-    if (reason === 'unknown_queue' || reason === 'other_channel') this.#events.onDoubt()
+    if (isMissing(error)) this.#events.onDoubt()
     else if (!term.ended.aborted) complain(what, { queue: name, why: (error as Error).message })
   }
 }
 
-const reasonOf = (error: unknown): unknown => (error instanceof CallError ? error.reason : undefined)
+/** Stands for any refusal of copies that were sent without their outcome. */
+const UNSENT = Symbol('unsent')
+
+const isOfFollowUps = (error: unknown): boolean =>
+  error === UNSENT || isRefused(error, 'too_large', 'unknown_channel', 'bad_request')

@@ -7,6 +7,8 @@ export type Consumer = {
   /** How many more messages it takes now. */
   credit(): number
   deliver(entry: Entry): void
+  /** Its queue has a message that no consumer could take, or no longer has one. */
+  onMissed(hasMissed: boolean): void
   /** Its queue was deleted. */
   onCancelled(): void
 }
@@ -15,6 +17,8 @@ export class Consumers {
   /** The one whose turn it is comes first. */
   readonly #all = new Set<Consumer>()
   readonly #hasSingleActive: boolean
+  /** Whether the last take has brought a message that none of them could take. */
+  haveMissed = false
 
   /** @param hasSingleActive whether only the oldest consumer gets messages */
   constructor(hasSingleActive: boolean) {
@@ -52,6 +56,15 @@ export class Consumers {
       if (credit >= most || this.#hasSingleActive) break
     }
     return Math.min(credit, most)
+  }
+
+  noteTake(haveMissed: boolean): void {
+    if (!haveMissed && !this.haveMissed) return
+    this.haveMissed = haveMissed
+    for (const consumer of this.#all) {
+      consumer.onMissed(haveMissed)
+      if (this.#hasSingleActive) break
+    }
   }
 
   /** @returns false if no consumer has credit */

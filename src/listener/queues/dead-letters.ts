@@ -1,5 +1,5 @@
 /** Makes the dead letter of a message, with RabbitMQ's headers. */
-import { headersOf, keysIn, type Message, withHeaders, withProperties } from '../message.ts'
+import { headersOf, keysIn, type Message, withProperties } from '../message.ts'
 import { Refusal } from '../wire/refusal.ts'
 import {
   type Field,
@@ -25,6 +25,9 @@ export type DeadLetter = {
   mayEnter(queue: string): boolean
 }
 
+/** Beyond this, `x-death` loses its oldest entries, so that every dead letter fits into a job. */
+const MOST_HEADER_BYTES = 144 * 1024
+
 const valueIn = (death: Table, name: string): unknown => plainOf(fieldIn(death, name) ?? fieldOf(null))
 
 /** @returns null if the queue has no exchange for dead letters */
@@ -45,16 +48,20 @@ export function deadLetterOf(
     same === undefined ? firstDeath(message, queue, reason, keys) : again(same),
     ...deaths.filter((one) => one !== same),
   ]
-  const first = Object.entries(deaths.length > 0 ? {} : { exchange: message.exchange, queue, reason })
-  const added: Table = [
-    ['x-death', listField(all.map(tableField))],
-    ...first.map(([name, value]): Table[number] => [`x-first-death-${name}`, fieldOf(value)]),
-  ]
-  const kept = without(headers, ...added.map(([name]) => name), ...(ownKey === undefined ? [] : ['CC']))
-  const dead = withProperties(withHeaders(message, [...kept, ...added]), { expiration: undefined })
+  const fields = Object.entries({ exchange: message.exchange, queue, reason })
+  const named = (deaths.length > 0 ? ['last'] : ['first', 'last']).flatMap((which) =>
+    fields.map(([name, value]): Table[number] => [`x-${which}-death-${name}`, fieldOf(value)]),
+  )
+  const kept = without(headers, 'x-death', ...named.map(([name]) => name), ...(ownKey === undefined ? [] : ['CC']))
+  const history = all.map(tableField)
+  const write = (): Buffer => tableField([...kept, ['x-death', listField(history)], ...named]).bytes
+  let bytes = write()
+  for (; bytes.length > MOST_HEADER_BYTES && history.length > 1; bytes = write()) history.length >>= 1
+  const dead = withProperties(message, { headers: bytes, expiration: undefined })
+  const hiddenKeys = ownKey === undefined ? message.hiddenKeys : undefined
   return {
-    message: { ...dead, exchange, routingKey: ownKey ?? message.routingKey },
-    keys: ownKey === undefined ? keys : [ownKey],
+    message: { ...dead, exchange, routingKey: ownKey ?? message.routingKey, hiddenKeys },
+    keys: ownKey === undefined ? [...keys, ...(hiddenKeys ?? [])] : [ownKey],
     mayEnter(target) {
       const last = all.findIndex((one) => valueIn(one, 'queue') === target)
       return last === -1 || all.slice(0, last + 1).some((one) => valueIn(one, 'reason') === 'rejected')

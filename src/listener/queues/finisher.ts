@@ -1,33 +1,41 @@
-/** Reports the outcomes of one turn of the event loop in one `queue.finish`, together with their dead letters. */
+/** Reports the outcomes of one turn of the event loop in few requests, together with their dead letters. */
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { isRefused } from '../term.ts'
 import type { Ending } from './store.ts'
 
-/** A job that is sent if and only if the outcome counts. `instead` sends it by itself. */
-export type FollowUp = { job: Data; onSent(): void; instead(): Promise<unknown> }
-export type Outcome = { n: number; ending: Ending; followUps: readonly FollowUp[] }
+/** The follow-ups are sent if and only if the outcome counts. With `held`, the job stays leased. */
+export type Outcome = {
+  n: number
+  made: number
+  ending: Ending | { how: 'held' }
+  followUps?: readonly Data[]
+  /** About what the follow-ups take in the files. */
+  bytes?: number
+  /** The finisher sets this if the outcome does not count. */
+  error?: unknown
+}
+
+/** The limit of the cluster is for the lines, whose length is only estimated here. */
+export const REQUEST_BYTES = 0.9 * LIMITS.chainBytes
+
+type Finish = (made: number, fields: Data, bytes: number) => Promise<unknown>
 
 export class Finisher {
-  readonly #finish: (fields: Data) => Promise<unknown>
-  readonly #onError: (error: unknown) => void
-  readonly #onEnded: (count: number) => void
+  readonly #finish: Finish
+  readonly #onAnswered: (outcomes: readonly Outcome[]) => void
   #gathered: Outcome[] = []
   #sent: Promise<void> | null = null
+  /** The last request with follow-ups. The next one waits for it, so that dead letters keep their order. */
+  #lastLetters: Promise<void> = Promise.resolve()
 
-  /** @param onEnded called when so many outcomes are stored or refused */
-  constructor(
-    finish: (fields: Data) => Promise<unknown>,
-    onError: (error: unknown) => void,
-    onEnded: (count: number) => void,
-  ) {
+  constructor(finish: Finish, onAnswered: (outcomes: readonly Outcome[]) => void) {
     this.#finish = finish
-    this.#onError = onError
-    this.#onEnded = onEnded
+    this.#onAnswered = onAnswered
   }
 
-  /** Resolves when the outcome is stored or refused. */
+  /** Resolves when the outcome is stored or refused. The outcomes of one turn share their promise. */
   add(outcome: Outcome): Promise<void> {
     this.#gathered.push(outcome)
     this.#sent ??= this.#sendGathered()
@@ -36,40 +44,58 @@ export class Finisher {
 
   async #sendGathered(): Promise<void> {
     await turn()
-    const [all, sends] = [this.#gathered.splice(0), [] as Promise<void>[]]
-    const { length } = all
+    const all = this.#gathered.splice(0)
     this.#sent = null
-    while (all.length > 0) sends.push(this.#send(all.splice(0, LIMITS.leaseJobs)))
+    const sends = partsOf(all).map((part) => {
+      if (!part.some(({ followUps }) => followUps?.length)) return this.#send(part)
+      this.#lastLetters = this.#lastLetters.then(() => this.#send(part))
+      return this.#lastLetters
+    })
     await Promise.all(sends)
-    this.#onEnded(length)
+    this.#onAnswered(all)
   }
 
   /** A request is all or nothing. So after a refusal it is halved, until only the outcomes that cause it are left. */
   async #send(outcomes: readonly Outcome[]): Promise<void> {
     try {
-      await this.#finish(fieldsOf(outcomes))
-      for (const { followUps } of outcomes) for (const { onSent } of followUps) onSent()
+      await this.#finish(
+        outcomes[0]!.made,
+        fieldsOf(outcomes),
+        outcomes.reduce((sum, { bytes = 0 }) => sum + bytes, 0),
+      )
     } catch (error) {
-      const { length, 0: first } = outcomes
-      const isOfFollowUps = isRefused(error, 'too_large', 'unknown_channel', 'bad_request')
-      if (length > 1 && (isOfFollowUps || isRefused(error, 'lease_lost'))) {
-        await this.#send(outcomes.slice(0, length >> 1))
-        await this.#send(outcomes.slice(length >> 1))
-      } else if (isOfFollowUps && first!.followUps.length > 0) {
-        await Promise.all(first!.followUps.map(({ instead }) => instead()))
-        await this.#send([{ ...first!, followUps: [] }])
-      } else this.#onError(error)
+      const half = outcomes.length >> 1
+      if (half > 0 && isRefused(error, 'too_large', 'unknown_channel', 'bad_request', 'lease_lost')) {
+        await this.#send(outcomes.slice(0, half))
+        await this.#send(outcomes.slice(half))
+      } else for (const outcome of outcomes) outcome.error = error
     }
   }
 }
 
+function partsOf(outcomes: readonly Outcome[]): Outcome[][] {
+  const parts: Outcome[][] = []
+  let [count, bytes] = [0, 0]
+  for (const outcome of outcomes) {
+    const [part, ownCount, ownBytes] = [parts.at(-1), outcome.followUps?.length || 1, outcome.bytes ?? 0]
+    count += ownCount
+    bytes += ownBytes
+    if (part?.[0]!.made === outcome.made && count <= LIMITS.leaseJobs && bytes <= REQUEST_BYTES) part.push(outcome)
+    else {
+      parts.push([outcome])
+      ;[count, bytes] = [ownCount, ownBytes]
+    }
+  }
+  return parts
+}
+
 function fieldsOf(outcomes: readonly Outcome[]): Data {
-  const [done, failed, released, send]: [Data[], Data[], number[], Data[]] = [[], [], [], []]
+  const [done, failed, send, released, held]: [Data[], Data[], Data[], number[], number[]] = [[], [], [], [], []]
   for (const { n, ending, followUps } of outcomes) {
     if (ending.how === 'done') done.push(ending.result === undefined ? { n } : { n, result: ending.result })
-    else if (ending.how === 'released') released.push(n)
-    else failed.push({ n, error: 'requeued', delay_ms: 0 })
-    for (const { job } of followUps) send.push(job)
+    else if (ending.how === 'requeued') failed.push({ n, error: 'requeued', delay_ms: 0 })
+    else (ending.how === 'held' ? held : released).push(n)
+    if (followUps !== undefined) send.push(...followUps)
   }
-  return { done, failed, released, send }
+  return held.length === 0 ? { done, failed, released, send } : { done, failed, released, send, held }
 }

@@ -4,12 +4,16 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { type Data, isMap } from '../../protocol/envelope.ts'
-import { checkJson } from '../../protocol/json-values.ts'
+import { checkJson, type JsonLimits } from '../../protocol/json-values.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { encodeExactly } from '../../protocol/msgpack/codec.ts'
+import { asExact } from '../../protocol/msgpack/payload-values.ts'
+import { KEEP, type ReadPayload } from '../../protocol/msgpack/split-payloads.ts'
 import { toPayload } from '../../protocol/msgpack/to-json.ts'
+import { isTextType } from '../../protocol/msgpack/values.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
-import { stringify } from '../../protocol/payload/text.ts'
+import { bytesOfJson, stringify } from '../../protocol/payload/text.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
 import { type Properties, plainProperties, propertiesOf, readProperties, writeProperties } from '../wire/properties.ts'
@@ -17,6 +21,10 @@ import { Refusal } from '../wire/refusal.ts'
 
 /** No byte of a text takes more as JSON. */
 const GROWTH = 6
+/** Up to this size, `meta` has the headers as a map. The rest of its limit is for `withNotes`. */
+const PLAIN_BYTES = 200 * 1024
+/** MessagePack's types for bytes. */
+const BINARY_TYPES = [0xc4, 0xc5, 0xc6]
 
 /** All of a message but its body. */
 type Head = Omit<Message, 'body'>
@@ -25,41 +33,64 @@ type Head = Omit<Message, 'body'>
  * The last conversion in each direction. A message for several queues is converted once, and many publishers send the
  * same properties again and again. Nobody changes the results, so messages can share them.
  */
-let lastJob: { message: Message; job: Data } | null = null
+let lastJob: { message: Message; job: Data; hasFences: boolean } | null = null
 let lastHead: { meta: Data; head: Head } | null = null
 
-/** @returns the job, or why the message cannot be one */
-export function jobOf(message: Message): Data | string {
+/** @param hasFences whether the cluster takes a listener's larger `meta`  @returns the job, or why there is none */
+export function jobOf(message: Message, hasFences = true): Data | string {
+  if (lastJob?.hasFences !== hasFences) lastJob = null
   if (lastJob?.message === message) return lastJob.job
-  const job = convert(message)
-  if (typeof job !== 'string') lastJob = { message, job }
+  const job = convert(message, hasFences ? LIMITS.listenerMeta : LIMITS.meta)
+  if (typeof job !== 'string') lastJob = { message, job, hasFences }
   return job
 }
 
-function convert(message: Message): Data | string {
-  const { raw, body } = message
+function convert(message: Message, limits: JsonLimits): Data | string {
+  const { body, payload } = message
   const most = LISTENER_LIMITS.replicatedBytes
-  if (raw.length + body.length > most)
-    return `body and properties have ${raw.length + body.length} bytes, and a replicated queue takes at most ${most}`
-  const meta = lastJob !== null && isSameHead(lastJob.message, message) ? lastJob.job.meta : metaOf(message)
-  if (meta === null) return `the properties do not fit into the ${LIMITS.meta.bytes} bytes of a replicated queue`
+  if (body.length > most && payload === undefined)
+    return `the body has ${body.length} bytes, and a replicated queue takes at most ${most}`
+  const meta = lastJob !== null && isSameHead(lastJob.message, message) ? lastJob.job.meta : metaOf(message, limits)
+  if (meta === null)
+    return `the properties do not fit into ${limits.bytes} bytes; more need level ${LEVELS.fences} of the rules`
+  if (payload !== undefined) return { meta, payload }
   const text = isUtf8(body) ? body.toString() : null
   const fits = body.length * GROWTH < LIMITS.payloadBytes || Buffer.byteLength(stringify(text)) <= LIMITS.payloadBytes
   return { meta, payload: text !== null && fits ? text : body }
 }
 
-const isSameHead = (a: Head, b: Head): boolean =>
+/** Adds what only some queues need: the listener's time, for a TTL (ages.ts), and the keys of `BCC`. */
+export function withNotes(job: Data, acceptedAt: number | undefined, hiddenKeys: Message['hiddenKeys']): Data {
+  if (acceptedAt === undefined && hiddenKeys === undefined) return job
+  const meta: Data = { ...(job.meta as Data) }
+  if (acceptedAt !== undefined) meta.accepted_at = acceptedAt
+  // As JSON, a key could grow sixfold.
+  if (hiddenKeys !== undefined) meta.bcc = hiddenKeys.map((key) => Buffer.from(key).toString('base64'))
+  return { meta, payload: job.payload }
+}
+
+export const isFromListener = ({ meta }: Data): boolean => isMap(meta) && 'exchange' in meta && 'routing_key' in meta
+
+export function acceptedAtOf(job: Data): number | undefined {
+  const time = isFromListener(job) ? (job.meta as Data).accepted_at : undefined
+  return typeof time === 'number' ? time : undefined
+}
+
+/** The length of a job's payload in its line, to within a few bytes. */
+export const bytesOfPayloadIn = ({ payload }: Data): number =>
+  payload instanceof Uint8Array ? Math.ceil((4 * payload.length) / 3) : bytesOfJson({ payload })
+
+export const isSameHead = (a: Head, b: Head): boolean =>
   a.exchange === b.exchange && a.routingKey === b.routingKey && a.raw.equals(b.raw)
 
-function metaOf({ exchange, routingKey, properties, raw }: Head): Data | null {
-  const fits = (meta: Data): boolean => checkJson('meta', meta, LIMITS.meta) === null
+function metaOf({ exchange, routingKey, properties, raw }: Head, limits: JsonLimits): Data | null {
   const meta: Data = { exchange, routing_key: routingKey, ...plainProperties(properties) }
   if (!writeProperties(propertiesOf(meta)).equals(raw)) meta.raw = raw.toString('base64')
-  if (fits(meta)) return meta
+  if (checkJson('meta', meta, { ...limits, bytes: Math.min(limits.bytes, PLAIN_BYTES) }) === null) return meta
   // Headers that are too deep, or too large to be there twice.
   const { headers: _, ...rest } = meta
   rest.raw = raw.toString('base64')
-  return fits(rest) ? rest : null
+  return checkJson('meta', rest, limits) === null ? rest : null
 }
 
 /**
@@ -70,9 +101,17 @@ function metaOf({ exchange, routingKey, properties, raw }: Head): Data | null {
 export function messageOf({ meta, payload, message }: Data, queue: string): Message {
   const value = payload === undefined ? message : payload
   const isJson = typeof value !== 'string' && !(value instanceof Uint8Array)
-  const { exchange, routingKey, properties, raw } = headOf(meta, isJson, queue)
-  return { exchange, routingKey, properties, raw, body: Buffer.from(isJson ? jsonOf(value) : (value as string)) }
+  const { exchange, routingKey, properties, raw, hiddenKeys } = headOf(meta, isJson, queue)
+  const body = Buffer.from(isJson ? jsonOf(value) : (value as string))
+  const made: Message = { exchange, routingKey, properties, raw, body }
+  if (hiddenKeys !== undefined) made.hiddenKeys = hiddenKeys
+  if (body.length > LISTENER_LIMITS.replicatedBytes) made.payload = value
+  return made
 }
+
+/** Texts and bytes become values, which is fastest. All else stays exact, so that `1.0` does not become `1`. */
+export const readJobPayload: ReadPayload = (bytes, start, end) =>
+  isTextType(bytes[start]!) || BINARY_TYPES.includes(bytes[start]!) ? KEEP : asExact(bytes, start, end)
 
 function headOf(meta: unknown, isJson: boolean, queue: string): Head {
   if (!isJson && lastHead !== null && isSame(lastHead.meta, meta)) return lastHead.head
@@ -82,7 +121,13 @@ function headOf(meta: unknown, isJson: boolean, queue: string): Head {
     return { exchange: '', routingKey: queue, properties, raw: writeProperties(properties) }
   }
   const properties = rawIn(meta) ?? propertiesOf(isJson ? { content_type: type, ...meta } : meta)
-  const head = { exchange: meta.exchange, routingKey: meta.routing_key, properties, raw: writeProperties(properties) }
+  const head = {
+    exchange: meta.exchange,
+    routingKey: meta.routing_key,
+    properties,
+    raw: writeProperties(properties),
+    hiddenKeys: hiddenKeysIn(meta),
+  }
   if (!isJson) lastHead = { meta, head }
   return head
 }
@@ -96,6 +141,11 @@ function isSame(a: unknown, b: unknown): boolean {
 }
 
 const isShort = (text: unknown): text is string => typeof text === 'string' && Buffer.byteLength(text) <= 255
+
+function hiddenKeysIn({ bcc }: Data): string[] | undefined {
+  if (!Array.isArray(bcc) || bcc.length > LISTENER_LIMITS.furtherKeys) return undefined
+  return bcc.map((key) => Buffer.from(String(key), 'base64').toString()).filter(isShort)
+}
 
 function rawIn({ raw }: Data): Properties | null {
   try {

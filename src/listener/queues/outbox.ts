@@ -6,6 +6,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import type { CallError } from '../../client/error.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { counts } from '../counts.ts'
 import { isRefused } from '../term.ts'
 
 /** `onAnswer` gets null once the job is stored. */
@@ -14,18 +15,28 @@ export type Outgoing = { job: Data; bytes: number; onAnswer(error: Error | null)
 /** The limit of the cluster is for the lines, which are longer than the messages. */
 const LIST_BYTES = 0.6 * LIMITS.chainBytes
 
+/** @returns the number of the last job */
+type Enqueue = (jobs: Data[], bytes: number) => Promise<number>
+
 export class Outbox {
-  readonly #enqueue: (jobs: Data[]) => Promise<unknown>
+  readonly #enqueue: Enqueue
+  readonly #complain: (text: string) => void
   #gathered: Outgoing[] = []
   #sending: Promise<void> | null = null
+  /**
+   * The servers keep every job with a priority in memory. When that is full, jobs are *demoted*: stored without their
+   * priority. Until the last of those is taken, later jobs of at most their priority are too, or they would overtake.
+   */
+  #demoted = { priority: 0, last: 0 }
 
-  constructor(enqueue: (jobs: Data[]) => Promise<unknown>) {
+  constructor(enqueue: Enqueue, complain: (text: string) => void) {
     this.#enqueue = enqueue
+    this.#complain = complain
   }
 
-  /** Null if nothing is under way. */
-  get drained(): Promise<void> | null {
-    return this.#sending
+  /** Says that the jobs without a priority up to this number have been taken. */
+  noteTaken(n: number): void {
+    if (n >= this.#demoted.last && this.#sending === null) this.#demoted.priority = 0
   }
 
   add(outgoing: Outgoing): void {
@@ -47,14 +58,32 @@ export class Outbox {
   }
 
   async #send(list: readonly Outgoing[]): Promise<void> {
-    const error = await this.#enqueue(list.map(({ job }) => job)).then(
+    const error = await this.#store(list).then(
       () => null,
       (failure: CallError) => failure,
     )
+    const priority = error?.reason === 'no_memory' ? Math.max(...list.map(({ job }) => Number(job.priority ?? 0))) : 0
+    if (priority > this.#demoted.priority) {
+      this.#demoted.priority = priority
+      return this.#send(list)
+    }
     // These refusals may be about only some of the jobs, and have added none.
     if (list.length > 1 && isRefused(error, 'too_large', 'full', 'bad_request')) {
       await this.#send(list.slice(0, list.length >> 1))
       await this.#send(list.slice(list.length >> 1))
     } else for (const { onAnswer } of list) onAnswer(error)
+  }
+
+  async #store(list: readonly Outgoing[]): Promise<void> {
+    const isDemoted = ({ job }: Outgoing): boolean => (job.priority as number) <= this.#demoted.priority
+    const jobs = list.map((one) => (isDemoted(one) ? { ...one.job, priority: undefined } : one.job))
+    const last = await this.#enqueue(
+      jobs,
+      list.reduce((sum, { bytes }) => sum + bytes, 0),
+    )
+    if (!list.some(isDemoted)) return
+    this.#demoted.last = last
+    counts.demoted += list.filter(isDemoted).length
+    this.#complain('messages wait without their priority, because the servers have too many with one')
   }
 }

@@ -2,31 +2,48 @@
  * A queue, of either kind. One loop makes all takes, so that deliveries keep their order. Each *pass* of it serves the
  * consumers, drops what is too many or too old, and then runs the methods that have waited for it.
  */
+import { setImmediate as turn } from 'node:timers/promises'
 import { pause } from '../../platform/base/waiting.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { counts } from '../counts.ts'
+import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
-import { Alarm } from './alarm.ts'
 import { type Consumer, Consumers } from './consumers.ts'
-import { type DeadLetter, deadLetterOf, type Reason } from './dead-letters.ts'
+import type { Reason } from './dead-letters.ts'
+import { Demand } from './demand.ts'
+import { Disuse } from './disuse.ts'
+import { Expiry } from './expiry.ts'
+import { Forwarder, type ForwarderHost } from './forwarder.ts'
 import { hasTtlOrLength, type QueueSettings } from './settings.ts'
-import { type Dated, type Entry, type Forward, putAll, type Store, type Stored, type StoreEvents } from './store.ts'
-
-/** The failure of a message for a full queue with `reject-publish`. */
-export const OVERFLOW = 'the queue has reached its x-max-length'
+import {
+  type Conditions,
+  type Dated,
+  DELETED,
+  type Entry,
+  OVERFLOW,
+  type Store,
+  type Stored,
+  type StoreEvents,
+  type TakeOptions,
+} from './store.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
-/** A queue whose consumers keep it moving looks for expired messages only this often, ms. */
-const LOOK_MS = 100
 /** The pause after an error, and after takes that should have waited and did not. */
 const AGAIN_MS = 250
+/** Publishers wait for a queue that has so many messages more than its `x-max-length`. */
+const MOST_EXCESS = 2000
+/** The queues that drop messages at the same time take about so many together. */
+const MOST_PEEKED = 8000
 
-export type QueueHost = {
+export type QueueHost = ForwarderHost & {
   /** Aborted when the listener's term ends. */
   ended: AbortSignal
-  targetsOf(letter: DeadLetter): Queue[]
-  /** Deletes a queue that has expired, has lost its last consumer, or is gone from the cluster. It never rejects. */
-  retire(queue: Queue): Promise<unknown>
-  onError(queue: Queue, error: Error): void
+  /** Set before the listener closes its connections, so that no durable queue goes with its last consumer. */
+  keepsQueues: boolean
+  /** How many queues are dropping what is too many or too old. */
+  dropping: number
+  /** Forgets a queue whose store is gone. It never rejects. */
+  forget(queue: Queue): Promise<unknown>
 }
 
 export class Queue {
@@ -36,38 +53,31 @@ export class Queue {
   readonly owner: object | null
   readonly store: Store
   readonly consumers: Consumers
+  readonly expiry: Expiry
+  readonly disuse: Disuse
+  /** See `Target` in forwarder.ts. */
+  incoming = 0
+  isDeleting = false
   readonly #host: QueueHost
-  readonly #unused = new Alarm(() => void this.#host.retire(this))
-  #declarations = 0
+  readonly #demand = new Demand()
+  /** Null without an exchange for dead letters. */
+  readonly #forwarder: Forwarder | null
   #isGone = false
-  /** The dead letters for this queue that wait for a write of the queue that they leave. */
-  #incoming = 0
+  /** While `causes` is not 0, new messages wait here. */
+  readonly #deferred = { causes: 0, puts: [] as [Message, Stored][] }
 
-  #isStirred = false
+  #isPassRequested = false
   #isRunning = false
   #methods: { run(): Promise<void>; fail(error: unknown): void }[] = []
-  /** Ends the wait of the take that is under way. */
-  #hurry: AbortController | null = null
+  /** Ends the long poll that is under way. */
+  #endPoll: AbortController | null = null
   #emptyTakes = 0
   /** The last message on its way back. The next take waits for it, or would overtake it. */
   #returning: Promise<unknown> | null = null
   /** Whether a message has come back while no consumer had credit. As in RabbitMQ, it overflows before any delivery. */
   #trimsFirst = false
-  /** Since when a consumer has been waiting. A message that came later has not waited at all, whatever its TTL. */
-  #wantedSince = NEVER
-
-  /** Whether a ready message may have a time to live, and whether the first ones may have changed since the last look. */
-  #mayExpire = false
-  #isHeadNew = true
-  #wasEmpty = false
-  /** Whether the store may have messages from before this queue. The first method waits for a look at them. */
-  #hasUnseen: boolean
-  readonly #expiry = new Alarm(() => {
-    this.#isLookDue = true
-    this.stir()
-  })
-  #isLookDue = false
-  #isLookSoon = false
+  /** Whether the store may have messages from before this queue. The first method waits for a check of their TTL. */
+  #hasInherited: boolean
 
   constructor(
     host: QueueHost,
@@ -81,183 +91,254 @@ export class Queue {
     this.consumers = new Consumers(settings.arguments['x-single-active-consumer'] === true)
     this.store = open({
       onArrived: (message) => this.#noteArrival(message),
-      onDoubt: () => this.#countSoon(),
-      onGone: () => void host.retire(this),
+      onChanged: () => hasTtlOrLength(settings) && this.expiry.noteChange(),
+      onDoubt: () => this.countSoon(),
+      onGone: () => void host.forget(this),
     })
-    this.#hasUnseen = this.store.isShared
-    this.touch()
-    this.stir()
+    this.#forwarder = 'x-dead-letter-exchange' in settings.arguments ? new Forwarder(this, host) : null
+    this.expiry = new Expiry({
+      head: () => this.#awaitReturns().then(() => this.store.head()),
+      peek: (max) => this.#peek(max),
+      endOf: (message) => this.#endOf(message),
+      hasExpired: (message) => this.#hasExpired(message),
+      drop: (entry) => this.drop(entry, 'expired'),
+      release: (entry) => void this.#giveBack(entry, 'released'),
+      requestPass: () => this.#requestPass(),
+    })
+    this.disuse = new Disuse({
+      settings,
+      store: this.store,
+      hasConsumers: () => this.consumers.size > 0,
+      holdsDeadLetters: () => Boolean(this.#forwarder?.held),
+      deleteIf: (mayGo) => this.#deleteUnused(mayGo).catch((error) => this.#complainOf(error)),
+    })
+    this.#hasInherited = this.store.length > 0
+    this.disuse.restart()
+    this.#requestPass()
   }
 
-  /** Lets the loop make another pass. Call it when a consumer has gained credit. */
-  stir(): void {
-    this.#isStirred = true
-    if (this.#wantedSince === NEVER && this.consumers.credit(1) > 0) this.#wantedSince = this.store.now()
-    if (!this.#isRunning) void this.#run()
-  }
-
-  /** Says that the queue is in use, for `x-expires`. */
-  touch(): void {
-    const stays = this.consumers.size > 0 || this.#declarations > 0 || this.#isGone
-    this.#unused.set(stays ? NEVER : (this.settings.arguments['x-expires'] ?? NEVER))
-  }
-
-  /** The count for a declaration. The queue does not expire while the cluster is asked. */
-  async declare(): Promise<number> {
-    this.#declarations++
-    this.touch()
-    try {
-      return await this.count()
-    } finally {
-      this.#declarations--
-      this.touch()
-    }
+  /** Call this when a consumer may have gained credit. */
+  noteCredit(): void {
+    this.#demand.noteGain()
+    this.#requestPass()
   }
 
   put(message: Message, then: Stored): void {
-    if (!this.#isFull()) return this.store.put(message, then)
-    // The length may be a guess, which a count corrects.
-    this.#countSoon()
-    const forwards = this.settings.arguments['x-overflow'] === 'reject-publish' ? [] : this.#forwards(message, 'maxlen')
-    void putAll(forwards).then(() => then(OVERFLOW))
+    if (this.#deferred.causes > 0) return void this.#deferred.puts.push([message, then])
+    if (this.#isGone) return then(DELETED)
+    // Held messages count only for publishers, or two queues that hold letters for each other would wait for ever.
+    if (!this.isFull(this.#forwarder?.held)) return this.store.put(message, then)
+    const recount = this.store.confirmLength()
+    if (recount !== null) {
+      void this.#deferPuts(() => recount)
+      this.put(message, then)
+    } else if (this.settings.arguments['x-overflow'] === 'reject-publish' || this.#forwarder === null) then(OVERFLOW)
+    else void this.#forwarder.addRefused(message).then(() => then(OVERFLOW))
+  }
+
+  /** Whether it refuses messages. */
+  isFull(further = 0): boolean {
+    const { 'x-max-length': most, 'x-overflow': overflow = 'drop-head' } = this.settings.arguments
+    if (most === undefined || overflow === 'drop-head') return false
+    // Messages that a consumer is about to get do not count.
+    const length = this.store.length + this.incoming
+    return length - this.#credit(length) + further >= most
   }
 
   addConsumer(consumer: Consumer): void {
     this.consumers.add(consumer, this.name)
-    this.touch()
-    this.stir()
+    this.disuse.restart()
+    this.noteCredit()
   }
 
   /** Resolves when no take is under way for the consumer any more. */
   async removeConsumer(consumer: Consumer): Promise<void> {
     const wasLast = await this.#afterPass(async () => this.consumers.remove(consumer) && this.consumers.size === 0)
-    this.touch()
-    if (wasLast && this.settings.auto_delete && this.consumers.size === 0) await this.#host.retire(this)
+    if (wasLast && this.settings.auto_delete) await this.disuse.noteLastConsumerGone()
+    else this.disuse.restart()
   }
 
   count(): Promise<number> {
-    return this.#afterPass(async () => (this.#isGone ? 0 : this.#count()))
+    return this.#afterPass(() => this.store.count())
+  }
+
+  countSoon(): void {
+    if (this.#methods.length === 0) this.count().catch(() => {})
+  }
+
+  /** The count for a declaration. */
+  declare(): Promise<number> {
+    return this.disuse.during(() => this.count())
   }
 
   /** @returns the next message and how many are left, or null */
   get(): Promise<{ entry: Entry; left: number } | null> {
-    this.touch()
-    return this.#afterPass(async () => {
+    const get = async (): ReturnType<Queue['get']> => {
       for (;;) {
-        const [entry] = this.#isGone ? [] : await this.#take(1)
+        const [entry] = await this.#take(1)
         if (entry === undefined) return null
-        const reason = this.#whyDead(entry, this.store.now() + 1)
-        if (reason === null) return { entry, left: await this.#count() }
+        this.expiry.noteTake()
+        const reason = this.#whyDead(entry)
+        // A count that fails must not leave the message with nobody.
+        if (reason === null) return { entry, left: await this.store.count().catch(() => this.store.length) }
         await this.drop(entry, reason)
+        await this.#dropSurplus(true)
       }
-    })
+    }
+    return this.disuse.during(() => this.#afterPass(get))
   }
 
   /** @returns how many messages it has removed */
   purge(): Promise<number> {
     return this.#afterPass(async () => {
-      const count = this.#isGone ? 0 : await this.#count()
+      await this.#deferPuts(() => this.#forwardExpired())
+      const count = await this.store.count()
       if (count > 0) await this.store.purge()
-      this.#isHeadNew = true
-      return count
+      const purged = count + ((await this.#forwarder?.purge()) ?? 0)
+      counts.dropped.purged += purged
+      this.expiry.noteTake()
+      return purged
     })
   }
 
-  ack({ n }: Entry): Promise<void> {
-    return this.store.finish(n, { how: 'done' })
+  /** @returns how many messages the queue had, or why it stays */
+  delete(conditions: Conditions = {}): Promise<number | 'not empty' | 'in use'> {
+    return this.#whileDeleting(async () => {
+      await this.#forwardExpired()
+      for (;;) {
+        const count = await this.store.count()
+        if (conditions.ifEmpty && count + (this.#forwarder?.held ?? 0) > 0) return 'not empty'
+        if (conditions.ifUnused && this.consumers.size > 0) return 'in use'
+        if (await this.#destroy(conditions)) return count
+        if (conditions.ifUnused || conditions.ifEmpty) return conditions.ifEmpty ? 'not empty' : 'in use'
+      }
+    })
+  }
+
+  ack(entry: Entry): Promise<void> {
+    return this.store.finish(entry, { how: 'done' })
   }
 
   requeue(entry: Entry): Promise<void> {
     this.#trimsFirst ||= 'x-max-length' in this.settings.arguments && this.consumers.credit(1) === 0
-    const limit = this.settings.arguments['x-delivery-limit'] ?? NEVER
-    return entry.attempt > limit ? this.drop(entry, 'delivery_limit') : this.#giveBack(entry, 'requeued')
+    if (entry.attempt > (this.settings.arguments['x-delivery-limit'] ?? NEVER))
+      return this.drop(entry, 'delivery_limit')
+    if (this.#endOf(entry) !== NEVER) this.expiry.noteChange()
+    return this.#giveBack(entry, 'requeued')
   }
 
-  drop({ n, message }: Entry, reason: Reason): Promise<void> {
+  drop(entry: Entry, reason: Reason): Promise<void> {
     // A queue that is gone makes no dead letters, and the job may be one of the native queue that has replaced it.
-    if (this.#isGone && 'x-dead-letter-exchange' in this.settings.arguments)
-      return this.store.finish(n, { how: 'requeued' })
-    const forwards = this.#forwards(message, reason)
-    const finished = this.store.finish(n, { how: 'done', result: reason, forwards })
-    if (!this.store.isShared || forwards.length === 0) return finished
-    for (const { queue } of forwards) queue.#incoming++
-    return finished.then(() => {
-      for (const { queue } of forwards) queue.#incoming--
-    })
+    if (this.#isGone && this.#forwarder !== null) return this.store.finish(entry, { how: 'requeued' })
+    counts.dropped[reason]++
+    return this.#forwarder?.add(entry, reason) ?? this.store.finish(entry, { how: 'done', result: reason })
   }
 
   /** Stops the loop and the timers. The store stays as it is. */
   close(): void {
     this.#isGone = true
     this.consumers.cancelAll()
-    this.#unused.set(NEVER)
-    this.#expiry.set(NEVER)
-    this.#hurry?.abort()
+    this.disuse.stop()
+    this.expiry.stop()
+    this.#forwarder?.close()
+    this.#endPoll?.abort()
   }
 
-  #isFull(): boolean {
-    const { 'x-max-length': most, 'x-overflow': overflow = 'drop-head' } = this.settings.arguments
-    if (most === undefined || overflow === 'drop-head') return false
-    // Messages that a consumer is about to get do not count.
-    const length = this.store.length + this.#incoming
-    return Math.max(0, length - this.consumers.credit(length)) >= most
-  }
-
-  #forwards(message: Message, reason: Reason): (Forward & { queue: Queue })[] {
-    const letter = deadLetterOf(message, this.name, this.settings.arguments, reason)
-    const targets = letter === null ? [] : this.#host.targetsOf(letter)
-    return targets.flatMap((queue) => {
-      const why = queue.store.whyNot(letter!.message)
-      if (why !== null) this.#host.onError(queue, new Error(`a dead letter is lost: ${why}`))
-      return why !== null || queue.#isFull() ? [] : { queue, store: queue.store, message: letter!.message }
+  async #deleteUnused(mayGo: () => Promise<boolean>): Promise<void> {
+    await this.#whileDeleting(async () => {
+      await this.store.count()
+      if (!this.#isGone && (await mayGo()) && !this.#host.keepsQueues) await this.#destroy({ ifUnused: true })
     })
   }
 
-  #giveBack({ n }: Entry, how: 'requeued' | 'released'): Promise<void> {
-    const finished = this.store.finish(n, { how })
+  /** Runs a method when nothing is on its way into the queue or out of it, and lets nothing enter meanwhile. */
+  #whileDeleting<Result>(method: () => Promise<Result>): Promise<Result> {
+    const run = async (): Promise<Result> => {
+      this.isDeleting = true
+      try {
+        await Promise.all([this.store.settled, this.#forwarder?.settled])
+        return await method()
+      } finally {
+        this.isDeleting = false
+      }
+    }
+    return this.#afterPass(() => this.#deferPuts(run))
+  }
+
+  async #destroy(conditions: Conditions): Promise<boolean> {
+    const length = this.store.length + (this.#forwarder?.held ?? 0)
+    if (this.#isGone) return true
+    if (!(await this.store.destroy(conditions))) return false
+    counts.dropped.deleted += length
+    await this.#host.forget(this)
+    return true
+  }
+
+  /** A purge or a deletion must not take the messages that would be dead letters by now, had nothing been slow. */
+  async #forwardExpired(): Promise<void> {
+    const calledAt = performance.now()
+    while (this.#forwarder?.isFull === false && this.expiry.state !== 'idle') {
+      const head = await this.store.head()
+      if (head === null || (head !== 'loading' && this.#endOf(head) > calledAt)) return
+      const before = this.store.length
+      this.expiry.noteChange()
+      await this.#dropSurplus(true)
+      if (head === 'loading') await pause(AGAIN_MS, this.#host.ended)
+      // The native queue is paused, or a consumer is about to get the message.
+      else if (this.store.length === before) return
+    }
+  }
+
+  async #deferPuts<Result>(work: () => Promise<Result>): Promise<Result> {
+    this.#deferred.causes++
+    try {
+      return await work()
+    } finally {
+      if (--this.#deferred.causes === 0) for (const put of this.#deferred.puts.splice(0)) this.put(...put)
+    }
+  }
+
+  #giveBack(entry: Entry, how: 'requeued' | 'released'): Promise<void> {
+    const finished = this.store.finish(entry, { how })
     this.#returning = Promise.all([this.#returning, finished])
-    this.#isHeadNew = true
-    this.#mayExpire = true
-    this.stir()
+    this.#requestPass()
     return finished
   }
 
-  #noteArrival({ properties }: Message): void {
+  #noteArrival({ properties: { expiration, priority } }: Message): void {
     const { 'x-message-ttl': ttl, 'x-max-priority': mostPriority } = this.settings.arguments
-    this.#mayExpire ||= ttl !== undefined || properties.expiration !== undefined
-    this.#isHeadNew ||= this.#wasEmpty || mostPriority !== undefined
-    this.stir()
+    // With the TTL of its queue, a message that overtakes the head expires after it.
+    if (expiration !== undefined && mostPriority && priority?.[0]) this.expiry.noteChange()
+    else if ((ttl ?? expiration) !== undefined) this.expiry.noteArrival()
+    this.#requestPass()
   }
 
-  #countSoon(): void {
-    if (this.#methods.length === 0) this.count().catch(() => {})
+  #complainOf({ message }: Error): void {
+    if (!this.#host.ended.aborted) this.#host.complain('a queue has failed', { queue: this.name, why: message })
   }
 
-  /** If the store's length was wrong, native producers may have added messages that must expire. */
-  async #count(): Promise<number> {
-    const known = this.store.length
-    const count = await this.store.count()
-    if (count !== known && hasTtlOrLength(this.settings)) this.#mayExpire = this.#isHeadNew = true
-    return count
+  #requestPass(): void {
+    this.#isPassRequested = true
+    if (!this.#isRunning) void this.#run()
   }
 
   /** Runs a method at the end of a pass that begins after this call, while no take is under way. */
   #afterPass<Result>(method: () => Promise<Result>): Promise<Result> {
-    this.#mayExpire ||= this.#hasUnseen
-    this.#hasUnseen = false
+    if (this.#hasInherited) this.expiry.noteChange()
+    this.#hasInherited = false
     return new Promise((resolve, fail) => {
       this.#methods.push({ run: () => method().then(resolve, fail), fail })
-      this.#hurry?.abort()
-      this.stir()
+      this.#endPoll?.abort()
+      this.#requestPass()
     })
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true
-    // Whatever else the frames at hand say comes first.
+    // Yield once, so that the frames already read are handled first.
     await null
-    while (this.#isStirred) {
-      this.#isStirred = false
+    while (this.#isPassRequested) {
+      this.#isPassRequested = false
       const methods = this.#methods.splice(0)
       try {
         this.#host.ended.throwIfAborted()
@@ -266,12 +347,12 @@ export class Queue {
       } catch (error) {
         for (const { fail } of methods) fail(error)
         if (this.#host.ended.aborted) continue
-        this.#host.onError(this, error as Error)
+        this.#complainOf(error as Error)
         await pause(AGAIN_MS, this.#host.ended)
-        this.#isStirred = true
+        this.#isPassRequested = true
       }
       // A method may have changed who gets messages, and has ended the wait for them.
-      this.#isStirred ||= methods.length > 0 && !this.#isGone
+      this.#isPassRequested ||= methods.length > 0 && !this.#isGone
     }
     this.#isRunning = false
   }
@@ -280,15 +361,21 @@ export class Queue {
   async #pass(isAwaited: boolean): Promise<void> {
     if (this.#trimsFirst) {
       this.#trimsFirst = false
-      await this.#awaitReturns()
-      await this.#trim()
+      await this.#trim(0)
     }
-    if (this.consumers.credit(1) > 0) await this.#serve(isAwaited)
-    if (this.consumers.credit(1) > 0) return
-    this.#wantedSince = NEVER
-    await this.#awaitReturns()
-    await this.#trim()
-    await this.#expire(isAwaited)
+    const hasMore = this.#updateDemand() === 0 || (await this.#serve(isAwaited))
+    if (hasMore) await this.#dropSurplus(isAwaited)
+  }
+
+  #credit(most: number): number {
+    return this.#forwarder?.isFull ? 0 : this.consumers.credit(most)
+  }
+
+  #updateDemand(): number {
+    const credit = this.#credit(LISTENER_LIMITS.unacked)
+    this.#demand.update(credit)
+    if (this.#forwarder?.isFull) this.consumers.noteTake(false)
+    return credit
   }
 
   async #awaitReturns(): Promise<void> {
@@ -297,91 +384,94 @@ export class Queue {
     await returning
   }
 
-  async #take(max: number, options?: Parameters<Store['take']>[1]): Promise<Entry[]> {
+  async #take(max: number, options?: TakeOptions): Promise<Entry[]> {
     await this.#awaitReturns()
-    const entries = await this.store.take(Math.min(max, LIMITS.leaseJobs), options)
-    this.#isHeadNew ||= entries.length > 0
-    return entries
+    return this.#isGone || this.#forwarder?.isFull ? [] : this.store.take(Math.min(max, LIMITS.leaseJobs), options)
   }
 
-  async #serve(isAwaited: boolean): Promise<void> {
-    const waits = this.store.isShared && !isAwaited && this.#methods.length === 0
-    const hurry = waits ? new AbortController() : null
-    this.#hurry = hurry
+  async #peek(max: number, leave?: number): Promise<Entry[]> {
+    const share = Math.ceil(MOST_PEEKED / this.#host.dropping)
+    // A store in memory answers at once, so a backlog would stop the event loop.
+    if (max >= Math.min(share, LIMITS.leaseJobs)) await turn()
+    return this.#take(Math.min(max, share), leave === undefined ? { peek: true } : { peek: true, leave })
+  }
+
+  /** @returns false if the queue is empty */
+  async #serve(isAwaited: boolean): Promise<boolean> {
+    const waits = this.store.isShared && !isAwaited && this.#methods.length === 0 && !this.consumers.haveMissed
+    const endPoll = waits ? new AbortController() : null
+    this.#endPoll = endPoll
     const askedAt = performance.now()
-    const entries = await this.#take(this.consumers.credit(LIMITS.leaseJobs), hurry ? { hurry: hurry.signal } : {})
-    this.#hurry = null
-    const drops: Promise<void>[] = []
-    let isTaken = true
-    for (const entry of entries) {
-      const reason = this.#whyDead(entry, Math.min(entry.attempt > 1 ? NEVER : this.#wantedSince, this.store.now()))
-      // No message may overtake one that is given back.
-      if (reason === null) isTaken &&= this.consumers.deal(entry)
-      if (reason !== null) drops.push(this.drop(entry, reason))
-      else if (!isTaken) void this.#giveBack(entry, 'released')
-    }
-    await Promise.all(drops)
-    this.#isStirred ||= entries.length > 0 || this.store.isShared
-    const isEarly = entries.length === 0 && hurry?.signal.aborted === false && performance.now() - askedAt < AGAIN_MS
+    const entries = await this.#take(this.#credit(LIMITS.leaseJobs), { endPoll: endPoll?.signal })
+    this.#endPoll = null
+    if (entries.length > 0) this.expiry.noteTake()
+    await this.#deal(entries)
+    this.#isPassRequested ||= entries.length > 0 || this.store.isShared
+    const isEarly = entries.length === 0 && endPoll?.signal.aborted === false && performance.now() - askedAt < AGAIN_MS
     this.#emptyTakes = isEarly ? this.#emptyTakes + 1 : 0
     if (this.#emptyTakes > 3) await pause(AGAIN_MS, this.#host.ended)
+    return entries.length > 0 || this.#credit(1) === 0
+  }
+
+  async #deal(entries: readonly Entry[]): Promise<void> {
+    const drops: Promise<void>[] = []
+    let hasMissed = false
+    for (const entry of entries) {
+      const reason = hasMissed ? null : this.#whyDead(entry)
+      // No message may overtake one that is given back.
+      if (reason === null) hasMissed ||= !this.consumers.deal(entry)
+      if (reason !== null) drops.push(this.drop(entry, reason))
+      else if (hasMissed) void this.#giveBack(entry, 'released')
+      else this.#demand.use(1)
+      if (reason === 'expired') this.expiry.noteChange()
+    }
+    this.consumers.noteTake(hasMissed)
+    await Promise.all(drops)
   }
 
   #endOf({ time, ttl }: Dated): number {
     return time + Math.min(ttl, this.settings.arguments['x-message-ttl'] ?? NEVER)
   }
 
-  /** @param wantedAt the time until which the message has waited */
-  #whyDead(entry: Entry, wantedAt: number): Reason | null {
+  /** A message has waited only until there was credit for it. */
+  #hasExpired(message: Dated): boolean {
+    const { since } = this.#demand
+    return since === undefined ? this.#endOf(message) <= performance.now() : this.#endOf(message) < since
+  }
+
+  #whyDead(entry: Entry): Reason | null {
+    if (entry.attempt > 1 ? this.#endOf(entry) <= performance.now() : this.#hasExpired(entry)) return 'expired'
     // The attempts of a listener that has died count too.
-    if (entry.attempt - 1 > (this.settings.arguments['x-delivery-limit'] ?? NEVER)) return 'delivery_limit'
-    return entry.time < wantedAt && this.#endOf(entry) <= wantedAt ? 'expired' : null
+    return entry.attempt - 1 > (this.settings.arguments['x-delivery-limit'] ?? NEVER) ? 'delivery_limit' : null
   }
 
-  /** @returns how many of them had expired; another message may have come back since the look at the head */
-  async #dropExpired(head: readonly Dated[]): Promise<number> {
-    const entries = await this.#take(head.length, { upto: head.at(-1)!.n })
-    const now = this.store.now()
-    const hasExpired = (entry: Entry): boolean => this.#endOf(entry) <= now
-    await Promise.all(
-      entries.map((entry) => (hasExpired(entry) ? this.drop(entry, 'expired') : this.#giveBack(entry, 'released'))),
-    )
-    return entries.filter(hasExpired).length
+  /** Drops what is too many or too old, however busy the consumers are. */
+  async #dropSurplus(isAwaited: boolean): Promise<void> {
+    if (this.expiry.state === 'idle' && !('x-max-length' in this.settings.arguments)) return
+    this.#host.dropping++
+    try {
+      await this.#trim()
+      await this.expiry.check(isAwaited)
+    } finally {
+      this.#host.dropping--
+    }
   }
 
-  async #trim(): Promise<void> {
+  /** @param mostCredit messages for which consumers have credit do not count, up to so many */
+  async #trim(mostCredit: number = LISTENER_LIMITS.unacked): Promise<void> {
     const { 'x-max-length': most = NEVER, 'x-overflow': overflow = 'drop-head' } = this.settings.arguments
-    if (overflow !== 'drop-head' || this.store.length <= most) return
-    for (let excess = (await this.#count()) - most; excess > 0; ) {
-      const entries = await this.#take(excess)
-      await Promise.all(entries.map((entry) => this.drop(entry, 'maxlen')))
-      excess = entries.length === 0 ? 0 : excess - entries.length
+    const kept = (): number => Math.min(most + this.#credit(mostCredit), Number.MAX_SAFE_INTEGER)
+    if (overflow !== 'drop-head' || this.store.length <= most || this.store.length <= kept()) return
+    await this.#awaitReturns()
+    let excess = (await this.store.count()) - kept()
+    const dropExcess = async (): Promise<void> => {
+      while (excess > 0) {
+        const entries = await this.#peek(excess, kept())
+        if (entries.length > 0 && this.expiry.state !== 'idle') this.expiry.noteChange()
+        await Promise.all(entries.map((entry) => this.drop(entry, 'maxlen')))
+        excess = entries.length === 0 ? 0 : excess - entries.length
+      }
     }
-  }
-
-  /** As in RabbitMQ, only messages at the head expire. The timer is set for the first one that has not. */
-  async #expire(isAwaited: boolean): Promise<void> {
-    if (!this.#mayExpire || !(this.#isHeadNew || this.#isLookDue)) return
-    if (!isAwaited && !this.#isLookDue && this.consumers.size > 0) {
-      if (!this.#isLookSoon) this.#expiry.set(LOOK_MS)
-      this.#isLookSoon = true
-      return
-    }
-    for (let left = LIMITS.leaseJobs; left > 0 && !this.#isGone; ) {
-      // Whatever arrives during the look sets these again.
-      this.#isHeadNew = this.#isLookDue = this.#isLookSoon = this.#mayExpire = false
-      this.#wasEmpty = true
-      const [head, now] = [await this.store.head(), this.store.now()]
-      this.#wasEmpty = head.length === 0
-      this.#mayExpire ||= head.length > 0
-      const fresh = head.findIndex((one) => this.#endOf(one) > now)
-      const expired = fresh === -1 ? head : head.slice(0, fresh)
-      if (expired.length === 0) return this.#expiry.set(fresh === -1 ? NEVER : this.#endOf(head[0]!) - now + 1)
-      const dropped = await this.#dropExpired(expired)
-      // A younger message with a priority is in the way. Each try is an event, so they become rarer.
-      if (dropped === 0) return this.#expiry.set(Math.max(AGAIN_MS, now - this.#endOf(expired[0]!)))
-      left -= dropped
-    }
-    this.#isStirred = true
+    await (excess > MOST_EXCESS ? this.#deferPuts(dropExcess) : dropExcess())
   }
 }

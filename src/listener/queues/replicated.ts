@@ -1,21 +1,26 @@
 /**
- * Makes and deletes the native queues of replicated ones, and their routes. The changes for one name happen one after
+ * Makes the native queues of replicated ones, and keeps their routes. The changes for one name happen one after
  * the other.
  *
  * A deleted queue leaves its channel at first. Deleting that closes the name until a compaction has read all files,
  * which a client that declares the queue again would have to wait for. So channels are deleted later, many together.
+ * A channel stays if a native program has had it first, or has written its last message.
  */
 import { pause } from '../../platform/base/waiting.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { LIMITS } from '../../protocol/limits.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Saved, SavedRoutes } from '../saved.ts'
 import { isRefused, type Term } from '../term.ts'
-import type { ClusterStore } from './cluster-store.ts'
+import { isFromListener } from './jobs.ts'
 import { listNative, type Native, type NativeView, openNative } from './native.ts'
 import type { QueueSettings } from './settings.ts'
 
 /** The channels of deleted queues go early when there are so many. */
 const MOST_DELETED = 200
+/** A `publish` is answered before it is ordered, so the servers get this long to hear that a channel is closed. */
+const CLOSING_MS = 2000
 
 type Loaded = Extract<Saved, { kind: 'queue' }> & { view: NativeView }
 type Deleted = Extract<Saved, { kind: 'deleted' }>
@@ -26,6 +31,8 @@ export class ReplicatedQueues {
   readonly #complain: Complain
   readonly #changes = new Map<string, Promise<unknown>>()
   readonly #deleted = new Map<string, Deleted>()
+  /** The queues whose routes have that field. */
+  readonly #keepsChannel = new Set<string>()
   #sweepNow = (): void => {}
 
   constructor(term: Term, saved: SavedRoutes, complain: Complain) {
@@ -41,45 +48,55 @@ export class ReplicatedQueues {
     for (const saved of all) {
       if (saved.kind === 'deleted') this.#deleted.set(saved.name, saved)
       if (saved.kind !== 'queue') continue
+      if (saved.keepsChannel) this.#keepsChannel.add(saved.name)
       const view = views.get(saved.queue)
       if (view?.channel === saved.channel) loaded.push({ ...saved, view })
-      else await this.#noteDeleted(saved.name, saved)
+      else await this.forget(saved.name, saved)
     }
     void this.#sweepRegularly()
     return loaded
   }
 
   /** @throws {CallError | Refusal} */
-  create(name: string, settings: QueueSettings): Promise<Native> {
+  create(name: string, settings: QueueSettings): Promise<NativeView> {
     return this.#inTurn(name, async () => {
-      const native = await openNative(this.#term, name)
-      await this.#saved.set({ kind: 'queue', name, settings, ...native }, native.channel)
+      const { view, isNew } = await openNative(this.#term, name)
+      const { queue, channel } = view
+      const last = isNew ? await this.#lastWriter(channel, view.n) : 'native program'
+      const isOwn = last === 'nobody' || (last === 'listener' && this.#deleted.has(name))
+      await this.#saved.set(
+        { kind: 'queue', name, settings, queue, channel, ...(!isOwn && { keepsChannel: true }) },
+        channel,
+      )
+      if (!isOwn) this.#keepsChannel.add(name)
       this.#deleted.delete(name)
-      return native
+      return view
     })
   }
 
-  /** The native queue goes first. If the listener dies after that, the next one finds it missing. */
-  delete(name: string, store: ClusterStore): Promise<void> {
+  /** Call this when the native queue is gone. If the listener dies in between, the next one finds it missing. */
+  forget(name: string, { queue, channel }: Native): Promise<void> {
     return this.#inTurn(name, async () => {
-      await store.destroy()
-      await this.#noteDeleted(name, store.native)
+      const deleted: Deleted = { kind: 'deleted', name, channel }
+      const isOwn = !this.#keepsChannel.delete(name) && channel === queue
+      // The name of a channel that was erased must not be written again.
+      if (!isOwn || (await this.#lastWriter(channel)) === null) return this.#saved.remove([deleted])
+      await this.#saved.set(deleted, channel)
+      if (this.#deleted.set(name, deleted).size >= MOST_DELETED) this.#sweepNow()
     })
   }
 
-  async #noteDeleted(name: string, { queue, channel }: Native): Promise<void> {
-    const deleted: Deleted = { kind: 'deleted', name, channel }
-    // A channel with another name is not the queue's own. The name of one that was erased must not be written again.
-    if (channel !== queue || !(await this.#exists(channel))) return this.#saved.remove([deleted])
-    await this.#saved.set(deleted, channel)
-    if (this.#deleted.set(name, deleted).size >= MOST_DELETED) this.#sweepNow()
-  }
-
-  #exists(channel: string): Promise<boolean> {
-    return this.#term.readFresh('history', { channel, limit: 1 }).then(
-      () => true,
-      (error) => (isRefused(error, 'unknown_channel') ? false : Promise.reject(error)),
-    )
+  /** Who has written the last message of a channel, before a position. @returns null if there is no such channel */
+  async #lastWriter(channel: string, before?: unknown): Promise<'nobody' | 'listener' | 'native program' | null> {
+    try {
+      const { items, next } = await this.#term.readFresh('history', { channel, before, limit: 1 })
+      const [last] = items as Data[]
+      if (last !== undefined) return isFromListener(last) ? 'listener' : 'native program'
+      return next === null ? 'nobody' : await this.#lastWriter(channel, next)
+    } catch (error) {
+      if (isRefused(error, 'unknown_channel', 'expired')) return error.code === 'expired' ? 'nobody' : null
+      throw error
+    }
   }
 
   #inTurn<Result>(name: string, change: () => Promise<Result>): Promise<Result> {
@@ -96,18 +113,41 @@ export class ReplicatedQueues {
       await pause(LISTENER_LIMITS.sweepMs, ended, (release) => {
         this.#sweepNow = release
       })
-      await Promise.all(
-        [...this.#deleted.keys()].map((name) => this.#inTurn(name, () => this.#deleteChannel(name))),
-      ).catch(
+      await this.#sweep([...this.#deleted.values()].slice(0, LIMITS.leaseJobs)).catch(
         ({ message }: Error) =>
           ended.aborted || this.#complain('cannot delete the channel of a queue', { why: message }),
       )
     }
   }
 
-  async #deleteChannel(name: string): Promise<void> {
-    const deleted = this.#deleted.get(name)
-    if (deleted === undefined) return
+  /** The channels are closed first, so that no message comes between the look at the last one and the deletion. */
+  async #sweep(all: readonly Deleted[]): Promise<void> {
+    const close = async (closing: string[]): Promise<unknown> =>
+      this.#term.hasFences && this.#term.write('listener.hold', { closing })
+    const each = (change: (deleted: Deleted) => Promise<unknown>): Promise<unknown> =>
+      Promise.all(
+        all.map((one) => this.#inTurn(one.name, async () => this.#deleted.get(one.name) === one && change(one))),
+      )
+    await each((deleted) => this.#leaveIfUsed(deleted))
+    const unused = all.filter(({ name }) => this.#deleted.has(name))
+    if (unused.length === 0) return
+    try {
+      await close(unused.map(({ channel }) => channel))
+      await pause(CLOSING_MS, this.#term.ended)
+      await each(async (deleted) => (await this.#leaveIfUsed(deleted)) || this.#deleteChannel(deleted))
+    } finally {
+      await close([])
+    }
+  }
+
+  /** @returns whether the channel now belongs to the native program that has written to it */
+  async #leaveIfUsed(deleted: Deleted): Promise<boolean> {
+    if ((await this.#lastWriter(deleted.channel)) !== 'native program') return false
+    await this.#saved.remove([deleted])
+    return this.#deleted.delete(deleted.name)
+  }
+
+  async #deleteChannel(deleted: Deleted): Promise<void> {
     try {
       // This removes the route too.
       await this.#term.write('channel.delete', { channel: deleted.channel })
@@ -118,6 +158,6 @@ export class ReplicatedQueues {
         this.#complain('the channel of a deleted queue stays', { why: error.description })
       await this.#saved.remove([deleted])
     }
-    this.#deleted.delete(name)
+    this.#deleted.delete(deleted.name)
   }
 }

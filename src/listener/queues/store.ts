@@ -1,34 +1,51 @@
 /** Where the messages of a queue are: in the listener's memory, or in the cluster. queue.ts does all the rest. */
 import type { Message } from '../message.ts'
 
-/** When a message entered its queue, by the store's clock, and the ms of its own `expiration` or infinity. */
+/** A message has entered its queue by `time`, on the steady clock. `ttl` is its own `expiration`, or infinity. */
 export type Dated = { n: number; time: number; ttl: number }
 
-/** A message that has been taken. `attempt` is 1 the first time. */
-export type Entry = Dated & { message: Message; attempt: number }
+/** The first ready message. The listener has accepted it at `earliest` or later. */
+export type Head = Dated & { earliest: number }
+
+/**
+ * A message that has been taken. `attempt` is 1 the first time. Only a job of the cluster has `made`, which is the
+ * position at which its native queue was made.
+ */
+export type Entry = Dated & { message: Message; attempt: number; made?: number }
+
+export const isJob = ({ made }: Entry): boolean => made !== undefined
 
 /** Called once, with why the message was not stored, or with null. */
 export type Stored = (failure: string | null) => void
 
-/** A dead letter, and a queue that gets it. */
-export type Forward = { store: Store; message: Message }
+/** The failure of a message for a full queue with `reject-publish`. */
+export const OVERFLOW = 'the queue has reached its x-max-length'
+/** The failure of a message that came a moment too late. It counts as not routed to that queue. */
+export const DELETED = 'the queue is deleted'
 
 export type Ending =
-  /** `result` says why, unless it was acked. Each of `forwards` is stored too, if possible in the same write. */
-  | { how: 'done'; result?: string; forwards?: readonly Forward[] }
+  /** `result` says why, unless it was acked. */
+  | { how: 'done'; result?: string }
   /** Both return it to its old place, but `released` does not count the attempt. */
   | { how: 'requeued' | 'released' }
 
 export type TakeOptions = {
-  /** It takes no message with a higher number. */
-  upto?: number
   /** With this, it waits for a message until the signal is aborted. */
-  hurry?: AbortSignal
+  endPoll?: AbortSignal | undefined
+  /** Whether the messages go to no consumer. */
+  peek?: true
+  /** So many ready messages stay. */
+  leave?: number
 }
+
+/** `ifUnused` is about native workers. */
+export type Conditions = { ifEmpty?: boolean; ifUnused?: boolean }
 
 /** What a store tells its queue. */
 export type StoreEvents = {
   onArrived(message: Message): void
+  /** Somebody else has changed its messages. */
+  onChanged(): void
   /** Somebody else may have deleted or replaced it. A count decides. */
   onDoubt(): void
   /** Somebody else has deleted it. */
@@ -40,25 +57,29 @@ export type Store = {
   readonly isShared: boolean
   /** The ready messages, with those that are being stored. It is a guess if the store is shared; `count` corrects it. */
   readonly length: number
-  now(): number
+  /** Resolves when the messages and outcomes so far are stored; null if they are. */
+  readonly settled: Promise<unknown> | null
   /** Why a message cannot be stored, or null. */
   whyNot(message: Message): string | null
   /** Messages keep the order of the calls. */
   put(message: Message, then: Stored): void
-  /** Only one call at a time. */
+  /** Like `put`, but of any size. */
+  putDeadLetter(message: Message, then: Stored): void
+  /** Only one call of `take` or `count` at a time. */
   take(max: number, options?: TakeOptions): Promise<Entry[]>
-  /** It never rejects. */
-  finish(n: number, ending: Ending): Promise<void>
-  /** The first few ready messages. */
-  head(): Promise<Dated[]>
   count(): Promise<number>
+  /** Makes sure that `length` is not too high. It never rejects. @returns null if it is recent */
+  confirmLength(): Promise<unknown> | null
+  /** It never rejects. */
+  finish(entry: Entry, ending: Ending): Promise<void>
+  /** @returns `loading` while the servers fetch it from their files */
+  head(): Promise<Head | 'loading' | null>
+  /** Whether a native worker may have used the queue since the last call. Call `count` first. */
+  wasUsedNatively(): Promise<boolean>
   purge(): Promise<void>
-  destroy(): Promise<void>
+  /** @returns false if the queue stays because of a condition */
+  destroy(conditions?: Conditions): Promise<boolean>
 }
 
 export const priorityOf = ({ properties }: Message, most: number): number =>
   Math.min(properties.priority?.[0] ?? 0, most)
-
-/** Stores dead letters one by one. One that cannot be stored is lost, as in RabbitMQ. */
-export const putAll = (forwards: readonly Forward[]): Promise<unknown> =>
-  Promise.all(forwards.map(({ store, message }) => new Promise((resolve) => store.put(message, resolve))))

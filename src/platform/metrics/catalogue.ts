@@ -71,6 +71,8 @@ export const METRICS = {
   listener_consumers: { type: 'gauge', help: 'Consumers at the listener.' },
   listener_queues: { type: 'gauge', label: 'kind', help: 'Its replicated queues, and those in memory.' },
   listener_messages_total: { type: 'counter', label: 'kind', help: 'Messages by what the listener did with them.' },
+  listener_dropped_total: { type: 'counter', label: 'reason', help: 'Messages refused, or removed without an ack.' },
+  listener_held_dead_letters: { type: 'gauge', help: 'Dead letters that wait for a queue that can take them.' },
   listener_blocked_publishers: { type: 'gauge', help: 'Connections whose publishes have to wait.' },
 } as const satisfies Record<string, Metric>
 

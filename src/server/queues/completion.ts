@@ -81,7 +81,8 @@ function withinFrame(page: JobPage): JobPage {
   let bytes = 0
   for (const [index, { meta }] of page.jobs.entries()) {
     bytes += meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(meta))
-    if (index > 0 && bytes > LIMITS.frameBytes / 2) return { jobs: page.jobs.slice(0, index), next: page.jobs[index - 1]!.n }
+    if (index > 0 && bytes > LIMITS.frameBytes / 2)
+      return { jobs: page.jobs.slice(0, index), next: page.jobs[index - 1]!.n }
   }
   return page
 }

@@ -27,12 +27,13 @@ const { priority, meta, ...firstFields } = job
 
 /** Parameters by position need this order. */
 const one = z.object({ channel: channelField, ...firstFields, user, priority, meta })
-const listing = (list: typeof jobs) => z.object({
-  channel: channelField,
-  user,
-  jobs: list.refine(({ length }) => length > 0, 'must not be empty'),
-  term: termField,
-})
+const listing = (list: typeof jobs) =>
+  z.object({
+    channel: channelField,
+    user,
+    jobs: list.refine(({ length }) => length > 0, 'must not be empty'),
+    term: termField,
+  })
 const many = listing(jobs)
 const manyOfListener = listing(listOf(mapOf({ ...job, meta: listenerMetaField }), 'the jobs'))
 const described = one.extend({

@@ -77,7 +77,8 @@ export const deleteQueue = orderedService({
     return queue === undefined ? lacksQueue(request.queue) : { body: { op: 'delete', queue: queue.name, now } }
   },
   reasons: { not_found: 'unknown_queue' },
-  describe: (code, { queue }) => (code === 'already_exists' ? `queue ${quote(queue)} has jobs or workers, and stays` : noQueue(queue)),
+  describe: (code, { queue }) =>
+    code === 'already_exists' ? `queue ${quote(queue)} has jobs or workers, and stays` : noQueue(queue),
 })
 
 export function applyDelete(queue: Queue, all: Queues): null {

@@ -8,21 +8,22 @@ import { Payload } from '../../protocol/payload/payload.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { refusing, shown } from '../schema.ts'
 
-const metaWithin = (limits: JsonLimits) => z
-  .unknown()
-  .check(
-    refusing((meta) => {
-      if (meta == null) return null
-      return isMap(meta)
-        ? checkJson('meta', meta, limits)
-        : refuse('bad_request', `must be a map, got ${shown(meta)}`)
-    }),
-  )
-  .optional()
-  .meta({
-    description: 'a map of JSON values beside the payload, such as a trace id',
-    type: ['object', 'null'],
-  }) as unknown as z.ZodOptional<z.ZodType<Data | null, Data | null>>
+const metaWithin = (limits: JsonLimits) =>
+  z
+    .unknown()
+    .check(
+      refusing((meta) => {
+        if (meta == null) return null
+        return isMap(meta)
+          ? checkJson('meta', meta, limits)
+          : refuse('bad_request', `must be a map, got ${shown(meta)}`)
+      }),
+    )
+    .optional()
+    .meta({
+      description: 'a map of JSON values beside the payload, such as a trace id',
+      type: ['object', 'null'],
+    }) as unknown as z.ZodOptional<z.ZodType<Data | null, Data | null>>
 
 export const metaField = metaWithin(LIMITS.meta)
 /** A listener keeps the properties of a message here, which may fill a frame of AMQP. */

@@ -113,7 +113,8 @@ export const take = orderedService({
     const nothing = (): { data: Data } => ({ data: { ...nothingFrom(queue, state), [UNRECORDED]: id } })
     if (isOvertaken(queue, request.turn)) return nothing()
     // Even without jobs, the event ends a stray lease, or shows a listener that a native worker is waiting.
-    const isNews = request.term == null ? queue.watch?.isUsed === false : strayLeaseOf(queue, request.known) !== undefined
+    const isNews =
+      request.term == null ? queue.watch?.isUsed === false : strayLeaseOf(queue, request.known) !== undefined
     if (!isNews && nextChange(queue, now) > now && !freesJob(previous, queue, now)) return nothing()
     const body: Data = {
       op: 'take',

@@ -9,7 +9,16 @@ import { propertiesOf, writeProperties } from '../../../src/listener/wire/proper
 import { waitFor } from '../../support/wait.ts'
 
 function inMemory(budget = new Budget(1 << 20), given = {}, retire = async () => {}) {
-  const host = { ended: new AbortController().signal, targetsOf: () => [], retire, onError() {} }
+  const host = {
+    ended: new AbortController().signal,
+    targetsOf: () => [],
+    forget: retire,
+    complain() {},
+    memory: budget,
+    unacked: budget,
+    keepsQueues: false,
+    dropping: 0,
+  }
   const settings = { durable: false, exclusive: true, auto_delete: false, arguments: given }
   const queue = new Queue(host, { name: 'q', settings, owner: null }, (events) => new MemoryStore(budget, 0, events))
   const put = (text: string, plain = {}) => {

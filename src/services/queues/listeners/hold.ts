@@ -40,8 +40,17 @@ const schema = z
     address: optionalText(ADDRESS_LENGTH, 'for a new term: where other listeners reach it'),
     term: termField.describe('instead of name: the term to renew, with all its leases'),
     release: flag('with term: whether the term ends'),
-    watch: optional(1, Number.MAX_SAFE_INTEGER, 'with term: the `n` of a queue whose use by native workers is noted from now on'),
-    closing: omissible(listOf(nameField('channel', 'a channel'), 'with term: the channels that take no messages while they have no queue')),
+    watch: optional(
+      1,
+      Number.MAX_SAFE_INTEGER,
+      'with term: the `n` of a queue whose use by native workers is noted from now on',
+    ),
+    closing: omissible(
+      listOf(
+        nameField('channel', 'a channel'),
+        'with term: the channels that take no messages while they have no queue',
+      ),
+    ),
   })
   .refine(({ name, term }) => (name == null) !== (term == null), 'give either name or term')
   .refine(({ release, term }) => !release || term != null, 'release needs term')

@@ -1,24 +1,24 @@
 /**
- * The messages that a term inherits may have expired. A look at a queue's head reads the servers' files, and that queue
- * delivers nothing meanwhile. Many looks at once would take seconds, and would be in the way of other queues' takes. So
- * the queues take turns, except that one for which a client sends a method looks at once.
+ * The messages that a term inherits may have expired. A check of a queue's head reads the servers' files, and that queue
+ * delivers nothing meanwhile. Many checks at once would take seconds, and would be in the way of other queues' takes. So
+ * the queues take turns, except that one for which a client sends a method is checked at once.
  */
 import { isDoneWithin } from '../../platform/base/done-within.ts'
 import type { Queue } from './queue.ts'
 
-/** How long the next queue waits for a slow look, ms. */
-const PATIENCE_MS = 1000
+/** How long the next queue waits for a slow check, ms. */
+const SLOW_CHECK_MS = 1000
 
 const rejectsOverflow = ({ settings }: Queue): boolean =>
   (settings.arguments['x-overflow'] ?? 'drop-head') !== 'drop-head'
 
-export async function takeFirstLooks(queues: readonly Queue[], ended: AbortSignal): Promise<void> {
+export async function expireInheritedMessages(queues: readonly Queue[], ended: AbortSignal): Promise<void> {
   const waiting = queues.filter(({ store }) => store.length > 0)
   // Expired messages take the place of new ones in these, so they come first.
   waiting.sort((a, b) => Number(rejectsOverflow(b)) - Number(rejectsOverflow(a)))
   for (const queue of waiting) {
     if (ended.aborted) return
     const counted = queue.count().catch(() => {})
-    await isDoneWithin(counted, PATIENCE_MS)
+    await isDoneWithin(counted, SLOW_CHECK_MS)
   }
 }
