@@ -2,6 +2,7 @@
  * The virtual host `/` during one term: its queues, exchanges and bindings. A change takes effect in memory at once, and
  * its method is answered when the part that must outlive the listener is saved.
  */
+import { setImmediate as turn } from 'node:timers/promises'
 import { EVENTS_EXCHANGE } from '../amqp/events.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
 import { Budget } from './budget.ts'
@@ -24,6 +25,9 @@ import { type Saved, SavedRoutes } from './saved.ts'
 import { isRefused, type Term } from './term.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
 
+/** Indexing all bindings at once could take so long that a standby takes over. */
+const BINDINGS_PER_TURN = 1000
+
 /** The listener takes jobs under its `name`. */
 export type VhostOptions = { name: string; complain: Complain; answers: Answers }
 
@@ -44,6 +48,8 @@ export class Vhost {
   readonly #events: EventCopier
   readonly #host: QueueHost
   readonly #creating = new Map<string, Promise<Queue>>()
+  /** The deleted queues that still have bindings. */
+  readonly #unbinding = new Map<string, Promise<void>>()
   readonly #owned = new Map<object, Set<Queue>>()
   /** The bindings that are routes too. */
   readonly #savedBindings = new WeakSet<Binding>()
@@ -83,16 +89,17 @@ export class Vhost {
     const all = await this.#saved.read()
     const queues = await this.#replicated.load(all)
     for (const saved of all) if (saved.kind === 'exchange') this.exchanges.add(saved.name, saved.settings)
-    // All queues and bindings are added in one turn, because a queue may begin with dead letters for others.
-    for (const { name, settings, view } of queues) this.#addReplicated(name, settings, view)
-    const dangling: Saved[] = []
-    for (const saved of all) {
+    const [names, dangling] = [new Set(queues.map(({ name }) => name)), [] as Saved[]]
+    for (const [index, saved] of all.entries()) {
+      if ((index + 1) % BINDINGS_PER_TURN === 0) await turn()
       if (saved.kind !== 'binding') continue
-      const hasEnds =
-        this.exchanges.get(saved.source) && (saved.to === 'queue' ? this.queues : this.exchanges).get(saved.destination)
-      if (hasEnds && this.exchanges.bind(saved)) this.#savedBindings.add(saved)
+      const hasDestination = saved.to === 'queue' ? names.has(saved.destination) : this.exchanges.get(saved.destination)
+      if (hasDestination && this.exchanges.get(saved.source) && this.exchanges.bind(saved)) this.#savedBindings.add(saved)
       else dangling.push(saved)
     }
+    this.term.ended.throwIfAborted()
+    // The queues are added last and in one turn, because a queue may begin with dead letters for others.
+    for (const { name, settings, view } of queues) this.#addReplicated(name, settings, view)
     this.#events.resume(all)
     void watchForNativeChanges(this.term, this.queues)
     void expireInheritedMessages([...this.queues.values()], this.term.ended)
@@ -137,6 +144,7 @@ export class Vhost {
 
   /** @returns the queue with this name, which may have other settings, or else a new one */
   async declareQueue(name: string, settings: QueueSettings, connection: object): Promise<Queue> {
+    if (this.#unbinding.has(name)) await this.#unbinding.get(name)
     const known = this.queues.get(name) ?? this.#creating.get(name)
     if (known !== undefined) return known
     if (!isReplicated(settings)) return this.#addInMemory(name, settings, settings.exclusive ? connection : null)
@@ -156,7 +164,9 @@ export class Vhost {
     if (owner !== null) this.#owned.get(owner)?.delete(queue)
     if (!store.isShared) this.#memoryQueues--
     const route = store instanceof ClusterStore && this.#replicated.forget(name, store.native)
-    await Promise.all([route, this.#forget(this.exchanges.unbindQueue(name))])
+    const unbound = this.#removeInTurns(() => this.exchanges.unbindQueue(name, BINDINGS_PER_TURN))
+    this.#unbinding.set(name, unbound)
+    await Promise.all([route, unbound.finally(() => this.#unbinding.delete(name))])
   }
 
   /** Deletes the exclusive queues of a connection that has closed. */
@@ -177,7 +187,7 @@ export class Vhost {
   }
 
   deleteExchange(exchange: Exchange): Promise<void> {
-    return this.#forget(this.exchanges.delete(exchange))
+    return this.#removeInTurns(() => this.exchanges.delete(exchange, BINDINGS_PER_TURN))
   }
 
   /** Both ends must exist. */
@@ -208,6 +218,14 @@ export class Vhost {
     } catch (error) {
       await this.#forget(undo())
       asRefusal(error)
+    }
+  }
+
+  async #removeInTurns(removeSome: () => Removed): Promise<void> {
+    for (; ; await turn()) {
+      const removed = removeSome()
+      await this.#forget(removed)
+      if (removed.bindings.length < BINDINGS_PER_TURN) return
     }
   }
 

@@ -80,7 +80,7 @@ function partsOf(outcomes: readonly Outcome[]): Outcome[][] {
     const [part, ownCount, ownBytes] = [parts.at(-1), outcome.followUps?.length || 1, outcome.bytes ?? 0]
     count += ownCount
     bytes += ownBytes
-    if (part?.[0]!.made === outcome.made && count <= LIMITS.leaseJobs && bytes <= REQUEST_BYTES) part.push(outcome)
+    if (part?.[0]?.made === outcome.made && count <= LIMITS.leaseJobs && bytes <= REQUEST_BYTES) part.push(outcome)
     else {
       parts.push([outcome])
       ;[count, bytes] = [ownCount, ownBytes]

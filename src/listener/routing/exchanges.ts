@@ -14,6 +14,12 @@ export const BUILT_IN: Omit<ExchangeSettings, 'type'> = {
 /** What a change has removed. An auto-delete exchange goes with its last binding, and takes its own bindings along. */
 export type Removed = { exchanges: Exchange[]; bindings: Binding[] }
 
+function firstOf(bindings: Iterable<Binding>, most: number): Binding[] {
+  const first: Binding[] = []
+  for (const binding of bindings) if (first.push(binding) === most) break
+  return first
+}
+
 export class Exchanges {
   readonly #byName = new Map<string, Exchange>()
   readonly #incoming = { queue: new Map<string, Set<Binding>>(), exchange: new Map<string, Set<Binding>>() }
@@ -62,12 +68,17 @@ export class Exchanges {
     return this.#remove([], known.includes(binding) ? [binding] : known)
   }
 
-  unbindQueue(name: string): Removed {
-    return this.#remove([], [...(this.#incoming.queue.get(name) ?? [])])
+  /** @param most it removes only so many of the queue's bindings */
+  unbindQueue(name: string, most = Number.POSITIVE_INFINITY): Removed {
+    return this.#remove([], firstOf(this.#incoming.queue.get(name) ?? [], most))
   }
 
-  delete(exchange: Exchange): Removed {
-    return this.#remove([exchange], [])
+  /** @param most if it has this many bindings in one direction, only those go, and the call must be repeated */
+  delete(exchange: Exchange, most = Number.POSITIVE_INFINITY): Removed {
+    if (this.#byName.get(exchange.name) !== exchange) return this.#remove([], [])
+    const parts = [this.#incoming.exchange.get(exchange.name) ?? [], exchange.bindings.values()].map((all) => firstOf(all, most))
+    const part = parts.find(({ length }) => length === most)
+    return part === undefined ? this.#remove([exchange], []) : this.#remove([], part)
   }
 
   #remove(first: readonly Exchange[], firstBindings: readonly Binding[]): Removed {

@@ -182,5 +182,7 @@ export async function runSequence(url: string, seed: number): Promise<unknown[]>
 
 function show({ fields: { deliveryTag: _, ...fields }, properties, content }: Message) {
   for (const death of properties.headers?.['x-death'] ?? []) death.time.value = 0
+  // RabbitMQ has these only from 3.13 on.
+  for (const name of ['exchange', 'queue', 'reason']) delete properties.headers?.[`x-last-death-${name}`]
   return { fields, properties, body: content.toString('hex') }
 }
