@@ -1,11 +1,25 @@
 /** Tests of the listener in virtual time, where a wait costs nothing and every run is the same. */
+import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Message } from 'amqplib'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Message, Options } from 'amqplib'
 import { Cluster, type ClusterOptions } from '../../sim/amqp/cluster/cluster.ts'
 import { amqplib } from '../../sim/virtual/seam.ts'
+import { counts } from '../../src/listener/counts.ts'
 
 /** A test that waits for longer hangs. */
 const LONGEST_MS = 300_000
+/** A calm cluster has delivered all that is ready within this time. */
+export const SETTLE_MS = 200
+
+export const IN_MEMORY = { durable: false, autoDelete: true }
+export const KINDS = Object.entries({ replicated: {}, 'in memory': IN_MEMORY })
+
+export const deadTo = (queue: string) => ({ deadLetterExchange: '', deadLetterRoutingKey: queue })
+export const range = (length: number, from = 0) => Array.from({ length }, (_, i) => `${from + i}`)
+/** A star marks a redelivery. */
+export const textsOf = (messages: Message[]) =>
+  messages.map(({ content, fields }) => `${content}${fields.redelivered ? '*' : ''}`)
 
 async function open(cluster: Cluster, listener = 0) {
   const connection = (await amqplib.connect(`amqp://listener:${cluster.listeners[listener]!.port}`)).on(
@@ -22,6 +36,23 @@ async function open(cluster: Cluster, listener = 0) {
       for (const text of texts) channel.sendToQueue(queue, Buffer.from(`${text}`))
       return channel.waitForConfirms()
     },
+    sendWith(queue: string, text: string, options: Options.Publish) {
+      channel.sendToQueue(queue, Buffer.from(text), options)
+      return channel.waitForConfirms()
+    },
+    async declare(queues: Record<string, Options.AssertQueue>) {
+      for (const [name, options] of Object.entries(queues)) await channel.assertQueue(name, options)
+    },
+    get: async (queue: string) => (await channel.get(queue)) || assert.fail(`${queue} is empty`),
+    /** Takes all ready messages. @returns their texts */
+    async drain(queue: string) {
+      const messages: Message[] = []
+      for (;;) {
+        const message = await channel.get(queue, { noAck: true })
+        if (message === false) return textsOf(messages)
+        messages.push(message)
+      }
+    },
     /** @returns a list that grows with each delivery */
     async collect(queue: string, noAck = true) {
       const messages: Message[] = []
@@ -33,9 +64,40 @@ async function open(cluster: Cluster, listener = 0) {
 }
 
 async function sceneOf(cluster: Cluster) {
+  const client = cluster.connect()
+  const vhost = () => {
+    const { standing } = cluster.active!.listener!
+    return standing.is === 'active' ? standing.vhost : assert.fail()
+  }
   return {
     cluster,
-    client: cluster.connect(),
+    client,
+    vhost,
+    /** Unlike a passive declaration, this is no use of the queue. */
+    exists: (queue: string) => vhost().queues.has(queue),
+    /** Those of the active listener. */
+    counts: () => cluster.active!.process.run(() => structuredClone(counts)),
+    /** Asks the cluster, so the listener does not notice. @returns null if there is no such native queue */
+    async jobsIn(queue: string) {
+      const [view] = (await client.call('queues', { queue })).queues
+      return view === undefined ? null : { waiting: view.waiting, leased: view.leased, done: view.done }
+    },
+    /** Kills the first listener, starts it again, and connects to it. */
+    async restart(meanwhile?: () => Promise<unknown>) {
+      cluster.listeners[0]!.process.kill()
+      await meanwhile?.()
+      cluster.startListener(0)
+      while (cluster.active === undefined) await sleep(1)
+      return open(cluster)
+    },
+    /** The next request with this text reaches its server late. After a second, the broker repeats it on another. */
+    delayRequest(text: string, ms: number) {
+      cluster.network.onSend = (socket, bytes) => {
+        if (!bytes.includes(text) || !cluster.servers.some(({ process }) => process === socket.peer!.owner)) return
+        socket.stall(ms)
+        cluster.network.onSend = null
+      }
+    },
     open: (listener = 0) => open(cluster, listener),
     ...(await open(cluster)),
   }

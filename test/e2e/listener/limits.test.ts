@@ -129,7 +129,7 @@ test('queues that multiply dead letters keep no other client from being served',
     await channel.bindQueue(queue, 'mirrors', '')
   }
   channel.publish('mirrors', '', Buffer.alloc(1 << 20))
-  await logged('a dead letter is lost, because the memory is full')
+  await logged('dead letters wait in their queue')
   await other.channel.checkExchange('mirrors')
   await connection.close()
 })

@@ -1,11 +1,9 @@
-/** What the comparison with RabbitMQ cannot show: the files, native workers, time, faults, and the limits. */
+/** What the comparison with RabbitMQ cannot show: the files, native workers, faults, and the limits. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect as connectTo } from 'node:net'
 import { after, before, type TestContext, test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { type Channel, connect as connectAmqp, type Message } from 'amqplib'
-import { LAST_WRITES_MS } from '../../../src/listener/listener.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { textIn } from '../../support/files.ts'
 import { startActiveListener, startListener, type TestListener } from '../../support/listener.ts'
@@ -42,7 +40,6 @@ async function collect(channel: Channel, queue: string, options = {}) {
 const textsOf = (messages: Message[]) =>
   messages.map(({ content, fields }) => `${content}${fields.redelivered ? '*' : ''}`)
 const range = (length: number) => Array.from({ length }, (_, i) => `${i}`)
-const position = async () => (await readFresh(client, 'history', { channel: 'shared', limit: 1 })).position
 const KINDS = { replicated: {}, 'in memory': { durable: false, autoDelete: true } }
 
 test('a confirmed message is a line that grep finds, and native workers share the queue', async (t) => {
@@ -81,26 +78,6 @@ test('a name that the cluster cannot give gets a hashed form, and a chat does no
   assert.deepEqual(native, expected)
 })
 
-test('queues in memory, repeated declarations and waiting consumers make no events', async (t) => {
-  const { channel, send } = await open(t)
-  const declare = async () => {
-    await channel.assertExchange('calm', 'topic')
-    await channel.assertQueue('calm', { messageTtl: 1000 })
-    await channel.bindQueue('calm', 'calm', '#')
-  }
-  await declare()
-  await collect(channel, 'calm')
-  await sleep(300)
-  const before = await position()
-  await declare()
-  const { queue } = await channel.assertQueue('', { exclusive: true })
-  await channel.bindQueue(queue, 'calm', 'x')
-  await send(queue, 1, 2)
-  await (await collect(channel, queue))(2)
-  await sleep(1200)
-  assert.equal(await position(), before)
-})
-
 for (const [kind, options] of Object.entries(KINDS)) {
   test(`consumers get messages in turn, within a prefetch for their channel (${kind})`, async (t) => {
     const { channel, send } = await open(t)
@@ -111,69 +88,6 @@ for (const [kind, options] of Object.entries(KINDS)) {
     assert.equal((await channel.checkQueue(queue)).messageCount, 2)
     channel.nack((await first(2))[0]!)
     assert.deepEqual([textsOf(await first(3)), textsOf(await second(2))].join(' '), '0,2,0* 1,3')
-  })
-
-  test(`messages expire without a consumer, and pass a chain of queues as dead letters (${kind})`, async (t) => {
-    const { channel } = await open(t)
-    const [first, second, last] = ['first', 'second', 'last'].map((name) => `${name} ${kind}`) as [
-      string,
-      string,
-      string,
-    ]
-    await channel.assertQueue(first, { ...options, deadLetterExchange: '', deadLetterRoutingKey: second })
-    await channel.assertQueue(second, {
-      ...options,
-      messageTtl: 50,
-      deadLetterExchange: '',
-      deadLetterRoutingKey: last,
-    })
-    await channel.assertQueue(last, { ...options, messageTtl: 0 })
-    const arrived = await collect(channel, last)
-    for (const text of range(60)) channel.sendToQueue(first, Buffer.from(text), { expiration: '100' })
-    channel.sendToQueue(first, Buffer.from('stays'))
-    const messages = await arrived(60)
-    assert.deepEqual(textsOf(messages), range(60))
-    const { expiration, headers } = messages[0]!.properties
-    const deaths = headers!['x-death']!.map((death) => [death.queue, death.reason, death['original-expiration']])
-    assert.deepEqual([expiration, ...deaths], [undefined, [second, 'expired', undefined], [first, 'expired', '100']])
-    assert.equal((await channel.checkQueue(first)).messageCount, 1)
-  })
-
-  test(`a requeued message expires, and so does one that follows a purge (${kind})`, async (t) => {
-    const { channel, send } = await open(t)
-    const { queue: dead } = await channel.assertQueue('', { exclusive: true })
-    const letters = await collect(channel, dead)
-    const toDead = { ...options, deadLetterExchange: '', deadLetterRoutingKey: dead }
-    const { queue } = await channel.assertQueue(`again ${kind}`, { ...toDead, messageTtl: 50 })
-    await channel.consume(queue, (message) => setTimeout(() => channel.nack(message!), 60))
-    await send(queue, 'requeued')
-    await letters(1)
-    const { queue: purged } = await channel.assertQueue(`purged ${kind}`, toDead)
-    channel.sendToQueue(purged, Buffer.from('long'), { expiration: '3600000' })
-    await channel.purgeQueue(purged)
-    channel.sendToQueue(purged, Buffer.from('short'), { expiration: '50' })
-    assert.deepEqual(textsOf(await letters(2)), ['requeued', 'short'])
-  })
-
-  test(`a message is dead after its delivery limit, and an unused queue expires (${kind})`, async (t) => {
-    const { connection, channel, send } = await open(t)
-    const { queue: dead } = await channel.assertQueue('', { exclusive: true })
-    const limited = { deadLetterExchange: '', deadLetterRoutingKey: dead, arguments: { 'x-delivery-limit': 2 } }
-    const { queue } = await channel.assertQueue(`limited ${kind}`, { ...options, ...limited })
-    let deliveries = 0
-    await channel.consume(queue, (message) => ++deliveries && channel.nack(message!))
-    await send(queue, 'poison')
-    const [letter] = await (await collect(channel, dead))(1)
-    assert.deepEqual([deliveries, letter!.properties.headers!['x-first-death-reason']], [3, 'delivery_limit'])
-    const brief = await channel.assertQueue(`brief ${kind}`, { ...options, expires: 50 })
-    await waitFor(async () => {
-      await sleep(100)
-      const other = (await connection.createChannel()).on('error', () => {})
-      return other.checkQueue(brief.queue).then(
-        () => false,
-        ({ code }) => code === 404,
-      )
-    }, 'the queue to expire')
   })
 }
 
@@ -203,7 +117,7 @@ test('what is not supported, or is too large, is refused by name', async (t) => 
     [declare({ 'x-message-ttl': '1' }), /406 .*x-message-ttl: Compasso needs a whole number/],
     [(channel) => channel.assertExchange('refused', 'x-delayed-message'), /503 .*'x-delayed-message'/],
     [(channel) => channel.consume('shared', () => {}, { priority: 1 }), /406 .*x-priority/],
-    [publish('shared', 180 * 1024), /406 .*a replicated queue takes at most 184320/],
+    [publish('shared', 180 * 1024 + 1), /406 .*a replicated queue takes at most 184320/],
     [publish('none', (16 << 20) + 1), /406 .*larger than max size 16777216/],
   ]
   for (const [attempt, expected] of cases) {
@@ -220,7 +134,7 @@ test('what is not supported, or is too large, is refused by name', async (t) => 
 
 test('the largest messages arrive whole, and a consumer that does not read leaves the others in the queue', async (t) => {
   const [{ channel }, slow] = [await open(t), await open(t)]
-  const body = Buffer.alloc(180 * 1024 - 6, 0xfe)
+  const body = Buffer.alloc(180 * 1024, 0xfe)
   await channel.assertQueue('large')
   const arrived = await collect(slow.channel, 'large')
   const { stream } = slow.connection.connection as unknown as { stream: { read(): unknown; emit(event: string): void } }
@@ -256,131 +170,6 @@ test('messages keep their order, and none is lost or doubled, while a server is 
   await sent
   assert.deepEqual(textsOf(await arrived(5000)), range(5000))
   await cluster.back('server-1', starts)
-})
-
-test('a consumer without acks can be cancelled in the middle of a backlog', async (t) => {
-  const { channel, send } = await open(t)
-  await channel.assertQueue('backlog')
-  // If this process stalls before it cancels, the consumer gets the whole backlog.
-  let left = 0
-  for (let tries = 0; tries < 3 && left === 0; tries++) {
-    await send('backlog', ...range(12_000))
-    const arrived = await collect(channel, 'backlog', { noAck: true, consumerTag: 'early' })
-    await channel.cancel('early')
-    const { length } = await arrived(0)
-    left = (await channel.checkQueue('backlog')).messageCount
-    assert.equal(length + left, 12_000)
-  }
-  assert.ok(left > 0)
-  assert.doesNotMatch(listener.log(), /a queue has failed/)
-})
-
-test('a listener that stops stores what it has read, and keeps an auto-delete queue that is durable', async (t) => {
-  const storedOf200 = async () => {
-    const { channel } = await open(t)
-    await channel.assertQueue('last words', { autoDelete: true })
-    await channel.purgeQueue('last words')
-    await channel.prefetch(1)
-    await collect(channel, 'last words')
-    const { queue } = await channel.assertQueue('', { exclusive: true })
-    const read = new Promise((resolve) => channel.consume(queue, resolve))
-    for (const text of range(200)) channel.sendToQueue('last words', Buffer.from(text))
-    channel.sendToQueue(queue, Buffer.from('all are read'))
-    await read
-    const asked = performance.now()
-    await listener.stop()
-    const mayHaveGivenUp = performance.now() - asked >= LAST_WRITES_MS
-    listener.start()
-    await listener.becomes('active')
-    const { messageCount } = await (await open(t)).channel.checkQueue('last words')
-    return messageCount < 200 && mayHaveGivenUp ? null : messageCount
-  }
-  // A listener that stops does not wait long for a cluster that stalls.
-  assert.equal((await storedOf200()) ?? (await storedOf200()), 200)
-})
-
-test("a native producer's jobs expire and overflow in queues without consumers", async (t) => {
-  const { channel } = await open(t)
-  const dead = { deadLetterExchange: '', deadLetterRoutingKey: 'native dead' }
-  await channel.assertQueue('native dead')
-  await channel.assertQueue('native ttl', { messageTtl: 1, ...dead })
-  await channel.assertQueue('native length', { maxLength: 1, ...dead })
-  await client.call('enqueue', { channel: 'native ttl', payload: 'expired' })
-  for (const payload of ['pushed out', 'stays']) await client.call('enqueue', { channel: 'native length', payload })
-  assert.deepEqual(textsOf(await (await collect(channel, 'native dead'))(2)).sort(), ['expired', 'pushed out'])
-})
-
-test("a native producer's job expires although a declaration has counted it first", async (t) => {
-  const { channel } = await open(t)
-  await channel.assertQueue('counted dead')
-  await channel.assertQueue('counted', { messageTtl: 1, deadLetterExchange: '', deadLetterRoutingKey: 'counted dead' })
-  await client.call('enqueue', { channel: 'counted', payload: 'expired' })
-  await channel.checkQueue('counted')
-  assert.deepEqual(textsOf(await (await collect(channel, 'counted dead'))(1)), ['expired'])
-})
-
-test("a native producer's job expires in a queue that a native client has emptied", async (t) => {
-  const { channel, send } = await open(t)
-  await channel.assertQueue('emptied dead')
-  await channel.assertQueue('emptied', {
-    messageTtl: 300,
-    deadLetterExchange: '',
-    deadLetterRoutingKey: 'emptied dead',
-  })
-  await send('emptied', ...range(3))
-  await client.call('queue.purge', { queue: 'emptied' })
-  // Meanwhile the listener looks for the expired messages, and finds none.
-  await sleep(500)
-  await client.call('enqueue', { channel: 'emptied', payload: 'late' })
-  await channel.checkQueue('emptied')
-  const dead = await (await collect(channel, 'emptied dead'))(0)
-  await waitFor(() => textsOf(dead).includes('late'), 'its dead letter')
-})
-
-test("a native producer's job with an expiration of its own leaves a queue that has only a length", async (t) => {
-  const { channel } = await open(t)
-  await channel.assertQueue('bounded dead')
-  await channel.assertQueue('bounded', { maxLength: 1, deadLetterExchange: '', deadLetterRoutingKey: 'bounded dead' })
-  const meta = { exchange: '', routing_key: 'bounded', expiration: '1' }
-  await client.call('enqueue', { channel: 'bounded', meta, payload: 'expired' })
-  await channel.checkQueue('bounded')
-  assert.deepEqual(textsOf(await (await collect(channel, 'bounded dead'))(1)), ['expired'])
-})
-
-test('dead letters on their way count for the length of a queue that rejects what is too much', async (t) => {
-  const { channel, send } = await open(t)
-  for (const [target, exclusive] of [
-    ['small', false],
-    ['small in memory', true],
-  ] as const) {
-    await channel.assertQueue(target, { exclusive, maxLength: 2, overflow: 'reject-publish' })
-    await channel.assertQueue(`before ${target}`, { deadLetterExchange: '', deadLetterRoutingKey: target })
-    await send(`before ${target}`, ...range(5))
-    channel.nack((await (await collect(channel, `before ${target}`))(5))[4]!, true, false)
-    assert.equal((await channel.checkQueue(target)).messageCount, 2)
-  }
-})
-
-test('a lease lasts for as long as a consumer holds its message', async (t) => {
-  const { channel, send } = await open(t)
-  await client.call('queue.set', { queue: 'held', lease_ms: 8000, backoff_ms: 0 })
-  await channel.assertQueue('held')
-  await send('held', 'slow')
-  const message = (await channel.get('held')) as Message
-  assert.deepEqual((await client.call('queue.take', { queue: 'held', wait_ms: 10_000 })).jobs, [])
-  channel.ack(message)
-  await channel.close()
-  assert.equal((await readFresh(client, 'queues', { queue: 'held' })).queues[0]!.done, 1)
-})
-
-test('the channels of deleted queues go when there are many', async (t) => {
-  const { connection } = await open(t)
-  const names = range(200).map((i) => `passing-${i}`)
-  const channel = await connection.createChannel()
-  for (const name of names) await channel.assertQueue(name).then(() => channel.deleteQueue(name))
-  const left = async () => JSON.stringify([await client.call('channels', {}), await client.call('routes', {})])
-  await waitFor(async () => (await left()).split('passing-').length < 20, 'the channels to go', 60_000)
-  await channel.assertQueue(names[0]!)
 })
 
 test("the next listener has the durable routes, and the dead one's unacked messages in their places", async (t) => {

@@ -51,17 +51,13 @@ test('a client of the standby keeps its connection while the active listener ans
   assert.equal(await termNow(), term)
 })
 
-test('a client that comes during a takeover waits for it, and gets what the dead listener held', async (t) => {
+test('the standby takes over from a listener that is killed, and delivers what that one held', async (t) => {
   const old = await open(t, second.url)
   await (await old.collect('kept', false))(2)
   await first.stop('SIGKILL')
   await old.closed
-  // A client waits for 5 s, and on a busy machine a takeover can take longer.
-  const again = await open(t, second.url).catch(async () => {
-    await waitFor(() => second.log().includes('refused a client, because no listener is active'), 'the reason')
-    await second.becomes('active')
-    return open(t, second.url)
-  })
+  await second.becomes('active')
+  const again = await open(t, second.url)
   const messages = await (await again.collect('kept'))(2)
   assert.deepEqual(
     messages.map(({ content, fields }) => `${content} ${fields.redelivered}`),

@@ -23,14 +23,17 @@ test('channel_max limits how many channels are open, and not their numbers', asy
   assert.match(await call('ChannelOpen', {}, 2), /NOT_ALLOWED .*channel_max \(3\)/)
 })
 
-test('a quorum queue ignores that a consumer is exclusive, and a classic one does not', async (t) => {
+test('only a quorum queue with a single active consumer ignores that a consumer is exclusive', async (t) => {
   for (const type of ['quorum', 'classic'])
     for (const isSingle of [true, false]) {
       const { vhost, call } = await connectInMemory(t)
       const given = { 'x-queue-type': type, 'x-single-active-consumer': isSingle }
       await vhost.declareQueue('q', { durable: false, exclusive: false, auto_delete: true, arguments: given }, {})
       const consume = () => call('BasicConsume', { queue: 'q', exclusive: true })
-      assert.match((await consume()) + (await consume()), type === 'quorum' ? /^(BasicConsumeOk){2}$/ : /REFUSED/)
+      assert.match(
+        (await consume()) + (await consume()),
+        type === 'quorum' && isSingle ? /^(BasicConsumeOk){2}$/ : /REFUSED/,
+      )
     }
 })
 

@@ -1,0 +1,213 @@
+/** Publishes, deliveries and acks, where they meet a late request or a limit. */
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { deadTo, IN_MEMORY, KINDS, range, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
+
+const TX = { class: 90, select: 10, commit: 20 }
+
+/** amqplib has no methods for transactions. */
+async function openTransaction({ connection }: Scene) {
+  const channel = (await connection.createChannel()).on('error', () => {})
+  const inner = channel as unknown as { rpc(method: number, fields: object, reply: number): Promise<unknown> }
+  const call = (method: number) => inner.rpc((TX.class << 16) + method, {}, (TX.class << 16) + method + 1)
+  await call(TX.select)
+  return { channel, commit: () => call(TX.commit) }
+}
+
+virtualTest('a failed message that is published with a long stack trace before its ack arrives', {}, async (scene) => {
+  const { connection, declare, send, get, jobsIn } = scene
+  await declare({ q: {}, errors: {} })
+  await send('q', 'failed')
+  const [plain, headers] = [await connection.createChannel(), { trace: '\tat a.B\n'.repeat(7000), at: 2 ** 40 }]
+  await plain.get('q')
+  plain.sendToQueue('errors', Buffer.from('failed'), { headers })
+  plain.ackAll()
+  await plain.close()
+  assert.deepEqual((await get('errors')).properties.headers, headers)
+  assert.deepEqual(await jobsIn('q'), { waiting: 0, leased: 0, done: 1 })
+})
+
+virtualTest('an ack waits for an earlier publish', { servers: 3 }, async (scene) => {
+  const { channel, declare, send, get, delayRequest, jobsIn } = scene
+  await declare({ q: {}, errors: {} })
+  await send('q', 'failed')
+  const message = await get('q')
+  const writes = () => scene.cluster.log.lines.slice(before).map(({ op, channel }) => op ?? channel)
+  const before = scene.cluster.log.lines.length
+  delayRequest('enqueue', 400)
+  channel.sendToQueue('errors', message.content)
+  channel.ack(message)
+  await sleep(390)
+  assert.deepEqual(writes(), [])
+  await sleep(SETTLE_MS)
+  assert.deepEqual([writes(), (await jobsIn('q'))!.done], [['errors', 'finish'], 1])
+})
+
+virtualTest('a deletion with ifEmpty is refused while a publish is on its way', { servers: 3 }, async (scene) => {
+  const { declare, send, open, delayRequest, drain } = scene
+  await declare({ q: {} })
+  const other = await open()
+  delayRequest('enqueue', 400)
+  const confirmed = send('q', 'kept')
+  await sleep(10)
+  await assert.rejects(other.channel.deleteQueue('q', { ifEmpty: true }), /406/)
+  await confirmed
+  assert.deepEqual(await drain('q'), ['kept'])
+})
+
+virtualTest('a publish is returned while a deletion with ifEmpty is on its way', { servers: 3 }, async (scene) => {
+  const { channel, declare, sendWith, open, delayRequest } = scene
+  await declare({ q: {} })
+  const [other, returned] = [await open(), [] as string[]]
+  channel.on('return', ({ content }) => returned.push(`${content}`))
+  delayRequest('queue.delete', 400)
+  const deleted = other.channel.deleteQueue('q', { ifEmpty: true })
+  await sleep(100)
+  await sendWith('q', 'back', { mandatory: true })
+  assert.deepEqual([returned, await deleted], [['back'], { messageCount: 0 }])
+})
+
+virtualTest('the late copy of an empty take strands no message', { servers: 3 }, async (scene) => {
+  const { channel, declare, send, get, delayRequest, drain } = scene
+  await declare({ q: {}, other: {} })
+  // While it holds this, the listener renews all leases of its term.
+  await send('other', 'held')
+  await get('other')
+  delayRequest('queue.take', 3000)
+  assert.equal(await channel.get('q'), false)
+  await send('q', 'wanted')
+  await sleep(6000)
+  assert.deepEqual(await drain('q'), ['wanted'])
+})
+
+virtualTest('a commit fails if a full queue refuses its message, and its ack does not count', {}, async (scene) => {
+  const { declare, send, drain } = scene
+  await declare({ input: {}, full: { maxLength: 1, overflow: 'reject-publish' } })
+  await Promise.all([send('input', 'task'), send('full', 'first')])
+  const { channel, commit } = await openTransaction(scene)
+  await channel.get('input')
+  channel.ackAll()
+  channel.sendToQueue('full', Buffer.from('result'))
+  await assert.rejects(commit(), /406.*partial tx completion/)
+  await sleep(SETTLE_MS)
+  assert.deepEqual([await drain('input'), await drain('full')], [['task*'], ['first']])
+})
+
+virtualTest('a commit to a fanout pauses while the memory is full', { limits: { memoryBytes: 1e6 } }, async (scene) => {
+  const [{ channel, commit }, reader, queues] = [await openTransaction(scene), await scene.open(), range(10)]
+  for (const name of queues)
+    await channel.assertQueue(name, IN_MEMORY).then(() => channel.bindQueue(name, 'amq.fanout', ''))
+  for (const _ of range(20)) channel.publish('amq.fanout', '', Buffer.alloc(100_000))
+  const committed = commit()
+  await sleep(1000)
+  // The queues share the bytes of each message.
+  assert.deepEqual(await Promise.all(queues.map(reader.depth)), Array(10).fill(10))
+  const all = await Promise.all(queues.map((name) => reader.collect(name)))
+  await committed
+  await sleep(1000)
+  assert.deepEqual([all.map(({ length }) => length), scene.vhost().memory.used], [Array(10).fill(20), 0])
+})
+
+virtualTest('a message loses its priority if the servers have no room', { sizes: { entries: 100 } }, async (scene) => {
+  const { declare, send, sendWith, drain, counts } = scene
+  await declare({ q: { maxPriority: 9 } })
+  await send('q', 'plain')
+  for (const text of range(120)) await sendWith('q', text, { priority: 5 })
+  assert.equal((await counts()).demoted, 110)
+  assert.deepEqual(await drain('q'), [...range(10), 'plain', ...range(110, 10)])
+})
+
+virtualTest('queues in memory get equal parts of a global prefetch', {}, async ({ channel, send }) => {
+  const [queues, served] = [range(3), [] as string[]]
+  await channel.prefetch(1, true)
+  for (const name of queues) {
+    await channel.assertQueue(name, { exclusive: true })
+    await send(name, ...range(100))
+    await channel.consume(name, () => served.push(name))
+  }
+  // The first delivery was made before the other consumers came.
+  served.length = 0
+  for (const _ of range(60)) {
+    channel.ackAll()
+    await sleep(10)
+  }
+  assert.deepEqual(
+    queues.map((name) => served.filter((one) => one === name).length),
+    [20, 20, 20],
+  )
+})
+
+virtualTest('a hung consumer stops only itself, and is logged', { limits: { unackedBytes: 1e6 } }, async (scene) => {
+  const { cluster, declare, send, collect, open } = scene
+  await declare({ hung: deadTo('dead'), q: deadTo('dead') })
+  const hung = await open()
+  const [held, served] = [await hung.collect('hung', false), await collect('q', false)]
+  for (const _ of range(12)) await send('hung', 'x'.repeat(100_000))
+  await send('q', 'served')
+  await sleep(1000)
+  assert.deepEqual([held.length, textsOf(served)], [5, ['served']])
+  assert.match(cluster.trace.join('\n'), /"queue":"hung".*too many bytes are unacked/)
+  hung.channel.ackAll()
+  await sleep(1000)
+  assert.equal(held.length, 10)
+})
+
+virtualTest('a consumer without acks can be cancelled in the middle of a backlog', {}, async (scene) => {
+  const { cluster, channel, declare, send, depth } = scene
+  await declare({ q: {} })
+  await send('q', ...range(5000))
+  let delivered = 0
+  await channel.cancel((await channel.consume('q', () => delivered++, { noAck: true })).consumerTag)
+  assert.deepEqual([delivered, await depth('q')], [2000, 3000])
+  assert.doesNotMatch(cluster.trace.join(), /a queue has failed/)
+})
+
+virtualTest('queues in memory, repeated declarations and waiting consumers make no events', {}, async (scene) => {
+  const { cluster, channel, send, collect } = scene
+  const declare = async () => {
+    await channel.assertExchange('calm', 'topic')
+    await channel.assertQueue('calm', { messageTtl: 1000 })
+    await channel.bindQueue('calm', 'calm', '#')
+  }
+  await declare()
+  await collect('calm')
+  const before = cluster.log.position
+  await declare()
+  const { queue } = await channel.assertQueue('', { exclusive: true })
+  await channel.bindQueue(queue, 'calm', 'x')
+  await send(queue, 1, 2)
+  const messages = await collect(queue, false)
+  await sleep(60_000)
+  assert.deepEqual([messages.length, cluster.log.position], [2, before])
+})
+
+for (const [kind, options] of KINDS)
+  virtualTest(`every message that leaves without an ack is counted by its reason (${kind})`, {}, async (scene) => {
+    const { channel, send, get, counts } = scene
+    const fill = async (queue: string, count: number, given = {}) => {
+      await channel.assertQueue(queue, { ...options, ...given })
+      await send(queue, ...range(count))
+    }
+    await assert.rejects(fill('full', 2, { maxLength: 1, overflow: 'reject-publish' }), /nack/)
+    await send('nowhere', ...range(2))
+    await fill('rejected', 3, deadTo('nowhere'))
+    for (const _ of range(3)) channel.reject(await get('rejected'), false)
+    await fill('expired', 4, { messageTtl: 1 })
+    await fill('short', 6, { maxLength: 1 })
+    await fill('limited', 6, { arguments: { 'x-delivery-limit': 0 }, ...deadTo('nowhere') })
+    for (const _ of range(6)) channel.nack(await get('limited'))
+    await fill('purged', 7).then(() => channel.purgeQueue('purged'))
+    await fill('deleted', 8).then(() => channel.deleteQueue('deleted'))
+    await sleep(SETTLE_MS)
+    assert.deepEqual((await counts()).dropped, {
+      refused: 1,
+      unroutable: 2,
+      rejected: 3,
+      expired: 4,
+      maxlen: 5,
+      delivery_limit: 6,
+      purged: 7,
+      deleted: 8,
+      dead_letter: 9,
+    })
+  })

@@ -1,0 +1,145 @@
+/** Native programs on the queues and channels of AMQP clients. */
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Payload } from '../../../src/protocol/payload/payload.ts'
+import { deadTo, range, type Scene, SETTLE_MS, virtualTest } from '../../support/virtual.ts'
+
+/** The listener compares its queues with the cluster's this often. */
+const ROUND_MS = 1000
+
+virtualTest('two queues on one channel each get a message once', {}, async ({ client, channel, drain }) => {
+  for (const queue of ['billing', 'shipping']) {
+    await client.call('queue.set', { queue, channel: 'sales' })
+    await channel.assertQueue(queue)
+    await channel.bindQueue(queue, 'amq.fanout', '')
+  }
+  channel.publish('amq.fanout', '', Buffer.from('sale'))
+  assert.deepEqual([await drain('billing'), await drain('shipping')], [['sale'], ['sale']])
+})
+
+virtualTest("a native job's 1.0 reaches a consumer as 1.0", {}, async ({ client, declare, drain }) => {
+  await declare({ q: {} })
+  await client.call('enqueue', { channel: 'q', payload: new Payload('{"price":1.0}') })
+  assert.deepEqual(await drain('q'), ['{"price":1.0}'])
+})
+
+virtualTest('native jobs expire and overflow in queues without consumers', {}, async ({ client, declare, drain }) => {
+  await declare({ dead: {}, ttl: { messageTtl: 500, ...deadTo('dead') }, short: { maxLength: 1, ...deadTo('dead') } })
+  await client.call('enqueue', { channel: 'ttl', payload: 'expired' })
+  for (const payload of ['pushed out', 'stays']) await client.call('enqueue', { channel: 'short', payload })
+  await sleep(ROUND_MS + 500 + SETTLE_MS)
+  assert.deepEqual([await drain('dead'), await drain('short')], [['pushed out', 'expired'], ['stays']])
+})
+
+virtualTest('a native job expires although a declaration has counted it first', {}, async (scene) => {
+  const { client, declare, depth, drain } = scene
+  await declare({ dead: {}, q: { messageTtl: 500, ...deadTo('dead') } })
+  await client.call('enqueue', { channel: 'q', payload: 'expired' })
+  assert.equal(await depth('q'), 1)
+  await sleep(480)
+  assert.equal(await depth('dead'), 0)
+  await sleep(50)
+  assert.deepEqual(await drain('dead'), ['expired'])
+})
+
+virtualTest('a native job expires in a queue that a native client has emptied', {}, async (scene) => {
+  const { client, declare, send, depth, drain } = scene
+  await declare({ dead: {}, q: { messageTtl: 300, ...deadTo('dead') } })
+  await send('q', ...range(3))
+  await client.call('queue.purge', { queue: 'q' })
+  // Meanwhile the listener looks for the expired messages, and finds none.
+  await sleep(500)
+  await client.call('enqueue', { channel: 'q', payload: 'late' })
+  assert.equal(await depth('q'), 1)
+  await sleep(300 + SETTLE_MS)
+  assert.deepEqual(await drain('dead'), ['late'])
+})
+
+for (const [what, limit] of Object.entries({ 'only a length': { maxLength: 1 }, 'no limit': {} }))
+  virtualTest(`a native job with its own expiration leaves a queue with ${what}`, {}, async (scene) => {
+    const { client, declare, drain } = scene
+    await declare({ dead: {}, q: { ...limit, ...deadTo('dead') } })
+    const meta = { exchange: '', routing_key: 'q', expiration: '500' }
+    await client.call('enqueue', { channel: 'q', meta, payload: 'expired' })
+    await sleep(2 * ROUND_MS + SETTLE_MS)
+    assert.deepEqual(await drain('dead'), ['expired'])
+  })
+
+virtualTest('a lease lasts for as long as a consumer holds its message', {}, async (scene) => {
+  const { client, channel, declare, send, get, jobsIn } = scene
+  await client.call('queue.set', { queue: 'q', lease_ms: 1000, backoff_ms: 0 })
+  await declare({ q: {} })
+  await send('q', 'slow')
+  const message = await get('q')
+  assert.deepEqual((await client.call('queue.take', { queue: 'q', wait_ms: 10_000 })).jobs, [])
+  channel.ack(message)
+  await channel.close()
+  assert.deepEqual(await jobsIn('q'), { waiting: 0, leased: 0, done: 1 })
+})
+
+virtualTest('a busy native worker keeps a queue with x-expires', {}, async ({ client, declare, send }) => {
+  await declare({ q: { expires: 1000 } })
+  await send('q', ...range(50))
+  const handled: string[] = []
+  client.work<string>('q', { concurrency: 1 }, ({ payload }) => sleep(200).then(() => handled.push(payload)))
+  await sleep(12_000)
+  assert.deepEqual(handled, range(50))
+})
+
+virtualTest('an idle native worker keeps a queue with x-expires until it stops', { servers: 3 }, async (scene) => {
+  const { client, declare, jobsIn } = scene
+  await declare({ q: { expires: 1000 } })
+  const worker = client.work('q', {}, () => {})
+  await sleep(60_000)
+  assert.deepEqual(await jobsIn('q'), { waiting: 0, leased: 0, done: 0 })
+  await worker.stop()
+  await sleep(10_000)
+  assert.equal(await jobsIn('q'), null)
+})
+
+virtualTest(
+  'a late deletion for x-expires spares the native queue that has taken the name',
+  { servers: 3 },
+  async (scene) => {
+    const { cluster, client, declare, jobsIn } = scene
+    await declare({ q: { expires: 500 } })
+    let isHeld = false
+    cluster.network.onSend = (socket, bytes) => {
+      if (socket.owner !== cluster.active!.process || !bytes.includes('queue.delete')) return
+      socket.stall(500)
+      isHeld = true
+    }
+    while (!isHeld) await sleep(10)
+    await client.call('queue.delete', { queue: 'q' })
+    await client.call('queue.set', { queue: 'q', channel: 'elsewhere' })
+    await client.call('enqueue', { channel: 'elsewhere', payload: 'kept' })
+    await sleep(10_000)
+    assert.deepEqual(await jobsIn('q'), { waiting: 1, leased: 0, done: 0 })
+  },
+)
+
+async function declareAndDelete({ channel }: Scene, names: string[]) {
+  for (const name of names) await channel.assertQueue(name).then(() => channel.deleteQueue(name))
+}
+
+virtualTest('the sweep spares a channel with a native message', { limits: { sweepMs: 5000 } }, async (scene) => {
+  const { client } = scene
+  await declareAndDelete(scene, ['orders', 'unused'])
+  await client.call('publish', { user: 'ana', channel: 'orders', message: 'hello' })
+  await sleep(20_000)
+  assert.equal((await client.call('history', { channel: 'orders' })).items.length, 1)
+  await assert.rejects(client.call('history', { channel: 'unused' }), { code: 'unknown_channel' })
+})
+
+virtualTest('the channels of deleted queues go early when there are 200', {}, async (scene) => {
+  const { client, channel } = scene
+  const names = range(200).map((i) => `passing-${i}`)
+  const countIn = async (service: string) => JSON.stringify(await client.call(service, {})).split('passing-').length - 1
+  await declareAndDelete(scene, names.slice(1))
+  await sleep(5000)
+  assert.equal(await countIn('channels'), 199)
+  await declareAndDelete(scene, names.slice(0, 1))
+  await sleep(5000)
+  assert.deepEqual([await countIn('channels'), await countIn('routes')], [0, 0])
+  await channel.assertQueue(names[0]!)
+})

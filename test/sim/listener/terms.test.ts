@@ -1,0 +1,155 @@
+/** The beginning and the end of a term, and a level of rules that rises during one. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Requests } from '../../../src/client/requests.ts'
+import { LAST_WRITES_MS } from '../../../src/listener/listener.ts'
+import { Term } from '../../../src/listener/term.ts'
+import { Vhost } from '../../../src/listener/vhost.ts'
+import { deadTo, range, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
+
+virtualTest('a client that comes during a takeover waits for it', { listeners: 2 }, async (scene) => {
+  const { cluster, declare, send, get, open } = scene
+  await declare({ q: {} })
+  await send('q', 'held', 'ready')
+  await get('q')
+  cluster.active!.process.kill()
+  await sleep(100)
+  assert.equal(cluster.listeners[1]!.listener!.standing.is, 'waiting')
+  assert.deepEqual(await (await open(1)).drain('q'), ['held*', 'ready'])
+})
+
+virtualTest('a client is refused after 5 s without an active listener', { listeners: 2 }, async ({ cluster, open }) => {
+  cluster.log.stall(20_000)
+  cluster.active!.process.kill()
+  await sleep(100)
+  const cameAt = performance.now()
+  await assert.rejects(open(1))
+  assert.equal(Math.round((performance.now() - cameAt) / 100), 50)
+  assert.match(cluster.trace.join(), /refused a client, because no listener is active/)
+})
+
+virtualTest(
+  'a listener that stops stores what it has read, and keeps a durable auto-delete queue',
+  {},
+  async (scene) => {
+    const { cluster, channel, declare, collect, restart } = scene
+    const { process, stop } = cluster.active!
+    await declare({ q: { autoDelete: true } })
+    await channel.prefetch(1)
+    await collect('q', false)
+    cluster.log.stall(LAST_WRITES_MS - 100)
+    // All but the first wait in the listener.
+    for (const text of range(200)) {
+      channel.sendToQueue('q', Buffer.from(text))
+      await sleep(1)
+    }
+    stop()
+    await sleep(LAST_WRITES_MS)
+    assert.equal(process.isDead, true)
+    assert.equal(await (await restart()).depth('q'), 200)
+  },
+)
+
+virtualTest('a listener that stops gives up on a stalled cluster, and confirms nothing', {}, async (scene) => {
+  const { cluster, declare, send } = scene
+  const { process, stop } = cluster.active!
+  await declare({ q: {} })
+  cluster.log.stall(20_000)
+  const refused = assert.rejects(send('q', 'unconfirmed'))
+  await sleep(10)
+  stop()
+  await sleep(LAST_WRITES_MS - 1)
+  assert.equal(process.isDead, false)
+  await sleep(500)
+  assert.equal(process.isDead, true)
+  await refused
+})
+
+virtualTest('a replaced listener does not confirm a message that it cannot route', { listeners: 2 }, async (scene) => {
+  const { cluster, send, open } = scene
+  cluster.active!.process.pause(5000)
+  await sleep(4000)
+  const next = await open(1)
+  await next.declare({ q: {} })
+  await assert.rejects(send('q', 'for the new queue'), /nack|closed/)
+  assert.equal(await next.depth('q'), 0)
+})
+
+for (const level of [10, 11])
+  virtualTest(`a TTL ends on time after a takeover at level ${level}`, { listeners: 2, level }, async (scene) => {
+    const { cluster, declare, send, open } = scene
+    await declare({ due: {}, q: { messageTtl: 10_000, ...deadTo('due') } })
+    await send('q', 'delayed')
+    const almostDue = sleep(9950)
+    await sleep(3000)
+    cluster.active!.process.kill()
+    await almostDue
+    const { drain } = await open(1)
+    assert.deepEqual(await drain('due'), [])
+    await sleep(100)
+    assert.deepEqual(await drain('due'), ['delayed'])
+  })
+
+virtualTest('a new term checks its queues in turn, and a check that hangs stops only its own', {}, async (scene) => {
+  const { cluster, client, declare, send, collect, jobsIn } = scene
+  await declare({
+    asked: { messageTtl: 0 },
+    empty: {},
+    rejecting: { maxLength: 2, overflow: 'reject-publish' },
+    plain: {},
+    'too long': { maxLength: 1 },
+    unacked: { messageTtl: 0 },
+  })
+  await collect('unacked', false)
+  await Promise.all([send('rejecting', 1, 2), send('plain', 1), send('too long', 1), send('unacked', 1)])
+  await sleep(SETTLE_MS)
+  assert.equal((await jobsIn('unacked'))!.leased, 1)
+  cluster.active!.process.kill()
+  for (const channel of ['asked', 'too long']) await client.call('enqueue', { channel, payload: 2 })
+  await client.call('listener.hold', { term: (await client.call('listener', {})).term, release: true })
+
+  const checked = new Set<unknown>()
+  const call: Requests['call'] = async (service, data, options) => {
+    if (service === 'queue.jobs') checked.add(data!.queue)
+    if (service === 'queue.jobs' && data!.queue === 'rejecting') await once(term.ended, 'abort')
+    return client.call(service, data, options)
+  }
+  const term = new Term(call, (await client.call('listener.hold', { name: 'next' })).term as number)
+  const answers = { client, idSecret: Buffer.alloc(32), handlerOf: () => assert.fail('nobody has sent a request') }
+  const vhost = new Vhost(term, { name: 'next', complain: () => {}, answers })
+  await vhost.load()
+  await sleep(900)
+  assert.deepEqual([[...checked], vhost.queues.get('rejecting')!.store.length], [['rejecting'], 2])
+  assert.equal(await vhost.queues.get('asked')!.count(), 0)
+  await sleep(100 + SETTLE_MS)
+  assert.deepEqual([(await jobsIn('too long'))!.done, (await jobsIn('unacked'))!.done], [1, 1])
+  assert.deepEqual([...checked].sort(), ['asked', 'plain', 'rejecting', 'too long', 'unacked'])
+})
+
+virtualTest('a listener works at level 10, and uses level 11 without a restart', { level: 10 }, async (scene) => {
+  const { cluster, channel, declare, send, sendWith, get, collect, open, exists, jobsIn } = scene
+  const withTrace = (bytes: number) => ({ headers: { trace: 't'.repeat(bytes) } })
+  await declare({ due: {}, q: deadTo('due'), delay: { messageTtl: 100, expires: 200, ...deadTo('due') } })
+  const due = await collect('due')
+  await send('delay', 'delayed')
+  await send('q', 'unacked')
+  const unacked = await get('q')
+  await sendWith('q', 'large letter', withTrace(13_000))
+  channel.reject(await get('q'), false)
+  const other = await open()
+  other.channel.sendToQueue('due', Buffer.from('refused'), withTrace(20_000))
+  assert.match(`${await once(other.channel, 'error')}`, /406.*level 11/)
+  await sleep(2000)
+  assert.deepEqual([textsOf(due), exists('delay')], [['delayed'], false])
+
+  cluster.rules.holds = false
+  await sleep(15_000)
+  assert.equal(cluster.servers[0]!.state.level, 11)
+  await sendWith('due', 'large', withTrace(20_000))
+  assert.deepEqual(await scene.drain('q'), [])
+  channel.ack(unacked)
+  await sleep(SETTLE_MS)
+  assert.deepEqual(textsOf(due), ['delayed', 'large letter', 'large'])
+  assert.deepEqual(await jobsIn('q'), { waiting: 0, leased: 0, done: 2 })
+})
