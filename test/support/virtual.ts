@@ -1,4 +1,7 @@
-/** Tests of the listener in virtual time, where a wait costs nothing and every run is the same. */
+/**
+ * Tests of the listener in virtual time, where a wait costs nothing and every run is the same. A file that also imports
+ * from `src` must import sim/virtual/seam.ts first, because a module may keep the timers that it finds.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -90,7 +93,7 @@ async function sceneOf(cluster: Cluster) {
       while (cluster.active === undefined) await sleep(1)
       return open(cluster)
     },
-    /** The next request with this text reaches its server late. After a second, the broker repeats it on another. */
+    /** The next request with this text reaches its server late. From 100 ms on, the broker may repeat it on another. */
     delayRequest(text: string, ms: number) {
       cluster.network.onSend = (socket, bytes) => {
         if (!bytes.includes(text) || !cluster.servers.some(({ process }) => process === socket.peer!.owner)) return

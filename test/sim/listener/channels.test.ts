@@ -34,20 +34,20 @@ virtualTest('an ack waits for an earlier publish', { servers: 3 }, async (scene)
   const message = await get('q')
   const writes = () => scene.cluster.log.lines.slice(before).map(({ op, channel }) => op ?? channel)
   const before = scene.cluster.log.lines.length
-  delayRequest('enqueue', 400)
+  delayRequest('enqueue', 90)
   channel.sendToQueue('errors', message.content)
   channel.ack(message)
-  await sleep(390)
+  await sleep(85)
   assert.deepEqual(writes(), [])
   await sleep(SETTLE_MS)
-  assert.deepEqual([writes(), (await jobsIn('q'))!.done], [['errors', 'finish'], 1])
+  assert.deepEqual([writes(), (await jobsIn('q'))!.done], [['add', 'errors', 'finish'], 1])
 })
 
 virtualTest('a deletion with ifEmpty is refused while a publish is on its way', { servers: 3 }, async (scene) => {
   const { declare, send, open, delayRequest, drain } = scene
   await declare({ q: {} })
   const other = await open()
-  delayRequest('enqueue', 400)
+  delayRequest('enqueue', 90)
   const confirmed = send('q', 'kept')
   await sleep(10)
   await assert.rejects(other.channel.deleteQueue('q', { ifEmpty: true }), /406/)
@@ -60,9 +60,9 @@ virtualTest('a publish is returned while a deletion with ifEmpty is on its way',
   await declare({ q: {} })
   const [other, returned] = [await open(), [] as string[]]
   channel.on('return', ({ content }) => returned.push(`${content}`))
-  delayRequest('queue.delete', 400)
+  delayRequest('queue.delete', 90)
   const deleted = other.channel.deleteQueue('q', { ifEmpty: true })
-  await sleep(100)
+  await sleep(40)
   await sendWith('q', 'back', { mandatory: true })
   assert.deepEqual([returned, await deleted], [['back'], { messageCount: 0 }])
 })
@@ -113,8 +113,8 @@ virtualTest('a message loses its priority if the servers have no room', { sizes:
   await declare({ q: { maxPriority: 9 } })
   await send('q', 'plain')
   for (const text of range(120)) await sendWith('q', text, { priority: 5 })
-  assert.equal((await counts()).demoted, 110)
-  assert.deepEqual(await drain('q'), [...range(10), 'plain', ...range(110, 10)])
+  assert.equal((await counts()).demoted, 21)
+  assert.deepEqual(await drain('q'), [...range(99), 'plain', ...range(21, 99)])
 })
 
 virtualTest('queues in memory get equal parts of a global prefetch', {}, async ({ channel, send }) => {

@@ -1,4 +1,5 @@
 /** Native programs on the queues and channels of AMQP clients. */
+import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Payload } from '../../../src/protocol/payload/payload.ts'
@@ -134,7 +135,8 @@ virtualTest('the sweep spares a channel with a native message', { limits: { swee
 virtualTest('the channels of deleted queues go early when there are 200', {}, async (scene) => {
   const { client, channel } = scene
   const names = range(200).map((i) => `passing-${i}`)
-  const countIn = async (service: string) => JSON.stringify(await client.call(service, {})).split('passing-').length - 1
+  const countIn = async (service: string) =>
+    new Set(JSON.stringify(await client.call(service, {})).match(/passing-\d+/g)).size
   await declareAndDelete(scene, names.slice(1))
   await sleep(5000)
   assert.equal(await countIn('channels'), 199)

@@ -61,13 +61,15 @@ test('a message gets nothing of a similar one that was converted just before it'
 
 test('a body is text if it is UTF-8 and fits as JSON, and a message just above a limit is refused', () => {
   const payloadOf = (body: Buffer) => typeof (jobOf(messageWith({}, body)) as Data).payload
-  const most = 180 * 1024 - 2
+  const most = 180 * 1024
   assert.deepEqual(
     [Buffer.from('\ufeffé'), Buffer.of(0xe9), Buffer.alloc(most, 'a'), Buffer.alloc(most)].map(payloadOf),
     ['string', 'object', 'string', 'object'],
   )
   assert.match(`${jobOf(messageWith({}, Buffer.alloc(most + 1)))}`, /at most 184320$/)
-  assert.match(`${jobOf(messageWith(headers([['h', fieldOf('x'.repeat(16_384))]])))}`, /properties do not fit/)
+  const large = messageWith(headers([['h', fieldOf('x'.repeat(16_384))]]), Buffer.alloc(most))
+  assert.deepEqual(messageOf(jobOf(large) as Data, 'q'), large)
+  assert.match(`${jobOf(large, false)}`, /properties do not fit into 16384 bytes; more need level 11/)
 })
 
 test("a native job's meta becomes the headers, and a payload that is no text becomes JSON", () => {
