@@ -95,8 +95,11 @@ async function sceneOf(cluster: Cluster) {
     },
     /** The next request with this text reaches its server late. From 100 ms on, the broker may repeat it on another. */
     delayRequest(text: string, ms: number) {
+      let isSent = false
       cluster.network.onSend = (socket, bytes) => {
-        if (!bytes.includes(text) || !cluster.servers.some(({ process }) => process === socket.peer!.owner)) return
+        // The text shows only on the way to the broker.
+        isSent ||= bytes.includes(text)
+        if (!isSent || !cluster.servers.some(({ process }) => process === socket.peer!.owner)) return
         socket.stall(ms)
         cluster.network.onSend = null
       }

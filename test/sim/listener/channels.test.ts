@@ -36,8 +36,10 @@ virtualTest('an ack waits for an earlier publish', { servers: 3 }, async (scene)
   const before = scene.cluster.log.lines.length
   delayRequest('enqueue', 90)
   channel.sendToQueue('errors', message.content)
+  // Requests that come together would go to the same server.
+  await sleep(20)
   channel.ack(message)
-  await sleep(85)
+  await sleep(65)
   assert.deepEqual(writes(), [])
   await sleep(SETTLE_MS)
   assert.deepEqual([writes(), (await jobsIn('q'))!.done], [['add', 'errors', 'finish'], 1])

@@ -30,12 +30,14 @@ for (const wrong of ['servers', 'listeners'] as const)
     virtualTest(`a TTL ends on time if one of the ${wrong} is ${skewMs} ms ahead`, { servers: 3 }, async (scene) => {
       const { cluster, declare, send, depth } = scene
       cluster[wrong].at(-1)!.process.skewMs = skewMs
-      await declare({ due: {}, q: { messageTtl: 10_000, ...deadTo('due') } })
-      for (const text of range(12)) await send('q', text)
+      await declare({ due: {} })
+      // Each head is stored by one server and read by another, so many queues meet all pairs of clocks.
+      for (const name of range(12)) await declare({ [name]: { messageTtl: 10_000, ...deadTo('due') } })
+      for (const name of range(12)) await send(name, 'delayed')
       await sleep(9800)
-      assert.deepEqual([await depth('due'), await depth('q')], [0, 12])
+      assert.equal(await depth('due'), 0)
       await sleep(400)
-      assert.deepEqual([await depth('due'), await depth('q')], [12, 0])
+      assert.equal(await depth('due'), 12)
     })
 
 for (const [kind, options] of KINDS) {
