@@ -27,22 +27,22 @@ virtualTest('a failed message that is published with a long stack trace before i
   assert.deepEqual(await jobsIn('q'), { waiting: 0, leased: 0, done: 1 })
 })
 
-virtualTest('an ack waits for an earlier publish', { servers: 3 }, async (scene) => {
-  const { channel, declare, send, get, delayRequest, jobsIn } = scene
+virtualTest('an ack is not sent to the cluster before an earlier publish is stored', {}, async (scene) => {
+  const { cluster, channel, declare, send, get, depth, jobsIn } = scene
   await declare({ q: {}, errors: {} })
   await send('q', 'failed')
   const message = await get('q')
-  const writes = () => scene.cluster.log.lines.slice(before).map(({ op, channel }) => op ?? channel)
-  const before = scene.cluster.log.lines.length
-  delayRequest('enqueue', 90)
+  let isAckSent = false
+  cluster.network.onSend = (_, bytes) => {
+    isAckSent ||= bytes.includes('queue.finish')
+  }
+  cluster.log.stall(400)
   channel.sendToQueue('errors', message.content)
-  // Requests that come together would go to the same server.
-  await sleep(20)
   channel.ack(message)
-  await sleep(65)
-  assert.deepEqual(writes(), [])
+  await sleep(399)
+  assert.equal(isAckSent, false)
   await sleep(SETTLE_MS)
-  assert.deepEqual([writes(), (await jobsIn('q'))!.done], [['add', 'errors', 'finish'], 1])
+  assert.deepEqual([isAckSent, await depth('errors'), (await jobsIn('q'))!.done], [true, 1, 1])
 })
 
 virtualTest('a deletion with ifEmpty is refused while a publish is on its way', { servers: 3 }, async (scene) => {
