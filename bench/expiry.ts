@@ -26,7 +26,12 @@ async function secondsOf(work: () => Promise<void>): Promise<number> {
   return (performance.now() - begun) / 1000
 }
 
-async function measure(client: Client, channel: ConfirmChannel, queue: string, options: Options.AssertQueue): Promise<void> {
+async function measure(
+  client: Client,
+  channel: ConfirmChannel,
+  queue: string,
+  options: Options.AssertQueue,
+): Promise<void> {
   await channel.assertQueue(queue, { messageTtl: TTL_MS, ...options })
   // A paused queue hands out nothing, so the backlog builds up.
   await client.call('queue.set', { queue, paused: true })
@@ -41,7 +46,9 @@ async function measure(client: Client, channel: ConfirmChannel, queue: string, o
     await client.call('queue.set', { queue, paused: false })
     while ((await client.call('queues', { queue })).queues[0]!.done < messages) await sleep(200)
   })
-  console.log(`${queue}: ${messages} messages in ${expired.toFixed(1)} s, ${(expired / filled).toFixed(2)} × the time to publish them`)
+  console.log(
+    `${queue}: ${messages} messages in ${expired.toFixed(1)} s, ${(expired / filled).toFixed(2)} × the time to publish them`,
+  )
 }
 
 const cluster = await startCluster({ bots: 0, asShipped: true })

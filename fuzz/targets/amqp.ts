@@ -71,7 +71,14 @@ export const AMQP: Targets = {
     samples: SESSIONS.map((frames) => Buffer.concat([HANDSHAKE, ...frames])),
     async read(input) {
       // This cluster takes no replicated queue.
-      const term = new Term(() => Promise.reject(new Refusal('PRECONDITION_FAILED', 'no cluster')), 1)
+      const term = new Term(
+        async (service) =>
+          service === 'listener'
+            ? { term: 1, timestamp: 0 }
+            : Promise.reject(new Refusal('PRECONDITION_FAILED', 'no cluster')),
+        1,
+      )
+      await term.readStanding()
       const complaints: string[] = []
       const complain: Complain = (kind, fields) => complaints.push(`${kind} ${fields?.why}`)
       const answers = { client: null!, idSecret: body, handlerOf: () => async () => ({ text: 'reply' }) }

@@ -65,6 +65,8 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
       calmAt = performance.now()
       await drain(stage)
       checkCounters(stage)
+      await sleep(1000)
+      checkLeaks(cluster)
     })
     .catch((thrown: Error) => thrown)
   const { now } = cluster.scheduler
@@ -157,6 +159,12 @@ function checkMemory({ active }: Cluster): void {
   const standing = active?.listener?.standing
   if (standing?.is === 'active' && standing.vhost.memory.used > MOST_MEMORY_BYTES)
     fail('unbounded', `the listener holds ${standing.vhost.memory.used} bytes, and its limit is ${MEMORY_BYTES}`)
+}
+
+function checkLeaks({ active }: Cluster): void {
+  const standing = active?.listener?.standing
+  if (standing?.is === 'active' && (standing.vhost.memory.used !== 0 || standing.vhost.unacked.used !== 0))
+    fail('unbounded', `empty queues take ${standing.vhost.memory.used} and ${standing.vhost.unacked.used} bytes`)
 }
 
 /** The counters begin anew with a process, and also count queues in memory. */

@@ -6,6 +6,7 @@ import { CUT_MUTANTS } from './cuts.ts'
 import { DISK_MUTANTS } from './disk.ts'
 import { ISSUER_MUTANTS } from './issuers.ts'
 import { LEVEL_MUTANTS } from './levels.ts'
+import { LISTENER_MUTANTS } from './listener.ts'
 import type { Mutant } from './mutant.ts'
 import { QUEUE_MUTANTS } from './queues.ts'
 import { RAW_MUTANTS } from './raw.ts'
@@ -325,6 +326,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LEVEL_MUTANTS,
   ...TIME_MUTANTS,
   ...QUEUE_MUTANTS,
+  ...LISTENER_MUTANTS,
 ]
 
 /**

@@ -10,7 +10,7 @@ import { createRandom, type Random } from '../random.ts'
 /** The true time at which every run begins, in ms since 1970. */
 export const EPOCH = 1_800_000_000_000
 /** More events than this in one run mean that they cause each other without end. */
-const MAX_EVENTS = 5_000_000
+const MAX_EVENTS = 1_000_000
 /** Node runs the pending promises after each immediate, and nothing else between those of one turn. */
 const EVENTS_PER_TURN = 256
 const realImmediate = setImmediate

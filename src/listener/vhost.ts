@@ -94,7 +94,8 @@ export class Vhost {
       if ((index + 1) % BINDINGS_PER_TURN === 0) await turn()
       if (saved.kind !== 'binding') continue
       const hasDestination = saved.to === 'queue' ? names.has(saved.destination) : this.exchanges.get(saved.destination)
-      if (hasDestination && this.exchanges.get(saved.source) && this.exchanges.bind(saved)) this.#savedBindings.add(saved)
+      if (hasDestination && this.exchanges.get(saved.source) && this.exchanges.bind(saved))
+        this.#savedBindings.add(saved)
       else dangling.push(saved)
     }
     this.term.ended.throwIfAborted()
@@ -119,7 +120,11 @@ export class Vhost {
   /** Of the queues that read one channel, it gives only one, because a job in the channel is in all of them. */
   route(message: Message, keys: readonly string[]): Queue[] {
     const queues = [...this.exchanges.route(message, keys)].flatMap((name) => this.queues.get(name) ?? [])
-    return queues.length < 2 ? queues : [...new Map(queues.map((queue) => [channelOf(queue), queue])).values()]
+    if (queues.length < 2) return queues
+    const byChannel = new Map<unknown, Queue>()
+    for (const queue of queues)
+      if (byChannel.get(channelOf(queue))?.isDeleting !== false) byChannel.set(channelOf(queue), queue)
+    return [...byChannel.values()]
   }
 
   /** The names of the queues for a message that Compasso answers itself. */

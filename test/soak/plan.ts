@@ -56,6 +56,7 @@ export const SEARCHES: readonly Search[] = [
   { share: 2, command: simulate('--queues') },
   { share: 1, command: simulate('--queues', '--priorities') },
   { share: 1, command: simulate('--queues', '--terms', '--cuts') },
+  { share: 3, command: simulate('--amqp') },
   { share: 2, command: simulate('--cuts') },
   { share: 1, command: simulate('--cuts', '--mixed') },
   { share: 1, command: (minutes, seed) => ['fuzz', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },

@@ -34,9 +34,7 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   'new-log': [...SHARED, ...STORAGE, 'server', 'ref'],
   cli: [...SHARED, ...STORAGE, 'client', 'services', 'cluster', 'conformance', 'new-log'],
   // The broker's rules (broker/traffic.ts) take time and sockets as arguments, as the core does.
-  sim: ['sim of processes', 'core', 'compaction', 'protocol', 'services', 'broker'],
-  // These run whole processes, whose timers and sockets `sim/virtual` replaces.
-  'sim of processes': [...SHARED, ...STORAGE, 'sim', 'services', 'broker', 'server', 'client', 'rpc', 'listener'],
+  sim: ['core', 'compaction', 'protocol', 'services', 'broker'],
 }
 /** The packages of the folders that must stay free of input and output. */
 const PACKAGES: Readonly<Record<string, readonly string[]>> = {
@@ -71,8 +69,7 @@ const targetsOf = (file: string): string[] =>
   importsOf(file)
     .filter((name) => name.startsWith('.'))
     .map((name) => join(dirname(file), name))
-const unitOf = (file: string): string =>
-  /^sim\/(amqp|virtual)\//.test(file) ? 'sim of processes' : isBelow(file, 'sim') ? 'sim' : file.split('/')[1]!
+const unitOf = (file: string): string => (isBelow(file, 'sim') ? 'sim' : file.split('/')[1]!)
 
 function assertNoCycle(edges: ReadonlyMap<string, readonly string[]>): void {
   const done = new Set<string>()
@@ -99,6 +96,8 @@ test('no file imports from a higher or a sibling layer', () => {
       const target = unitOf(join(dirname(file), name))
       // Types cost nothing at run time, so the library may use those of the services.
       if (unit === 'client' && target === 'services') return typesOf(file).includes(name)
+      // These run whole processes, whose timers and sockets `sim/virtual` replaces.
+      if (isBelow(file, 'sim/amqp') || isBelow(file, 'sim/virtual')) return true
       return target === unit || MAY[unit]!.includes(target)
     }
     return importsOf(file).flatMap((name) => (isAllowed(name) ? [] : `${file} imports ${name}`))

@@ -2,12 +2,13 @@
  * A *suspect* is a job in its last attempt whose previous worker has vanished. It runs alone in its worker, and beside
  * no other suspect of the process, so that of all jobs that crashed together only the guilty one dies.
  */
+import { perProcess } from '../../platform/base/per-process.ts'
 import type { Lease, Taken } from './lease.ts'
 
 /** A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue. */
 const PATIENCE_MS = 60_000
 
-const inProcess = new Set<Lease>()
+const inProcess = perProcess(() => ({ leases: new Set<Lease>() }))
 
 /** What one worker knows of suspects. */
 export class Suspects {
@@ -33,7 +34,7 @@ export class Suspects {
   /** Whether the worker must not get a suspect now. */
   get isBusy(): boolean {
     if (this.#waitingSince !== null && performance.now() - this.#waitingSince > PATIENCE_MS) return false
-    return this.areKnown && this.#leases.size + inProcess.size > 0
+    return this.areKnown && this.#leases.size + inProcess.leases.size > 0
   }
 
   /** Takes each answer to a take, before its lease is among the worker's. @returns whether the lease may run */
@@ -47,7 +48,7 @@ export class Suspects {
     this.#waitingSince = null
     if (alone === true) {
       this.#own = lease
-      inProcess.add(lease!)
+      inProcess.leases.add(lease!)
       this.#timer = setTimeout(() => {
         this.ended(lease!)
         this.#onOver()
@@ -57,7 +58,7 @@ export class Suspects {
   }
 
   ended(lease: Lease): void {
-    if (!inProcess.delete(lease)) return
+    if (!inProcess.leases.delete(lease)) return
     this.#own = null
     clearTimeout(this.#timer)
   }

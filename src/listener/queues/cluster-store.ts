@@ -1,4 +1,5 @@
 /** The messages of a replicated queue, which are the jobs of a native one. */
+import { CallError } from '../../client/error.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -30,6 +31,8 @@ import {
 
 /** About what a job's line has besides its message. */
 const LINE_BYTES = 300
+/** Properties below this size leave room for a time even in the `meta` of a native job. */
+const SHORT_PROPERTIES_BYTES = 1500
 /** A queue counts as full only by a count that is at most this old, because native workers may have emptied it. */
 const RECENT_MS = 100
 
@@ -192,6 +195,9 @@ export class ClusterStore implements Store {
   async head(): Promise<Head | 'loading' | null> {
     if (this.#oversized.length > 0 || this.#isGone) return this.#oversized.head()
     const job = await this.#unlessMissing(this.native.head())
+    // Older servers, whose views have no head, list nothing while they load.
+    if (job === null && !this.#options.term.hasFences && (await this.count()) > 0 && this.#view.head !== 0)
+      return 'loading'
     if (job === null || job === 'loading') return job
     this.lastHead = job.n
     const earliest = this.#options.term.ages.acceptedAfter(Math.min(job.timestamp, acceptedAtOf(job) ?? job.timestamp))
@@ -265,11 +271,12 @@ export class ClusterStore implements Store {
     const { term, settings } = this.#options
     const given = settings.arguments
     const hasTtl = 'x-message-ttl' in given || message.properties.expiration !== undefined
+    const hasRoom = term.hasFences || message.raw.length < SHORT_PROPERTIES_BYTES
     const keepsKeys = term.hasFences && 'x-dead-letter-exchange' in given && !('x-dead-letter-routing-key' in given)
     const plain = jobOf(message, term.hasFences) as Data
     const job = withNotes(
       plain,
-      hasTtl && term.hasFences ? term.ages.latestWallTime() : undefined,
+      hasTtl && hasRoom ? term.ages.latestWallTime() : undefined,
       keepsKeys ? message.hiddenKeys : undefined,
     )
     const priority = priorityOf(message, given['x-max-priority'] ?? 0)
@@ -278,7 +285,7 @@ export class ClusterStore implements Store {
 
   #timeOf(job: NativeJob): number {
     const { term } = this.#options
-    // A listener without fences has noted no time. A takeover must not make the delays of its messages begin anew.
+    // An older listener has noted no time. A takeover must not make the delays of its messages begin anew.
     const accepted = acceptedAtOf(job) ?? (job.n < term.n && isFromListener(job) ? 0 : undefined)
     return term.ages.storedBy(job.n, accepted === undefined ? undefined : Math.max(accepted, job.timestamp))
   }
@@ -357,4 +364,4 @@ export class ClusterStore implements Store {
 const UNSENT = Symbol('unsent')
 
 const isOfFollowUps = (error: unknown): boolean =>
-  error === UNSENT || isRefused(error, 'too_large', 'unknown_channel', 'bad_request')
+  error === UNSENT || (error instanceof CallError && error.code !== 'lease_lost' && !isMissing(error))

@@ -95,8 +95,9 @@ export class Expiry {
       this.#hasArrival = false
       const head = await queue.head()
       if (head === null) return 'idle'
-      if (head === 'loading') return this.#retryAt()
-      if (!queue.hasExpired(head)) return queue.endOf(head)
+      // A head that stays unknown may be an erased job, which a take removes.
+      if (head === 'loading' && this.#retryMs < RETRY_MS.most) return this.#retryAt()
+      if (head !== 'loading' && !queue.hasExpired(head)) return queue.endOf(head)
       const { count, fresh } = await this.#dropRun()
       if (fresh !== undefined) return queue.endOf(fresh)
       if (count === 0) return this.#retryAt()

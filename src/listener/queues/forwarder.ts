@@ -3,6 +3,7 @@
  * is *held*: it stays taken, and is tried again. A letter is dropped only where RabbitMQ drops it (D10).
  */
 import { setImmediate as turn } from 'node:timers/promises'
+import { crc32 } from 'node:zlib'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import type { Budget } from '../budget.ts'
 import { counts } from '../counts.ts'
@@ -12,6 +13,7 @@ import { Pending } from '../pending.ts'
 import { Alarm } from './alarm.ts'
 import type { ClusterStore } from './cluster-store.ts'
 import { type DeadLetter, deadLetterOf, type Reason } from './dead-letters.ts'
+import { isInOtherQueues } from './memory-store.ts'
 import type { QueueSettings } from './settings.ts'
 import { type Entry, isJob, type Store } from './store.ts'
 
@@ -23,8 +25,10 @@ const MOST_HELD = 10_000
 
 export type Target = {
   readonly store: Store
-  /** Whether it is finding out if it may be deleted. */
-  readonly isDeleting: boolean
+  readonly name: string
+  /** While it finds out whether it may be deleted, nothing may enter it. This resolves afterwards. */
+  readonly deletion: Promise<unknown> | null
+  readonly isGone: boolean
   /** The dead letters that it gets when their jobs are closed. They count for its length. */
   incoming: number
   isFull(): boolean
@@ -44,8 +48,8 @@ export type ForwarderHost = {
   targetsOf(letter: DeadLetter, source: Source): Target[]
 }
 
-/** `reached` has the targets that have its letter, while others are tried again. */
-type Dead = { entry: Entry; reason: Reason; reached?: Target[]; onEnd(): void }
+/** `reached` has the targets that have its letter, while others are tried again. `route` is its key in `#held`. */
+type Dead = { entry: Entry; reason: Reason; reached?: Target[]; route: string; onEnd(): void }
 
 export class Forwarder {
   readonly #source: Source
@@ -56,7 +60,7 @@ export class Forwarder {
   #waiting: (Dead | null)[] = []
   #next = 0
   #sendingBytes = 0
-  /** By the routing key of the letter. Those with one key keep their order. */
+  /** Those that wait for the same queues keep their order. */
   readonly #held = new Map<string, Set<Dead>>()
   #heldCount = 0
   #heldBytes = 0
@@ -86,7 +90,7 @@ export class Forwarder {
     const end = this.#work.begin()
     if (isJob(entry)) this.#host.unacked.add(sizeOf(entry.message))
     return new Promise<void>((onEnd) => {
-      this.#waiting.push({ entry, reason, onEnd })
+      this.#waiting.push({ entry, reason, route: '', onEnd })
       this.#sendWaiting()
     }).then(end)
   }
@@ -97,7 +101,7 @@ export class Forwarder {
     const routed = this.#host.targetsOf(letter, this.#source)
     const failed = await putAll(
       letter,
-      routed.filter((target) => !target.isFull() && !target.isDeleting),
+      routed.filter((target) => !target.isFull() && target.deletion === null),
     )
     counts.dropped.dead_letter += failed.length
   }
@@ -121,15 +125,11 @@ export class Forwarder {
     return deadLetterOf(message, this.#source.name, this.#source.settings.arguments, reason)!
   }
 
-  #keyOf({ entry }: Dead): string {
-    return this.#source.settings.arguments['x-dead-letter-routing-key'] ?? entry.message.routingKey
-  }
-
   #sendWaiting(): void {
     while (this.#next < this.#waiting.length && this.#sendingBytes < SENDING_BYTES) {
       const dead = this.#waiting[this.#next]!
       this.#waiting[this.#next++] = null
-      if (this.#isClosed || this.#held.has(this.#keyOf(dead)) || !this.#trySend(dead)) this.#hold(dead)
+      if (this.#isClosed || !this.#trySend(dead, true)) this.#hold(dead)
     }
     if (2 * this.#next < this.#waiting.length) return
     this.#waiting = this.#waiting.slice(this.#next)
@@ -142,21 +142,24 @@ export class Forwarder {
       this.#held.delete(key)
       this.#held.set(key, line)
       for (const dead of line) {
-        if (this.#sendingBytes >= SENDING_BYTES || !this.#trySend(dead)) break
+        if (this.#sendingBytes >= SENDING_BYTES || !this.#trySend(dead, false)) break
         dead.onEnd = this.#work.begin()
         this.#unhold(dead)
       }
     }
+    // Others may have made room in the budget.
+    if (!this.isFull) this.#source.noteCredit()
     if (this.#heldCount > 0) this.#retry.set(RETRY.ms)
   }
 
   /** @returns false if the message must be held */
-  #trySend(dead: Dead): boolean {
+  #trySend(dead: Dead, isNew: boolean): boolean {
     const letter = this.#letterOf(dead.entry.message, dead.reason)
     const routed = this.#host.targetsOf(letter, this.#source).filter((target) => !dead.reached?.includes(target))
     const why = this.#whyHeld(dead, letter, routed)
     if (why !== null) this.#host.complain('dead letters wait in their queue', { queue: this.#source.name, why })
-    if (why !== null || routed.some(({ isDeleting }) => isDeleting)) return false
+    if (isNew) dead.route = routeOf(letter, routed)
+    if (why !== null || (isNew && this.#held.has(dead.route))) return false
     const bytes = sizeOf(letter.message) * Math.max(1, routed.length)
     this.#sendingBytes += bytes
     void this.#send(dead, letter, routed).then((hasLeft) => {
@@ -175,7 +178,9 @@ export class Forwarder {
   #whyHeld({ entry, reached }: Dead, { message }: DeadLetter, routed: readonly Target[]): string | null {
     if (this.#isAtLeastOnce && routed.length === 0 && !reached?.length) return 'no queue is bound for them'
     if (this.#isAtLeastOnce && routed.some((target) => target.isFull())) return 'a queue for them is full'
-    const needsMemory = isJob(entry) ? routed.some(({ store }) => !store.isShared) : routed.length > 1
+    const needsMemory = isJob(entry)
+      ? routed.some(({ store }) => !store.isShared)
+      : routed.length > (isInOtherQueues(entry) ? 0 : 1)
     if (needsMemory && this.#host.memory.used > LISTENER_LIMITS.deadLetterBytes) return 'the memory is full'
     return isJob(entry) ? (routed.find(({ store }) => store.isShared)?.store.whyNot(message) ?? null) : null
   }
@@ -184,13 +189,14 @@ export class Forwarder {
   async #send(dead: Dead, letter: DeadLetter, routed: readonly Target[]): Promise<boolean> {
     const recounts = routed.flatMap((target) => (target.isFull() && target.store.confirmLength()) || [])
     if (recounts.length > 0) await Promise.all(recounts)
-    if (routed.some(({ isDeleting }) => isDeleting)) return false
-    const targets = routed.filter((target) => !target.isFull())
+    while (routed.some(({ deletion }) => deletion !== null)) await Promise.all(routed.map(({ deletion }) => deletion))
+    const targets = routed.filter((target) => !target.isFull() && !target.isGone)
+    if (this.#isAtLeastOnce && targets.length < routed.length) return false
     const hasLeft = await (isJob(dead.entry)
       ? this.#sendJob(dead, letter, targets)
       : this.#sendFromMemory(dead, letter, targets))
     if (hasLeft && routed.length === 0 && !dead.reached?.length) this.#noteDropped(1, 'no queue is bound for it')
-    else if (hasLeft) this.#noteDropped(routed.length - targets.length, 'its queue is full')
+    else if (hasLeft) this.#noteDropped(routed.length - targets.length, 'its queue is full or deleted')
     return hasLeft
   }
 
@@ -205,7 +211,8 @@ export class Forwarder {
     const fate = await (this.#source.store as ClusterStore).drop(entry, reason, letter.message, replicated)
     reserve(-1)
     // A job that is lost may have been erased, or may be with somebody else.
-    if (fate === 'dropped' && inMemory.length > 0) await putAll(letter, inMemory)
+    if (fate === 'dropped' && inMemory.length > 0)
+      this.#noteDropped((await putAll(letter, inMemory)).length, 'its queue is deleted')
     return fate !== 'refused'
   }
 
@@ -224,7 +231,7 @@ export class Forwarder {
 
   #hold(dead: Dead): void {
     if (this.#isClosed) return void this.#discard(dead)
-    const key = this.#keyOf(dead)
+    const key = dead.route
     this.#held.set(key, (this.#held.get(key) ?? new Set<Dead>()).add(dead))
     this.#count(dead, 1)
     if (!this.#retry.isSet) this.#retry.set(RETRY.ms)
@@ -233,8 +240,8 @@ export class Forwarder {
   }
 
   #unhold(dead: Dead): void {
-    const line = this.#held.get(this.#keyOf(dead))!
-    if (line.delete(dead) && line.size === 0) this.#held.delete(this.#keyOf(dead))
+    const line = this.#held.get(dead.route)!
+    if (line.delete(dead) && line.size === 0) this.#held.delete(dead.route)
     this.#count(dead, -1)
     this.#source.noteCredit()
   }
@@ -255,6 +262,12 @@ export class Forwarder {
     if (isJob(entry)) this.#host.unacked.add(-sizeOf(entry.message))
     onEnd()
   }
+}
+
+/** A letter that no queue takes may be the only such one, because of its keys or its headers. */
+function routeOf({ message, keys }: DeadLetter, routed: readonly Target[]): string {
+  const isTaken = routed.length > 0 && routed.every(({ store }) => store.whyNot(message) === null)
+  return isTaken ? routed.map(({ name }) => name).join('\n') : `\n${crc32(message.raw, crc32(keys.join()))}`
 }
 
 /** @returns the targets that have refused the letter */

@@ -24,6 +24,9 @@ type Kept = Entry & { shared: Shared; at: number }
 /** A message goes to its queues one after the other. */
 let last: { given: Message; shared: Shared } | null = null
 
+/** Whether the bytes of a message that is taken from memory stay for other queues. */
+export const isInOtherQueues = (entry: Entry): boolean => (entry as Kept).shared.queues > 1
+
 export class MemoryStore implements Store {
   readonly isShared = false
   readonly settled = null

@@ -57,12 +57,14 @@ export class Queue {
   readonly disuse: Disuse
   /** See `Target` in forwarder.ts. */
   incoming = 0
+  deletion: Promise<unknown> | null = null
+  isGone = false
+  /** Whether it is finding out if it may be deleted. */
   isDeleting = false
   readonly #host: QueueHost
   readonly #demand = new Demand()
   /** Null without an exchange for dead letters. */
   readonly #forwarder: Forwarder | null
-  #isGone = false
   /** While `causes` is not 0, new messages wait here. */
   readonly #deferred = { causes: 0, puts: [] as [Message, Stored][] }
 
@@ -125,7 +127,7 @@ export class Queue {
 
   put(message: Message, then: Stored): void {
     if (this.#deferred.causes > 0) return void this.#deferred.puts.push([message, then])
-    if (this.#isGone) return then(DELETED)
+    if (this.isGone) return then(DELETED)
     // Held messages count only for publishers, or two queues that hold letters for each other would wait for ever.
     if (!this.isFull(this.#forwarder?.held)) return this.store.put(message, then)
     const recount = this.store.confirmLength()
@@ -153,7 +155,8 @@ export class Queue {
 
   /** Resolves when no take is under way for the consumer any more. */
   async removeConsumer(consumer: Consumer): Promise<void> {
-    const wasLast = await this.#afterPass(async () => this.consumers.remove(consumer) && this.consumers.size === 0)
+    const remove = async (): Promise<boolean> => this.consumers.remove(consumer) && this.consumers.size === 0
+    const wasLast = await this.#afterPass(remove).catch(remove)
     if (wasLast && this.settings.auto_delete) await this.disuse.noteLastConsumerGone()
     else this.disuse.restart()
   }
@@ -204,7 +207,6 @@ export class Queue {
   /** @returns how many messages the queue had, or why it stays */
   delete(conditions: Conditions = {}): Promise<number | 'not empty' | 'in use'> {
     return this.#whileDeleting(async () => {
-      await this.#forwardExpired()
       for (;;) {
         const count = await this.store.count()
         if (conditions.ifEmpty && count + (this.#forwarder?.held ?? 0) > 0) return 'not empty'
@@ -212,7 +214,7 @@ export class Queue {
         if (await this.#destroy(conditions)) return count
         if (conditions.ifUnused || conditions.ifEmpty) return conditions.ifEmpty ? 'not empty' : 'in use'
       }
-    })
+    }, true)
   }
 
   ack(entry: Entry): Promise<void> {
@@ -229,14 +231,14 @@ export class Queue {
 
   drop(entry: Entry, reason: Reason): Promise<void> {
     // A queue that is gone makes no dead letters, and the job may be one of the native queue that has replaced it.
-    if (this.#isGone && this.#forwarder !== null) return this.store.finish(entry, { how: 'requeued' })
+    if (this.isGone && this.#forwarder !== null) return this.store.finish(entry, { how: 'requeued' })
     counts.dropped[reason]++
     return this.#forwarder?.add(entry, reason) ?? this.store.finish(entry, { how: 'done', result: reason })
   }
 
   /** Stops the loop and the timers. The store stays as it is. */
   close(): void {
-    this.#isGone = true
+    this.isGone = true
     this.consumers.cancelAll()
     this.disuse.stop()
     this.expiry.stop()
@@ -247,19 +249,26 @@ export class Queue {
   async #deleteUnused(mayGo: () => Promise<boolean>): Promise<void> {
     await this.#whileDeleting(async () => {
       await this.store.count()
-      if (!this.#isGone && (await mayGo()) && !this.#host.keepsQueues) await this.#destroy({ ifUnused: true })
+      if (!this.isGone && (await mayGo()) && !this.#host.keepsQueues) await this.#destroy({ ifUnused: true })
     })
   }
 
-  /** Runs a method when nothing is on its way into the queue or out of it, and lets nothing enter meanwhile. */
-  #whileDeleting<Result>(method: () => Promise<Result>): Promise<Result> {
+  /**
+   * Runs a method when nothing is on its way into the queue or out of it, and lets nothing enter meanwhile. Its own dead
+   * letters leave before it makes others wait, so two queues never wait for each other.
+   */
+  #whileDeleting<Result>(method: () => Promise<Result>, forwardsExpired = false): Promise<Result> {
     const run = async (): Promise<Result> => {
       this.isDeleting = true
       try {
-        await Promise.all([this.store.settled, this.#forwarder?.settled])
-        return await method()
+        if (forwardsExpired) await this.#forwardExpired()
+        await this.#forwarder?.settled
+        const result = Promise.resolve(this.store.settled).then(method)
+        this.deletion = Promise.allSettled([result])
+        return await result
       } finally {
         this.isDeleting = false
+        this.deletion = null
       }
     }
     return this.#afterPass(() => this.#deferPuts(run))
@@ -267,7 +276,7 @@ export class Queue {
 
   async #destroy(conditions: Conditions): Promise<boolean> {
     const length = this.store.length + (this.#forwarder?.held ?? 0)
-    if (this.#isGone) return true
+    if (this.isGone) return true
     if (!(await this.store.destroy(conditions))) return false
     counts.dropped.deleted += length
     await this.#host.forget(this)
@@ -342,7 +351,7 @@ export class Queue {
       const methods = this.#methods.splice(0)
       try {
         this.#host.ended.throwIfAborted()
-        if (!this.#isGone) await this.#pass(methods.length > 0)
+        if (!this.isGone) await this.#pass(methods.length > 0)
         for (const { run } of methods) await run()
       } catch (error) {
         for (const { fail } of methods) fail(error)
@@ -352,7 +361,7 @@ export class Queue {
         this.#isPassRequested = true
       }
       // A method may have changed who gets messages, and has ended the wait for them.
-      this.#isPassRequested ||= methods.length > 0 && !this.#isGone
+      this.#isPassRequested ||= methods.length > 0 && !this.isGone
     }
     this.#isRunning = false
   }
@@ -386,7 +395,7 @@ export class Queue {
 
   async #take(max: number, options?: TakeOptions): Promise<Entry[]> {
     await this.#awaitReturns()
-    return this.#isGone || this.#forwarder?.isFull ? [] : this.store.take(Math.min(max, LIMITS.leaseJobs), options)
+    return this.isGone || this.#forwarder?.isFull ? [] : this.store.take(Math.min(max, LIMITS.leaseJobs), options)
   }
 
   async #peek(max: number, leave?: number): Promise<Entry[]> {

@@ -31,7 +31,7 @@ export class ReplicatedQueues {
   readonly #complain: Complain
   readonly #changes = new Map<string, Promise<unknown>>()
   readonly #deleted = new Map<string, Deleted>()
-  /** The queues whose routes have that field. */
+  /** The queues whose routes have `keepsChannel`. */
   readonly #keepsChannel = new Set<string>()
   #sweepNow = (): void => {}
 

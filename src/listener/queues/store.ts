@@ -57,7 +57,7 @@ export type Store = {
   readonly isShared: boolean
   /** The ready messages, with those that are being stored. It is a guess if the store is shared; `count` corrects it. */
   readonly length: number
-  /** Resolves when the messages and outcomes so far are stored; null if they are. */
+  /** Resolves when the messages on their way into it are stored; null if they are. */
   readonly settled: Promise<unknown> | null
   /** Why a message cannot be stored, or null. */
   whyNot(message: Message): string | null

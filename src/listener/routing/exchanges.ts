@@ -76,7 +76,9 @@ export class Exchanges {
   /** @param most if it has this many bindings in one direction, only those go, and the call must be repeated */
   delete(exchange: Exchange, most = Number.POSITIVE_INFINITY): Removed {
     if (this.#byName.get(exchange.name) !== exchange) return this.#remove([], [])
-    const parts = [this.#incoming.exchange.get(exchange.name) ?? [], exchange.bindings.values()].map((all) => firstOf(all, most))
+    const parts = [this.#incoming.exchange.get(exchange.name) ?? [], exchange.bindings.values()].map((all) =>
+      firstOf(all, most),
+    )
     const part = parts.find(({ length }) => length === most)
     return part === undefined ? this.#remove([exchange], []) : this.#remove([], part)
   }

@@ -4,6 +4,7 @@ import { floorIn, type Manifest } from '../../compaction/manifest.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { hiddenBy } from '../../protocol/erasure.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { encodeExactly } from '../../protocol/msgpack/codec.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
 import { allows, type Rights } from '../../protocol/rights.ts'
 import type { JobQuery, Query } from '../../protocol/service.ts'
@@ -62,7 +63,7 @@ export type Completion = {
 }
 
 type JobLines = Pick<Job, 'failedAt' | 'lease' | 'namedAt'>
-type OfMessages = { previews: boolean; meta: boolean }
+type OfMessages = { previews: boolean; meta: boolean; head?: boolean }
 type FinishedWanted = { older: string | null; limit: number; previews: boolean }
 /** `rights` are those of a limited key. */
 type StepsWanted = { after: number; rights: Rights | null }
@@ -77,10 +78,10 @@ function previewOf({ payload, message }: Data): string {
 }
 
 /** A page ends early if the `meta` of a listener's jobs would take more than half of its frame. */
-function withinFrame(page: JobPage): JobPage {
+export function withinFrame(page: JobPage): JobPage {
   let bytes = 0
   for (const [index, { meta }] of page.jobs.entries()) {
-    bytes += meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(meta))
+    bytes += meta === undefined ? 0 : encodeExactly(meta).length
     if (index > 0 && bytes > LIMITS.frameBytes / 2)
       return { jobs: page.jobs.slice(0, index), next: page.jobs[index - 1]!.n }
   }
@@ -194,8 +195,10 @@ export function createCompletion(files: Files, state: QueueState): Completion {
       })
       return { ...page, queues }
     },
-    async jobs(page, lines, { previews, meta }, position) {
+    async jobs(page, lines, { previews, meta, head }, position) {
       const hidden = await hiddenAmong(numbersOf(page.jobs), position)
+      // The queue is not empty, and has another head once the erased job is dropped.
+      if (head && hidden.length > 0) return { jobs: [], next: 0 }
       const messages = previews || meta ? await messagesOf(numbersOf(page.jobs), position) : null
       const positions = rising(lines.flatMap(({ failedAt, lease, namedAt }) => [failedAt, lease, namedAt]))
       const items = await itemsAt(QUEUES_LOG, positions, position)

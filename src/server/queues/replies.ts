@@ -216,7 +216,9 @@ export function createQueueReplies(
       const { failedAt = 0, lease = 0, namedAt = 0 } = queue.jobs.get(n) ?? {}
       return state === 'leased' ? { failedAt, lease, namedAt } : { failedAt, lease: 0, namedAt: 0 }
     })
-    complete(replyTo, stale, (upTo) => completion.jobs(page, lines, { previews, meta: request.meta === true }, upTo))
+    complete(replyTo, stale, (upTo) =>
+      completion.jobs(page, lines, { previews, meta: request.meta === true, head: request.head === true }, upTo),
+    )
   }
 
   return {

@@ -109,6 +109,13 @@ export const finish = orderedService({
     const body = bodyOf(request, queue, queue.leases.get(oldest)?.worker, occasion.now)
     const followUps = followUpsOf(request.send ?? [], state, occasion)
     if ('code' in followUps) return { refusal: followUps }
+    // A listener's dead letter would be in no queue.
+    const unread =
+      request.made == null
+        ? undefined
+        : followUps.find(({ body }) => !state.queues.channels.has(body.channel as string))
+    if (unread !== undefined)
+      return { refusal: refuse('unknown_channel', `send: channel ${quote(unread.body.channel)} has no queue`) }
     const refusal = checkChain('the results, errors and follow-ups', body, followUps)
     return refusal === null ? { body, followUps } : { refusal }
   },

@@ -7,6 +7,7 @@ import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { hashOf } from '../../protocol/hash.ts'
+import { checkJson } from '../../protocol/json-values.ts'
 import { LEVELS, type LevelState } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
@@ -76,6 +77,8 @@ export function lineFieldsOf(sent: SentJob, state: LevelState, now: number, path
   const early =
     priority || meta != null ? untilLevel(state, LEVELS.fullJobs, path + (priority ? 'priority' : 'meta')) : null
   if (early !== null) return early.refusal
+  if (meta != null && state.level < LEVELS.fences && checkJson('meta', meta, LIMITS.meta) !== null)
+    return untilLevel(state, LEVELS.fences, `${path}meta of more than ${LIMITS.meta.bytes} bytes`)!.refusal
   return {
     key: key ?? undefined,
     due: due != null ? Math.max(0, due) : delay ? now + delay : undefined,

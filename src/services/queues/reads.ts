@@ -12,7 +12,7 @@ import { detailsOf } from './details.ts'
 import { findDedupe, isBehind } from './feed.ts'
 import { findQueue, flag, jobField, lacksQueue, queueField, waitField } from './fields.ts'
 import { OLDER } from './finished.ts'
-import { headOf, viewForListener } from './listeners/fences.ts'
+import { headOf, type ListenerView, viewForListener } from './listeners/fences.ts'
 import type { JobStory } from './story.ts'
 import type { QueueState } from './types.ts'
 import type { FinishedJob, QueueDetails } from './view.ts'
@@ -25,7 +25,7 @@ const limitField = (what: string) =>
 const pageSize = (limit: number | null | undefined): number => Math.min(limit ?? MOST_IN_PAGE, MOST_IN_PAGE)
 
 export type QueuePage = {
-  queues: (QueueView & QueueDetails)[]
+  queues: (QueueView & QueueDetails & Partial<ListenerView>)[]
   next: string | null
   entries: number
   /** With `details`: whether all servers keep a stack apart from its error (protocol/job-error.ts). */

@@ -127,7 +127,7 @@ export const take = orderedService({
     // At earlier levels, the event would end the spared leases too.
     if (state.level < LEVELS.fairAttempts) return overdueLeases(queue, now).spared.length > 0 ? nothing() : { body }
     body.ends = leasesToEnd(queue, now)
-    if (body.ends === undefined && request.busy && isSuspectNext(queue))
+    if (!isNews && body.ends === undefined && request.busy && isSuspectNext(queue))
       return { data: nothingFrom(queue, state, true) }
     if (request.busy) body.busy = true
     return { body }

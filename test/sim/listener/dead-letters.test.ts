@@ -1,5 +1,4 @@
 /** What a dead letter carries, and that it arrives once whatever its size. */
-import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { connect } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'

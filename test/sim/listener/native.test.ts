@@ -1,5 +1,4 @@
 /** Native programs on the queues and channels of AMQP clients. */
-import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Payload } from '../../../src/protocol/payload/payload.ts'

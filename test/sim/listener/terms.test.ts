@@ -1,5 +1,4 @@
 /** The beginning and the end of a term, and a level of rules that rises during one. */
-import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'

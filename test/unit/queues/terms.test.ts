@@ -35,7 +35,13 @@ test('another listener gets the term only after a challenge has gone unanswered 
   assert.deepEqual([after(1999), bench.lines.length], [false, events], 'a repeated challenge makes no event')
   assert.equal(call('listener.hold', { term }).challenged, false)
   assert.deepEqual([after(60_000), after(1999), after(1)], [false, false, true])
-  assert.deepEqual(call('listener', {}), { term: bench.lines.length, name: 'b', address: 'b:5672', challenged: false })
+  assert.deepEqual(call('listener', {}), {
+    term: bench.lines.length,
+    name: 'b',
+    address: 'b:5672',
+    challenged: false,
+    level: bench.state.level,
+  })
 })
 
 test('a listener with the same name gets a new term at once, and so does any after a release', () => {

@@ -110,6 +110,7 @@ function effects(level: number): unknown {
   if (level >= LEVELS.fairAttempts) outcomes.push(suspects(level), jobsInMemory(level))
   if (level >= LEVELS.fullJobs) outcomes.push(priorities(level), schedules(level))
   if (level >= LEVELS.terms) outcomes.push(terms(level))
+  if (level >= LEVELS.fences) outcomes.push(fences(level))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
@@ -178,6 +179,42 @@ function terms(level: number): unknown {
   call('queue.delete', { queue: 'b' })
   call('channel.delete', { channel: 'b' })
   return [taken, stateBytes(bench.state).toString('hex')]
+}
+
+/** What the events of a listener do if their conditions hold, and if they do not. */
+function fences(level: number): unknown {
+  const bench = createBench({}, level)
+  const { call } = bench
+  const queue = 'a'
+  let [term, known] = [0, 0]
+  return Array.from({ length: 80 }, (_, i) => {
+    if (i % 11 === 0) term = call('listener.hold', { name: 'listener' }).term
+    call('queue.set', { queue, attempts: 0, lease_ms: 1000, timeout_ms: 4000 })
+    const made = call('queues', {}).queues[0].n
+    const apply = (op: string, fields: object) =>
+      bench.apply('queues', { op, queue, now: bench.now, made: i % 13 === 12 ? made - 1 : made, ...fields, term })
+    for (const delay_ms of [0, 0, 700]) call('enqueue', { channel: queue, payload: i, delay_ms })
+    if (i % 6 === 0) call('listener.hold', { term, watch: made, closing: i % 12 ? ['b'] : [] })
+    if (i % 8 === 1) call('queue.take', { queue })
+    const { lease, jobs } = call('queue.take', {
+      queue,
+      term,
+      turn: 2 * i,
+      known,
+      max: 3,
+      leave: i % 4,
+      peek: i % 3 > 0,
+    })
+    if (i % 5 > 0) known = lease ?? known
+    const codes = [
+      i % 2 === 0 && apply('finish', { held: [jobs[0]?.n ?? 1] }),
+      apply('take', { max: 1, turn: 2 * i + (i % 7 ? 0 : 1), known }),
+    ]
+    bench.now += 400 * (i % 5)
+    if (i % 9 === 0) codes.push(apply('purge', { ends: [known] }))
+    if (i % 3 === 0) codes.push(apply('delete', { known, if_empty: i % 2 === 0, if_unused: i % 2 === 1 }))
+    return [jobs, codes, stateBytes(bench.state).toString('hex')]
+  })
 }
 
 /** Which events of schedules count, and what they leave. */

@@ -66,20 +66,20 @@ const MAX_GATHERED = 16 * 1024
 
 /** Collects peers that have messages to write, and flushes all of them when `schedule` calls back. */
 function createFlusher(schedule: (flush: () => void) => unknown): (peer: Peer) => void {
-  let peers: Peer[] = []
+  const own = perProcess(() => ({ peers: [] as Peer[] }))
   const flushAll = (): void => {
-    const sent = peers
-    peers = []
+    const sent = own.peers
+    own.peers = []
     for (const peer of sent) peer.flush()
   }
   return (peer) => {
-    if (peers.push(peer) === 1) schedule(flushAll)
+    if (own.peers.push(peer) === 1) schedule(flushAll)
   }
 }
 
 /** Also after the event's promise callbacks, which may send more. */
 const flushAfterEvent = createFlusher((flush) => queueMicrotask(() => process.nextTick(flush)))
-const flushAfterTurn = createFlusher(setImmediate)
+const flushAfterTurn = createFlusher((flush) => setImmediate(flush))
 
 export class Peer {
   /** The identity of the other side; empty if it has none. */

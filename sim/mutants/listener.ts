@@ -1,0 +1,102 @@
+/** Errors in the listener and its fences, which the ledger of sim/amqp must find. */
+import type { Mutant } from './mutant.ts'
+
+type Row = [name: string, program: string, file: string, find: string, replace: string]
+
+const QUEUES = 'listener/queues'
+const CHANNELS = 'listener/channels'
+const FENCES = 'services/queues/listeners/fences.js'
+
+const ROWS: readonly Row[] = [
+  ['a queue expires before its messages', 'delays', `${QUEUES}/disuse.js`, 'this.#isDueFirst(head, period)', 'false'],
+  [
+    'properties must fit the meta of a native job',
+    'republishing',
+    `${QUEUES}/jobs.js`,
+    'LIMITS.listenerMeta',
+    'LIMITS.meta',
+  ],
+  [
+    'a consumer that has lost a race gets no claim',
+    'sharedPrefetch',
+    `${CHANNELS}/consuming.js`,
+    'this.#shared.claims.add(consumer)',
+    'void 0',
+  ],
+  ['the lease of a late take stays', 'polling', FENCES, 'lastTake.n > known', 'false'],
+  [
+    'expiry stops at a message with a priority',
+    'priorities',
+    `${QUEUES}/native-queue.js`,
+    'known: this.#known, peek,',
+    'known: this.#known, peek, upto: peek && this.made + 30,',
+  ],
+  [
+    'the clock that is furthest ahead decides a TTL',
+    'polling',
+    'listener/ages.js',
+    'Math.min(Date.now() - performance.now()',
+    'Math.max(Date.now() - performance.now()',
+  ],
+  ['a commit ignores a refused message', 'transactions', `${CHANNELS}/channel.js`, 'failure ??= why', 'void why'],
+  ['at-least-once is ignored', 'fullTarget', `${QUEUES}/forwarder.js`, "=== 'at-least-once'", "=== 'never'"],
+  [
+    'the headers of a dead letter count for the limit',
+    'largeMessages',
+    `${QUEUES}/jobs.js`,
+    'body.length > most &&',
+    'body.length + message.raw.length > most &&',
+  ],
+  [
+    'a busy consumer switches TTL and length off',
+    'backlog',
+    `${QUEUES}/queue.js`,
+    'if (hasMore)',
+    'if (this.consumers.credit(1) === 0)',
+  ],
+  [
+    'the copies of a large dead letter have no dedupe',
+    'largeMessages',
+    `${QUEUES}/cluster-store.js`,
+    'copy.dedupe =',
+    'void',
+  ],
+  [
+    'a channel gets a message for each of its queues',
+    'sharedChannel',
+    'listener/vhost.js',
+    'queues.length < 2',
+    'true',
+  ],
+  ['a native worker does not count as use', 'sharedQueue', FENCES, 'watch?.isUsed', 'false'],
+  ['a queue is known by its name alone', 'replacedQueue', FENCES, 'made != null && made !== queue.since', 'false'],
+  ['the sweep ignores native messages', 'reusedNames', `${QUEUES}/replicated.js`, 'isFromListener(last) ?', 'true ?'],
+  ['a commit ignores the limit on memory', 'fanOut', `${CHANNELS}/channel.js`, 'context.link.throttle()', 'null'],
+  ['a message is refused for its priority', 'priorities', `${QUEUES}/outbox.js`, "=== 'no_memory'", "=== 'never'"],
+  ['an erased job gets a dead letter', 'retries', `${QUEUES}/forwarder.js`, "fate === 'dropped' &&", ''],
+  [
+    'an ack overtakes an earlier publish',
+    'republishing',
+    `${CHANNELS}/consuming.js`,
+    'this.#channel.link.storing.settled',
+    'null',
+  ],
+  [
+    'one channel may hold all unacked bytes',
+    'hungConsumer',
+    'listener/budget.js',
+    'held < this.#limit - this.#used',
+    'this.#used < this.#limit / 2',
+  ],
+  ['drops are not counted', 'delays', `${QUEUES}/queue.js`, 'counts.dropped[reason]++', ''],
+  ['a step has no dedupe', 'workflow', 'client/queues/steps.js', 'dedupeOf(parent.n, ownQueue, name)', 'undefined'],
+]
+
+export const LISTENER_MUTANTS: readonly Mutant[] = ROWS.map(([name, program, file, find, replace]) => ({
+  name: `amqp: ${name}`,
+  profile: `amqp ${program}`,
+  seeds: 100,
+  file,
+  find,
+  replace,
+}))

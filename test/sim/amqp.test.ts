@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { PROGRAMS } from '../../sim/amqp/programs/index.ts'
+import { runAmqpSeed } from '../../sim/amqp/run.ts'
+import { check } from './check.ts'
+
+for (const [index, name] of Object.keys(PROGRAMS).entries())
+  test(`the program ${name} loses, doubles and strands nothing`, () => check(index + 1, `amqp ${name}`))
+
+test('neither do programs that run side by side', async () => {
+  for (let seed = 1; seed <= 10; seed++) await check(seed, 'amqp')
+})
+
+test('the same seed gives the same run, whatever has run before it', async () => {
+  const once = await runAmqpSeed(3)
+  assert.ok(once.trace.length > 50)
+  assert.notDeepEqual((await runAmqpSeed(4)).trace, once.trace)
+  assert.deepEqual(await runAmqpSeed(3), once)
+})

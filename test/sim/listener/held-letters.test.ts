@@ -1,0 +1,64 @@
+/** Dead letters that cannot be stored at once. */
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Message } from 'amqplib'
+import { virtualTest } from '../../support/virtual.ts'
+
+const TO_DEAD = { deadLetterExchange: '', deadLetterRoutingKey: 'dead' }
+const AT_LEAST_ONCE = { arguments: { 'x-dead-letter-strategy': 'at-least-once' } }
+
+virtualTest('a dead letter waits for a target whose deletion fails, although its own queue goes', {}, async (scene) => {
+  const { cluster, channel, send, depth } = scene
+  await channel.assertQueue('dead')
+  await channel.assertQueue('q', { ...TO_DEAD, exclusive: true })
+  await Promise.all([send('dead', 1), send('q', 2)])
+  const [message, other] = [await channel.get('q'), await scene.open()]
+  cluster.log.stall(1000)
+  const refused = assert.rejects(other.channel.deleteQueue('dead', { ifEmpty: true }), /not empty/)
+  await sleep(50)
+  channel.reject(message as Message, false)
+  await Promise.all([channel.deleteQueue('q'), refused])
+  assert.equal(await depth('dead'), 2)
+})
+
+virtualTest('a dead letter without a route does not hold up one with other headers', {}, async ({ channel, depth }) => {
+  await channel.assertQueue('dead')
+  await channel.bindQueue('dead', 'amq.headers', '', { kind: 'known' })
+  await channel.assertQueue('q', { ...AT_LEAST_ONCE, deadLetterExchange: 'amq.headers', messageTtl: 0 })
+  for (const kind of ['other', 'known']) channel.sendToQueue('q', Buffer.of(1), { headers: { kind } })
+  await sleep(500)
+  assert.equal(await depth('dead'), 1)
+  await channel.bindQueue('dead', 'amq.headers', '', { kind: 'other' })
+  await sleep(500)
+  assert.equal(await depth('dead'), 2)
+})
+
+virtualTest('with at-least-once, a dead letter outlives a target that an operator has deleted', {}, async (scene) => {
+  const { channel, client, send, depth } = scene
+  await channel.assertQueue('dead')
+  await channel.assertQueue('q', { ...TO_DEAD, ...AT_LEAST_ONCE })
+  await send('q', 1)
+  const message = await channel.get('q')
+  await client.call('queue.delete', { queue: 'dead' })
+  channel.reject(message as Message, false)
+  await channel.assertQueue('dead')
+  await sleep(500)
+  assert.equal(await depth('dead'), 1)
+})
+
+const limits = { memoryBytes: 1_000_000, deadLetterBytes: 1_500_000 }
+
+virtualTest('the dead letters of a fan-out wait for memory, and all arrive', { limits }, async (scene) => {
+  const { channel, depth, collect } = scene
+  await channel.assertQueue('dead', { exclusive: true })
+  for (let index = 0; index < 20; index++) {
+    await channel.assertQueue(`q${index}`, { ...TO_DEAD, exclusive: true, messageTtl: 1000 })
+    await channel.bindQueue(`q${index}`, 'amq.fanout', '')
+  }
+  for (let index = 0; index < 50; index++) channel.publish('amq.fanout', '', Buffer.alloc(5000))
+  await sleep(2000)
+  assert.ok((await depth('dead')) <= limits.deadLetterBytes / 5000)
+  const arrived = await collect('dead')
+  await sleep(5000)
+  assert.equal(arrived.length, 1000)
+})

@@ -1,0 +1,68 @@
+/** The stored forms of level 11, with their fixtures in test/vectors. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { acceptedAtOf, jobOf, messageOf, withNotes } from '../../../src/listener/queues/jobs.ts'
+import { ReplicatedQueues } from '../../../src/listener/queues/replicated.ts'
+import { SavedRoutes } from '../../../src/listener/saved.ts'
+import type { Term } from '../../../src/listener/term.ts'
+import { plainProperties } from '../../../src/listener/wire/properties.ts'
+import type { Data } from '../../../src/protocol/envelope.ts'
+import { LEVELS } from '../../../src/protocol/levels.ts'
+import { restoreState, stateBytes } from '../../../src/services/snapshot.ts'
+import { createBench, START } from './harness.ts'
+
+const read = (name: string): Buffer => readFileSync(join(import.meta.dirname, '../../../../test/vectors', name))
+const linesOf = (name: string) =>
+  `${read(name)}`
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line))
+
+test('the stored events of level 11 give the stored state', () => {
+  const { apply, state } = createBench({}, LEVELS.fences)
+  for (const { log, body, code } of linesOf('fences-level-11.jsonl')) assert.equal(apply(log, body), code)
+  assert.deepEqual(stateBytes(state), read('fences-level-11.bin'))
+})
+
+test('a stored state keeps its last take, its watch and its closing channel', () => {
+  const { call, state } = createBench({}, LEVELS.fences)
+  restoreState(read('fences-level-11.bin'), state)
+  assert.deepEqual(stateBytes(state), read('fences-level-11.bin'))
+  const { term } = call('listener', {})
+  const [{ used, ready }] = call('queues', { listener: true }).queues
+  assert.deepEqual([used, ready, call('queue.take', { queue: 'q', term, turn: 2 }).jobs], [true, 1, []])
+  assert.equal(call('publish', { user: 'ana', channel: 'gone', message: 'x' }).code, 'unavailable')
+})
+
+test('the stored jobs of a listener give their messages, and are written alike', () => {
+  const jobs = linesOf('listener-jobs-1.jsonl')
+  const messages = jobs.map((job) => messageOf(job, 'q'))
+  assert.deepEqual([acceptedAtOf(jobs[0]), messages[0]!.hiddenKeys], [START, ['audit', 'é']])
+  assert.deepEqual(
+    messages.map(({ properties }) => plainProperties(properties).headers),
+    [{ note: 'x' }, { note: 'x'.repeat(17_000) }, { note: '\u0001'.repeat(35_000) }],
+  )
+  for (const [index, message] of messages.entries())
+    assert.deepEqual(withNotes(jobOf(message) as Data, acceptedAtOf(jobs[index]), message.hiddenKeys), jobs[index])
+})
+
+test('the channel of a route with keepsChannel is not marked for deletion when its queue is gone', async () => {
+  const [route] = linesOf('listener-routes-3.jsonl')
+  const writesFor = async (value: Data): Promise<unknown[]> => {
+    const written: unknown[] = []
+    const term = {
+      ended: AbortSignal.abort(),
+      readFresh: async () => ({ routes: [{ value }], queues: [], items: [], next: null }),
+      write: async (_: string, { routes }: { routes: Data[] }) => written.push(...routes),
+    } as unknown as Term
+    const saved = new SavedRoutes(term)
+    await new ReplicatedQueues(term, saved, () => {}).load(await saved.read())
+    return written
+  }
+  assert.deepEqual(await writesFor(route.value), [{ name: route.name }])
+  assert.deepEqual(await writesFor({ ...route.value, keepsChannel: undefined }), [
+    { name: route.name, value: { kind: 'deleted', name: 'shared', channel: 'shared' } },
+  ])
+})
