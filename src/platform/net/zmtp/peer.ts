@@ -2,9 +2,11 @@
  * One ZMTP connection: handshake, messages in both directions, and checks that the other side is alive. Messages that
  * are sent together leave in one write.
  */
+
 import type { Socket } from 'node:net'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { everySecond } from '../../base/every-second.ts'
+import { perProcess } from '../../base/per-process.ts'
 import type { Framing } from './framing.ts'
 import { type Handshake, KeyRefusal, type Side, shakeHands } from './handshake.ts'
 import { Inlet } from './inlet.ts'
