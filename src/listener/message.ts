@@ -65,7 +65,9 @@ export function keysIn(message: Message, header: 'CC' | 'BCC'): string[] {
   return keys.flatMap(({ type, bytes }) => (type === 'S' ? keyOf(bytes) : []))
 }
 
-/** A word that is not UTF-8 gets lone surrogates in place of U+FFFD. No name has those, so only a wildcard matches it. */
+/**
+ * A word that is not UTF-8 gets lone surrogates in place of U+FFFD. No name has those, so only a wildcard matches it.
+ */
 function keyOf(bytes: Buffer): string {
   if (isUtf8(bytes)) return bytes.toString()
   const words = bytes

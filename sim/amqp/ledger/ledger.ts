@@ -1,6 +1,6 @@
 /**
- * Follows every message by what clients see, and by the lines of the log (lines.ts). It imports nothing of the listener.
- * Queues in memory write no lines, so it learns of a death in one only when the dead letter appears.
+ * Follows every message by what clients see, and by the lines of the log (lines.ts). It imports nothing of the
+ * listener. Queues in memory write no lines, so it learns of a death in one only when the dead letter appears.
  */
 import type { Message } from 'amqplib'
 import { Copy, fail, idIn, mayBeDead, NEVER, type QueuePlan, QueueRecord, type Receiver, type Sent } from './records.ts'

@@ -1,11 +1,13 @@
 /** What workers and `result` share: requests that outlast any outage, and long polls that do not spin. */
+import { perProcess } from '../../platform/base/per-process.ts'
 import { pause } from '../../platform/base/waiting.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { CallError } from '../error.ts'
 import type { Requests, WaitOptions } from '../requests.ts'
 import { createUlids } from '../ulid.ts'
 
-export const nextId = createUlids()
+const ids = perProcess(() => ({ next: createUlids() }))
+export const nextId = (now: number): string => ids.next(now)
 export const BUSY_MS = 100
 
 export const isRetriable = (error: unknown): boolean => error instanceof CallError && error.retriable

@@ -1,6 +1,6 @@
 /**
- * Deletes a queue that nobody uses, for `x-expires` and auto-delete. The timer only begins a series of checks (D9), each
- * of which asks the cluster. Waits are counted in checks and not in time, so that a stall uses none of them up.
+ * Deletes a queue that nobody uses, for `x-expires` and auto-delete. The timer only begins a series of checks (D9),
+ * each of which asks the cluster. Waits are counted in checks and not in time, so that a stall uses none of them up.
  */
 import { Alarm } from './alarm.ts'
 import type { QueueSettings } from './settings.ts'

@@ -1,6 +1,6 @@
 /**
- * The messages that a term inherits may have expired. A check of a queue's head reads the servers' files, and that queue
- * delivers nothing meanwhile. Many checks at once would take seconds, and would be in the way of other queues' takes. So
+ * The messages that a term inherits may have expired. A check of a queue's head reads the servers' files, and that
+ * queue delivers nothing meanwhile. Many checks at once would take seconds, and would be in the way of other queues' takes. So
  * the queues take turns, except that one for which a client sends a method is checked at once.
  */
 import { isDoneWithin } from '../../platform/base/done-within.ts'

@@ -254,8 +254,8 @@ export class Queue {
   }
 
   /**
-   * Runs a method when nothing is on its way into the queue or out of it, and lets nothing enter meanwhile. Its own dead
-   * letters leave before it makes others wait, so two queues never wait for each other.
+   * Runs a method when nothing is on its way into the queue or out of it, and lets nothing enter meanwhile. Its own
+   * dead letters leave before it makes others wait, so two queues never wait for each other.
    */
   #whileDeleting<Result>(method: () => Promise<Result>, forwardsExpired = false): Promise<Result> {
     const run = async (): Promise<Result> => {

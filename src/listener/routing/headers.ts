@@ -34,7 +34,9 @@ const TOO_LARGE = `the arguments of a binding may have ${MOST_BYTES} bytes as JS
 const byName = ([a]: [string, unknown], [b]: [string, unknown]): number => (a < b ? -1 : Number(a > b))
 const sorted = (map: Arguments): Arguments => Object.fromEntries(Object.entries(map).sort(byName))
 
-/** The same arguments in any order give the same text. The names of saved routes depend on it, so it must not change. */
+/**
+ * The same arguments in any order give the same text. The names of saved routes depend on it, so it must not change.
+ */
 function argumentsOf(given: Arguments): string {
   if (isDeeper(given, MOST_DEPTH)) refuse('PRECONDITION_FAILED', TOO_LARGE)
   const plain = (_: string, value: Arguments | null): unknown => {

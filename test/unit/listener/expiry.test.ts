@@ -86,6 +86,7 @@ test('a backlog goes in parts, and the check stays due in between', async (t) =>
 test('a head that is loading is read again after pauses that double up to a second', async (t) => {
   const { queue, check, wait } = setUp(t, 0)
   queue.head = async () => 'loading'
+  queue.peek = async () => []
   for (const ms of [20, 40, 80, 160, 320, 640, 1000, 1000])
     assert.deepEqual([await check(), wait(ms), wait(1)], ['scheduled', 'scheduled', 'due'])
 })

@@ -22,7 +22,7 @@ function withListener(restores = false, level: number = LEVELS.fences) {
     if (!restores) return result
     const restored = app.create() as State
     restoreState(stateBytes(bench.state), restored)
-    restored.queues.uptime = bench.state.queues.uptime
+    Object.assign(restored.queues.uptime, bench.state.queues.uptime)
     Object.assign(bench.state, restored)
     return result
   }
@@ -33,7 +33,7 @@ function withListener(restores = false, level: number = LEVELS.fences) {
   const newTerm = (): number => call('listener.hold', { name: 'a' }).term
   const term = newTerm()
   const view = () => call('queues', { queue, listener: true }).queues[0]
-  const write = (name: string, data: Data) => call(name, { queue, term, ...data })
+  const write = (name: string, data: Data) => call(name, { ...(name.startsWith('queue.') && { queue }), term, ...data })
   /** @returns the index and the attempt of each job, as in `0:1 1:1` */
   const take = (data: Data): string =>
     write('queue.take', data)

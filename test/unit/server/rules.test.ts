@@ -25,6 +25,7 @@ const KNOWN: Record<number, object> = {
   8: { effects: '4d9a3f1458b94e86', erasures: 'd7dc42a1e808853d' },
   9: { effects: '8c2da87220fdcad1', erasures: '1d7e975bacbb2f82' },
   10: { effects: '7168954e4b92a31b', erasures: '81df020bb5ba19a1' },
+  11: { effects: '3a8e93d3bc17f18b', erasures: '9f858d023b5d2e97' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
@@ -41,7 +42,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '319462c0a666940c',
+      requests: 'a06016e703fc1fc9',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
