@@ -71,13 +71,11 @@ export const AMQP: Targets = {
     samples: SESSIONS.map((frames) => Buffer.concat([HANDSHAKE, ...frames])),
     async read(input) {
       // This cluster takes no replicated queue.
-      const term = new Term(
-        async (service) =>
-          service === 'listener'
-            ? { term: 1, timestamp: 0 }
-            : Promise.reject(new Refusal('PRECONDITION_FAILED', 'no cluster')),
-        1,
-      )
+      const term = new Term(async (service, _, options) => {
+        options?.signal?.throwIfAborted()
+        if (service === 'listener') return { term: 1, timestamp: 0 }
+        throw new Refusal('PRECONDITION_FAILED', 'no cluster')
+      }, 1)
       await term.readStanding()
       const complaints: string[] = []
       const complain: Complain = (kind, fields) => complaints.push(`${kind} ${fields?.why}`)
