@@ -12,10 +12,10 @@ import { detailsOf } from './details.ts'
 import { findDedupe, isBehind } from './feed.ts'
 import { findQueue, flag, jobField, lacksQueue, queueField, waitField } from './fields.ts'
 import { OLDER } from './finished.ts'
-import { headOf, type ListenerView, viewForListener } from './listeners/fences.ts'
+import { headOf, viewForListener } from './listeners/fences.ts'
 import type { JobStory } from './story.ts'
 import type { QueueState } from './types.ts'
-import type { FinishedJob, QueueDetails } from './view.ts'
+import type { FinishedJob, ListenerView, QueueDetails } from './view.ts'
 import { OPEN_STATES, type OpenJob, type QueueView, viewJob, viewQueue } from './view.ts'
 
 /** So many queues with all their workers fit into a frame, and so many jobs with their errors. */

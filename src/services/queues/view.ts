@@ -163,3 +163,15 @@ export function freeSince({ settings, jobs, ready, timers, deadlines }: Queue): 
   const times = next.flatMap((job) => (job !== undefined && isWaiting(job) ? [Math.max(job.time, job.due)] : []))
   return Math.min(...times, deadlines.first?.until ?? Number.POSITIVE_INFINITY)
 }
+
+/** What `queues` adds with `listener`. */
+export type ListenerView = {
+  /** Unlike `waiting`, it has no job of the term's leases, whatever the server's clock says. */
+  ready: number
+  /** The first ready job, the last event of the queue, and the term's last lease if that still has jobs; or 0. */
+  head: number
+  changed: number
+  lease: number
+  /** Whether a native worker has used the queue since `listener.hold` began to watch it; null if it never has. */
+  used: boolean | null
+}

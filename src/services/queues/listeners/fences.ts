@@ -2,6 +2,7 @@
  * A listener decides from what it has read, and its request may arrive much later. So the request states what the
  * decision rests on, and the event checks that (Q22 to Q25).
  */
+
 import type { Data } from '../../../protocol/envelope.ts'
 import { refuse } from '../../../protocol/errors.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
@@ -14,6 +15,7 @@ import { findQueue, flag, lacksQueue } from '../fields.ts'
 import { heldBy, isWaiting, letWait } from '../jobs.ts'
 import { hasRunOut } from '../outages.ts'
 import type { Job, Lease, Queue, QueueEvent, QueueState } from '../types.ts'
+import type { ListenerView } from '../view.ts'
 
 const count = (description: string) => optional(0, Number.MAX_SAFE_INTEGER, `with term: ${description}`)
 
@@ -117,18 +119,6 @@ function abandonedJobs(queue: Queue, now: number): Job[] {
 export function headOf(queue: Queue, now: number): Job | undefined {
   const next = queue.settings.serial ? queue.jobs.first : (queue.ready.first ?? queue.timers.first)
   return next !== undefined && isWaiting(next) && next.due <= now ? next : abandonedJobs(queue, now)[0]
-}
-
-/** What `queues` adds with `listener`. */
-export type ListenerView = {
-  /** Unlike `waiting`, it has no job of the term's leases, whatever the server's clock says. */
-  ready: number
-  /** The first ready job, the last event of the queue, and the term's last lease if that still has jobs; or 0. */
-  head: number
-  changed: number
-  lease: number
-  /** Whether a native worker has used the queue since `listener.hold` began to watch it; null if it never has. */
-  used: boolean | null
 }
 
 export function viewForListener(queue: Queue, now: number): ListenerView {
