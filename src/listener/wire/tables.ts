@@ -29,22 +29,35 @@ export class Cursor {
     return this.#at === this.#bytes.length
   }
 
-  take(count: number): Buffer {
+  /** @returns where the bytes begin */
+  #skip(count: number): number {
     if (this.#at + count > this.#bytes.length) refuse('FRAME_ERROR', 'a property or a table is longer than its frame')
     this.#at += count
-    return this.#bytes.subarray(this.#at - count, this.#at)
+    return this.#at - count
+  }
+
+  #byte(): number {
+    return this.#bytes[this.#skip(1)]!
+  }
+
+  take(count: number): Buffer {
+    return this.#bytes.subarray(this.#skip(count), this.#at)
   }
 
   short(): Buffer {
-    return this.take(this.take(1)[0]!)
+    return this.take(this.#byte())
   }
 
   long(): Buffer {
-    return this.take(this.take(4).readUInt32BE())
+    return this.take(this.#bytes.readUInt32BE(this.#skip(4)))
+  }
+
+  name(): string {
+    return this.#bytes.toString('latin1', this.#skip(this.#byte()), this.#at)
   }
 
   field(): Field {
-    const type = String.fromCharCode(this.take(1)[0]!)
+    const type = String.fromCharCode(this.#byte())
     if (WITH_LENGTH.includes(type)) return { type, bytes: this.long() }
     const size = SIZES.get(type) ?? refuse('FRAME_ERROR', `a table has the unknown type ${type.charCodeAt(0)}`)
     return { type, bytes: this.take(size) }
@@ -53,8 +66,7 @@ export class Cursor {
 
 export function readTable(bytes: Buffer): Table {
   const table: Table = []
-  for (const cursor = new Cursor(bytes); !cursor.isDone; )
-    table.push([cursor.short().toString('latin1'), cursor.field()])
+  for (const cursor = new Cursor(bytes); !cursor.isDone; ) table.push([cursor.name(), cursor.field()])
   return table
 }
 
@@ -83,20 +95,36 @@ export function lengthOf({ length }: Buffer): Buffer {
   return bytes
 }
 
-const piecesOf = ({ type, bytes }: Field): Buffer[] =>
-  WITH_LENGTH.includes(type) ? [Buffer.from(type), lengthOf(bytes), bytes] : [Buffer.from(type), bytes]
+const sizeOf = ({ type, bytes }: Field): number => (WITH_LENGTH.includes(type) ? 5 : 1) + bytes.length
 
-export const listField = (list: readonly Field[]): Field => ({
-  type: 'A',
-  bytes: Buffer.concat(list.flatMap(piecesOf)),
-})
+/** @returns where the field ends */
+function writeField(field: Field, target: Buffer, at: number): number {
+  const [{ type, bytes }, end] = [field, at + sizeOf(field)]
+  target[at] = type.charCodeAt(0)
+  if (WITH_LENGTH.includes(type)) target.writeUInt32BE(bytes.length, at + 1)
+  target.set(bytes, end - bytes.length)
+  return end
+}
 
-export const tableField = (table: Table): Field => ({
-  type: 'F',
-  bytes: Buffer.concat(
-    table.flatMap(([name, field]) => [Buffer.of(name.length), Buffer.from(name, 'latin1'), ...piecesOf(field)]),
-  ),
-})
+export function listField(list: readonly Field[]): Field {
+  const bytes = Buffer.allocUnsafe(list.reduce((sum, field) => sum + sizeOf(field), 0))
+  let at = 0
+  for (const field of list) at = writeField(field, bytes, at)
+  return { type: 'A', bytes }
+}
+
+export function tableField(table: Table): Field {
+  const bytes = Buffer.allocUnsafe(table.reduce((sum, [name, field]) => sum + 1 + name.length + sizeOf(field), 0))
+  let at = 0
+  for (const [name, field] of table) {
+    bytes[at++] = name.length
+    at = writeField(field, bytes, at + bytes.write(name, at, 'latin1'))
+  }
+  return { type: 'F', bytes }
+}
+
+/** Such a name is the same in Latin-1 and in UTF-8. */
+const isAscii = (name: string): boolean => !/[\u0080-\uffff]/.test(name)
 
 export function longField(type: 'l' | 'T', value: number): Field {
   const bytes = Buffer.allocUnsafe(8)
@@ -108,13 +136,13 @@ export function longField(type: 'l' | 'T', value: number): Field {
 export function plainOf({ type, bytes }: Field): unknown {
   if (type === 'S') return bytes.toString()
   if (type === 'A') return readList(bytes).map(plainOf)
-  if (type === 'F')
-    return Object.fromEntries(
-      readTable(bytes).flatMap(([name, field]) =>
-        // MessagePack's decoder would rename this key.
-        name === '__proto__' ? [] : [[Buffer.from(name, 'latin1').toString(), plainOf(field)]],
-      ),
-    )
+  if (type === 'F') {
+    const plain: Record<string, unknown> = {}
+    // MessagePack's decoder would rename the key that is left out.
+    for (const [name, field] of readTable(bytes))
+      if (name !== '__proto__') plain[isAscii(name) ? name : Buffer.from(name, 'latin1').toString()] = plainOf(field)
+    return plain
+  }
   if (type === 'V') return null
   if (type === 't') return bytes[0] !== 0
   if (type === 'x') return bytes.toString('base64')
@@ -133,7 +161,7 @@ export function fieldOf(value: unknown): Field {
   if (Array.isArray(value)) return listField(value.map(fieldOf))
   if (isMap(value)) {
     const table: Table = Object.entries(value).map(([name, one]) => [
-      Buffer.from(name).toString('latin1'),
+      isAscii(name) ? name : Buffer.from(name).toString('latin1'),
       fieldOf(one),
     ])
     return tableField(table.filter(([name]) => name.length <= 255))
