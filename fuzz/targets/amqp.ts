@@ -62,7 +62,7 @@ export const AMQP: Targets = {
       const message = { exchange: '', routingKey: 'q', properties, raw, body }
       const job = jobOf(message)
       if (typeof job !== 'string') assert.deepEqual(messageOf(decode(encode(job)) as Data, 'q').raw, raw)
-      readProperties(deadLetterOf(message, 'q', { 'x-dead-letter-exchange': '' }, 'expired')!.message.raw)
+      readProperties(deadLetterOf(message, 'q', { 'x-dead-letter-exchange': '' }, 'expired').message.raw)
       return true
     },
   }),

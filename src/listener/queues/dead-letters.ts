@@ -30,15 +30,9 @@ const MOST_HEADER_BYTES = 144 * 1024
 
 const valueIn = (death: Table, name: string): unknown => plainOf(fieldIn(death, name) ?? fieldOf(null))
 
-/** @returns null if the queue has no exchange for dead letters */
-export function deadLetterOf(
-  message: Message,
-  queue: string,
-  settings: QueueArguments,
-  reason: Reason,
-): DeadLetter | null {
-  const { 'x-dead-letter-exchange': exchange, 'x-dead-letter-routing-key': ownKey } = settings
-  if (exchange === undefined) return null
+/** For a queue that has an exchange for dead letters. */
+export function deadLetterOf(message: Message, queue: string, settings: QueueArguments, reason: Reason): DeadLetter {
+  const { 'x-dead-letter-exchange': exchange = '', 'x-dead-letter-routing-key': ownKey } = settings
   const keys = [message.routingKey, ...copiesOf(message)]
   const headers = headersOf(message)
   const earlier = fieldIn(headers, 'x-death')

@@ -122,7 +122,7 @@ export class Forwarder {
   }
 
   #letterOf(message: Message, reason: Reason): DeadLetter {
-    return deadLetterOf(message, this.#source.name, this.#source.settings.arguments, reason)!
+    return deadLetterOf(message, this.#source.name, this.#source.settings.arguments, reason)
   }
 
   #sendWaiting(): void {

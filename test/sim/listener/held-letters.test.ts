@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Message } from 'amqplib'
-import { virtualTest } from '../../support/virtual.ts'
+import { range, virtualTest } from '../../support/virtual.ts'
 
 const TO_DEAD = { deadLetterExchange: '', deadLetterRoutingKey: 'dead' }
 const AT_LEAST_ONCE = { arguments: { 'x-dead-letter-strategy': 'at-least-once' } }
@@ -61,4 +61,30 @@ virtualTest('the dead letters of a fan-out wait for memory, and all arrive', { l
   const arrived = await collect('dead')
   await sleep(5000)
   assert.equal(arrived.length, 1000)
+})
+
+virtualTest(
+  'a queue that has stopped at its limit of held letters goes on once they have a route',
+  {},
+  async (scene) => {
+    const { channel, send, depth, jobsIn } = scene
+    await channel.assertQueue('q', { ...TO_DEAD, ...AT_LEAST_ONCE, messageTtl: 0 })
+    await send('q', ...range(13_000))
+    await sleep(1000)
+    assert.ok((await jobsIn('q'))!.waiting > 0)
+    await channel.assertQueue('dead')
+    await sleep(5000)
+    assert.equal(await depth('dead'), 13_000)
+  },
+)
+
+virtualTest('held letters outlive their listener, and arrive once and in order', {}, async (scene) => {
+  await scene.declare({ q: { ...TO_DEAD, ...AT_LEAST_ONCE, messageTtl: 100, expires: 500 } })
+  await scene.send('q', ...range(5))
+  await sleep(2000)
+  const next = await scene.restart()
+  await sleep(2000)
+  await next.declare({ dead: {} })
+  await sleep(500)
+  assert.deepEqual(await next.drain('dead'), range(5))
 })

@@ -144,3 +144,19 @@ virtualTest('the channels of deleted queues go early when there are 200', {}, as
   assert.deepEqual([await countIn('channels'), await countIn('routes')], [0, 0])
   await channel.assertQueue(names[0]!)
 })
+
+virtualTest('a queue gets a message while another one on its channel is being deleted', {}, async (scene) => {
+  const { cluster, client, channel, drain } = scene
+  for (const queue of ['billing', 'shipping']) {
+    await client.call('queue.set', { queue, channel: 'sales' })
+    await channel.assertQueue(queue)
+    await channel.bindQueue(queue, 'amq.fanout', '')
+  }
+  const other = await scene.open()
+  cluster.log.stall(1000)
+  const deleted = other.channel.deleteQueue('billing')
+  await sleep(50)
+  channel.publish('amq.fanout', '', Buffer.from('sale'))
+  await Promise.all([channel.waitForConfirms(), deleted])
+  assert.deepEqual(await drain('shipping'), ['sale'])
+})

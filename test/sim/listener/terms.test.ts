@@ -153,3 +153,16 @@ virtualTest('a listener works at level 10, and uses level 11 without a restart',
   assert.deepEqual(textsOf(due), ['delayed', 'large letter', 'large'])
   assert.deepEqual(await jobsIn('q'), { waiting: 0, leased: 0, done: 2 })
 })
+
+virtualTest('at level 10, a queue with a TTL takes headers as long as any other', { level: 10 }, async (scene) => {
+  await scene.declare({ a: {}, b: { messageTtl: 60_000 } })
+  const longestIn = async (queue: string) => {
+    const { sendWith } = await scene.open()
+    for (let bytes = 16_250; ; bytes++)
+      if (await sendWith(queue, '', { headers: { trace: 't'.repeat(bytes) } }).then(() => null, String))
+        return bytes - 1
+  }
+  const longest = await longestIn('a')
+  assert.ok(longest > 16_250)
+  assert.equal(await longestIn('b'), longest)
+})
