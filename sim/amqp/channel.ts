@@ -73,7 +73,16 @@ export class Channel {
     const { body, trace, ttl, priority } = Object.assign(message, { publisher: this })
     const [first, ...others] = queues.map(({ plan }) => plan.name)
     const copies = queues.map((queue) => this.#ledger.expect(message, queue))
-    const options = { headers: { trace }, expiration: ttl, priority, ...(others.length > 0 && { BCC: others }) }
+    // Frameworks publish a retry with the headers that it came with, so every tenth message has died everywhere.
+    const deaths = message.id.endsWith('3')
+      ? [...this.#ledger.queues.keys()].map((queue) => ({ queue, reason: 'expired', count: 1 }))
+      : undefined
+    const options = {
+      headers: { trace, 'x-death': deaths },
+      expiration: ttl,
+      priority,
+      ...(others.length > 0 && { BCC: others }),
+    }
     this.amqp.sendToQueue(first!, body, options as Options.Publish, (error) => {
       if (error === null) for (const copy of copies) this.#ledger.confirmed(copy)
       else if (this.isOpen) this.#ledger.refused(copies, this)

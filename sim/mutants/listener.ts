@@ -88,6 +88,7 @@ const ROWS: readonly Row[] = [
     'held < this.#limit - this.#used',
     'this.#used < this.#limit / 2',
   ],
+  ['the deaths before a publish make a cycle', 'delays', `${QUEUES}/dead-letters.js`, '!old.has(one)', 'true'],
   ['drops are not counted', 'delays', `${QUEUES}/queue.js`, 'counts.dropped[reason]++', ''],
   ['a step has no dedupe', 'workflow', 'client/queues/steps.js', 'dedupeOf(parent.n, ownQueue, name)', 'undefined'],
 ]

@@ -14,6 +14,8 @@ export type Message = {
   body: Buffer
   /** The routing keys of the header `BCC`, which is removed. A dead letter is routed by them too. */
   hiddenKeys?: readonly string[] | undefined
+  /** How many entries at the end of `x-death` its publisher has sent. They make no cycle. */
+  oldDeaths?: number | undefined
   /** The payload of a native job whose body is beyond the limit. Its dead letter can be stored in the same form. */
   payload?: unknown
 }

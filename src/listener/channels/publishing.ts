@@ -11,6 +11,7 @@ import {
   withHeaders,
   withProperties,
 } from '../message.ts'
+import { deathsIn } from '../queues/dead-letters.ts'
 import { DELETED, OVERFLOW, type Stored } from '../queues/store.ts'
 import type { Vhost } from '../vhost.ts'
 import type { Methods } from '../wire/methods.ts'
@@ -47,6 +48,7 @@ export function readPublication(
   const hiddenKeys = keysIn(message, 'BCC')
   const keys = [routingKey, ...keysIn(message, 'CC'), ...hiddenKeys]
   if (hiddenKeys.length > 0) message.hiddenKeys = hiddenKeys
+  if (properties.headers?.includes('x-death')) message.oldDeaths = deathsIn(headersOf(message)).length || undefined
   if (properties.headers?.includes('BCC')) message = withHeaders(message, without(headersOf(message), 'BCC'))
   return { message, keys, isMandatory: mandatory }
 }

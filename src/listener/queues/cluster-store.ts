@@ -2,6 +2,7 @@
 import { CallError } from '../../client/error.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import type { Data } from '../../protocol/envelope.ts'
+import { checkJson } from '../../protocol/json-values.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { bytesOfJson } from '../../protocol/payload/text.ts'
 import type { Budget } from '../budget.ts'
@@ -31,8 +32,6 @@ import {
 
 /** About what a job's line has besides its message. */
 const LINE_BYTES = 300
-/** Properties below this size leave room for a time even in the `meta` of a native job. */
-const SHORT_PROPERTIES_BYTES = 1500
 /** A queue counts as full only by a count that is at most this old, because native workers may have emptied it. */
 const RECENT_MS = 100
 
@@ -271,14 +270,14 @@ export class ClusterStore implements Store {
     const { term, settings } = this.#options
     const given = settings.arguments
     const hasTtl = 'x-message-ttl' in given || message.properties.expiration !== undefined
-    const hasRoom = term.hasFences || message.raw.length < SHORT_PROPERTIES_BYTES
-    const keepsKeys = term.hasFences && 'x-dead-letter-exchange' in given && !('x-dead-letter-routing-key' in given)
+    const keepsKeys = 'x-dead-letter-exchange' in given && !('x-dead-letter-routing-key' in given)
     const plain = jobOf(message, term.hasFences) as Data
-    const job = withNotes(
-      plain,
-      hasTtl && hasRoom ? term.ages.latestWallTime() : undefined,
-      keepsKeys ? message.hiddenKeys : undefined,
-    )
+    const noted = withNotes(plain, hasTtl ? term.ages.latestWallTime() : undefined, {
+      hiddenKeys: keepsKeys ? message.hiddenKeys : undefined,
+      oldDeaths: message.oldDeaths,
+    })
+    // Only a listener's larger `meta` always has room for the notes.
+    const job = term.hasFences || checkJson('meta', noted.meta, LIMITS.meta) === null ? noted : plain
     const priority = priorityOf(message, given['x-max-priority'] ?? 0)
     return priority === 0 ? job : { priority, ...job }
   }

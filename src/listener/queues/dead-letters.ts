@@ -21,7 +21,7 @@ export type Reason = 'rejected' | 'expired' | 'maxlen' | 'delivery_limit'
 export type DeadLetter = {
   message: Message
   keys: string[]
-  /** Whether it may go to a queue: a cycle needs a rejection, because it would otherwise never end. */
+  /** Whether it may go to a queue: a cycle needs a rejection or a publish, or it would never end. */
   mayEnter(queue: string): boolean
 }
 
@@ -35,13 +35,14 @@ export function deadLetterOf(message: Message, queue: string, settings: QueueArg
   const { 'x-dead-letter-exchange': exchange = '', 'x-dead-letter-routing-key': ownKey } = settings
   const keys = [message.routingKey, ...copiesOf(message)]
   const headers = headersOf(message)
-  const earlier = fieldIn(headers, 'x-death')
-  const deaths = earlier?.type === 'A' ? readList(earlier.bytes).flatMap(tableIn) : []
+  const deaths = deathsIn(headers)
   const same = deaths.find((one) => valueIn(one, 'queue') === queue && valueIn(one, 'reason') === reason)
   const all = [
     same === undefined ? firstDeath(message, queue, reason, keys) : again(same),
     ...deaths.filter((one) => one !== same),
   ]
+  const old = new Set(message.oldDeaths ? deaths.slice(-message.oldDeaths) : [])
+  const sincePublished = all.filter((one) => !old.has(one))
   const fields = Object.entries({ exchange: message.exchange, queue, reason })
   const named = (deaths.length > 0 ? ['last'] : ['first', 'last']).flatMap((which) =>
     fields.map(([name, value]): Table[number] => [`x-${which}-death-${name}`, fieldOf(value)]),
@@ -53,14 +54,21 @@ export function deadLetterOf(message: Message, queue: string, settings: QueueArg
   for (; bytes.length > MOST_HEADER_BYTES && history.length > 1; bytes = write()) history.length >>= 1
   const dead = withProperties(message, { headers: bytes, expiration: undefined })
   const hiddenKeys = ownKey === undefined ? message.hiddenKeys : undefined
+  const oldDeaths = history.length > sincePublished.length ? history.length - sincePublished.length : undefined
   return {
-    message: { ...dead, exchange, routingKey: ownKey ?? message.routingKey, hiddenKeys },
+    message: { ...dead, exchange, routingKey: ownKey ?? message.routingKey, hiddenKeys, oldDeaths },
     keys: ownKey === undefined ? [...keys, ...(hiddenKeys ?? [])] : [ownKey],
     mayEnter(target) {
-      const last = all.findIndex((one) => valueIn(one, 'queue') === target)
+      const last = sincePublished.findIndex((one) => valueIn(one, 'queue') === target)
       return last === -1 || all.slice(0, last + 1).some((one) => valueIn(one, 'reason') === 'rejected')
     },
   }
+}
+
+/** The entries of `x-death`, the newest first. */
+export function deathsIn(headers: Table): Table[] {
+  const field = fieldIn(headers, 'x-death')
+  return field?.type === 'A' ? readList(field.bytes).flatMap(tableIn) : []
 }
 
 const tableIn = ({ type, bytes }: Field): Table[] => (type === 'F' ? [readTable(bytes)] : [])

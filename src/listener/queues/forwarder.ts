@@ -176,7 +176,8 @@ export class Forwarder {
   }
 
   #whyHeld({ entry, reached }: Dead, { message }: DeadLetter, routed: readonly Target[]): string | null {
-    if (this.#isAtLeastOnce && routed.length === 0 && !reached?.length) return 'no queue is bound for them'
+    if (this.#isAtLeastOnce && routed.length === 0 && !reached?.length)
+      return 'no queue is bound for them, or they would close a cycle'
     if (this.#isAtLeastOnce && routed.some((target) => target.isFull())) return 'a queue for them is full'
     const needsMemory = isJob(entry)
       ? routed.some(({ store }) => !store.isShared)
@@ -195,7 +196,8 @@ export class Forwarder {
     const hasLeft = await (isJob(dead.entry)
       ? this.#sendJob(dead, letter, targets)
       : this.#sendFromMemory(dead, letter, targets))
-    if (hasLeft && routed.length === 0 && !dead.reached?.length) this.#noteDropped(1, 'no queue is bound for it')
+    if (hasLeft && routed.length === 0 && !dead.reached?.length)
+      this.#noteDropped(1, 'no queue is bound for it, or it would close a cycle')
     else if (hasLeft) this.#noteDropped(routed.length - targets.length, 'its queue is full or deleted')
     return hasLeft
   }

@@ -59,13 +59,18 @@ function convert(message: Message, limits: JsonLimits): Data | string {
   return { meta, payload: text !== null && fits ? text : body }
 }
 
-/** Adds what only some queues need: the listener's time, for a TTL (ages.ts), and the keys of `BCC`. */
-export function withNotes(job: Data, acceptedAt: number | undefined, hiddenKeys: Message['hiddenKeys']): Data {
-  if (acceptedAt === undefined && hiddenKeys === undefined) return job
+/** Adds what only some queues need: the listener's time, for a TTL (ages.ts), and what routes a dead letter. */
+export function withNotes(
+  job: Data,
+  acceptedAt: number | undefined,
+  { hiddenKeys, oldDeaths }: Pick<Message, 'hiddenKeys' | 'oldDeaths'>,
+): Data {
+  if ((acceptedAt ?? hiddenKeys ?? oldDeaths) === undefined) return job
   const meta: Data = { ...(job.meta as Data) }
   if (acceptedAt !== undefined) meta.accepted_at = acceptedAt
   // As JSON, a key could grow sixfold.
   if (hiddenKeys !== undefined) meta.bcc = hiddenKeys.map((key) => Buffer.from(key).toString('base64'))
+  if (oldDeaths !== undefined) meta.old_deaths = oldDeaths
   return { meta, payload: job.payload }
 }
 
@@ -101,10 +106,11 @@ function metaOf({ exchange, routingKey, properties, raw }: Head, limits: JsonLim
 export function messageOf({ meta, payload, message }: Data, queue: string): Message {
   const value = payload === undefined ? message : payload
   const isJson = typeof value !== 'string' && !(value instanceof Uint8Array)
-  const { exchange, routingKey, properties, raw, hiddenKeys } = headOf(meta, isJson, queue)
+  const { exchange, routingKey, properties, raw, hiddenKeys, oldDeaths } = headOf(meta, isJson, queue)
   const body = Buffer.from(isJson ? jsonOf(value) : (value as string))
   const made: Message = { exchange, routingKey, properties, raw, body }
   if (hiddenKeys !== undefined) made.hiddenKeys = hiddenKeys
+  if (oldDeaths !== undefined) made.oldDeaths = oldDeaths
   if (body.length > LISTENER_LIMITS.replicatedBytes) made.payload = value
   return made
 }
@@ -127,6 +133,7 @@ function headOf(meta: unknown, isJson: boolean, queue: string): Head {
     properties,
     raw: writeProperties(properties),
     hiddenKeys: hiddenKeysIn(meta),
+    oldDeaths: typeof meta.old_deaths === 'number' && meta.old_deaths >= 1 ? meta.old_deaths : undefined,
   }
   if (!isJson) lastHead = { meta, head }
   return head

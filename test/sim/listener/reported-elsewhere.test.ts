@@ -176,3 +176,48 @@ for (const [kind, options] of KINDS) {
     }
   })
 }
+
+// https://github.com/celery/celery/issues/9867, explained in https://github.com/celery/celery/pull/10095
+for (const [strategy, options] of Object.entries({ 'at-most-once': {}, 'at-least-once': AT_LEAST_ONCE }))
+  virtualTest(
+    `a task that is published again with its x-death passes its delays again (${strategy})`,
+    {},
+    async (scene) => {
+      const { channel, declare, send, sendWith, get, drain } = scene
+      await declare({
+        long: { ...options, ...deadTo('short'), messageTtl: 2000 },
+        short: { ...options, ...deadTo('work'), messageTtl: 1000 },
+        work: {},
+      })
+      await send('long', 'task')
+      await sleep(3000 + SETTLE_MS)
+      const failed = await get('work')
+      await sendWith('long', 'retry', { headers: failed.properties.headers })
+      channel.ack(failed)
+      await sleep(10_000)
+      assert.deepEqual(await drain('work'), ['retry'])
+    },
+  )
+
+for (const [kind, options] of KINDS)
+  virtualTest(
+    `a message with old deaths goes round a cycle once, and keeps their counts (${kind})`,
+    {},
+    async (scene) => {
+      const { channel, declare, sendWith, collect } = scene
+      await declare({
+        a: { ...options, ...deadTo('b'), messageTtl: 100 },
+        b: { ...options, deadLetterExchange: 'amq.fanout', messageTtl: 100 },
+        seen: {},
+      })
+      for (const queue of ['a', 'seen']) await channel.bindQueue(queue, 'amq.fanout', '')
+      const seen = await collect('seen')
+      const deaths = ['seen', 'a', 'b'].map((queue) => ({ queue, reason: 'expired', count: 1 }))
+      await sendWith('a', 'retry', { headers: { 'x-death': deaths } })
+      await sleep(2000)
+      const histories = seen.map(({ properties }) =>
+        properties.headers!['x-death']!.map(({ queue, count }) => queue + count),
+      )
+      assert.deepEqual(histories, [['b2', 'a2', 'seen1']])
+    },
+  )

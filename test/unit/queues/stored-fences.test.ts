@@ -45,7 +45,14 @@ test('the stored jobs of a listener give their messages, and are written alike',
     [{ note: 'x' }, { note: 'x'.repeat(17_000) }, { note: '\u0001'.repeat(35_000) }],
   )
   for (const [index, message] of messages.entries())
-    assert.deepEqual(withNotes(jobOf(message) as Data, acceptedAtOf(jobs[index]), message.hiddenKeys), jobs[index])
+    assert.deepEqual(withNotes(jobOf(message) as Data, acceptedAtOf(jobs[index]), message), jobs[index])
+})
+
+test('a stored job says how many deaths its publisher has sent', () => {
+  const [job] = linesOf('listener-jobs-2.jsonl')
+  const message = messageOf(job, 'q')
+  assert.equal(message.oldDeaths, 1)
+  assert.deepEqual(withNotes(jobOf(message) as Data, undefined, message), job)
 })
 
 test('the channel of a route with keepsChannel is not marked for deletion when its queue is gone', async () => {
