@@ -95,6 +95,7 @@ function positive(text: string): number {
 
 async function replay(seed: number, options: RunOptions, file: string | undefined): Promise<number> {
   const amqp = isAmqp(options.profile)
+  if (amqp && file?.endsWith('.json')) throw new Error('a trace of --amqp is plain text, which the Lab cannot show')
   if (file !== undefined && !amqp) writeTrace(seed, options, file)
   const result = await runOne(seed, { ...options, trace: amqp })
   if (file !== undefined && amqp) writeFileSync(file, `${result.trace.join('\n')}\n`)

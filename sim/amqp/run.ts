@@ -65,8 +65,7 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
       calmAt = performance.now()
       await drain(stage)
       checkCounters(stage)
-      await sleep(1000)
-      checkLeaks(cluster)
+      await checkLeaks(cluster)
     })
     .catch((thrown: Error) => thrown)
   const { now } = cluster.scheduler
@@ -120,7 +119,10 @@ async function runBusy(stage: Stage, programs: readonly string[], busyMs: number
 
 async function drain(stage: Stage): Promise<void> {
   const { ledger, cluster } = stage
-  const isOverdue = watchProgress(ledger)
+  const isOverdue = watchProgress(ledger, () => {
+    const { entries, sizes } = cluster.servers[0]!.state.queues
+    return entries >= sizes.entries ? sizes.load : NEVER
+  })
   const waitFor = async (find: () => unknown, what: (found: unknown) => never): Promise<void> => {
     for (let second = 0; find() !== undefined; second++, await sleep(1000)) if (second === DRAIN_SECONDS) what(find())
   }
@@ -161,10 +163,14 @@ function checkMemory({ active }: Cluster): void {
     fail('unbounded', `the listener holds ${standing.vhost.memory.used} bytes, and its limit is ${MEMORY_BYTES}`)
 }
 
-function checkLeaks({ active }: Cluster): void {
+/** A slow consumer may still hold messages that the ledger does not wait for, because they might have been dropped. */
+async function checkLeaks({ active }: Cluster): Promise<void> {
   const standing = active?.listener?.standing
-  if (standing?.is === 'active' && (standing.vhost.memory.used !== 0 || standing.vhost.unacked.used !== 0))
-    fail('unbounded', `empty queues take ${standing.vhost.memory.used} and ${standing.vhost.unacked.used} bytes`)
+  if (standing?.is !== 'active') return fail('stuck', 'no listener is active')
+  const { memory, unacked } = standing.vhost
+  for (let second = 0; second === 0 || memory.used !== 0 || unacked.used !== 0; second++, await sleep(1000))
+    if (second === DRAIN_SECONDS)
+      fail('unbounded', `the queues are empty, but count ${memory.used} bytes in memory and ${unacked.used} unacked`)
 }
 
 /** The counters begin anew with a process, and also count queues in memory. */

@@ -11,6 +11,10 @@ test('neither do programs that run side by side', async () => {
   for (let seed = 1; seed <= 10; seed++) await check(seed, 'amqp')
 })
 
+test('the messages that a slow consumer still holds are no leak', () => check(12, 'amqp'))
+
+test("a queue that has waited for the servers' memory delivers everything", () => check(2523, 'amqp'))
+
 test('the same seed gives the same run, whatever has run before it', async () => {
   const once = await runAmqpSeed(3)
   assert.ok(once.trace.length > 50)

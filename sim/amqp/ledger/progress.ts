@@ -5,11 +5,16 @@ import { type Copy, fail, mayBeDead, NEVER, type QueueRecord } from './records.t
 /** Something is stuck if it is overdue in so many seconds in a row. */
 export const STUCK_SECONDS = 7
 
-/** @returns a function to call every second without faults, which says whether anything is overdue */
-export function watchProgress(ledger: Ledger): () => boolean {
+/**
+ * @param mostUnacked while the servers' memory is full, a queue with so many unacked messages loads no more (Q10)
+ * @returns a function to call every second without faults, which says whether anything is overdue
+ */
+export function watchProgress(ledger: Ledger, mostUnacked: () => number): () => boolean {
   let seconds = new Map<string, number>()
   return () => {
-    const overdue = [...ledger.queues.values()].flatMap((queue) => [...overdueIn(queue, ledger.term.since)])
+    const overdue = [...ledger.queues.values()].flatMap((queue) => [
+      ...overdueIn(queue, ledger.term.since, mostUnacked()),
+    ])
     seconds = new Map(overdue.map((what) => [what, (seconds.get(what) ?? 0) + 1]))
     for (const [what, count] of seconds) if (count >= STUCK_SECONDS) fail('stuck', what)
     return overdue.length > 0
@@ -17,8 +22,9 @@ export function watchProgress(ledger: Ledger): () => boolean {
 }
 
 /** Each text changes with any progress on what it describes. */
-function* overdueIn(queue: QueueRecord, termSince: number): Generator<string> {
+function* overdueIn(queue: QueueRecord, termSince: number, mostUnacked: number): Generator<string> {
   const [{ plan, ready, drops }, now] = [queue, performance.now()]
+  if ([...queue.jobs.values()].filter(({ holder }) => holder?.isOpen).length >= mostUnacked) return
   const consumers = [...queue.consumers].filter(({ receiver }) => receiver.isOpen)
   const isWanted = consumers.length > 0 && consumers[plan.singleActive ? 'every' : 'some'](({ isHung }) => !isHung)
   const waits = (copy: Copy): boolean => copy.isOwed && copy.hasRoute && !copy.holder?.isOpen && !mayBeDead(copy, now)
