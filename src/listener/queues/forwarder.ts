@@ -49,7 +49,14 @@ export type ForwarderHost = {
 }
 
 /** `reached` has the targets that have its letter, while others are tried again. `route` is its key in `#held`. */
-type Dead = { entry: Entry; reason: Reason; reached?: Target[]; route: string; onEnd(): void }
+type Dead = {
+  entry: Entry
+  reason: Reason
+  reached?: Target[]
+  route: string
+  loggedWhy?: string | null
+  onEnd(): void
+}
 
 export class Forwarder {
   readonly #source: Source
@@ -157,7 +164,9 @@ export class Forwarder {
     const letter = this.#letterOf(dead.entry.message, dead.reason)
     const routed = this.#host.targetsOf(letter, this.#source).filter((target) => !dead.reached?.includes(target))
     const why = this.#whyHeld(dead, letter, routed)
-    if (why !== null) this.#host.complain('dead letters wait in their queue', { queue: this.#source.name, why })
+    if (why !== null && why !== dead.loggedWhy)
+      this.#host.complain('dead letters wait in their queue', { queue: this.#source.name, why })
+    dead.loggedWhy = why
     if (isNew) dead.route = routeOf(letter, routed)
     if (why !== null || (isNew && this.#held.has(dead.route))) return false
     const bytes = sizeOf(letter.message) * Math.max(1, routed.length)

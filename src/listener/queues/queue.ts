@@ -249,7 +249,10 @@ export class Queue {
   async #deleteUnused(mayGo: () => Promise<boolean>): Promise<void> {
     await this.#whileDeleting(async () => {
       await this.store.count()
-      if (!this.isGone && (await mayGo()) && !this.#host.keepsQueues) await this.#destroy({ ifUnused: true })
+      if (this.isGone || !(await mayGo()) || this.#host.keepsQueues) return
+      const messages = this.store.length
+      if ((await this.#destroy({ ifUnused: true })) && messages > 0 && this.store.isShared)
+        this.#host.complain('deleted an unused queue with its messages', { queue: this.name, messages })
     })
   }
 

@@ -11,7 +11,7 @@ const QUIET_MS = 5000
 
 /**
  * @param log where to write; without it, nothing is written
- * @param mostReasons so many warnings of a kind are logged in that time, if they differ in their field `why`
+ * @param mostReasons so many warnings of a kind are logged in that time, if they differ in their fields `why` or `queue`
  * @returns a function that logs a warning, or counts it for the next line of the same kind
  */
 export function createComplaints(log: Warn | undefined, mostReasons = 1): Complain {
@@ -19,15 +19,16 @@ export function createComplaints(log: Warn | undefined, mostReasons = 1): Compla
   return (kind, fields = {}) => {
     const now = Date.now()
     const last = kinds.get(kind)
+    const reason = fields.queue === undefined ? fields.why : `${fields.queue}\n${fields.why}`
     if (last !== undefined && now < last.until) {
-      if (last.reasons.length >= mostReasons || last.reasons.includes(fields.why)) last.suppressed++
+      if (last.reasons.length >= mostReasons || last.reasons.includes(reason)) last.suppressed++
       else {
-        last.reasons.push(fields.why)
+        last.reasons.push(reason)
         log?.warn(fields, kind)
       }
       return
     }
-    kinds.set(kind, { until: now + QUIET_MS, suppressed: 0, reasons: [fields.why] })
+    kinds.set(kind, { until: now + QUIET_MS, suppressed: 0, reasons: [reason] })
     const before = last?.suppressed ?? 0
     log?.warn(before === 0 ? fields : { ...fields, suppressed: before }, kind)
   }

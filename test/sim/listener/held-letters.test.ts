@@ -88,3 +88,13 @@ virtualTest('held letters outlive their listener, and arrive once and in order',
   await sleep(500)
   assert.deepEqual(await next.drain('dead'), range(5))
 })
+
+virtualTest('the log names each queue that holds letters or expires with messages, once', {}, async (scene) => {
+  const holding = { ...TO_DEAD, ...AT_LEAST_ONCE, messageTtl: 0 }
+  await scene.declare({ a: holding, b: holding, unused: { expires: 1000 } })
+  for (const queue of ['a', 'b', 'unused']) await scene.send(queue, 1, 2)
+  await sleep(12_000)
+  const namedBy = (text: string) =>
+    scene.cluster.trace.filter((line) => line.includes(text)).map((line) => /"queue":"(\w+)"/.exec(line)![1])
+  assert.deepEqual([namedBy('dead letters wait'), namedBy('deleted an unused queue')], [['a', 'b'], ['unused']])
+})
