@@ -4,7 +4,7 @@ import { Violation } from '../checks/violation.ts'
 import type { Random } from '../random.ts'
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts'
 import type { Line } from './cluster/log.ts'
-import { FAULTS, injectFaults, setClockWrong } from './faults.ts'
+import { FAULTS, injectFaults, setClockWrong, skipToEndOfLeases } from './faults.ts'
 import { Ledger } from './ledger/ledger.ts'
 import { LineJudge } from './ledger/lines.ts'
 import { findOutstanding, STUCK_SECONDS, watchProgress } from './ledger/progress.ts'
@@ -145,10 +145,18 @@ async function drain(stage: Stage): Promise<void> {
       while (channel.isOpen && !isDrained) await sleep(500)
     })
   await sleep(1000)
+  const skip = setTimeout(
+    () => {
+      if (ledger.cases.has('clock is wrong') && findOutstanding(ledger)?.lease?.isOfListener === false)
+        skipToEndOfLeases(stage)
+    },
+    (1000 * DRAIN_SECONDS) / 2,
+  )
   await waitFor(
     () => findOutstanding(ledger),
     (copy) => fail('lost', `${copy} never reaches a consumer`),
   )
+  clearTimeout(skip)
   isDrained = true
   const outlives = ({ plan, channel }: QueueRecord): boolean => plan.expires !== undefined && channel !== null
   await waitFor(

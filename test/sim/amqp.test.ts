@@ -15,6 +15,10 @@ test('the messages that a slow consumer still holds are no leak', () => check(12
 
 test("a queue that has waited for the servers' memory delivers everything", () => check(2523, 'amqp'))
 
+test('a native lease that a wrong clock has extended ends by that clock', () => check(3072, 'amqp'))
+
+test('a queue that is made after a compaction loads its backlog', () => check(3506, 'amqp'))
+
 test('the same seed gives the same run, whatever has run before it', async () => {
   const once = await runAmqpSeed(3)
   assert.ok(once.trace.length > 50)

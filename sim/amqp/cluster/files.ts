@@ -21,6 +21,12 @@ export class MemoryFiles {
     this.#files.set(log, { bytes, length })
   }
 
+  /** The lines stay as they are. A queue that was made after a compaction loads nothing before this. */
+  switchTo(cut: number): void {
+    if (cut > (this.archive.manifest?.cut ?? 0))
+      Object.assign(this.archive, { manifest: { cut, position: 0, files: {} } })
+  }
+
   whole(log: string): WholeLog | null {
     const file = this.#files.get(log)
     return file ? { ...inMemory(log, file.bytes.subarray(0, file.length)), declared: CATALOG.of(log) } : null

@@ -87,6 +87,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
   }
   const stepDone = (): void => {
     log.note(lines.splice(0))
+    files.switchTo(state.storage.bases.at(-1)?.cut ?? 0)
     outcomes.stepDone()
     if (canWrite()) intake.connect()
   }
