@@ -108,8 +108,8 @@ export async function setClockWrong(stage: Stage, busyMs: number): Promise<void>
   if (random.chance(0.5)) set(0)
 }
 
-/** A native worker's lease ends by the clock that has set it (docs/queues.md). This saves the wait of up to an hour. */
-export function skipToEndOfLeases({ cluster }: Stage): void {
+/** A native worker's lease or retry ends by the clock that has set it (docs/queues.md). This saves the wait. */
+export function skipAnHour({ cluster }: Stage): void {
   for (const { process } of cluster.servers) process.skewMs = HOUR_MS
   cluster.note('an hour has passed on the servers')
 }

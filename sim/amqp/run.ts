@@ -4,7 +4,7 @@ import { Violation } from '../checks/violation.ts'
 import type { Random } from '../random.ts'
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts'
 import type { Line } from './cluster/log.ts'
-import { FAULTS, injectFaults, setClockWrong, skipToEndOfLeases } from './faults.ts'
+import { FAULTS, injectFaults, setClockWrong, skipAnHour } from './faults.ts'
 import { Ledger } from './ledger/ledger.ts'
 import { LineJudge } from './ledger/lines.ts'
 import { findOutstanding, STUCK_SECONDS, watchProgress } from './ledger/progress.ts'
@@ -147,8 +147,8 @@ async function drain(stage: Stage): Promise<void> {
   await sleep(1000)
   const skip = setTimeout(
     () => {
-      if (ledger.cases.has('clock is wrong') && findOutstanding(ledger)?.lease?.isOfListener === false)
-        skipToEndOfLeases(stage)
+      if (ledger.cases.has('clock is wrong') && findOutstanding(ledger)?.queue.asked.has('native work'))
+        skipAnHour(stage)
     },
     (1000 * DRAIN_SECONDS) / 2,
   )

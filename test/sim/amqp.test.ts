@@ -17,6 +17,8 @@ test("a queue that has waited for the servers' memory delivers everything", () =
 
 test('a native lease that a wrong clock has extended ends by that clock', () => check(3072, 'amqp'))
 
+test('so does the pause before a native retry', () => check(4147, 'amqp'))
+
 test('a queue that is made after a compaction loads its backlog', () => check(3506, 'amqp'))
 
 test('the same seed gives the same run, whatever has run before it', async () => {
