@@ -28,8 +28,8 @@ const ROWS: readonly Row[] = [
     'expiry stops at a message with a priority',
     'priorities',
     `${QUEUES}/native-queue.js`,
-    'known: this.#known, peek,',
-    'known: this.#known, peek, upto: peek && this.made + 30,',
+    'known: this.#known, ...fences',
+    'known: this.#known, ...fences, upto: fences.peek && this.made + 30',
   ],
   [
     'the clock that is furthest ahead decides a TTL',
@@ -89,6 +89,7 @@ const ROWS: readonly Row[] = [
     'this.#used < this.#limit / 2',
   ],
   ['the deaths before a publish make a cycle', 'delays', `${QUEUES}/dead-letters.js`, '!old.has(one)', 'true'],
+  ['a new term looks for no spent messages', 'poison', `${QUEUES}/queue.js`, 'await this.#dropSpent(', 'void ('],
   ['drops are not counted', 'delays', `${QUEUES}/queue.js`, 'counts.dropped[reason]++', ''],
   ['a step has no dedupe', 'workflow', 'client/queues/steps.js', 'dedupeOf(parent.n, ownQueue, name)', 'undefined'],
 ]

@@ -125,6 +125,8 @@ export class LineJudge {
     if (performance.now() + ROUNDING_MS < end) fail('lost', `${plan.name} is deleted, and was in use at ${usedAt}`)
     if (plan.deadTo?.length && ready[0] !== undefined && ready[0].since + ready[0].ttl < end)
       fail('lost', `${ready[0]} is deleted with its queue, and was due before it`)
+    const spent = plan.deadTo?.length ? ready.find(({ isSpent }) => isSpent) : undefined
+    if (spent !== undefined) fail('lost', `${spent} is deleted with its queue after its last delivery`)
     this.#ledger.count('queue expired')
   }
 

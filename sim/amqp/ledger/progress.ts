@@ -38,6 +38,8 @@ function* overdueIn(queue: QueueRecord, termSince: number, mostUnacked: number):
   // If the clocks disagree, a new term cannot know how old a message is.
   if (ready[0] !== undefined && now > Math.max(ready[0].storedAt, termSince) + ready[0].ttl)
     yield `the head of ${plan.name} has expired, and the queue stays at ${drops} drops`
+  const spent = ready.find(({ isSpent }) => isSpent)
+  if (spent !== undefined) yield `${spent} has had its last delivery, and the queue stays at ${drops} drops`
   if (!queue.rejectsOverflow && ready.length > (plan.maxLength ?? NEVER))
     yield `${plan.name} is too long, and stays at ${drops} drops`
 }

@@ -107,6 +107,11 @@ export class Copy {
     return queue.declaredAt <= (parent ?? this).since && (parent?.queue.plan.inMemory !== true || parent.hasRoute)
   }
 
+  /** Whether clients have seen the last delivery that its queue allows. */
+  get isSpent(): boolean {
+    return this.deliveries > (this.queue.plan.deliveryLimit ?? NEVER)
+  }
+
   get mayHaveMetFullQueue(): boolean {
     return this.queue.fullAt >= (this.parent ?? this).since
   }

@@ -40,6 +40,26 @@ export const retries: Program = async (stage) => {
   )
 }
 
+/** A message ends each consumer that gets it. When the consumers give up, its queue expires. */
+export const poison: Program = async (stage) => {
+  const { random } = stage
+  const [fatal] = await stage.declare(
+    { name: 'fatal', deliveryLimit: random.pick([0, 1]), expires: stage.maybe(0.5, 3000), deadTo: ['parked'] },
+    { name: 'parked' },
+  )
+  stage.favoured.push('listener is killed')
+  void stage.client({ mayGet: /NOT_FOUND/ }, async (channel) => {
+    for (let left = stage.isBusy ? 5 : 0; left > 0; left--) channel.publish([fatal])
+    for (let isHolding = true; isHolding && stage.isBusy; isHolding = random.chance(0.8)) {
+      const delivery = await channel.get(fatal)
+      if (delivery !== null && random.chance(0.3)) channel.settle(delivery, 'requeue')
+    }
+    await Promise.race([sleep(3000), channel.closed])
+    // The connection has ended with a listener, and this client does not come back.
+    if (!channel.isOpen && random.chance(0.7)) await new Promise(() => {})
+  })
+}
+
 /** Spring publishes a failed message with its stack trace, without confirms, and then acks the original. */
 export const republishing: Program = async (stage) => {
   const { random, ledger } = stage

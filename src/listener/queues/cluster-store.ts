@@ -63,6 +63,8 @@ export class ClusterStore implements Store {
   readonly #oversized: MemoryStore
   /** The jobs whose dead letters have been sent in several requests. */
   readonly #divided = new WeakSet<Entry>()
+  /** The last such job while it is under way, or the last one that waits behind it to keep its order. */
+  #lastInLine: Promise<unknown> | null = null
   /** The ready jobs, and those that are taken and not finished. */
   #ready: number
   #held = 0
@@ -95,6 +97,10 @@ export class ClusterStore implements Store {
 
   get length(): number {
     return this.#ready + this.#oversized.length
+  }
+
+  get isPaused(): boolean {
+    return this.#view.paused
   }
 
   get settled(): Promise<unknown> | null {
@@ -177,12 +183,14 @@ export class ClusterStore implements Store {
     if (copies.length > most) this.#divided.add(entry)
     const ends = targets.map((target) => target.#beginAddition())
     let [sent, error]: [number, unknown] = [0, undefined]
-    do {
-      const followUps = copies.slice(sent, sent + most)
-      const ending = sent + most >= copies.length ? ({ how: 'done', result } as const) : ({ how: 'held' } as const)
-      error = await this.#report({ n, made, ending, followUps, bytes: each * followUps.length })
-      if (error === undefined) sent += followUps.length
-    } while (error === undefined && sent < copies.length)
+    await this.#inOrder(copies.length > most, async () => {
+      do {
+        const followUps = copies.slice(sent, sent + most)
+        const ending = sent + most >= copies.length ? ({ how: 'done', result } as const) : ({ how: 'held' } as const)
+        error = await this.#report({ n, made, ending, followUps, bytes: each * followUps.length })
+        if (error === undefined) sent += followUps.length
+      } while (error === undefined && sent < copies.length)
+    })
     for (const [index, target] of targets.entries()) {
       target.#endAddition(index < sent ? letter : null)
       if (isOfFollowUps(error)) target.#events.onDoubt()
@@ -287,6 +295,20 @@ export class ClusterStore implements Store {
     // An older listener has noted no time. A takeover must not make the delays of its messages begin anew.
     const accepted = acceptedAtOf(job) ?? (job.n < term.n && isFromListener(job) ? 0 : undefined)
     return term.ages.storedBy(job.n, accepted === undefined ? undefined : Math.max(accepted, job.timestamp))
+  }
+
+  /** The finisher keeps the order of its calls, so a later letter waits only for one that needs several requests. */
+  async #inOrder(isDivided: boolean, send: () => Promise<void>): Promise<void> {
+    if (!isDivided && this.#lastInLine === null) return send()
+    let sent!: Promise<void>
+    const place = Promise.resolve(this.#lastInLine).then(async () => {
+      sent = send()
+      if (isDivided) await sent
+      if (this.#lastInLine === place) this.#lastInLine = null
+    })
+    this.#lastInLine = place
+    await place
+    await sent
   }
 
   /** @returns why the outcome does not count, or undefined */

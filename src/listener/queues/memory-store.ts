@@ -29,6 +29,7 @@ export const isInOtherQueues = (entry: Entry): boolean => (entry as Kept).shared
 
 export class MemoryStore implements Store {
   readonly isShared = false
+  readonly isPaused = false
   readonly settled = null
   readonly #budget: Budget
   readonly #events: Pick<StoreEvents, 'onArrived'>

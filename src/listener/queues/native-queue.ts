@@ -57,9 +57,9 @@ export class NativeQueue implements Native {
     return last
   }
 
-  async take(max: number, { endPoll, peek, leave }: TakeOptions): Promise<{ jobs: NativeJob[]; leaseMs: number }> {
+  async take(max: number, { endPoll, ...fences }: TakeOptions): Promise<{ jobs: NativeJob[]; leaseMs: number }> {
     const [term, id] = [this.#term, randomUUID()]
-    const request = this.#fenced({ max, worker: this.#worker }, { turn: ++term.turns, known: this.#known, peek, leave })
+    const request = this.#fenced({ max, worker: this.#worker }, { turn: ++term.turns, known: this.#known, ...fences })
     const poll = term.write('queue.take', { ...request, wait_ms: endPoll ? WAIT_MS : 0 }, { id, hurry: endPoll })
     // A long poll that is ended may time out, although it has leased jobs.
     const reply = await poll.catch((error) =>

@@ -80,6 +80,8 @@ export class Queue {
   #trimsFirst = false
   /** Whether the store may have messages from before this queue. The first method waits for a check of their TTL. */
   #hasInherited: boolean
+  /** Whether a message may be *spent*: the last delivery that the queue allows has ended with an earlier listener. */
+  #mayHaveSpent: boolean
 
   constructor(
     host: QueueHost,
@@ -111,10 +113,11 @@ export class Queue {
       settings,
       store: this.store,
       hasConsumers: () => this.consumers.size > 0,
-      holdsDeadLetters: () => Boolean(this.#forwarder?.held),
+      holdsDeadLetters: () => this.#mayHaveSpent || Boolean(this.#forwarder?.held),
       deleteIf: (mayGo) => this.#deleteUnused(mayGo).catch((error) => this.#complainOf(error)),
     })
     this.#hasInherited = this.store.length > 0
+    this.#mayHaveSpent = this.#hasInherited && 'x-delivery-limit' in settings.arguments
     this.disuse.restart()
     this.#requestPass()
   }
@@ -371,6 +374,7 @@ export class Queue {
 
   /** @param isAwaited whether methods wait for this pass */
   async #pass(isAwaited: boolean): Promise<void> {
+    if (this.#mayHaveSpent) await this.#dropSpent(this.settings.arguments['x-delivery-limit']!)
     if (this.#trimsFirst) {
       this.#trimsFirst = false
       await this.#trim(0)
@@ -455,6 +459,21 @@ export class Queue {
     if (entry.attempt > 1 ? this.#endOf(entry) <= performance.now() : this.#hasExpired(entry)) return 'expired'
     // The attempts of a listener that has died count too.
     return entry.attempt - 1 > (this.settings.arguments['x-delivery-limit'] ?? NEVER) ? 'delivery_limit' : null
+  }
+
+  /** Spent messages would otherwise wait for a consumer, and would go with a purge or with their queue. */
+  async #dropSpent(limit: number): Promise<void> {
+    if (this.store.isPaused) await this.store.count()
+    for (;;) {
+      const entries = await this.#take(LIMITS.leaseJobs, { peek: true, tried: limit })
+      const reasons = entries.map((entry) => this.#whyDead(entry))
+      const end = (entry: Entry, at: number): Promise<void> =>
+        reasons[at] ? this.drop(entry, reasons[at]) : this.#giveBack(entry, 'released')
+      await Promise.all(entries.map(end))
+      if (entries.length === 0 || reasons.includes(null)) break
+      this.expiry.noteTake()
+    }
+    this.#mayHaveSpent = this.store.isPaused || this.#forwarder?.isFull === true
   }
 
   /** Drops what is too many or too old, however busy the consumers are. */

@@ -36,6 +36,8 @@ export type TakeOptions = {
   peek?: true
   /** So many ready messages stay. */
   leave?: number
+  /** Only messages with more than so many earlier deliveries. A store that cannot find them gives its first ones. */
+  tried?: number
 }
 
 /** `ifUnused` is about native workers. */
@@ -57,6 +59,8 @@ export type Store = {
   readonly isShared: boolean
   /** The ready messages, with those that are being stored. It is a guess if the store is shared; `count` corrects it. */
   readonly length: number
+  /** Whether an operator had stopped its takes at the last count. */
+  readonly isPaused: boolean
   /** Resolves when the messages on their way into it are stored; null if they are. */
   readonly settled: Promise<unknown> | null
   /** Why a message cannot be stored, or null. */

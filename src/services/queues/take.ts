@@ -13,7 +13,7 @@ import { optional, optionalText } from '../schema.ts'
 import { termField } from '../terms.ts'
 import { findQueue, flag, lacksQueue, noQueue, queueField, waitField } from './fields.ts'
 import { addLease, backoffOf, hasAttempts, heldBy, isWaiting, letWait, mostAttempts, move, noteWorker } from './jobs.ts'
-import { beginTurn, countWaiting, isOvertaken, strayLeaseOf, TAKE_FENCES } from './listeners/fences.ts'
+import { beginTurn, countWaiting, isOvertaken, strayLeaseOf, TAKE_FENCES, triedJobs } from './listeners/fences.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { overdueLeases, PROBE_MS } from './outages.ts'
 import { allowance, nextAllowed, noteHanded } from './pace.ts'
@@ -183,7 +183,7 @@ export function applyTake(event: QueueEvent, queue: Queue, all: Queues, level: n
   const { n, now, body } = event
   const { max, worker = '', ends, busy } = body
   if (!isCount(max) || max < 1 || max > LIMITS.leaseJobs || typeof worker !== 'string') return 'bad_request'
-  const { turn, leave }: Data = level >= LEVELS.fences ? body : {}
+  const { turn, leave, tried }: Data = level >= LEVELS.fences ? body : {}
   if (isOvertaken(queue, turn)) return null
   if (isCount(turn)) beginTurn(queue, event)
   if (queue.settings.paused) return null
@@ -200,7 +200,9 @@ export function applyTake(event: QueueEvent, queue: Queue, all: Queues, level: n
   const deadline = now + (timeoutMs ?? Number.POSITIVE_INFINITY)
   let bytes = 0
   let count = 0
-  for (const job of serial ? freeRun(queue, now) : freeJobs(all, queue, now)) {
+  const free = serial ? freeRun(queue, now) : isCount(tried) ? triedJobs(queue, tried, now) : freeJobs(all, queue, now)
+  for (const job of free) {
+    if (isCount(tried) && job.attempt <= tried) break
     // Q7: a job's last attempt has a lease to itself.
     const isAlone = job.attempt + 1 >= mostAttempts(queue)
     bytes += HEAD_BYTES + job.bytes

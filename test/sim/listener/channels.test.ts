@@ -1,17 +1,13 @@
 /** Publishes, deliveries and acks, where they meet a late request or a limit. */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { callTx } from '../../../sim/amqp/channel.ts'
 import { deadTo, IN_MEMORY, KINDS, range, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
-const TX = { class: 90, select: 10, commit: 20 }
-
-/** amqplib has no methods for transactions. */
 async function openTransaction({ connection }: Scene) {
   const channel = (await connection.createChannel()).on('error', () => {})
-  const inner = channel as unknown as { rpc(method: number, fields: object, reply: number): Promise<unknown> }
-  const call = (method: number) => inner.rpc((TX.class << 16) + method, {}, (TX.class << 16) + method + 1)
-  await call(TX.select)
-  return { channel, commit: () => call(TX.commit) }
+  await callTx(channel, 'select')
+  return { channel, commit: () => callTx(channel, 'commit') }
 }
 
 virtualTest('a failed message that is published with a long stack trace before its ack arrives', {}, async (scene) => {

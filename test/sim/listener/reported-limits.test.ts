@@ -1,17 +1,11 @@
 /** Faults of limits, dead letters and restarts that were reported for other brokers and their frameworks. */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Channel, Message } from 'amqplib'
+import type { Message } from 'amqplib'
+import { callTx } from '../../../sim/amqp/channel.ts'
 import { deadTo, KINDS, range, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
 const STRATEGIES = ['at-most-once', 'at-least-once']
-const TX = { class: 90, select: 10, commit: 20 }
-
-/** amqplib has no transactions. */
-function callTx(channel: Channel, method: number) {
-  const inner = channel as unknown as { rpc(method: number, fields: object, reply: number): Promise<unknown> }
-  return inner.rpc((TX.class << 16) + method, {}, (TX.class << 16) + method + 1)
-}
 
 const deathsOf = ({ properties }: Message) =>
   properties.headers!['x-death']!.map(({ queue, reason, count }) => `${queue} ${reason} ${count}`)
@@ -100,6 +94,20 @@ virtualTest('x-expires takes no message whose last delivery has ended with its l
   await scene.get('q')
   const { drain } = await scene.restart()
   await sleep(60_000)
+  assert.deepEqual({ exists: scene.exists('q'), dead: await drain('dead') }, { exists: false, dead: ['poison'] })
+})
+
+virtualTest('a paused queue keeps such a message beyond x-expires, wherever it waits', {}, async (scene) => {
+  const q = { ...deadTo('dead'), expires: 5000, maxPriority: 1, arguments: { 'x-delivery-limit': 0 } }
+  await scene.declare({ q, dead: {} })
+  await scene.send('q', 'poison')
+  await scene.get('q')
+  for (const text of range(3)) await scene.sendWith('q', text, { priority: 1 })
+  await scene.client.call('queue.set', { queue: 'q', paused: true })
+  const { drain } = await scene.restart()
+  await sleep(60_000)
+  await scene.client.call('queue.set', { queue: 'q', paused: false })
+  await sleep(10_000)
   assert.deepEqual({ exists: scene.exists('q'), dead: await drain('dead') }, { exists: false, dead: ['poison'] })
 })
 
@@ -214,9 +222,9 @@ for (const [kind, options] of KINDS) {
     await declare({ q: { ...options, maxLength: 5, arguments: { 'x-overflow': 'reject-publish' } } })
     const commit = async (texts: string[]) => {
       const channel = (await connection.createChannel()).on('error', () => {})
-      await callTx(channel, TX.select)
+      await callTx(channel, 'select')
       for (const text of texts) channel.sendToQueue('q', Buffer.from(text))
-      await callTx(channel, TX.commit)
+      await callTx(channel, 'commit')
     }
     await commit(range(3))
     await assert.rejects(commit(range(6, 3)), /406/)

@@ -206,6 +206,16 @@ fenced('leave counts the jobs that wait at its own position', ({ add, take, late
   assert.equal(view().ready, 2)
 })
 
+fenced('tried takes the jobs with more attempts from behind the others', ({ add, jobs, take, write, newTerm }) => {
+  take({ max: 3 })
+  write('queue.finish', { failed: [{ n: jobs[2], error: 'requeued', delay_ms: 0 }] })
+  assert.equal(take({}), '2:2')
+  const term = newTerm()
+  add({ priority: 9 })
+  assert.deepEqual([take({ term, max: 9, tried: 2 }), take({ term, max: 9, tried: 1 })], ['', '2:3'])
+  assert.equal(take({ term, max: 9, tried: 0 }), '0:2 1:2')
+})
+
 fenced('head lists the job that is handed out next', ({ bench, call, add, jobs, take }) => {
   const head = () => call('queue.jobs', { queue, head: true }).jobs.map(({ n }: OpenJob) => n)
   assert.deepEqual(head(), [jobs[0]])
@@ -239,7 +249,7 @@ fenced("a listener's view counts a worker's overdue jobs, and not the term's", (
 test('each condition needs a term, and level 11', () => {
   const { write, jobs } = withListener(false, LEVELS.terms)
   for (const [name, fields, more] of [
-    ['queue.take', { made: 1, turn: 1, known: 0, leave: 0, peek: true }, {}],
+    ['queue.take', { made: 1, turn: 1, known: 0, leave: 0, tried: 0, peek: true }, {}],
     ['queue.finish', { made: 1, held: [jobs[0]] }, { lease: 1, released: [jobs[1]] }],
     ['queue.purge', { made: 1 }, {}],
     ['queue.delete', { made: 1, known: 0, if_empty: true, if_unused: true }, {}],

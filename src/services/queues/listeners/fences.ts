@@ -27,6 +27,7 @@ export const TAKE_FENCES = {
   turn: count('a number that rises with each take; a take after one with a higher number has no effect'),
   known: knownField,
   leave: count('so many waiting jobs stay'),
+  tried: count('only jobs that have had more than so many attempts, wherever they wait'),
   peek: flag('with turn: whether the jobs go to no consumer, so that the end of the term costs them no attempt'),
 }
 
@@ -87,6 +88,15 @@ export function keepLeasesOfTerm(queue: Queue, now: number): void {
   const overdue: Lease[] = []
   queue.deadlines.upTo(now, (lease) => lease.isOfTerm && overdue.push(lease))
   for (const lease of overdue.sort((a, b) => a.n - b.n)) prolong(queue, lease, now)
+}
+
+/** The due jobs that have had more than so many attempts, oldest first. */
+export function triedJobs({ ready, timers }: Queue, attempts: number, now: number): Job[] {
+  const jobs: Job[] = []
+  const visit = (job: Job): unknown => job.attempt > attempts && job.due <= now && jobs.push(job)
+  ready.upTo(Number.POSITIVE_INFINITY, visit)
+  timers.upTo(now, visit)
+  return jobs.sort((a, b) => a.n - b.n)
 }
 
 /** The jobs that are neither leased, dead nor delayed. A lease counts until an event has ended it. */
