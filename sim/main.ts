@@ -4,7 +4,8 @@
  * erasures, `--mixed` an upgrade, `--priorities` queues with all their features, `--terms` listeners and deletable
  * channels, and `--first` stops at the first failure. `--rage MS` says how long the faults last.
  *
- * `--amqp` runs the listener and the library instead (amqp/run.ts). `--profile P` then names one of its programs.
+ * `--amqp` runs the listener and the library instead (amqp/run.ts). `--profile P` then names its programs, as in
+ * `delays+topology`.
  *
  * `--seed S` replays one seed and prints what led to its failure, if it fails. `--trace FILE` writes all of its events: for
  * the console's Lab if the name ends in `.json`, otherwise for ShiViz. With `--amqp`, it is plain text.
@@ -47,12 +48,18 @@ async function main(): Promise<number> {
       priorities: { type: 'boolean' },
       terms: { type: 'boolean' },
       first: { type: 'boolean' },
+      help: { type: 'boolean', short: 'h' },
     },
   })
+  if (values.help) {
+    console.log(USAGE)
+    return 0
+  }
   const { queues, cuts, mixed, priorities, terms } = values
-  const profile = values.amqp && !isAmqp(values.profile) ? `amqp ${values.profile ?? ''}`.trim() : values.profile
-  if (isAmqp(profile) && (queues || cuts || mixed || priorities || terms))
-    throw new Error('--amqp cannot be combined with --queues, --cuts, --mixed, --priorities or --terms')
+  const named = values.amqp && !isAmqp(values.profile) ? `amqp ${values.profile ?? ''}`.trim() : values.profile
+  const profile = isAmqp(named) && mixed ? `${named}, mixed` : named
+  if (isAmqp(profile) && (queues || cuts || priorities || terms))
+    throw new Error('--amqp cannot be combined with --queues, --cuts, --priorities or --terms')
   if (profile !== undefined && !isAmqp(profile) && !isProfile(profile))
     throw new Error(
       `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues", ", cuts", ", mixed", ", priorities" and ", terms" appended`,
@@ -162,7 +169,7 @@ async function many(plan: Plan): Promise<number> {
     console.log("  to see it: add --trace run.json, and drop that file on the console's Lab")
   })
   const seconds = (performance.now() - begun) / 1000
-  for (const [kind, times] of [...faults].sort()) console.log(`  ${kind.padEnd(34)} ${times}`)
+  for (const [kind, times] of [...faults].sort()) if (times > 0) console.log(`  ${kind.padEnd(34)} ${times}`)
   const virtual = Math.round(sum.virtualMs / 1000)
   console.log(
     `${sum.seeds} seeds, ${sum.failed} failed; ${sum.positions} positions, ${sum.acknowledged} acknowledged; whole again after at most ${sum.slowest} ms`,

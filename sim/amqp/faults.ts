@@ -1,5 +1,6 @@
 /** What goes wrong in a run. Each fault is over when its promise resolves; a wrong clock may stay. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import type { VirtualSocket } from '../virtual/network.ts'
 import type { Process } from '../virtual/scheduler.ts'
 import { installSnapshot } from './cluster/compaction.ts'
@@ -106,6 +107,23 @@ export async function setClockWrong(stage: Stage, busyMs: number): Promise<void>
   set(random.pick([HOUR_MS, -HOUR_MS, 5000, -5000]))
   await sleep(busyMs / 2)
   if (random.chance(0.5)) set(0)
+}
+
+/** Restarts listeners and breaks links, as a rolling upgrade does, until the level of rules has risen. */
+export async function upgrade(stage: Stage): Promise<void> {
+  const { cluster, random, ledger } = stage
+  for (let left = random.between(1, 3); left > 0; left--) {
+    await sleep(random.between(1, 1500))
+    const kind = random.pick(['listener stops', 'listener is killed', 'link to a server breaks', 'broker is killed'])
+    cluster.note(`UPGRADE: ${kind}`)
+    await FAULTS[kind]!(stage, random.between(50, 500))
+  }
+  cluster.rules.holds = false
+  while (cluster.servers.some(({ state }) => state.level < NEWEST_LEVEL)) await sleep(50)
+  // A listener asks for the level twice a second.
+  await sleep(1000)
+  stage.isUpgrading = false
+  ledger.count('level has risen')
 }
 
 /** A native worker's lease or retry ends by the clock that has set it (docs/queues.md). This saves the wait. */

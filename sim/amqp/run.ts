@@ -1,10 +1,11 @@
 /** One seed: programs work under faults, then in calm, and at last all queues are drained. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import { Violation } from '../checks/violation.ts'
 import type { Random } from '../random.ts'
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts'
 import type { Line } from './cluster/log.ts'
-import { FAULTS, injectFaults, setClockWrong, skipAnHour } from './faults.ts'
+import { FAULTS, injectFaults, setClockWrong, skipAnHour, upgrade } from './faults.ts'
 import { Ledger } from './ledger/ledger.ts'
 import { LineJudge } from './ledger/lines.ts'
 import { findOutstanding, STUCK_SECONDS, watchProgress } from './ledger/progress.ts'
@@ -12,6 +13,9 @@ import { fail, NEVER, type QueueRecord, REASONS } from './ledger/records.ts'
 import { PROGRAMS } from './programs/index.ts'
 import { Stage } from './stage.ts'
 
+/** Such a run begins at the level of rules before the newest. */
+const MIXED = ', mixed'
+const MIXED_EVERY = 5
 const BUSY_MS = 8000
 /** The time that clients and leases need to find each other again after the last fault. */
 const RECOVERY_MS = 2000
@@ -31,11 +35,11 @@ export const AMQP_CASES: readonly string[] = [
   ...Object.keys(FAULTS),
   ...Object.keys(REASONS).map((reason) => `message dropped: ${reason}`),
   ...['clock is wrong', 'message refused', 'message erased', 'channel erased', 'queue expired', 'queue purged'],
-  ...['queue deleted by a client', 'queue deleted with its last consumer', 'step done'],
+  ...['queue deleted by a client', 'queue deleted with its last consumer', 'step done', 'level has risen'],
 ]
 
 export type AmqpOutcome = {
-  /** `amqp`, or with one program `amqp NAME`. */
+  /** As in `amqp delays+topology, mixed`. With it, the seed gives the same run after programs have been added. */
   profile: string
   servers: number
   failures: string[]
@@ -52,7 +56,9 @@ export type AmqpOutcome = {
 export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_MS): Promise<AmqpOutcome> {
   const [cluster, ledger] = [new Cluster(seed), new Ledger()]
   const [stage, judge] = [new Stage(cluster, ledger), new LineJudge(ledger)]
-  const [options, programs] = [drawCluster(stage.random), programsOf(profile, stage.random)]
+  const isMixed = profile === 'amqp' ? seed % MIXED_EVERY === 0 : profile.endsWith(MIXED)
+  const options = { ...drawCluster(stage.random), ...(isMixed && { level: NEWEST_LEVEL - 1 }) }
+  const programs = programsOf(profile.replace(MIXED, ''), stage.random)
   cluster.log.onLine = (line) => {
     cluster.note(describe(line))
     judge.take(line)
@@ -70,7 +76,7 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
     .catch((thrown: Error) => thrown)
   const { now } = cluster.scheduler
   return {
-    profile,
+    profile: `amqp ${programs.join('+')}${isMixed ? MIXED : ''}`,
     servers: cluster.servers.length,
     failures: error ? [error instanceof Violation ? error.message : String(error.stack ?? error)] : [],
     crashed: error !== undefined && !(error instanceof Violation),
@@ -84,11 +90,14 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
 }
 
 function programsOf(profile: string, random: Random): string[] {
-  const [names, only] = [Object.keys(PROGRAMS), profile.slice('amqp '.length)]
-  if (only === '') return [...new Set([random.pick(names), random.chance(0.6) ? 'topology' : random.pick(names)])]
-  if (!names.includes(only))
-    throw new Error(`there is no program ${JSON.stringify(only)}; the programs are ${names.join(', ')}`)
-  return [only]
+  const [names, given] = [Object.keys(PROGRAMS), profile.slice('amqp '.length)]
+  // They are drawn in any case, so that the rest of the run gets the same random numbers.
+  const drawn = [random.pick(names), random.chance(0.6) ? 'topology' : random.pick(names)]
+  const chosen = [...new Set(given === '' ? drawn : given.split('+'))]
+  const unknown = chosen.find((name) => !names.includes(name))
+  if (unknown !== undefined)
+    throw new Error(`there is no program ${JSON.stringify(unknown)}; the programs are ${names.join(', ')}`)
+  return chosen
 }
 
 /** With small sizes, backlogs come from the files, and priorities meet their limit. */
@@ -108,8 +117,10 @@ async function runBusy(stage: Stage, programs: readonly string[], busyMs: number
   cluster.log.commitMs = random.pick([2, 2, 10, 30])
   cluster.network.latencyMs = random.pick([0.2, 2])
   cluster.scheduler.afterEach = () => checkMemory(cluster)
+  stage.isUpgrading = cluster.servers[0]!.state.level < NEWEST_LEVEL
   for (const name of programs) await PROGRAMS[name]!(stage)
-  const faults = Promise.all([injectFaults(stage), random.chance(0.3) && setClockWrong(stage, busyMs)])
+  if (stage.isUpgrading) await upgrade(stage)
+  const faults = Promise.all([injectFaults(stage), random.chance(stage.wrongClocks) && setClockWrong(stage, busyMs)])
   await sleep(busyMs)
   stage.isBusy = false
   await faults

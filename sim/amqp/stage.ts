@@ -37,8 +37,12 @@ export class Stage {
   readonly draining = new AbortController()
   /** The faults to which the programs are most exposed. Half of the runs have them. */
   readonly favoured: string[] = []
+  /** The part of the runs in which a clock is wrong. */
+  wrongClocks = 0.3
   /** Publishers and faults go on while this is true. */
   isBusy = true
+  /** Whether a listener may still work at the level of rules before the newest. */
+  isUpgrading = false
 
   constructor(cluster: Cluster, ledger: Ledger) {
     this.cluster = cluster
@@ -54,6 +58,9 @@ export class Stage {
   /** Enters queues in the ledger, and declares the replicated ones. `own` declares those in memory. */
   async declare<const Plans extends QueuePlan[]>(...plans: Plans): Promise<{ [At in keyof Plans]: QueueRecord }> {
     const queues = plans.map((plan) => this.ledger.addQueue(plan))
+    for (const name of plans.flatMap(({ deadTo = [] }) => deadTo))
+      if (!this.ledger.queues.has(name))
+        throw new Error(`deadTo names the queue ${name}, which no program has declared`)
     for (const plan of plans) this.cluster.note(JSON.stringify(plan))
     await this.client({}, async (channel) => {
       for (const queue of queues) if (!queue.plan.inMemory) await channel.declare(queue)

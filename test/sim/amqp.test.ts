@@ -11,15 +11,23 @@ test('neither do programs that run side by side', async () => {
   for (let seed = 1; seed <= 10; seed++) await check(seed, 'amqp')
 })
 
-test('the messages that a slow consumer still holds are no leak', () => check(12, 'amqp'))
+test('the messages that a slow consumer still holds are no leak', () => check(12, 'amqp republishing+topology'))
 
-test("a queue that has waited for the servers' memory delivers everything", () => check(2523, 'amqp'))
+test("a queue that has waited for the servers' memory delivers everything", () =>
+  check(2523, 'amqp priorities+topology'))
 
-test('a native lease that a wrong clock has extended ends by that clock', () => check(3072, 'amqp'))
+test('a native lease that a wrong clock has extended ends by that clock', () =>
+  check(3072, 'amqp sharedQueue+topology'))
 
-test('so does the pause before a native retry', () => check(4147, 'amqp'))
+test('so does the pause before a native retry', () => check(4147, 'amqp workflow+topology'))
 
-test('a queue that is made after a compaction loads its backlog', () => check(3506, 'amqp'))
+test('a queue that is made after a compaction loads its backlog', () => check(3506, 'amqp delays+retries'))
+
+test('the profile that a run reports repeats it', async () => {
+  const once = await runAmqpSeed(5)
+  assert.match(once.profile, /^amqp \w+.*, mixed$/)
+  assert.deepEqual(await runAmqpSeed(5, once.profile), once)
+})
 
 test('the same seed gives the same run, whatever has run before it', async () => {
   const once = await runAmqpSeed(3)

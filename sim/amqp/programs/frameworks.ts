@@ -68,7 +68,7 @@ export const republishing: Program = async (stage) => {
   stage.repeat({ pauseMs: 800 }, (channel) => channel.publish([input]))
   stage.serve({ confirms: false }, (channel) =>
     channel.work(input, 5, ({ copy }) => {
-      const trace = 'x'.repeat(random.pick([100, 100, 6000, 13_000, 20_000, 60_000]))
+      const trace = 'x'.repeat(random.pick(stage.isUpgrading ? [100, 6000] : [100, 100, 6000, 13_000, 20_000, 60_000]))
       const published = channel.publish([errors], ledger.newMessage({ trace }))
       copy?.successors.push(...published)
       return 'ack'
@@ -98,6 +98,7 @@ export const transactions: Program = async (stage) => {
 export const polling: Program = async (stage) => {
   const [held, polled] = await stage.declare({ name: 'held' }, { name: 'polled', ttl: 600_000 })
   stage.favoured.push('write of a listener is late')
+  stage.wrongClocks = 0.8
   stage.serve({}, (channel) => {
     channel.publish([held])
     return channel.consume(held, { isHung: true }, () => {})

@@ -69,6 +69,8 @@ export const replacedQueue: Program = async (stage) => {
   stage.repeat({ pauseMs: 700 }, (amqp) => amqp.publish([queue]))
   if (random.chance(0.4)) stage.serve({ mayGet: /NOT_FOUND/ }, (amqp) => amqp.work(queue, 100))
   stage.native('operator', async (client) => {
+    // Only the fences of level 11 tell the two queues apart.
+    while (stage.isUpgrading) await sleep(100)
     await sleep(random.between(1, 1500))
     await client.call('queue.delete', { queue: 'replaced' }).catch(ignoring('not_found'))
     await client.call('queue.set', { queue: 'replaced', channel, from: 'last', attempts: 0 })

@@ -52,9 +52,10 @@ export const largeMessages: Program = async (stage) => {
   const size = random.pick(sizes)
   if (inMemory) await stage.own([large], (channel) => channel.work(large, 0, () => 'reject'))
   else stage.serve({}, (channel) => channel.work(large, 0, () => 'reject'))
-  stage.repeat({ pauseMs: 5000 }, (channel) =>
-    channel.publish([large], ledger.newMessage({ ...size, fill: random.pick([0x61, 0x22, 0xff]) })),
-  )
+  stage.repeat({ pauseMs: 5000 }, (channel) => {
+    if (stage.isUpgrading && size.trace !== undefined) return
+    channel.publish([large], ledger.newMessage({ ...size, fill: random.pick([0x61, 0x22, 0xff]) }))
+  })
 }
 
 /** Queues with backlogs share the prefetch of one channel. */
