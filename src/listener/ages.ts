@@ -21,8 +21,11 @@ export class Ages {
   #mergesAt = LEAST_NOTES
   /** For each of the last replies: its timestamp, less the steady time at which it came. */
   readonly #offsets: number[] = []
+  /** The same for this process's clock, at its lowest. It shows a jump that all processes of one machine share. */
+  #ownOffset = Date.now() - performance.now()
 
   noteReply(timestamp: number): void {
+    this.#noteOwnClock()
     if (this.#offsets.push(timestamp - performance.now()) > REPLIES) this.#offsets.shift()
   }
 
@@ -47,15 +50,18 @@ export class Ages {
       else high = middle
     }
     const { time } = this.#notes[low]!
+    this.#noteOwnClock()
     // Wall times are rounded down.
-    return wallTime === undefined
-      ? time
-      : Math.min(time, wallTime + 1 - Math.min(Date.now() - performance.now(), ...this.#offsets))
+    return wallTime === undefined ? time : Math.min(time, wallTime + 1 - Math.min(this.#ownOffset, ...this.#offsets))
   }
 
   /** The other bound. @param wallTime the earlier of the job's two */
   acceptedAfter(wallTime: number): number {
     return performance.now() - (this.latestWallTime() - wallTime)
+  }
+
+  #noteOwnClock(): void {
+    this.#ownOffset = Math.min(this.#ownOffset, Date.now() - performance.now())
   }
 
   #merge(): void {

@@ -2,6 +2,8 @@
  * The arguments of queues, exchanges and consumers. One that begins with `x-` is honoured, is a hint, or is refused by
  * name. Other names belong to the application.
  */
+import { closest } from '../protocol/closest.ts'
+import { quote } from '../protocol/errors.ts'
 import type { Arguments } from './wire/methods.ts'
 import { refuse } from './wire/refusal.ts'
 
@@ -38,13 +40,16 @@ const HINTS: Record<Subject, Record<string, Rule>> = {
   // Some frameworks repeat a queue's arguments for its exchange, where RabbitMQ ignores them.
   exchange: { ...STORAGE, 'x-expires': ANY, 'x-queue-type': ANY },
   // A takeover closes all connections, so no consumer outlives one.
-  consumer: { 'x-priority': oneOf(0), 'x-cancel-on-ha-failover': ANY },
+  consumer: {
+    'x-priority': ['0, because it has no priorities for consumers', (value) => value === 0],
+    'x-cancel-on-ha-failover': ANY,
+  },
 }
 
-function whyUnknown(name: string): string {
-  return name === 'x-max-length-bytes'
-    ? 'Compasso limits only the number; use x-max-length'
-    : 'Compasso does not support this argument; leave it out'
+function whyUnknown(name: string, honoured: readonly string[]): string {
+  if (name === 'x-max-length-bytes') return 'Compasso limits only the number; use x-max-length'
+  const meant = closest(name, honoured)
+  return `Compasso does not support this argument; ${meant === undefined ? 'leave it out' : `did you mean ${meant}?`}`
 }
 
 /** @param honoured the rules of those that the caller acts on  @returns only these  @throws {Refusal} */
@@ -54,8 +59,10 @@ export function checkArguments(subject: Subject, given: Arguments, honoured: Rec
     if (!name.startsWith('x-')) continue
     const hint = HINTS[subject][name]
     if (hint?.[1](value)) continue
-    const [what, fits] = honoured[name] ?? hint ?? refuse('PRECONDITION_FAILED', `${name}: ${whyUnknown(name)}`)
-    if (!fits(value)) refuse('PRECONDITION_FAILED', `${name}: Compasso needs ${what}`)
+    const [what, fits] =
+      honoured[name] ?? hint ?? refuse('PRECONDITION_FAILED', `${name}: ${whyUnknown(name, Object.keys(honoured))}`)
+    const got = typeof value === 'string' ? `, and got the text ${quote(value)}` : ''
+    if (!fits(value)) refuse('PRECONDITION_FAILED', `${name}: Compasso needs ${what}${got}`)
     known[name] = value
   }
   return known

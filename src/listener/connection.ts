@@ -172,7 +172,9 @@ export class Connection implements Link, Holder {
       }
     }
     this.#account()
-    if (this.#isWaiting || !this.#isDisconnected) return
+    if (this.#isWaiting) return
+    this.vhost.unread.noteCaughtUp(this)
+    if (!this.#isDisconnected) return
     this.#state = 'closed'
     clearTimeout(this.#timer)
     for (const budget of [this.vhost.memory, this.vhost.buffers]) budget.forget(this.#noteRoom)
@@ -210,6 +212,7 @@ export class Connection implements Link, Holder {
     if (waited === null) return
     this.#isWaiting = true
     this.#socket.pause()
+    this.vhost.unread.noteBehind(this)
     void waited
       .catch((error) => this.#fail(error, channel))
       .then(() => {
@@ -345,11 +348,13 @@ export class Connection implements Link, Holder {
       // Only a write finds out that a client has died whose socket is not read.
       this.#outlet.add(HEARTBEAT_FRAME)
     }, BLOCKED_MS)
+    this.vhost.unread.noteThrottled(1)
     for (let full = this.#fullBudget; full !== undefined && this.#isReading; full = this.#fullBudget) {
       full.onRoom(this.#noteRoom)
       await this.#untilWoken()
     }
     clearInterval(timer)
+    this.vhost.unread.noteThrottled(-1)
     blocked.end(this.#isReading)
     // Otherwise publishers that give up and connect again would fill the memory. Nothing of this is confirmed.
     if (!this.#isDisconnected || !this.vhost.memory.isFull) return

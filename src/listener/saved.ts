@@ -6,12 +6,12 @@ import type { Term } from './term.ts'
 
 /**
  * `queue` and `channel` are the native names. With `keepsChannel`, native programs had the channel first. A queue that
- * is `deleted` has left its channel behind.
+ * is `deleted` has left its channel behind, whose messages then ended at the position `last`.
  */
 export type Saved =
   | { kind: 'exchange'; name: string; settings: ExchangeSettings }
   | { kind: 'queue'; name: string; settings: QueueSettings; queue: string; channel: string; keepsChannel?: true }
-  | { kind: 'deleted'; name: string; channel: string }
+  | { kind: 'deleted'; name: string; channel: string; last?: number }
   | ({ kind: 'binding' } & Binding)
   /** The publications up to `n` are copied to this exchange. */
   | { kind: 'position'; name: string; n: number }

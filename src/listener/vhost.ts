@@ -23,6 +23,7 @@ import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
 import { BUILT_IN, Exchanges, type Removed } from './routing/exchanges.ts'
 import { type Saved, SavedRoutes } from './saved.ts'
 import { isRefused, type Term } from './term.ts'
+import { Unread } from './unread.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
 
 /** Indexing all bindings at once could take so long that a standby takes over. */
@@ -39,6 +40,7 @@ export class Vhost {
   /** For unacked messages of replicated queues, which are kept if they may become dead letters. */
   readonly unacked = new Budget(LISTENER_LIMITS.unackedBytes)
   readonly buffers = new Buffers()
+  readonly unread = new Unread()
   readonly requests: OwnRequests
   readonly complain: Complain
   readonly term: Term
@@ -50,10 +52,14 @@ export class Vhost {
   readonly #creating = new Map<string, Promise<Queue>>()
   /** The deleted queues that still have bindings. */
   readonly #unbinding = new Map<string, Promise<void>>()
+  /** The settings of the replicated queues on each channel. */
+  readonly #readers = new Map<unknown, Set<QueueSettings>>()
   readonly #owned = new Map<object, Set<Queue>>()
   /** The bindings that are routes too. */
   readonly #savedBindings = new WeakSet<Binding>()
   #memoryQueues = 0
+  /** How often a queue has come or gone. */
+  #queueChanges = 0
 
   constructor(term: Term, { name: worker, complain, answers }: VhostOptions) {
     this.complain = complain
@@ -68,6 +74,7 @@ export class Vhost {
       ended: term.ended,
       memory: this.memory,
       unacked: this.unacked,
+      unread: this.unread,
       complain,
       keepsQueues: false,
       dropping: 0,
@@ -76,10 +83,8 @@ export class Vhost {
         this.route(message, keys).filter((queue) =>
           mayEnter(channelOf(queue) === channelOf(source) ? source.name : queue.name),
         ),
-      forget: (queue) =>
-        this.#forgetQueue(queue).catch(({ message }: Error) => {
-          if (!term.ended.aborted) complain('a queue has failed', { queue: queue.name, why: message })
-        }),
+      forget: (queue) => this.#forgetQueue(queue),
+      routingVersion: () => this.#queueChanges + this.exchanges.changes + Number(term.hasFences),
     }
   }
 
@@ -117,13 +122,16 @@ export class Vhost {
     for (const queue of this.queues.values()) queue.close()
   }
 
-  /** Of the queues that read one channel, it gives only one, because a job in the channel is in all of them. */
+  /** Of the queues that read one channel, it gives only the fullest, because a job in the channel is in all of them. */
   route(message: Message, keys: readonly string[]): Queue[] {
     const queues = [...this.exchanges.route(message, keys)].flatMap((name) => this.queues.get(name) ?? [])
     if (queues.length < 2) return queues
     const byChannel = new Map<unknown, Queue>()
-    for (const queue of queues)
-      if (byChannel.get(channelOf(queue))?.isDeleting !== false) byChannel.set(channelOf(queue), queue)
+    for (const queue of queues) {
+      const chosen = byChannel.get(channelOf(queue))
+      if (chosen === undefined || chosen.isDeleting || (!queue.isDeleting && queue.room < chosen.room))
+        byChannel.set(channelOf(queue), queue)
+    }
     return [...byChannel.values()]
   }
 
@@ -165,9 +173,12 @@ export class Vhost {
     const { name, store, owner } = queue
     if (this.queues.get(name) !== queue) return
     this.queues.delete(name)
+    this.#queueChanges++
     queue.close()
     if (owner !== null) this.#owned.get(owner)?.delete(queue)
     if (!store.isShared) this.#memoryQueues--
+    const readers = this.#readers.get(channelOf(queue))
+    if (readers?.delete(queue.settings) && readers.size === 0) this.#readers.delete(channelOf(queue))
     const route = store instanceof ClusterStore && this.#replicated.forget(name, store.native)
     const unbound = this.#removeInTurns(() => this.exchanges.unbindQueue(name, BINDINGS_PER_TURN))
     this.#unbinding.set(name, unbound)
@@ -256,10 +267,13 @@ export class Vhost {
     this.#memoryQueues++
     if (owner !== null) this.#owned.set(owner, (this.#owned.get(owner) ?? new Set<Queue>()).add(queue))
     this.queues.set(name, queue)
+    this.#queueChanges++
     return queue
   }
 
   #addReplicated(name: string, settings: QueueSettings, view: NativeView): Queue {
+    const readers = (this.#readers.get(view.channel) ?? new Set<QueueSettings>()).add(settings)
+    this.#readers.set(view.channel, readers)
     const options = {
       term: this.term,
       budget: this.memory,
@@ -269,9 +283,11 @@ export class Vhost {
       view,
       isSaved: async () => (await this.#saved.read()).some((one) => one.kind === 'queue' && one.name === name),
       settings,
+      readers,
     }
     const queue = new Queue(this.#host, { name, settings, owner: null }, (events) => new ClusterStore(options, events))
     this.queues.set(name, queue)
+    this.#queueChanges++
     return queue
   }
 }

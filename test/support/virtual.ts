@@ -16,6 +16,7 @@ const LONGEST_MS = 300_000
 export const SETTLE_MS = 200
 
 export const IN_MEMORY = { durable: false, autoDelete: true }
+export const AT_LEAST_ONCE = { arguments: { 'x-dead-letter-strategy': 'at-least-once' } }
 export const KINDS = Object.entries({ replicated: {}, 'in memory': IN_MEMORY })
 
 export const deadTo = (queue: string) => ({ deadLetterExchange: '', deadLetterRoutingKey: queue })
@@ -84,6 +85,18 @@ async function sceneOf(cluster: Cluster) {
     async jobsIn(queue: string) {
       const [view] = (await client.call('queues', { queue })).queues
       return view === undefined ? null : { waiting: view.waiting, leased: view.leased, done: view.done }
+    },
+    /** From now on, it counts the listener's calls of `route`: all of them, and the most in one turn of its event loop. */
+    countRouting() {
+      const [host, calls, turn] = [vhost(), { all: 0, mostInTurn: 0 }, { calls: 0 }]
+      const route = host.route.bind(host)
+      host.route = (...given) => {
+        if (turn.calls++ === 0) setImmediate(() => Object.assign(turn, { calls: 0 }))
+        calls.all++
+        calls.mostInTurn = Math.max(calls.mostInTurn, turn.calls)
+        return route(...given)
+      }
+      return calls
     },
     /** Kills the first listener, starts it again, and connects to it. */
     async restart(meanwhile?: () => Promise<unknown>) {

@@ -15,7 +15,7 @@ import { MemoryStore } from './memory-store.ts'
 import { findNative, type NativeView } from './native.ts'
 import { isMissing, type NativeJob, NativeQueue } from './native-queue.ts'
 import { Outbox } from './outbox.ts'
-import type { QueueSettings } from './settings.ts'
+import { goesIfUnused, type QueueSettings } from './settings.ts'
 import {
   type Conditions,
   DELETED,
@@ -43,6 +43,8 @@ export type ClusterStoreOptions = {
   name: string
   worker: string
   settings: QueueSettings
+  /** Those of all queues that read its channel, and so get its jobs. */
+  readers: ReadonlySet<QueueSettings>
   view: NativeView
   /** Asks the cluster whether it still has this queue's route. */
   isSaved(): Promise<boolean>
@@ -68,6 +70,8 @@ export class ClusterStore implements Store {
   /** The ready jobs, and those that are taken and not finished. */
   #ready: number
   #held = 0
+  /** Their numbers, if the queue has begun without fences. Only these show the lease of a late take from that time. */
+  readonly #taken: Set<number> | null
   /** The writes under way that add a ready job, and how many have begun in all. */
   readonly #additions = { open: 0, begun: 0 }
   /** The last count, and when it came. */
@@ -85,14 +89,14 @@ export class ClusterStore implements Store {
     const native = new NativeQueue(term, options.worker, view)
     this.native = native
     this.#ready = view.ready
+    this.#taken = term.hasFences ? null : new Set()
     this.#view = view
     this.#options = options
     this.#events = events
     this.#oversized = new MemoryStore(options.budget, 0, events)
     this.#outbox = new Outbox(native.enqueue.bind(native), (text) => complain(text, { queue: name }))
     this.#finisher = new Finisher(native.finish.bind(native), (outcomes) => this.#noteAnswers(outcomes))
-    const goesIfUnused = settings.auto_delete || 'x-expires' in settings.arguments
-    if (goesIfUnused && view.used === null) this.#writes.track(native.watch().catch(() => {}))
+    if (goesIfUnused(settings) && view.used === null) this.#writes.track(native.watch().catch(() => {}))
   }
 
   get length(): number {
@@ -136,8 +140,7 @@ export class ClusterStore implements Store {
       queue: this.#options.name,
     })
     this.#oversized.put(message, then)
-    // The count ends a long poll, which would not find it.
-    this.#events.onDoubt()
+    this.#noteOversized()
   }
 
   async take(max: number, options: TakeOptions = {}): Promise<Entry[]> {
@@ -149,13 +152,14 @@ export class ClusterStore implements Store {
     this.#ready = Math.max(0, this.#ready - jobs.length)
     return jobs.map((job) => {
       const message = messageOf(job, this.#options.name)
+      this.#taken?.add(job.n)
       if (job.priority === undefined) this.#outbox.noteTaken(job.n)
       return { n: job.n, time: this.#timeOf(job), ttl: ttlOf(message), message, attempt: job.attempt, made }
     })
   }
 
   finish(entry: Entry, ending: Ending): Promise<void> {
-    if (!isJob(entry)) return this.#oversized.finish(entry, ending)
+    if (!isJob(entry)) return this.#oversized.finish(entry, ending).then(() => this.#noteOversized())
     if (this.#isGone && !this.#isReplaced) return Promise.resolve()
     const answered = this.#finisher.add({ n: entry.n, made: entry.made!, ending })
     if (ending.how === 'done') return answered
@@ -221,6 +225,7 @@ export class ClusterStore implements Store {
       this.#events.onGone()
       return 0
     }
+    if (this.mayHaveUnknownJobs(view) && (await this.native.releaseAllBut(this.#taken!))) return this.count()
     const ready = Math.max(view.ready, Math.min(this.#ready, view.ready + overlap()))
     if (ready !== this.#ready || !this.native.is(view)) this.#events.onChanged()
     if (view.ready === 0 && overlap() === 0) this.#outbox.noteTaken(Number.POSITIVE_INFINITY)
@@ -229,6 +234,11 @@ export class ClusterStore implements Store {
     this.#view = view
     this.#countedAt = performance.now()
     return view.ready + this.#oversized.length
+  }
+
+  /** Whether a take without fences may have leased jobs that no reply has brought. A count gives them back. */
+  mayHaveUnknownJobs({ leased }: NativeView): boolean {
+    return this.#taken !== null && leased > this.#held
   }
 
   confirmLength(): Promise<unknown> | null {
@@ -268,17 +278,28 @@ export class ClusterStore implements Store {
     return this.#isGone
   }
 
-  /** A later queue takes this one's place if it reads the same channel, and no erasure has removed the routes. */
+  /**
+   * A later queue takes this one's place if it reads the same channel, and no erasure has removed the routes. But the
+   * listener must not come to delete a queue that somebody else has made.
+   */
   async #mayAdopt({ channel }: NativeView): Promise<boolean> {
-    return channel === this.native.channel && this.#options.isSaved()
+    return channel === this.native.channel && !goesIfUnused(this.#options.settings) && this.#options.isSaved()
+  }
+
+  /** The count ends a long poll, which would not find them. */
+  #noteOversized(): void {
+    if (this.#oversized.length > 0) this.#events.onDoubt()
   }
 
   /** `whyNot` must have allowed the message. */
   #jobOf(message: Message): Data {
-    const { term, settings } = this.#options
-    const given = settings.arguments
-    const hasTtl = 'x-message-ttl' in given || message.properties.expiration !== undefined
-    const keepsKeys = 'x-dead-letter-exchange' in given && !('x-dead-letter-routing-key' in given)
+    const { term, readers } = this.#options
+    let [hasTtl, keepsKeys, mostPriority] = [message.properties.expiration !== undefined, false, 0]
+    for (const { arguments: given } of readers) {
+      hasTtl ||= 'x-message-ttl' in given
+      keepsKeys ||= 'x-dead-letter-exchange' in given && !('x-dead-letter-routing-key' in given)
+      mostPriority = Math.max(mostPriority, given['x-max-priority'] ?? 0)
+    }
     const plain = jobOf(message, term.hasFences) as Data
     const noted = withNotes(plain, hasTtl ? term.ages.latestWallTime() : undefined, {
       hiddenKeys: keepsKeys ? message.hiddenKeys : undefined,
@@ -286,7 +307,7 @@ export class ClusterStore implements Store {
     })
     // Only a listener's larger `meta` always has room for the notes.
     const job = term.hasFences || checkJson('meta', noted.meta, LIMITS.meta) === null ? noted : plain
-    const priority = priorityOf(message, given['x-max-priority'] ?? 0)
+    const priority = priorityOf(message, mostPriority)
     return priority === 0 ? job : { priority, ...job }
   }
 
@@ -323,10 +344,12 @@ export class ClusterStore implements Store {
   }
 
   #noteAnswers(outcomes: readonly Outcome[]): void {
-    for (const { ending, error, followUps } of outcomes) {
+    for (const { n, ending, error, followUps } of outcomes) {
       const staysLeased = error === undefined ? ending.how === 'held' : followUps !== undefined && isOfFollowUps(error)
-      if (!staysLeased) this.#hold(-1)
       if (error !== undefined) this.#note(error, 'the outcome of a delivery was refused')
+      if (staysLeased) continue
+      this.#hold(-1)
+      this.#taken?.delete(n)
     }
   }
 

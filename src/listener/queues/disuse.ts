@@ -2,6 +2,7 @@
  * Deletes a queue that nobody uses, for `x-expires` and auto-delete. The timer only begins a series of checks (D9),
  * each of which asks the cluster. Waits are counted in checks and not in time, so that a stall uses none of them up.
  */
+import type { Unread } from '../unread.ts'
 import { Alarm } from './alarm.ts'
 import type { QueueSettings } from './settings.ts'
 import type { Head, Store } from './store.ts'
@@ -11,7 +12,7 @@ const NEVER = Number.POSITIVE_INFINITY
 const CHECK_MS = 250
 /** A check that is this late has met a stall, which may also have held up the client that uses the queue. */
 const LATE_MS = 500
-/** The messages that arrive during so many checks may still hold a delay queue. */
+/** For so many checks, a queue waits for late frames, and a message that arrives may still hold a delay queue. */
 const GRACE_CHECKS = 40
 /** A native worker has so many checks to show itself again. */
 const NATIVE_CHECKS = 12
@@ -19,6 +20,7 @@ const NATIVE_CHECKS = 12
 export type UnusedQueue = {
   readonly settings: QueueSettings
   readonly store: Store
+  readonly unread: Unread
   hasConsumers(): boolean
   /** Whether dead letters wait in it for room in another queue. */
   holdsDeadLetters(): boolean
@@ -88,7 +90,7 @@ export class Disuse {
   }
 
   async #mayGo(period: Period): Promise<boolean> {
-    const { store, settings, holdsDeadLetters } = this.#queue
+    const { store, settings, unread, holdsDeadLetters } = this.#queue
     if (await store.wasUsedNatively()) {
       this.#leastChecks = NATIVE_CHECKS
       this.restart()
@@ -96,7 +98,8 @@ export class Disuse {
     if (period.checks < this.#leastChecks || holdsDeadLetters()) return false
     const head = 'x-dead-letter-exchange' in settings.arguments ? await store.head() : null
     if (head === 'loading' || (head !== null && this.#isDueFirst(head, period))) return false
-    return this.#hasLostConsumers || period.checks >= GRACE_CHECKS || performance.now() - period.checkAt < LATE_MS
+    if (this.#hasLostConsumers || period.checks >= GRACE_CHECKS) return true
+    return performance.now() - period.checkAt < LATE_MS && !unread.mayPredate(period.end)
   }
 
   /** Whether a message would have become a dead letter before the queue's end, had nothing been slow. */
@@ -104,7 +107,9 @@ export class Disuse {
     const { 'x-message-ttl': common = NEVER, 'x-expires': expires = -1 } = this.#queue.settings.arguments
     const ttl = Math.min(own, common)
     if (this.#hasLostConsumers) return time + ttl <= end - CHECK_MS
-    // The TTL is waited for. A wrong clock may make a long one seem over, so that counts only during the grace.
-    return (ttl <= expires && time <= graceEnd) || (graceEnd === NEVER ? earliest : time) + ttl <= end
+    const isDelayed = ttl <= expires && time <= graceEnd
+    // A wrong clock may make a long TTL seem over, so `earliest` counts only during the grace.
+    const hasEndedBefore = (graceEnd === NEVER ? earliest : time) + ttl <= end
+    return isDelayed || hasEndedBefore
   }
 }

@@ -3,7 +3,6 @@
  * is *held*: it stays taken, and is tried again. A letter is dropped only where RabbitMQ drops it (D10).
  */
 import { setImmediate as turn } from 'node:timers/promises'
-import { crc32 } from 'node:zlib'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import type { Budget } from '../budget.ts'
 import { counts } from '../counts.ts'
@@ -22,6 +21,9 @@ const SENDING_BYTES = 2 << 20
 const RETRY = { ms: 100, routes: 200 }
 /** Held jobs take memory on the servers too. */
 const MOST_HELD = 10_000
+/** The route of the letters that only a change of queues or bindings can help. */
+const UNROUTED = ''
+const FULL_OR_DELETED = 'its queue is full or deleted'
 
 export type Target = {
   readonly store: Store
@@ -46,6 +48,8 @@ export type ForwarderHost = {
   readonly unacked: Budget
   readonly complain: Complain
   targetsOf(letter: DeadLetter, source: Source): Target[]
+  /** It rises whenever `targetsOf`, or what a target takes, may have changed. */
+  routingVersion(): number
 }
 
 /** `reached` has the targets that have its letter, while others are tried again. `route` is its key in `#held`. */
@@ -69,6 +73,9 @@ export class Forwarder {
   #sendingBytes = 0
   /** Those that wait for the same queues keep their order. */
   readonly #held = new Map<string, Set<Dead>>()
+  /** The unrouted ones that are also in `#waiting`, and the version of the routing for which they were put there. */
+  readonly #rerouting = new Set<Dead>()
+  #routedAt = 0
   #heldCount = 0
   #heldBytes = 0
   #isClosed = false
@@ -97,7 +104,8 @@ export class Forwarder {
     const end = this.#work.begin()
     if (isJob(entry)) this.#host.unacked.add(sizeOf(entry.message))
     return new Promise<void>((onEnd) => {
-      this.#waiting.push({ entry, reason, route: '', onEnd })
+      this.#reroute()
+      this.#waiting.push({ entry, reason, route: UNROUTED, onEnd })
       this.#sendWaiting()
     }).then(end)
   }
@@ -106,11 +114,10 @@ export class Forwarder {
   async addRefused(message: Message): Promise<void> {
     const letter = this.#letterOf(message, 'maxlen')
     const routed = this.#host.targetsOf(letter, this.#source)
-    const failed = await putAll(
-      letter,
-      routed.filter((target) => !target.isFull() && target.deletion === null),
-    )
-    counts.dropped.dead_letter += failed.length
+    const targets = routed.filter((target) => !target.isFull() && target.deletion === null)
+    counts.dropped.maxlen++
+    if (routed.length === 0) return this.#noteDropped(1, this.#whyNoRoute(letter))
+    this.#noteDropped(routed.length - targets.length + (await putAll(letter, targets)).length, FULL_OR_DELETED)
   }
 
   /** Removes the held messages. @returns their number */
@@ -136,6 +143,12 @@ export class Forwarder {
     while (this.#next < this.#waiting.length && this.#sendingBytes < SENDING_BYTES) {
       const dead = this.#waiting[this.#next]!
       this.#waiting[this.#next++] = null
+      if (this.#rerouting.delete(dead)) {
+        // A purge may have removed it.
+        if (!this.#held.get(UNROUTED)?.has(dead)) continue
+        dead.onEnd = this.#work.begin()
+        this.#unhold(dead)
+      }
       if (this.#isClosed || !this.#trySend(dead, true)) this.#hold(dead)
     }
     if (2 * this.#next < this.#waiting.length) return
@@ -143,56 +156,83 @@ export class Forwarder {
     this.#next = 0
   }
 
+  /** After a change of the routing, the unrouted letters are tried again, in their order and before later ones. */
+  #reroute(): void {
+    const version = this.#host.routingVersion()
+    if (this.#rerouting.size > 0 || version === this.#routedAt) return
+    this.#routedAt = version
+    for (const dead of this.#held.get(UNROUTED) ?? []) {
+      this.#rerouting.add(dead)
+      this.#waiting.push(dead)
+    }
+  }
+
   #retryHeld(): void {
-    for (const [key, line] of [...this.#held].slice(0, RETRY.routes)) {
+    for (const [route, line] of [...this.#held].filter(([route]) => route !== UNROUTED).slice(0, RETRY.routes)) {
       // The routes take turns.
-      this.#held.delete(key)
-      this.#held.set(key, line)
+      this.#held.delete(route)
+      this.#held.set(route, line)
       for (const dead of line) {
-        if (this.#sendingBytes >= SENDING_BYTES || !this.#trySend(dead, false)) break
-        dead.onEnd = this.#work.begin()
-        this.#unhold(dead)
+        if (this.#sendingBytes >= SENDING_BYTES) break
+        const isSent = this.#trySend(dead, false)
+        if (!isSent && dead.route === route) break
+        this.#unhold(dead, route)
+        if (isSent) dead.onEnd = this.#work.begin()
+        else this.#hold(dead)
       }
     }
+    this.#reroute()
+    this.#sendWaiting()
     // Others may have made room in the budget.
     if (!this.isFull) this.#source.noteCredit()
     if (this.#heldCount > 0) this.#retry.set(RETRY.ms)
   }
 
-  /** @returns false if the message must be held */
+  /** @returns false if the message must be held, on the route that it has now */
   #trySend(dead: Dead, isNew: boolean): boolean {
     const letter = this.#letterOf(dead.entry.message, dead.reason)
     const routed = this.#host.targetsOf(letter, this.#source).filter((target) => !dead.reached?.includes(target))
-    const why = this.#whyHeld(dead, letter, routed)
+    const whyUnrouted = this.#whyUnrouted(dead, letter, routed)
+    const why = whyUnrouted ?? this.#whyWaits(dead, routed)
     if (why !== null && why !== dead.loggedWhy)
       this.#host.complain('dead letters wait in their queue', { queue: this.#source.name, why })
     dead.loggedWhy = why
-    if (isNew) dead.route = routeOf(letter, routed)
-    if (why !== null || (isNew && this.#held.has(dead.route))) return false
+    dead.route = whyUnrouted === null ? `\n${routed.map(({ name }) => name).join('\n')}` : UNROUTED
+    const isSent = why === null && !(isNew && this.#held.has(dead.route))
+    // An attempt that fails has taken time too, so it counts until the next turn.
     const bytes = sizeOf(letter.message) * Math.max(1, routed.length)
     this.#sendingBytes += bytes
-    void this.#send(dead, letter, routed).then((hasLeft) => {
+    void (isSent ? this.#send(dead, letter, routed) : turn()).then((hasLeft) => {
       this.#sendingBytes -= bytes
       if (hasLeft) this.#end(dead)
-      else this.#hold(dead)
+      else if (isSent) this.#hold(dead)
       this.#sendWaiting()
     })
-    return true
+    return isSent
   }
 
   get #isAtLeastOnce(): boolean {
     return this.#source.settings.arguments['x-dead-letter-strategy'] === 'at-least-once'
   }
 
-  #whyHeld({ entry, reached }: Dead, { message }: DeadLetter, routed: readonly Target[]): string | null {
-    if (this.#isAtLeastOnce && routed.length === 0 && !reached?.length)
-      return 'no queue is bound for them, or they would close a cycle'
+  #whyUnrouted({ entry, reached }: Dead, letter: DeadLetter, routed: readonly Target[]): string | null {
+    if (this.#isAtLeastOnce && routed.length === 0 && !reached?.length) return this.#whyNoRoute(letter)
+    return isJob(entry) ? (routed.find(({ store }) => store.isShared)?.store.whyNot(letter.message) ?? null) : null
+  }
+
+  #whyWaits({ entry }: Dead, routed: readonly Target[]): string | null {
     if (this.#isAtLeastOnce && routed.some((target) => target.isFull())) return 'a queue for them is full'
     const needsMemory = isJob(entry)
       ? routed.some(({ store }) => !store.isShared)
       : routed.length > (isInOtherQueues(entry) ? 0 : 1)
-    if (needsMemory && this.#host.memory.used > LISTENER_LIMITS.deadLetterBytes) return 'the memory is full'
-    return isJob(entry) ? (routed.find(({ store }) => store.isShared)?.store.whyNot(message) ?? null) : null
+    return needsMemory && this.#host.memory.used > LISTENER_LIMITS.deadLetterBytes ? 'the memory is full' : null
+  }
+
+  #whyNoRoute(letter: DeadLetter): string {
+    const [again] = this.#host.targetsOf({ ...letter, mayEnter: () => true }, this.#source)
+    return again === undefined
+      ? `exchange '${letter.message.exchange}' has no queue for the key '${letter.message.routingKey}'`
+      : `a letter that returned to queue '${again.name}' would close a cycle`
   }
 
   /** @returns whether the message has left its queue */
@@ -205,9 +245,8 @@ export class Forwarder {
     const hasLeft = await (isJob(dead.entry)
       ? this.#sendJob(dead, letter, targets)
       : this.#sendFromMemory(dead, letter, targets))
-    if (hasLeft && routed.length === 0 && !dead.reached?.length)
-      this.#noteDropped(1, 'no queue is bound for it, or it would close a cycle')
-    else if (hasLeft) this.#noteDropped(routed.length - targets.length, 'its queue is full or deleted')
+    if (hasLeft && routed.length === 0 && !dead.reached?.length) this.#noteDropped(1, this.#whyNoRoute(letter))
+    else if (hasLeft) this.#noteDropped(routed.length - targets.length, FULL_OR_DELETED)
     return hasLeft
   }
 
@@ -250,9 +289,9 @@ export class Forwarder {
     dead.onEnd = () => {}
   }
 
-  #unhold(dead: Dead): void {
-    const line = this.#held.get(dead.route)!
-    if (line.delete(dead) && line.size === 0) this.#held.delete(dead.route)
+  #unhold(dead: Dead, route: string = dead.route): void {
+    const line = this.#held.get(route)!
+    if (line.delete(dead) && line.size === 0) this.#held.delete(route)
     this.#count(dead, -1)
     this.#source.noteCredit()
   }
@@ -273,12 +312,6 @@ export class Forwarder {
     if (isJob(entry)) this.#host.unacked.add(-sizeOf(entry.message))
     onEnd()
   }
-}
-
-/** A letter that no queue takes may be the only such one, because of its keys or its headers. */
-function routeOf({ message, keys }: DeadLetter, routed: readonly Target[]): string {
-  const isTaken = routed.length > 0 && routed.every(({ store }) => store.whyNot(message) === null)
-  return isTaken ? routed.map(({ name }) => name).join('\n') : `\n${crc32(message.raw, crc32(keys.join()))}`
 }
 
 /** @returns the targets that have refused the letter */

@@ -5,17 +5,15 @@
  */
 import { isDoneWithin } from '../../platform/base/done-within.ts'
 import type { Queue } from './queue.ts'
+import { rejectsOverflow } from './settings.ts'
 
 /** How long the next queue waits for a slow check, ms. */
 const SLOW_CHECK_MS = 1000
 
-const rejectsOverflow = ({ settings }: Queue): boolean =>
-  (settings.arguments['x-overflow'] ?? 'drop-head') !== 'drop-head'
-
 export async function expireInheritedMessages(queues: readonly Queue[], ended: AbortSignal): Promise<void> {
   const waiting = queues.filter(({ store }) => store.length > 0)
   // Expired messages take the place of new ones in these, so they come first.
-  waiting.sort((a, b) => Number(rejectsOverflow(b)) - Number(rejectsOverflow(a)))
+  waiting.sort((a, b) => Number(rejectsOverflow(b.settings)) - Number(rejectsOverflow(a.settings)))
   for (const queue of waiting) {
     if (ended.aborted) return
     const counted = queue.count().catch(() => {})

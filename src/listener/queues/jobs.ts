@@ -151,7 +151,7 @@ const isShort = (text: unknown): text is string => typeof text === 'string' && B
 
 function hiddenKeysIn({ bcc }: Data): string[] | undefined {
   if (!Array.isArray(bcc) || bcc.length > LISTENER_LIMITS.furtherKeys) return undefined
-  return bcc.map((key) => Buffer.from(String(key), 'base64').toString()).filter(isShort)
+  return bcc.flatMap((key) => (typeof key === 'string' ? Buffer.from(key, 'base64').toString() : [])).filter(isShort)
 }
 
 function rawIn({ raw }: Data): Properties | null {

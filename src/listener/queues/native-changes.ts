@@ -39,13 +39,10 @@ export async function watchForNativeChanges(term: Term, queues: ReadonlyMap<stri
   }
 }
 
-function needsCount(
-  { settings }: Queue,
-  { native, length }: ClusterStore,
-  view: NativeView,
-  before?: NativeView,
-): boolean {
+function needsCount({ settings }: Queue, store: ClusterStore, view: NativeView, before?: NativeView): boolean {
+  const { native, length } = store
   // A lease that is unknown only once may be that of a take whose reply is on its way.
   if (!native.is(view) || (native.hasUnknownLease(view) && view.lease === before?.lease)) return true
+  if (before !== undefined && store.mayHaveUnknownJobs(before) && store.mayHaveUnknownJobs(view)) return true
   return hasTtlOrLength(settings) && (length !== view.ready || length > (settings.arguments['x-max-length'] ?? length))
 }

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto'
 import { CallError } from '../../client/error.ts'
 import type { Data } from '../../protocol/envelope.ts'
-import type { Term } from '../term.ts'
+import { isRefused, type Term } from '../term.ts'
 import { findNative, type Native, type NativeView } from './native.ts'
 import type { Conditions, TakeOptions } from './store.ts'
 
@@ -75,6 +75,25 @@ export class NativeQueue implements Native {
   /** @param made that of the queue from which the jobs were taken */
   finish(made: number, fields: Data, bytes: number): Promise<unknown> {
     return this.#term.writeMessages('queue.finish', this.#fenced(fields, { made }), bytes)
+  }
+
+  /** Gives back this listener's other jobs. Call it while no take is under way. @returns whether there were any */
+  async releaseAllBut(known: ReadonlySet<number>): Promise<boolean> {
+    // A job whose outcome is answered meanwhile may still be listed.
+    const spared = new Set(known)
+    try {
+      for (let after: unknown = 0; after !== null; ) {
+        const { jobs, next } = await this.#term.readFresh('queue.jobs', { queue: this.queue, state: 'leased', after })
+        const released = (jobs as NativeJob[]).flatMap(({ n, worker }) =>
+          worker === this.#worker && !spared.has(n) ? n : [],
+        )
+        if (released.length > 0) return await this.finish(this.made, { released }, 0).then(() => true)
+        after = next
+      }
+    } catch (error) {
+      if (!isMissing(error) && !isRefused(error, 'lease_lost')) throw error
+    }
+    return false
   }
 
   /** A server that does not know `head` gives the oldest job, which is the same unless there are priorities. */

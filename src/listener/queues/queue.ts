@@ -7,14 +7,15 @@ import { pause } from '../../platform/base/waiting.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { counts } from '../counts.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
-import type { Message } from '../message.ts'
+import { type Message, sizeOf } from '../message.ts'
+import type { Unread } from '../unread.ts'
 import { type Consumer, Consumers } from './consumers.ts'
 import type { Reason } from './dead-letters.ts'
 import { Demand } from './demand.ts'
 import { Disuse } from './disuse.ts'
 import { Expiry } from './expiry.ts'
 import { Forwarder, type ForwarderHost } from './forwarder.ts'
-import { hasTtlOrLength, type QueueSettings } from './settings.ts'
+import { hasTtlOrLength, type QueueSettings, rejectsOverflow } from './settings.ts'
 import {
   type Conditions,
   type Dated,
@@ -38,11 +39,12 @@ const MOST_PEEKED = 8000
 export type QueueHost = ForwarderHost & {
   /** Aborted when the listener's term ends. */
   ended: AbortSignal
+  readonly unread: Unread
   /** Set before the listener closes its connections, so that no durable queue goes with its last consumer. */
   keepsQueues: boolean
   /** How many queues are dropping what is too many or too old. */
   dropping: number
-  /** Forgets a queue whose store is gone. It never rejects. */
+  /** Forgets a queue whose store is gone. */
   forget(queue: Queue): Promise<unknown>
 }
 
@@ -76,8 +78,8 @@ export class Queue {
   #emptyTakes = 0
   /** The last message on its way back. The next take waits for it, or would overtake it. */
   #returning: Promise<unknown> | null = null
-  /** Whether a message has come back while no consumer had credit. As in RabbitMQ, it overflows before any delivery. */
-  #trimsFirst = false
+  /** How many messages were too many while no consumer had credit. As in RabbitMQ, they go before any delivery. */
+  #overflow = 0
   /** Whether the store may have messages from before this queue. The first method waits for a check of their TTL. */
   #hasInherited: boolean
   /** Whether a message may be *spent*: the last delivery that the queue allows has ended with an earlier listener. */
@@ -97,7 +99,7 @@ export class Queue {
       onArrived: (message) => this.#noteArrival(message),
       onChanged: () => hasTtlOrLength(settings) && this.expiry.noteChange(),
       onDoubt: () => this.countSoon(),
-      onGone: () => void host.forget(this),
+      onGone: () => void this.#forget(),
     })
     this.#forwarder = 'x-dead-letter-exchange' in settings.arguments ? new Forwarder(this, host) : null
     this.expiry = new Expiry({
@@ -112,6 +114,7 @@ export class Queue {
     this.disuse = new Disuse({
       settings,
       store: this.store,
+      unread: host.unread,
       hasConsumers: () => this.consumers.size > 0,
       holdsDeadLetters: () => this.#mayHaveSpent || Boolean(this.#forwarder?.held),
       deleteIf: (mayGo) => this.#deleteUnused(mayGo).catch((error) => this.#complainOf(error)),
@@ -129,7 +132,10 @@ export class Queue {
   }
 
   put(message: Message, then: Stored): void {
-    if (this.#deferred.causes > 0) return void this.#deferred.puts.push([message, then])
+    if (this.#deferred.causes > 0) {
+      this.#deferred.puts.push([message, then])
+      return this.#host.memory.add(sizeOf(message))
+    }
     if (this.isGone) return then(DELETED)
     // Held messages count only for publishers, or two queues that hold letters for each other would wait for ever.
     if (!this.isFull(this.#forwarder?.held)) return this.store.put(message, then)
@@ -143,11 +149,16 @@ export class Queue {
 
   /** Whether it refuses messages. */
   isFull(further = 0): boolean {
-    const { 'x-max-length': most, 'x-overflow': overflow = 'drop-head' } = this.settings.arguments
-    if (most === undefined || overflow === 'drop-head') return false
+    return this.room <= further
+  }
+
+  /** How many more messages it takes. */
+  get room(): number {
+    const most = this.settings.arguments['x-max-length']
+    if (most === undefined || !rejectsOverflow(this.settings)) return NEVER
     // Messages that a consumer is about to get do not count.
     const length = this.store.length + this.incoming
-    return length - this.#credit(length) + further >= most
+    return most - length + this.#credit(length)
   }
 
   addConsumer(consumer: Consumer): void {
@@ -225,7 +236,7 @@ export class Queue {
   }
 
   requeue(entry: Entry): Promise<void> {
-    this.#trimsFirst ||= 'x-max-length' in this.settings.arguments && this.consumers.credit(1) === 0
+    this.#noteOverflow(1)
     if (entry.attempt > (this.settings.arguments['x-delivery-limit'] ?? NEVER))
       return this.drop(entry, 'delivery_limit')
     if (this.#endOf(entry) !== NEVER) this.expiry.noteChange()
@@ -285,7 +296,7 @@ export class Queue {
     if (this.isGone) return true
     if (!(await this.store.destroy(conditions))) return false
     counts.dropped.deleted += length
-    await this.#host.forget(this)
+    await this.#forget()
     return true
   }
 
@@ -309,7 +320,10 @@ export class Queue {
     try {
       return await work()
     } finally {
-      if (--this.#deferred.causes === 0) for (const put of this.#deferred.puts.splice(0)) this.put(...put)
+      for (const [message, then] of --this.#deferred.causes === 0 ? this.#deferred.puts.splice(0) : []) {
+        this.put(message, then)
+        this.#host.memory.add(-sizeOf(message))
+      }
     }
   }
 
@@ -325,7 +339,18 @@ export class Queue {
     // With the TTL of its queue, a message that overtakes the head expires after it.
     if (expiration !== undefined && mostPriority && priority?.[0]) this.expiry.noteChange()
     else if ((ttl ?? expiration) !== undefined) this.expiry.noteArrival()
+    this.#noteOverflow(0)
     this.#requestPass()
+  }
+
+  /** @param returning the messages that the store does not count yet */
+  #noteOverflow(returning: number): void {
+    const excess = this.store.length + returning - (this.settings.arguments['x-max-length'] ?? NEVER)
+    if (excess > this.#overflow && this.consumers.credit(1) === 0) this.#overflow = excess
+  }
+
+  #forget(): Promise<unknown> {
+    return this.#host.forget(this).catch((error) => this.#complainOf(error))
   }
 
   #complainOf({ message }: Error): void {
@@ -375,9 +400,12 @@ export class Queue {
   /** @param isAwaited whether methods wait for this pass */
   async #pass(isAwaited: boolean): Promise<void> {
     if (this.#mayHaveSpent) await this.#dropSpent(this.settings.arguments['x-delivery-limit']!)
-    if (this.#trimsFirst) {
-      this.#trimsFirst = false
-      await this.#trim(0)
+    while (this.#overflow > 0) {
+      const overflow = this.#overflow
+      this.#overflow = 0
+      await this.#trim(overflow)
+      // More may have overflowed meanwhile. That can wait for the next pass unless a delivery follows.
+      if (this.consumers.credit(1) === 0) break
     }
     const hasMore = this.#updateDemand() === 0 || (await this.#serve(isAwaited))
     if (hasMore) await this.#dropSurplus(isAwaited)
@@ -488,13 +516,14 @@ export class Queue {
     }
   }
 
-  /** @param mostCredit messages for which consumers have credit do not count, up to so many */
-  async #trim(mostCredit: number = LISTENER_LIMITS.unacked): Promise<void> {
-    const { 'x-max-length': most = NEVER, 'x-overflow': overflow = 'drop-head' } = this.settings.arguments
-    const kept = (): number => Math.min(most + this.#credit(mostCredit), Number.MAX_SAFE_INTEGER)
-    if (overflow !== 'drop-head' || this.store.length <= most || this.store.length <= kept()) return
+  /** @param overflow so many may go although consumers have credit for them; otherwise such messages do not count */
+  async #trim(overflow?: number): Promise<void> {
+    const most = this.settings.arguments['x-max-length'] ?? NEVER
+    const credit = (): number => (overflow === undefined ? this.#credit(LISTENER_LIMITS.unacked) : 0)
+    const kept = (): number => Math.min(most + credit(), Number.MAX_SAFE_INTEGER)
+    if (rejectsOverflow(this.settings) || this.store.length <= most || this.store.length <= kept()) return
     await this.#awaitReturns()
-    let excess = (await this.store.count()) - kept()
+    let excess = Math.min((await this.store.count()) - kept(), overflow ?? NEVER)
     const dropExcess = async (): Promise<void> => {
       while (excess > 0) {
         const entries = await this.#peek(excess, kept())

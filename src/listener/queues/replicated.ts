@@ -24,6 +24,14 @@ const CLOSING_MS = 2000
 
 type Loaded = Extract<Saved, { kind: 'queue' }> & { view: NativeView }
 type Deleted = Extract<Saved, { kind: 'deleted' }>
+/** The last message of a channel. */
+type Last = Data | 'none' | 'no channel'
+
+/** A native job may look like a listener's, but a listener writes nothing after its queue is `deleted`. */
+function isNative(last: Last, deleted: Deleted | undefined): boolean {
+  if (typeof last === 'string') return false
+  return deleted === undefined || !isFromListener(last) || (last.n as number) > (deleted.last ?? Infinity)
+}
 
 export class ReplicatedQueues {
   readonly #term: Term
@@ -62,8 +70,7 @@ export class ReplicatedQueues {
     return this.#inTurn(name, async () => {
       const { view, isNew } = await openNative(this.#term, name)
       const { queue, channel } = view
-      const last = isNew ? await this.#lastWriter(channel, view.n) : 'native program'
-      const isOwn = last === 'nobody' || (last === 'listener' && this.#deleted.has(name))
+      const isOwn = isNew && !isNative(await this.#lastMessage(channel, view.n), this.#deleted.get(name))
       await this.#saved.set(
         { kind: 'queue', name, settings, queue, channel, ...(!isOwn && { keepsChannel: true }) },
         channel,
@@ -79,22 +86,22 @@ export class ReplicatedQueues {
     return this.#inTurn(name, async () => {
       const deleted: Deleted = { kind: 'deleted', name, channel }
       const isOwn = !this.#keepsChannel.delete(name) && channel === queue
+      const last = isOwn ? await this.#lastMessage(channel) : 'no channel'
       // The name of a channel that was erased must not be written again.
-      if (!isOwn || (await this.#lastWriter(channel)) === null) return this.#saved.remove([deleted])
+      if (last === 'no channel') return this.#saved.remove([deleted])
+      deleted.last = last === 'none' ? 0 : (last.n as number)
       await this.#saved.set(deleted, channel)
       if (this.#deleted.set(name, deleted).size >= MOST_DELETED) this.#sweepNow()
     })
   }
 
-  /** Who has written the last message of a channel, before a position. @returns null if there is no such channel */
-  async #lastWriter(channel: string, before?: unknown): Promise<'nobody' | 'listener' | 'native program' | null> {
+  async #lastMessage(channel: string, before?: unknown): Promise<Last> {
     try {
       const { items, next } = await this.#term.readFresh('history', { channel, before, limit: 1 })
       const [last] = items as Data[]
-      if (last !== undefined) return isFromListener(last) ? 'listener' : 'native program'
-      return next === null ? 'nobody' : await this.#lastWriter(channel, next)
+      return last ?? (next === null ? 'none' : await this.#lastMessage(channel, next))
     } catch (error) {
-      if (isRefused(error, 'unknown_channel', 'expired')) return error.code === 'expired' ? 'nobody' : null
+      if (isRefused(error, 'unknown_channel', 'expired')) return error.code === 'expired' ? 'none' : 'no channel'
       throw error
     }
   }
@@ -142,7 +149,7 @@ export class ReplicatedQueues {
 
   /** @returns whether the channel now belongs to the native program that has written to it */
   async #leaveIfUsed(deleted: Deleted): Promise<boolean> {
-    if ((await this.#lastWriter(deleted.channel)) !== 'native program') return false
+    if (!isNative(await this.#lastMessage(deleted.channel), deleted)) return false
     await this.#saved.remove([deleted])
     return this.#deleted.delete(deleted.name)
   }

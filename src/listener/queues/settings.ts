@@ -66,3 +66,11 @@ export function comparable({ durable, auto_delete, arguments: given }: QueueSett
 
 export const hasTtlOrLength = ({ arguments: given }: QueueSettings): boolean =>
   (given['x-message-ttl'] ?? given['x-max-length']) !== undefined
+
+/** Whether the queue refuses messages beyond its `x-max-length`, instead of dropping its oldest. */
+export const rejectsOverflow = ({ arguments: given }: QueueSettings): boolean =>
+  (given['x-overflow'] ?? 'drop-head') !== 'drop-head'
+
+/** Whether the listener deletes the queue when nobody uses it. */
+export const goesIfUnused = ({ auto_delete, arguments: given }: QueueSettings): boolean =>
+  auto_delete || 'x-expires' in given

@@ -25,6 +25,7 @@ export class Exchanges {
   readonly #incoming = { queue: new Map<string, Set<Binding>>(), exchange: new Map<string, Set<Binding>>() }
   #bindings = 0
   #steps = 0
+  #changes = 0
 
   constructor() {
     for (const type of EXCHANGE_TYPES) this.add(`amq.${type}`, { type, ...BUILT_IN })
@@ -34,6 +35,11 @@ export class Exchanges {
   /** The work of all calls of `route`. A step is one exchange, header, lookup, segment of a path, or destination. */
   get steps(): number {
     return this.#steps
+  }
+
+  /** It rises whenever an exchange or a binding comes or goes. */
+  get changes(): number {
+    return this.#changes
   }
 
   /** The default exchange is not among them. */
@@ -46,6 +52,7 @@ export class Exchanges {
       refuse('PRECONDITION_FAILED', `Compasso allows at most ${LISTENER_LIMITS.exchanges} exchanges`)
     const exchange = new Exchange(name, settings)
     this.#byName.set(name, exchange)
+    this.#changes++
     return exchange
   }
 
@@ -59,6 +66,7 @@ export class Exchanges {
     const incoming = this.#incoming[binding.to]
     incoming.set(binding.destination, (incoming.get(binding.destination) ?? new Set<Binding>()).add(binding))
     this.#bindings++
+    this.#changes++
     return true
   }
 
@@ -100,6 +108,7 @@ export class Exchanges {
         remove(binding)
     for (const { name } of exchanges) this.#byName.delete(name)
     this.#bindings -= bindings.size
+    this.#changes += exchanges.size + bindings.size
     return { exchanges: [...exchanges], bindings: [...bindings] }
   }
 

@@ -21,7 +21,8 @@ export function auditRemovals(audit: Audit, { services }: Application, { request
     // A request that has timed out may still take effect.
     const isUncertain = 'refusal' in answer && isRetriable(answer.refusal.code)
     if (('refusal' in answer && !isUncertain) || isOfPlugin(services.get(service))) continue
-    const who = caller === undefined ? 'a client without a key of its own' : `key ${caller.key}`
+    const nameless = data.term == null ? 'a client without a key of its own' : 'the AMQP listener'
+    const who = caller === undefined ? nameless : `key ${caller.key}`
     const [queue, fields] = [JSON.stringify(nameOf(data.queue)), { key: caller?.key }]
     const did = isUncertain ? `${who} may have` : who
     if (service === deleteQueue.name) audit('queue_deleted', `${did} deleted queue ${queue}`, fields)

@@ -99,6 +99,7 @@ export const take = orderedService({
     wait_ms: waitField('for a job'),
     worker: optionalText(LIMITS.nameLength, 'a name for the worker, which people see'),
     busy: flag('whether the worker runs other jobs; it then gets none that must run alone'),
+    // Listeners of earlier releases send this.
     upto: optional(1, Number.MAX_SAFE_INTEGER, 'the lease ends before the first job with a higher number'),
     term: termField,
     ...TAKE_FENCES,

@@ -209,3 +209,71 @@ for (const [kind, options] of KINDS)
       dead_letter: 9,
     })
   })
+
+virtualTest(
+  'the late copy of a refused publish doubles no message',
+  { servers: 3, sizes: { entries: 100 } },
+  async (scene) => {
+    const { declare, sendWith, drain, delayRequest } = scene
+    await declare({ filler: { maxPriority: 9 }, q: { maxPriority: 9 } })
+    for (const text of range(100)) await sendWith('filler', text, { priority: 5 })
+    delayRequest('only once', 3000)
+    await sendWith('q', 'only once', { priority: 5 })
+    assert.equal((await scene.counts()).demoted, 1)
+    await scene.channel.purgeQueue('filler')
+    await sleep(6000)
+    assert.deepEqual(await drain('q'), ['only once'])
+  },
+)
+
+virtualTest(
+  'publishes that wait for a check of x-expires count as memory',
+  { limits: { memoryBytes: 1e6 } },
+  async (scene) => {
+    const { cluster, channel, vhost } = scene
+    for (const name of range(10)) {
+      await channel.assertQueue(name, { expires: 1000, messageTtl: 1000, ...deadTo('due') })
+      await channel.bindQueue(name, 'amq.fanout', '')
+    }
+    const publishers = await Promise.all(range(3).map(() => scene.open()))
+    await sleep(700)
+    channel.publish('amq.fanout', '', Buffer.from('keeps the queues'))
+    await sleep(50)
+    cluster.broker.pause(3000)
+    await sleep(500)
+    const { memory } = vhost()
+    const add = memory.add.bind(memory)
+    let peak = 0
+    memory.add = (bytes) => {
+      add(bytes)
+      peak = Math.max(peak, memory.used)
+    }
+    for (const { channel } of publishers)
+      for (const _ of range(100)) channel.publish('amq.fanout', '', Buffer.alloc(20_000))
+    await sleep(2600)
+    assert.ok(peak < 2e6, `${peak} bytes were in memory`)
+  },
+)
+
+virtualTest('a burst to many queues is routed over several turns', {}, async (scene) => {
+  const { channel, declare } = scene
+  for (const name of range(200)) {
+    await declare({ [name]: IN_MEMORY })
+    await channel.bindQueue(name, 'amq.fanout', '')
+  }
+  const calls = scene.countRouting()
+  for (const text of range(500)) channel.publish('amq.fanout', '', Buffer.from(text))
+  await channel.waitForConfirms()
+  assert.ok(calls.all === 500 && calls.mostInTurn <= 101, JSON.stringify(calls))
+})
+
+for (const [kind, options] of KINDS)
+  virtualTest(`a consumer that comes right after the confirms gets only the newest (${kind})`, {}, async (scene) => {
+    const { cluster, declare, send, collect } = scene
+    await declare({ latest: { ...options, maxLength: 3 } })
+    cluster.log.commitMs = 20
+    await send('latest', ...range(2500))
+    const messages = await collect('latest')
+    await sleep(2000)
+    assert.deepEqual(textsOf(messages), range(3, 2497))
+  })

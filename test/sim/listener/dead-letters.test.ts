@@ -18,7 +18,16 @@ import {
   readProperties,
   writeProperties,
 } from '../../../src/listener/wire/properties.ts'
-import { deadTo, IN_MEMORY, KINDS, range, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
+import {
+  AT_LEAST_ONCE,
+  deadTo,
+  IN_MEMORY,
+  KINDS,
+  range,
+  SETTLE_MS,
+  textsOf,
+  virtualTest,
+} from '../../support/virtual.ts'
 
 const { frameBytes, replicatedBytes } = LISTENER_LIMITS
 
@@ -170,3 +179,38 @@ for (const [kind, options] of KINDS) {
     assert.deepEqual([await drain('small'), (await counts()).dropped.dead_letter], [range(2), 3])
   })
 }
+
+virtualTest('the late copy of a refused dead letter from memory doubles none', { servers: 3 }, async (scene) => {
+  const { client, channel, declare, send, get, drain, delayRequest } = scene
+  await declare({ dead: {}, q: { ...IN_MEMORY, ...deadTo('dead'), ...AT_LEAST_ONCE } })
+  await send('q', 'only once')
+  const message = await get('q')
+  await client.call('queue.delete', { queue: 'dead' })
+  delayRequest('only once', 3000)
+  channel.reject(message, false)
+  await declare({ dead: {} })
+  await sleep(6000)
+  assert.deepEqual(await drain('dead'), ['only once'])
+})
+
+virtualTest('a large dead letter that is requeued reaches a waiting consumer', {}, async (scene) => {
+  const { channel, declare, send, get, collect } = scene
+  await declare({ dead: {}, q: { ...IN_MEMORY, ...deadTo('dead') } })
+  const letters = await collect('dead', false)
+  await send('q', 'x'.repeat(1 << 20))
+  channel.reject(await get('q'), false)
+  await sleep(SETTLE_MS)
+  channel.nack(letters[0]!)
+  await sleep(5000)
+  assert.equal(letters.length, 2)
+})
+
+virtualTest('a letter of reject-publish-dlx that finds its queue full is counted', {}, async (scene) => {
+  await scene.declare({
+    dead: { maxLength: 0, overflow: 'reject-publish' },
+    q: { maxLength: 0, overflow: 'reject-publish-dlx', ...deadTo('dead') },
+  })
+  await assert.rejects(scene.send('q', 1))
+  const { refused, maxlen, dead_letter } = (await scene.counts()).dropped
+  assert.deepEqual([refused, maxlen, dead_letter], [1, 1, 1])
+})

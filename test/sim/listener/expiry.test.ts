@@ -113,3 +113,43 @@ for (const [what, limit] of Object.entries({ TTL: { messageTtl: 500 }, length: {
     await sleep(800)
     assert.deepEqual(await jobsIn('q'), { waiting: 0, leased: 0, done: 3000 })
   })
+
+virtualTest('a delay queue waits for a publish that a slow cluster keeps unread', {}, async (scene) => {
+  const { cluster, channel, declare, send, drain } = scene
+  await declare({ work: {}, due: {}, delay: { messageTtl: 1000, expires: 2000, ...deadTo('due') } })
+  cluster.log.commitMs = 200
+  for (const _ of range(130)) channel.sendToQueue('work', Buffer.alloc(100_000, 'x'))
+  await send('delay', 'delayed')
+  await sleep(5000)
+  assert.deepEqual(await drain('due'), ['delayed'])
+})
+
+virtualTest('x-expires waits for a declaration that waits for earlier publishes', {}, async (scene) => {
+  const { cluster, channel, declare, send, drain } = scene
+  await declare({ work: {}, q: { expires: 2000 } })
+  await send('q', 'confirmed')
+  cluster.log.commitMs = 200
+  for (const _ of range(60)) channel.sendToQueue('work', Buffer.alloc(100_000, 'x'))
+  await declare({ q: { expires: 2000 } })
+  assert.deepEqual(await drain('q'), ['confirmed'])
+})
+
+virtualTest('a TTL outlasts a jump of the clock that the listener shares with its server', {}, async (scene) => {
+  const { cluster, declare, send, drain } = scene
+  await declare({ q: { messageTtl: 600_000 } })
+  await send('q', ...range(10))
+  for (const { process } of [...cluster.servers, ...cluster.listeners]) process.skewMs = 3_600_000
+  await sleep(10_000)
+  assert.deepEqual(await drain('q'), range(10))
+})
+
+virtualTest('the delay queues that a term inherits lose nothing, although they take turns', {}, async (scene) => {
+  const { cluster, declare, send, restart } = scene
+  await declare({ due: {} })
+  for (const name of range(40)) await declare({ [name]: { messageTtl: 1000, expires: 2000, ...deadTo('due') } })
+  await Promise.all(range(40).map((name) => send(name, name)))
+  const next = await restart(() => sleep(1500))
+  cluster.log.commitMs = 300
+  await sleep(30_000)
+  assert.deepEqual([await next.depth('due'), [...scene.vhost().queues.keys()]], [40, ['due']])
+})

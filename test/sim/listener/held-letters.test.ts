@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Message } from 'amqplib'
-import { range, virtualTest } from '../../support/virtual.ts'
+import { AT_LEAST_ONCE, deadTo, IN_MEMORY, range, SETTLE_MS, virtualTest } from '../../support/virtual.ts'
 
 const TO_DEAD = { deadLetterExchange: '', deadLetterRoutingKey: 'dead' }
-const AT_LEAST_ONCE = { arguments: { 'x-dead-letter-strategy': 'at-least-once' } }
 
 virtualTest('a dead letter waits for a target whose deletion fails, although its own queue goes', {}, async (scene) => {
   const { cluster, channel, send, depth } = scene
@@ -97,4 +96,40 @@ virtualTest('the log names each queue that holds letters or expires with message
   const namedBy = (text: string) =>
     scene.cluster.trace.filter((line) => line.includes(text)).map((line) => /"queue":"(\w+)"/.exec(line)![1])
   assert.deepEqual([namedBy('dead letters wait'), namedBy('deleted an unused queue')], [['a', 'b'], ['unused']])
+})
+
+virtualTest('many rejections whose letters must wait take several turns', {}, async (scene) => {
+  const { channel, declare, send, collect } = scene
+  await declare({ q: { ...IN_MEMORY, deadLetterExchange: 'amq.fanout', ...AT_LEAST_ONCE } })
+  for (const name of range(100)) {
+    await declare({ [name]: { ...IN_MEMORY, ...(name === '99' && { maxLength: 0, overflow: 'reject-publish' }) } })
+    await channel.bindQueue(name, 'amq.fanout', '')
+  }
+  await collect('q', false)
+  await send('q', ...range(12_000))
+  await sleep(SETTLE_MS)
+  const calls = scene.countRouting()
+  channel.nackAll(false)
+  await sleep(SETTLE_MS)
+  assert.ok(calls.mostInTurn <= 5000, JSON.stringify(calls))
+})
+
+virtualTest('letters without a route are not routed again while no binding changes', {}, async (scene) => {
+  await scene.declare({ q: { ...deadTo('dead'), ...AT_LEAST_ONCE, messageTtl: 0 } })
+  const headers = { trace: 't'.repeat(13_000) }
+  await Promise.all(range(200).map((text) => scene.sendWith('q', text, { messageId: text, headers })))
+  await sleep(1000)
+  const calls = scene.countRouting()
+  await sleep(5000)
+  assert.ok(calls.all <= 1000, JSON.stringify(calls))
+})
+
+virtualTest('letters with different ids that have waited for a route keep their order', {}, async (scene) => {
+  await scene.declare({ q: { ...deadTo('dead'), ...AT_LEAST_ONCE, messageTtl: 0 } })
+  await Promise.all(range(317).map((text) => scene.sendWith('q', text, { messageId: text })))
+  await sleep(1000)
+  await scene.declare({ dead: {} })
+  await sleep(1000)
+  const texts = await scene.drain('dead')
+  assert.ok(texts.join() === range(317).join(), `${texts.length} letters, and the first is ${texts[0]}`)
 })

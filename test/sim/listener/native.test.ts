@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Payload } from '../../../src/protocol/payload/payload.ts'
-import { deadTo, range, type Scene, SETTLE_MS, virtualTest } from '../../support/virtual.ts'
+import { deadTo, range, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
 /** The listener compares its queues with the cluster's this often. */
 const ROUND_MS = 1000
@@ -160,3 +160,70 @@ virtualTest('a queue gets a message while another one on its channel is being de
   await Promise.all([channel.waitForConfirms(), deleted])
   assert.deepEqual(await drain('shipping'), ['sale'])
 })
+
+virtualTest('a TTL on a shared channel outlasts a takeover and one wrong clock', { servers: 3 }, async (scene) => {
+  const { cluster, client, channel, declare, restart } = scene
+  for (const queue of ['plain', 'timed']) await client.call('queue.set', { queue, channel: 'orders' })
+  await declare({ plain: {}, timed: { messageTtl: 600_000 } })
+  for (const queue of ['plain', 'timed']) await channel.bindQueue(queue, 'amq.fanout', '')
+  for (const server of cluster.servers) {
+    server.process.skewMs = -3_600_000
+    for (const text of range(3)) {
+      channel.publish('amq.fanout', '', Buffer.from(text))
+      await channel.waitForConfirms()
+    }
+    server.process.skewMs = 0
+  }
+  assert.equal((await (await restart()).drain('timed')).length, 9)
+})
+
+virtualTest('a full queue on a shared channel keeps its length', {}, async ({ client, channel, declare, depth }) => {
+  for (const queue of ['plain', 'short']) await client.call('queue.set', { queue, channel: 'orders' })
+  await declare({ plain: {}, short: { maxLength: 2, overflow: 'reject-publish' } })
+  for (const queue of ['plain', 'short']) await channel.bindQueue(queue, 'amq.fanout', '')
+  for (const text of range(10)) channel.publish('amq.fanout', '', Buffer.from(text))
+  await channel.waitForConfirms().catch(() => {})
+  assert.equal(await depth('short'), 2)
+})
+
+virtualTest('the sweep spares a native job that names an exchange', { limits: { sweepMs: 5000 } }, async (scene) => {
+  const { client, channel } = scene
+  await channel.assertQueue('orders')
+  await channel.deleteQueue('orders')
+  await client.call('queue.set', { queue: 'orders' })
+  await client.call('enqueue', { channel: 'orders', payload: 'mine', meta: { exchange: '', routing_key: 'orders' } })
+  await client.call('queue.delete', { queue: 'orders' })
+  await sleep(20_000)
+  assert.equal((await client.call('history', { channel: 'orders' })).items.length, 1)
+})
+
+virtualTest('x-expires spares a native queue that has taken the name and the channel', {}, async (scene) => {
+  const { client, declare, jobsIn } = scene
+  await declare({ q: { expires: 5000 } })
+  await client.call('queue.delete', { queue: 'q' })
+  await client.call('queue.set', { queue: 'q' })
+  await client.call('enqueue', { channel: 'q', payload: 'for a nightly worker' })
+  await sleep(30_000)
+  assert.equal((await jobsIn('q'))?.waiting, 1)
+})
+
+const ODD_METAS = {
+  'a long key': { ['k'.repeat(300)]: 1 },
+  'a bcc that is no text': { exchange: '', routing_key: 'q', bcc: [{ toString: 1 }] },
+  'a negative timestamp': { exchange: '', routing_key: 'q', timestamp: -1 },
+  'a fraction as priority': { exchange: '', routing_key: 'q', priority: 1.5, old_deaths: 1.5 },
+  'odd deaths': { 'x-death': [{ count: 1e300, queue: 5 }, 7], CC: 3, big: 1e300, small: -1e18 },
+}
+for (const [what, meta] of Object.entries(ODD_METAS))
+  virtualTest(`a native job with ${what} in its meta strands no message`, {}, async (scene) => {
+    const { client, channel, declare, send, collect, drain } = scene
+    await declare({ dead: {}, q: deadTo('dead') })
+    await send('q', 'before')
+    await client.call('enqueue', { channel: 'q', payload: 'odd', meta })
+    await send('q', 'after')
+    const messages = await collect('q', false)
+    await sleep(60_000)
+    assert.deepEqual(textsOf(messages), ['before', 'odd', 'after'])
+    channel.nackAll(false)
+    assert.deepEqual(await drain('dead'), ['before', 'odd', 'after'])
+  })

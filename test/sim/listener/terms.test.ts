@@ -166,3 +166,55 @@ virtualTest('at level 10, a queue with a TTL takes headers as long as any other'
   assert.ok(longest > 16_250)
   assert.equal(await longestIn('b'), longest)
 })
+
+virtualTest(
+  'a lease that a late take has left at level 10 ends at level 11',
+  { servers: 3, level: 10 },
+  async (scene) => {
+    const { cluster, channel, declare, send, get, delayRequest, drain } = scene
+    await declare({ q: {}, other: {} })
+    await send('other', 'held')
+    await get('other')
+    delayRequest('queue.take', 3000)
+    assert.equal(await channel.get('q'), false)
+    await send('q', 'wanted')
+    await sleep(6000)
+    cluster.rules.holds = false
+    await sleep(120_000)
+    assert.equal(cluster.servers[0]!.state.level, 11)
+    assert.equal((await drain('q')).length, 1)
+  },
+)
+
+virtualTest('at level 10, x-expires works after a takeover', { level: 10, listeners: 2 }, async (scene) => {
+  const { cluster, declare, send, collect, exists } = scene
+  await declare({ q: { expires: 1000 } })
+  await collect('q')
+  await send('q', 1)
+  cluster.active!.process.kill()
+  await sleep(100_000)
+  assert.equal(exists('q'), false)
+})
+
+virtualTest('x-expires deletes a queue from level 10, but not under a native worker', { level: 10 }, async (scene) => {
+  const { cluster, client, declare, exists } = scene
+  await declare({ unused: { expires: 20_000 }, used: { expires: 20_000 } })
+  const poll = (): Promise<unknown> =>
+    client.call('queue.take', { queue: 'used', wait_ms: 25_000 }, { deadlineMs: 40_000 }).then(poll)
+  poll().catch(() => {})
+  cluster.rules.holds = false
+  await sleep(100_000)
+  assert.deepEqual([exists('unused'), exists('used')], [false, true])
+})
+
+virtualTest('thousands of bindings outlive a listener, and go with their queue', {}, async (scene) => {
+  const { channel, client, declare, restart } = scene
+  await declare({ q: {} })
+  for (const key of range(2100)) await channel.bindQueue('q', 'amq.direct', key)
+  const next = await restart()
+  for (const key of ['0', '1000', '2099']) next.channel.publish('amq.direct', key, Buffer.from(key))
+  assert.deepEqual(await next.drain('q'), ['0', '1000', '2099'])
+  await next.channel.deleteQueue('q')
+  assert.equal(scene.vhost().exchanges.get('amq.direct')!.bindings.size, 0)
+  assert.equal(((await client.call('routes', {})).routes as unknown[]).length, 1)
+})

@@ -47,6 +47,16 @@ test('what asks for more than Compasso does is refused by name', async (t) => {
   }
 })
 
+test('a refusal names a misspelt argument, and a number that was sent as text', async (t) => {
+  for (const [given, why] of [
+    [{ 'x-mesage-ttl': 1 }, /; did you mean x-message-ttl\?$/],
+    [{ 'x-message-ttl': '1000' }, /needs a whole number .*, and got the text "1000"$/],
+  ] as const) {
+    const { call } = await connectInMemory(t)
+    assert.match(await call('QueueDeclare', { ...QUEUE, arguments: given }), why)
+  }
+})
+
 test('a queue that was saved with a hint can be declared again, but not without its limit', async (t) => {
   const { vhost, call } = await connectInMemory(t)
   const saved = { 'x-queue-mode': 'lazy', 'x-delivery-limit': 0 }

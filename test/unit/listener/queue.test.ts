@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Budget } from '../../../src/listener/budget.ts'
 import { MemoryStore } from '../../../src/listener/queues/memory-store.ts'
 import { Queue } from '../../../src/listener/queues/queue.ts'
+import { Unread } from '../../../src/listener/unread.ts'
 import { propertiesOf, writeProperties } from '../../../src/listener/wire/properties.ts'
 import { waitFor } from '../../support/wait.ts'
 
@@ -12,6 +13,8 @@ function inMemory(budget = new Budget(1 << 20), given = {}, retire = async () =>
   const host = {
     ended: new AbortController().signal,
     targetsOf: () => [],
+    routingVersion: () => 0,
+    unread: new Unread(),
     forget: retire,
     complain() {},
     memory: budget,

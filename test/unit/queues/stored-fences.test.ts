@@ -69,7 +69,6 @@ test('the channel of a route with keepsChannel is not marked for deletion when i
     return written
   }
   assert.deepEqual(await writesFor(route.value), [{ name: route.name }])
-  assert.deepEqual(await writesFor({ ...route.value, keepsChannel: undefined }), [
-    { name: route.name, value: { kind: 'deleted', name: 'shared', channel: 'shared' } },
-  ])
+  const [{ name, value }] = linesOf('listener-routes-4.jsonl')
+  assert.deepEqual(await writesFor({ ...route.value, keepsChannel: undefined }), [{ name, value }])
 })

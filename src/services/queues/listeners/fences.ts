@@ -27,8 +27,8 @@ export const TAKE_FENCES = {
   turn: count('a number that rises with each take; a take after one with a higher number has no effect'),
   known: knownField,
   leave: count('so many waiting jobs stay'),
-  tried: count('only jobs that have had more than so many attempts, wherever they wait'),
   peek: flag('with turn: whether the jobs go to no consumer, so that the end of the term costs them no attempt'),
+  tried: count('only jobs that have had more than so many attempts, wherever they wait'),
 }
 
 export const DELETE_FENCES = {
