@@ -42,7 +42,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: 'a06016e703fc1fc9',
+      requests: '33a8011648a3ddf4',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
