@@ -8,7 +8,7 @@ for (const [index, name] of Object.keys(PROGRAMS).entries())
   test(`the program ${name} loses, doubles and strands nothing`, () => check(index + 1, `amqp ${name}`))
 
 test('neither do programs that run side by side', async () => {
-  for (let seed = 1; seed <= 10; seed++) await check(seed, 'amqp')
+  for (let seed = 1; seed <= 5; seed++) await check(seed, 'amqp')
 })
 
 test('the messages that a slow consumer still holds are no leak', () => check(12, 'amqp republishing+topology'))

@@ -44,7 +44,7 @@ test('a short chaos run with several kinds of faults passes', { skip: leftToSoak
   t.diagnostic(`${ok} OK; ${injected}`)
 })
 
-test('a short chaos run with retention policies and erasures passes', async (t) => {
+test('a short chaos run with retention policies and erasures passes', { skip: leftToSoak }, async (t) => {
   const run = chaos(t, '--minutes', '0.2', '--seed', '7', '--faults', 'kill,pause,kill all servers')
   assert.equal(await run.code(), 0, run.text())
   assert.match(run.text(), /^cuts [1-9]\d*, rebases \d+, rules [1-9]\d*, erasures ([1-9]\d*) \(\1 complete\)$/m)

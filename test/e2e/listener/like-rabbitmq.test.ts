@@ -1,12 +1,13 @@
-/** RabbitMQ's behaviour is the specification. `SEEDS=FIRST-LAST` chooses other sequences. */
+/** RabbitMQ's behaviour is the specification. `SEEDS=FIRST-LAST` chooses other sequences. CI runs fewer than the soak. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { startCluster } from '../../support/cluster.ts'
 import { rabbitIsMissing, startRabbit } from '../../support/rabbitmq.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { clearSequence, runSequence } from './sequences.ts'
 
-const [FIRST, LAST] = (process.env.SEEDS ?? '1-100').split('-').map(Number) as [number, number]
+const [FIRST, LAST] = (process.env.SEEDS ?? (leftToSoak ? '1-30' : '1-100')).split('-').map(Number) as [number, number]
 const AT_ONCE = 8
 const MAX_ATTEMPTS = 20
 
