@@ -21,6 +21,8 @@ export class Term {
   readonly ages = new Ages()
   /** Whether the level of rules in force has the fences of services/queues/listeners. It may rise during a term. */
   hasFences = false
+  /** Called when it does. */
+  onFences = (): void => {}
   /** The number of takes so far. */
   turns = 0
   readonly #sending = new Budget(SENDING_BYTES)
@@ -107,7 +109,10 @@ export class Term {
   async readStanding(): Promise<Data> {
     const askedAt = performance.now()
     const reply = await this.read('listener', {})
-    this.hasFences ||= Number(reply.level) >= LEVELS.fences
+    if (!this.hasFences && Number(reply.level) >= LEVELS.fences) {
+      this.hasFences = true
+      this.onFences()
+    }
     if (reply.term === this.n && !reply.challenged && reply.stale !== true) this.#unchallengedAt = askedAt
     return reply
   }

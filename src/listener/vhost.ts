@@ -70,6 +70,10 @@ export class Vhost {
     this.requests = new OwnRequests(this, answers, term.ended)
     this.#events = new EventCopier(this, term, this.#saved, answers.client)
     this.exchanges.add(EVENTS_EXCHANGE, { type: 'topic', ...BUILT_IN })
+    // A count ends the long poll of each queue, which has no fences and could last for many seconds.
+    term.onFences = () => {
+      for (const queue of this.queues.values()) queue.countSoon()
+    }
     this.#host = {
       ended: term.ended,
       memory: this.memory,

@@ -23,6 +23,12 @@ test('so does the pause before a native retry', () => check(4147, 'amqp workflow
 
 test('a queue that is made after a compaction loads its backlog', () => check(3506, 'amqp delays+retries'))
 
+test('a takeover at level 10 costs waiting messages no delivery', () => check(100470, 'amqp backlog+topology, mixed'))
+
+test('a long poll from level 10 ends no lease after the rise', () => check(100520, 'amqp polling+hungConsumer, mixed'))
+
+test('a waiting dead letter that is purged does not count as sent', () => check(100721, 'amqp republishing+topology'))
+
 test('the profile that a run reports repeats it', async () => {
   const once = await runAmqpSeed(5)
   assert.match(once.profile, /^amqp \w+.*, mixed$/)

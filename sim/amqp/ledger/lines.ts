@@ -2,7 +2,7 @@
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Line } from '../cluster/log.ts'
 import type { Ledger } from './ledger.ts'
-import { type Copy, fail, idIn, inOrder, NEVER, type QueueRecord, REASONS, ROUNDING_MS } from './records.ts'
+import { type Copy, fail, idIn, inOrder, mayBeDead, NEVER, type QueueRecord, REASONS, ROUNDING_MS } from './records.ts'
 
 /** A challenge that is repeated after this time gets the term (docs/protocol.md). */
 const CHALLENGE_MS = 2000
@@ -89,6 +89,7 @@ export class LineJudge {
     for (const { n, result } of done) {
       const copy = queue.jobs.get(n as number) ?? fail('doubled', `job ${n} leaves ${queue.plan.name} twice`)
       if (result === undefined || line.term === undefined) this.#checkAck(copy)
+      else if (result === 'purged') this.#checkPurgedLetter(copy)
       else {
         if (!REASONS[result as string]?.(copy, performance.now()))
           fail('lost', `${copy} is dropped as ${result}, which is false`)
@@ -106,6 +107,12 @@ export class LineJudge {
     if (!verdicts.has('ack') && !queue.asked.has('no ack')) fail('lost', `${copy} is done without an ack`)
     if (successors.length > 0 && successors.every(({ n }) => n === 0))
       fail('lost', `${copy} is acked, and ${successors.at(-1)}, which was published before the ack, is not stored`)
+  }
+
+  /** A dead letter that waits in its queue goes with a purge. */
+  #checkPurgedLetter(copy: Copy): void {
+    if (!copy.queue.asked.has('purge') || !mayBeDead(copy, performance.now()))
+      fail('lost', `${copy} is purged as a dead letter, which is false`)
   }
 
   #purge(queue: QueueRecord): void {

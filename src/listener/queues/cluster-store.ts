@@ -103,10 +103,6 @@ export class ClusterStore implements Store {
     return this.#ready + this.#oversized.length
   }
 
-  get isPaused(): boolean {
-    return this.#view.paused
-  }
-
   get settled(): Promise<unknown> | null {
     return this.#writes.settled
   }
@@ -145,7 +141,7 @@ export class ClusterStore implements Store {
 
   async take(max: number, options: TakeOptions = {}): Promise<Entry[]> {
     if (options.endPoll?.aborted || this.#isGone) return []
-    if (this.#oversized.length > 0) return this.#oversized.take(max)
+    if (this.#oversized.length > 0 && options.tried === undefined) return this.#oversized.take(max)
     const { made } = this.native
     const { jobs = [], leaseMs } = (await this.#unlessMissing(this.native.take(max, options))) ?? {}
     if (jobs.length > 0) this.#hold(jobs.length, leaseMs)
@@ -234,6 +230,12 @@ export class ClusterStore implements Store {
     this.#view = view
     this.#countedAt = performance.now()
     return view.ready + this.#oversized.length
+  }
+
+  async canTakeTried(): Promise<boolean> {
+    if (!this.#options.term.hasFences) return false
+    if (this.#view.paused) await this.count()
+    return !this.#view.paused
   }
 
   /** Whether a take without fences may have leased jobs that no reply has brought. A count gives them back. */

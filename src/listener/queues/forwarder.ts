@@ -303,8 +303,8 @@ export class Forwarder {
   }
 
   async #discard(dead: Dead): Promise<void> {
-    const { entry, reason } = dead
-    if (!this.#isClosed || !isJob(entry)) await this.#source.store.finish(entry, { how: 'done', result: reason })
+    const { entry } = dead
+    if (!this.#isClosed || !isJob(entry)) await this.#source.store.finish(entry, { how: 'done', result: 'purged' })
     this.#end(dead)
   }
 

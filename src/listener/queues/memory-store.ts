@@ -29,7 +29,6 @@ export const isInOtherQueues = (entry: Entry): boolean => (entry as Kept).shared
 
 export class MemoryStore implements Store {
   readonly isShared = false
-  readonly isPaused = false
   readonly settled = null
   readonly #budget: Budget
   readonly #events: Pick<StoreEvents, 'onArrived'>
@@ -104,6 +103,11 @@ export class MemoryStore implements Store {
 
   async count(): Promise<number> {
     return this.length
+  }
+
+  /** Nothing needs it, because these messages end with their listener. */
+  async canTakeTried(): Promise<boolean> {
+    return false
   }
 
   confirmLength(): null {

@@ -491,17 +491,12 @@ export class Queue {
 
   /** Spent messages would otherwise wait for a consumer, and would go with a purge or with their queue. */
   async #dropSpent(limit: number): Promise<void> {
-    if (this.store.isPaused) await this.store.count()
-    for (;;) {
+    while (this.#mayHaveSpent && !this.#forwarder?.isFull && (await this.store.canTakeTried())) {
       const entries = await this.#take(LIMITS.leaseJobs, { peek: true, tried: limit })
-      const reasons = entries.map((entry) => this.#whyDead(entry))
-      const end = (entry: Entry, at: number): Promise<void> =>
-        reasons[at] ? this.drop(entry, reasons[at]) : this.#giveBack(entry, 'released')
-      await Promise.all(entries.map(end))
-      if (entries.length === 0 || reasons.includes(null)) break
-      this.expiry.noteTake()
+      await Promise.all(entries.map((entry) => this.drop(entry, 'delivery_limit')))
+      if (entries.length > 0) this.expiry.noteTake()
+      else this.#mayHaveSpent = Boolean(this.#forwarder?.isFull)
     }
-    this.#mayHaveSpent = this.store.isPaused || this.#forwarder?.isFull === true
   }
 
   /** Drops what is too many or too old, however busy the consumers are. */

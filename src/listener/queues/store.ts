@@ -36,7 +36,7 @@ export type TakeOptions = {
   peek?: true
   /** So many ready messages stay. */
   leave?: number
-  /** Only messages with more than so many earlier deliveries. A store that cannot find them gives its first ones. */
+  /** Only messages with more than so many earlier deliveries. Ask `canTakeTried` first. */
   tried?: number
 }
 
@@ -59,8 +59,6 @@ export type Store = {
   readonly isShared: boolean
   /** The ready messages, with those that are being stored. It is a guess if the store is shared; `count` corrects it. */
   readonly length: number
-  /** Whether an operator had stopped its takes at the last count. */
-  readonly isPaused: boolean
   /** Resolves when the messages on their way into it are stored; null if they are. */
   readonly settled: Promise<unknown> | null
   /** Why a message cannot be stored, or null. */
@@ -72,6 +70,7 @@ export type Store = {
   /** Only one call of `take` or `count` at a time. */
   take(max: number, options?: TakeOptions): Promise<Entry[]>
   count(): Promise<number>
+  canTakeTried(): Promise<boolean>
   /** Makes sure that `length` is not too high. It never rejects. @returns null if it is recent */
   confirmLength(): Promise<unknown> | null
   /** It never rejects. */
