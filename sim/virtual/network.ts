@@ -81,7 +81,10 @@ export class VirtualSocket extends Duplex {
     const accepted = new VirtualSocket(server.owner)
     socket.peer = accepted
     accepted.peer = socket
-    socket.#send(() => server.emit('connection', accepted))
+    // The kernel has the connection until it is accepted, so the program hears nothing of a reset before that.
+    const ignore = (): void => {}
+    accepted.on('error', ignore)
+    socket.#send(() => accepted.destroyed || server.emit('connection', accepted.off('error', ignore)))
     accepted.#send(() => onConnect?.())
     return socket
   }
