@@ -119,6 +119,15 @@ export class Stage {
     this.natives.set(process, () => this.native(name, work))
   }
 
+  /** A listener that is replaced serves clients until it hears of that, also those that a standby passes on. */
+  #mayReachOldTerm(port: number): boolean {
+    const terms = this.cluster.listeners.flatMap(({ process, listener, port: own }) =>
+      !process.isDead && listener?.standing.is === 'active' ? { own, n: listener.standing.vhost.term.n } : [],
+    )
+    const { n: current } = this.ledger.term
+    return terms.some(({ n }) => n !== current) && !terms.some(({ own, n }) => own === port && n === current)
+  }
+
   /** @returns whether the work is done */
   async #session(
     { confirms = true, mayGet, stays }: ClientOptions,
@@ -136,7 +145,7 @@ export class Stage {
     try {
       const amqp = await (confirms ? connection.createConfirmChannel() : connection.createChannel())
       // The ledger must know which term serves the client.
-      if (term !== ledger.term.n) return false
+      if (term !== ledger.term.n || this.#mayReachOldTerm(port)) return false
       channel = new Channel(ledger, amqp.on('error', onError) as ConfirmChannel, term)
       await Promise.race([work(channel), ...(stays ? [] : [aborted(this.draining.signal)])])
       return channel.isOpen

@@ -29,6 +29,9 @@ test('a long poll from level 10 ends no lease after the rise', () => check(10052
 
 test('a waiting dead letter that is purged does not count as sent', () => check(100721, 'amqp republishing+topology'))
 
+test('a client of a listener that is replaced is no client of the new term', () =>
+  check(200717, 'amqp poison+topology'))
+
 test('the profile that a run reports repeats it', async () => {
   const once = await runAmqpSeed(5)
   assert.match(once.profile, /^amqp \w+.*, mixed$/)
