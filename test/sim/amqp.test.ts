@@ -32,6 +32,8 @@ test('a waiting dead letter that is purged does not count as sent', () => check(
 test('a client of a listener that is replaced is no client of the new term', () =>
   check(200717, 'amqp poison+topology'))
 
+test('at level 10, the listener erases no channel', () => check(202830, 'amqp reusedNames+topology, mixed'))
+
 test('the profile that a run reports repeats it', async () => {
   const once = await runAmqpSeed(5)
   assert.match(once.profile, /^amqp \w+.*, mixed$/)

@@ -120,6 +120,7 @@ export class ReplicatedQueues {
       await pause(LISTENER_LIMITS.sweepMs, ended, (release) => {
         this.#sweepNow = release
       })
+      if (!this.#term.hasFences) continue
       await this.#sweep([...this.#deleted.values()].slice(0, LIMITS.leaseJobs)).catch(
         ({ message }: Error) =>
           ended.aborted || this.#complain('cannot delete the channel of a queue', { why: message }),
@@ -127,10 +128,12 @@ export class ReplicatedQueues {
     }
   }
 
-  /** The channels are closed first, so that no message comes between the look at the last one and the deletion. */
+  /**
+   * The channels are closed first, so that no message comes between the look at the last one and the deletion. That
+   * needs fences.
+   */
   async #sweep(all: readonly Deleted[]): Promise<void> {
-    const close = async (closing: string[]): Promise<unknown> =>
-      this.#term.hasFences && this.#term.write('listener.hold', { closing })
+    const close = (closing: string[]): Promise<unknown> => this.#term.write('listener.hold', { closing })
     const each = (change: (deleted: Deleted) => Promise<unknown>): Promise<unknown> =>
       Promise.all(
         all.map((one) => this.#inTurn(one.name, async () => this.#deleted.get(one.name) === one && change(one))),
