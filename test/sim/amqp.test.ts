@@ -34,6 +34,9 @@ test('a client of a listener that is replaced is no client of the new term', () 
 
 test('at level 10, the listener erases no channel', () => check(202830, 'amqp reusedNames+topology, mixed'))
 
+test('a message in memory may die if its ack ends with the listener', () =>
+  check(301130, 'amqp fanOut+topology, mixed'))
+
 test('the profile that a run reports repeats it', async () => {
   const once = await runAmqpSeed(5)
   assert.match(once.profile, /^amqp \w+.*, mixed$/)

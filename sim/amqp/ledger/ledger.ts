@@ -94,6 +94,7 @@ export class Ledger {
     copy.verdicts.add(verdict)
     if (!copy.isInMemory) return
     if (verdict === 'reject') this.forward(copy)
+    else copy.queue.ackedInMemory.set(copy.message.id, { copy, receiver })
     this.close(copy)
   }
 
@@ -129,7 +130,7 @@ export class Ledger {
   #find(queue: QueueRecord, id: string, visited: readonly QueueRecord[]): Copy | undefined {
     if (queue.copies.has(id) || visited.includes(queue)) return queue.copies.get(id)
     for (const source of this.#sourcesOf(queue)) {
-      const copy = this.#find(source, id, [...visited, queue])
+      const copy = this.#find(source, id, [...visited, queue]) ?? source.withLostAck(id)
       if (copy === undefined || !mayBeDead(copy, performance.now())) continue
       this.forward(copy)
       if (copy.n === 0) this.close(copy)

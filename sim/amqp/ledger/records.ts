@@ -127,6 +127,8 @@ export class QueueRecord {
   readonly copies = new Map<string, Copy>()
   readonly jobs = new Map<number, Copy>()
   readonly consumers = new Set<Consumer>()
+  /** No line says whether these acks have arrived. */
+  readonly ackedInMemory = new Map<string, { copy: Copy; receiver: Receiver }>()
   /** The channel of the native queue while that exists, and the one that the listener has saved in its route. */
   channel: string | null = null
   routedChannel: string | null = null
@@ -150,6 +152,12 @@ export class QueueRecord {
 
   get rejectsOverflow(): boolean {
     return this.plan.overflow?.startsWith('reject-publish') === true
+  }
+
+  /** An ack may end with its connection. Its message then comes back, and may die. */
+  withLostAck(id: string): Copy | undefined {
+    const acked = this.ackedInMemory.get(id)
+    return acked?.receiver.isOpen === false ? acked.copy : undefined
   }
 
   /** The stored copies without a lease, in the order of their delivery. */
