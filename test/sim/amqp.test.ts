@@ -37,6 +37,8 @@ test('at level 10, the listener erases no channel', () => check(202830, 'amqp re
 test('a message in memory may die if its ack ends with the listener', () =>
   check(301130, 'amqp fanOut+topology, mixed'))
 
+test('a takeover costs waiting dead letters no delivery', () => check(301821, 'amqp replacedQueue+topology'))
+
 test('the profile that a run reports repeats it', async () => {
   const once = await runAmqpSeed(5)
   assert.match(once.profile, /^amqp \w+.*, mixed$/)

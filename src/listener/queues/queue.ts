@@ -493,7 +493,7 @@ export class Queue {
   async #dropSpent(limit: number): Promise<void> {
     while (this.#mayHaveSpent && !this.#forwarder?.isFull && (await this.store.canTakeTried())) {
       const entries = await this.#take(LIMITS.leaseJobs, { peek: true, tried: limit })
-      await Promise.all(entries.map((entry) => this.drop(entry, 'delivery_limit')))
+      await Promise.all(entries.map((entry) => this.drop(entry, this.#whyDead(entry)!)))
       if (entries.length > 0) this.expiry.noteTake()
       else this.#mayHaveSpent = Boolean(this.#forwarder?.isFull)
     }

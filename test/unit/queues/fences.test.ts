@@ -198,6 +198,11 @@ fenced("a term's end costs the jobs of a peek no attempt, unless they were held"
   assert.equal(take({ term: newTerm(), max: 4 }), '0:2 1:1 2:2 3:1')
 })
 
+fenced('neither do those of earlier peeks', ({ take, newTerm }) => {
+  for (const [turn, peek] of [true, false, true, false].entries()) take({ turn: turn + 1, peek })
+  assert.equal(take({ term: newTerm(), max: 4 }), '0:1 1:2 2:1 3:2')
+})
+
 fenced('leave counts the jobs that wait at its own position', ({ add, take, late, view }) => {
   add({ delay_ms: 500 })
   const again = late('queue.take', { max: 9, leave: 2 })

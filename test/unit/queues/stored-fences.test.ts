@@ -36,6 +36,18 @@ test('a stored state keeps its last take, its watch and its closing channel', ()
   assert.equal(call('publish', { user: 'ana', channel: 'gone', message: 'x' }).code, 'unavailable')
 })
 
+test('a stored state keeps its earlier peeks', () => {
+  const { call, state } = createBench({}, LEVELS.fences)
+  restoreState(read('peeks-level-11.bin'), state)
+  assert.deepEqual(stateBytes(state), read('peeks-level-11.bin'))
+  const { term } = call('listener.hold', { name: 'a' })
+  const { jobs } = call('queue.take', { queue: 'q', term, max: 2 })
+  assert.deepEqual(
+    jobs.map(({ attempt }: Data) => attempt),
+    [1, 2],
+  )
+})
+
 test('the stored jobs of a listener give their messages, and are written alike', () => {
   const jobs = linesOf('listener-jobs-1.jsonl')
   const messages = jobs.map((job) => messageOf(job, 'q'))

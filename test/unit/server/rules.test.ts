@@ -25,7 +25,7 @@ const KNOWN: Record<number, object> = {
   8: { effects: '4d9a3f1458b94e86', erasures: 'd7dc42a1e808853d' },
   9: { effects: '8c2da87220fdcad1', erasures: '1d7e975bacbb2f82' },
   10: { effects: '7168954e4b92a31b', erasures: '81df020bb5ba19a1' },
-  11: { effects: '3a8e93d3bc17f18b', erasures: '9f858d023b5d2e97' },
+  11: { effects: '4ffdbd60b951caa6', erasures: '9f858d023b5d2e97' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 

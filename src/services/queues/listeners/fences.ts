@@ -71,6 +71,12 @@ export function strayLeaseOf({ lastTake, leases }: Queue, known: unknown): Lease
 export const isOvertaken = ({ lastTake }: Queue, turn: unknown): boolean =>
   typeof turn === 'number' && lastTake !== undefined && turn <= lastTake.turn
 
+/** The term's leases whose jobs go to no consumer. One lasts for as long as its dead letters wait. */
+export function peeksOf({ lastTake, leases }: Queue): number[] {
+  const { n = 0, isPeek = false, earlierPeeks = [] } = lastTake ?? {}
+  return (isPeek ? [...earlierPeeks, n] : earlierPeeks).filter((lease) => leases.has(lease))
+}
+
 /** Q23: call this before a take with a turn chooses its jobs. */
 export function beginTurn(queue: Queue, { n, now, body: { turn, known, peek } }: QueueEvent): void {
   const stray = strayLeaseOf(queue, known)
@@ -79,7 +85,8 @@ export function beginTurn(queue: Queue, { n, now, body: { turn, known, peek } }:
     job.attempt--
     job.lease = 0
   }
-  queue.lastTake = { n, turn: turn as number, isPeek: peek === true }
+  const earlierPeeks = peeksOf(queue)
+  queue.lastTake = { n, turn: turn as number, isPeek: peek === true, ...(earlierPeeks.length > 0 && { earlierPeeks }) }
   keepLeasesOfTerm(queue, now)
 }
 

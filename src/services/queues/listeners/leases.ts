@@ -3,6 +3,7 @@ import { prolong } from '../extend.ts'
 import { refill } from '../feed.ts'
 import { hasAttempts, heldBy, letWait, move } from '../jobs.ts'
 import { DEAD, EXPIRED, type QueueEvent, type QueueState } from '../types.ts'
+import { peeksOf } from './fences.ts'
 
 export function extendLeasesOfTerm({ queues }: QueueState, now: number): void {
   for (const queue of queues.byName.values())
@@ -12,13 +13,13 @@ export function extendLeasesOfTerm({ queues }: QueueState, now: number): void {
 /** Q20: the jobs are ready at once, in their old places. */
 export function endLeasesOfTerm(state: QueueState, { n, rank, now }: QueueEvent): void {
   for (const queue of state.queues.byName.values()) {
-    const peek = queue.lastTake?.isPeek ? queue.lastTake.n : 0
+    const peeks = new Set(peeksOf(queue))
     queue.lastTake = undefined
     const jobs = [...queue.leases.values()].flatMap((lease) => (lease.isOfTerm ? heldBy(lease) : []))
     if (jobs.length === 0) continue
     for (const job of jobs) {
       // A job that was `held` keeps its attempt, so that the next listener knows that follow-ups may exist.
-      if (job.lease === peek && job.namedAt < peek) job.attempt--
+      if (peeks.has(job.lease) && job.namedAt < job.lease) job.attempt--
       if (hasAttempts(queue, job)) letWait(queue, job, 0, now)
       else move(queue, job, DEAD)
       job.failedAt = EXPIRED
