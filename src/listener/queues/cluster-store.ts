@@ -70,8 +70,11 @@ export class ClusterStore implements Store {
   /** The ready jobs, and those that are taken and not finished. */
   #ready: number
   #held = 0
-  /** Their numbers, if the queue has begun without fences. Only these show the lease of a late take from that time. */
-  readonly #taken: Set<number> | null
+  /**
+   * If the queue has begun without fences: how often each job is among those, because a take may overtake the answer
+   * to its requeue. Only this shows the lease of a late take from that time.
+   */
+  readonly #taken: Map<number, number> | null
   /** The writes under way that add a ready job, and how many have begun in all. */
   readonly #additions = { open: 0, begun: 0 }
   /** The last count, and when it came. */
@@ -89,7 +92,7 @@ export class ClusterStore implements Store {
     const native = new NativeQueue(term, options.worker, view)
     this.native = native
     this.#ready = view.ready
-    this.#taken = term.hasFences ? null : new Set()
+    this.#taken = term.hasFences ? null : new Map()
     this.#view = view
     this.#options = options
     this.#events = events
@@ -148,7 +151,7 @@ export class ClusterStore implements Store {
     this.#ready = Math.max(0, this.#ready - jobs.length)
     return jobs.map((job) => {
       const message = messageOf(job, this.#options.name)
-      this.#taken?.add(job.n)
+      this.#countTaken(job.n, 1)
       if (job.priority === undefined) this.#outbox.noteTaken(job.n)
       return { n: job.n, time: this.#timeOf(job), ttl: ttlOf(message), message, attempt: job.attempt, made }
     })
@@ -221,7 +224,7 @@ export class ClusterStore implements Store {
       this.#events.onGone()
       return 0
     }
-    if (this.mayHaveUnknownJobs(view) && (await this.native.releaseAllBut(this.#taken!))) return this.count()
+    if (this.mayHaveUnknownJobs(view) && (await this.native.releaseAllBut(this.#taken!.keys()))) return this.count()
     const ready = Math.max(view.ready, Math.min(this.#ready, view.ready + overlap()))
     if (ready !== this.#ready || !this.native.is(view)) this.#events.onChanged()
     if (view.ready === 0 && overlap() === 0) this.#outbox.noteTaken(Number.POSITIVE_INFINITY)
@@ -351,7 +354,7 @@ export class ClusterStore implements Store {
       if (error !== undefined) this.#note(error, 'the outcome of a delivery was refused')
       if (staysLeased) continue
       this.#hold(-1)
-      this.#taken?.delete(n)
+      this.#countTaken(n, -1)
     }
   }
 
@@ -380,6 +383,12 @@ export class ClusterStore implements Store {
     if (this.#isGone) return
     this.#held += count
     this.#options.term.hold(count, leaseMs)
+  }
+
+  #countTaken(n: number, sign: number): void {
+    const count = (this.#taken?.get(n) ?? 0) + sign
+    if (count > 0) this.#taken?.set(n, count)
+    else this.#taken?.delete(n)
   }
 
   #end(): void {

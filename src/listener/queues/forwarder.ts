@@ -169,6 +169,7 @@ export class Forwarder {
 
   #retryHeld(): void {
     for (const [route, line] of [...this.#held].filter(([route]) => route !== UNROUTED).slice(0, RETRY.routes)) {
+      if (this.#sendingBytes >= SENDING_BYTES) break
       // The routes take turns.
       this.#held.delete(route)
       this.#held.set(route, line)

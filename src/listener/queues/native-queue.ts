@@ -78,7 +78,7 @@ export class NativeQueue implements Native {
   }
 
   /** Gives back this listener's other jobs. Call it while no take is under way. @returns whether there were any */
-  async releaseAllBut(known: ReadonlySet<number>): Promise<boolean> {
+  async releaseAllBut(known: Iterable<number>): Promise<boolean> {
     // A job whose outcome is answered meanwhile may still be listed.
     const spared = new Set(known)
     try {

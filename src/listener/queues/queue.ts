@@ -78,8 +78,11 @@ export class Queue {
   #emptyTakes = 0
   /** The last message on its way back. The next take waits for it, or would overtake it. */
   #returning: Promise<unknown> | null = null
-  /** How many messages were too many while no consumer had credit. As in RabbitMQ, they go before any delivery. */
-  #overflow = 0
+  /**
+   * How many of the ready messages were too many while no consumer had credit. As in RabbitMQ, they go before any
+   * delivery. `isNew` says that the number was noted after the last trim for it had begun.
+   */
+  #overflow = { count: 0, isNew: false }
   /** Whether the store may have messages from before this queue. The first method waits for a check of their TTL. */
   #hasInherited: boolean
   /** Whether a message may be *spent*: the last delivery that the queue allows has ended with an earlier listener. */
@@ -211,6 +214,7 @@ export class Queue {
       await this.#deferPuts(() => this.#forwardExpired())
       const count = await this.store.count()
       if (count > 0) await this.store.purge()
+      this.#overflow.count = 0
       const purged = count + ((await this.#forwarder?.purge()) ?? 0)
       counts.dropped.purged += purged
       this.expiry.noteTake()
@@ -346,7 +350,7 @@ export class Queue {
   /** @param returning the messages that the store does not count yet */
   #noteOverflow(returning: number): void {
     const excess = this.store.length + returning - (this.settings.arguments['x-max-length'] ?? NEVER)
-    if (excess > this.#overflow && this.consumers.credit(1) === 0) this.#overflow = excess
+    if (excess > 0 && this.consumers.credit(1) === 0) this.#overflow = { count: excess, isNew: true }
   }
 
   #forget(): Promise<unknown> {
@@ -400,10 +404,10 @@ export class Queue {
   /** @param isAwaited whether methods wait for this pass */
   async #pass(isAwaited: boolean): Promise<void> {
     if (this.#mayHaveSpent) await this.#dropSpent(this.settings.arguments['x-delivery-limit']!)
-    while (this.#overflow > 0) {
-      const overflow = this.#overflow
-      this.#overflow = 0
-      await this.#trim(overflow)
+    while (this.#overflow.count > 0) {
+      this.#overflow.isNew = false
+      await this.#trim(this.#overflow.count)
+      if (!this.#overflow.isNew) this.#overflow.count = 0
       // More may have overflowed meanwhile. That can wait for the next pass unless a delivery follows.
       if (this.consumers.credit(1) === 0) break
     }
@@ -430,7 +434,10 @@ export class Queue {
 
   async #take(max: number, options?: TakeOptions): Promise<Entry[]> {
     await this.#awaitReturns()
-    return this.isGone || this.#forwarder?.isFull ? [] : this.store.take(Math.min(max, LIMITS.leaseJobs), options)
+    if (this.isGone || this.#forwarder?.isFull) return []
+    const entries = await this.store.take(Math.min(max, LIMITS.leaseJobs), options)
+    this.#overflow.count -= entries.length
+    return entries
   }
 
   async #peek(max: number, leave?: number): Promise<Entry[]> {
@@ -491,6 +498,7 @@ export class Queue {
 
   /** Spent messages would otherwise wait for a consumer, and would go with a purge or with their queue. */
   async #dropSpent(limit: number): Promise<void> {
+    this.#mayHaveSpent = this.store.length > 0
     while (this.#mayHaveSpent && !this.#forwarder?.isFull && (await this.store.canTakeTried())) {
       const entries = await this.#take(LIMITS.leaseJobs, { peek: true, tried: limit })
       await Promise.all(entries.map((entry) => this.drop(entry, this.#whyDead(entry)!)))

@@ -2,7 +2,17 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { callTx } from '../../../sim/amqp/channel.ts'
-import { deadTo, IN_MEMORY, KINDS, range, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
+import {
+  AT_LEAST_ONCE,
+  deadTo,
+  IN_MEMORY,
+  KINDS,
+  range,
+  type Scene,
+  SETTLE_MS,
+  textsOf,
+  virtualTest,
+} from '../../support/virtual.ts'
 
 async function openTransaction({ connection }: Scene) {
   const channel = (await connection.createChannel()).on('error', () => {})
@@ -276,4 +286,44 @@ for (const [kind, options] of KINDS)
     const messages = await collect('latest')
     await sleep(2000)
     assert.deepEqual(textsOf(messages), range(3, 2497))
+  })
+
+virtualTest('a large held letter does not starve the letters of another route', {}, async (scene) => {
+  const { channel, declare, send, drain } = scene
+  const small = { ...IN_MEMORY, maxLength: 1, overflow: 'reject-publish' }
+  await declare({
+    a: small,
+    b: small,
+    q: { ...IN_MEMORY, ...AT_LEAST_ONCE, deadLetterExchange: 'amq.direct', messageTtl: 0 },
+  })
+  for (const key of ['a', 'b']) {
+    await send(key, 'filler')
+    await channel.bindQueue(key, 'amq.direct', key)
+    await channel.bindQueue('q', 'amq.topic', key)
+  }
+  channel.publish('amq.topic', 'a', Buffer.alloc(3 << 20))
+  channel.publish('amq.topic', 'b', Buffer.from('letter'))
+  await sleep(1000)
+  await channel.purgeQueue('b')
+  await sleep(20_000)
+  assert.deepEqual(await drain('b'), ['letter'])
+})
+
+for (const ms of [0, 50])
+  virtualTest(`an old overflow drops nothing that a consumer had credit for (${ms} ms)`, {}, async (scene) => {
+    const { cluster, declare, send, collect } = scene
+    await declare({ q: { maxLength: 5 } })
+    const other = await scene.open()
+    cluster.log.commitMs = 100
+    const first = send('q', ...range(100))
+    await sleep(50)
+    await Promise.all([first, other.send('q', 100)])
+    await sleep(ms)
+    const got = await collect('q')
+    await send('q', ...range(50, 1000))
+    await sleep(5000)
+    assert.deepEqual(
+      textsOf(got).filter((text) => Number(text) >= 1000),
+      range(50, 1000),
+    )
   })

@@ -218,3 +218,22 @@ virtualTest('thousands of bindings outlive a listener, and go with their queue',
   assert.equal(scene.vhost().exchanges.get('amq.direct')!.bindings.size, 0)
   assert.equal(((await client.call('routes', {})).routes as unknown[]).length, 1)
 })
+
+virtualTest('a count does not release a job that a consumer has again', { level: 10 }, async (scene) => {
+  const { channel, client, declare, send, collect, depth } = scene
+  await declare({ dead: {}, q: { ...deadTo('dead'), arguments: { 'x-delivery-limit': 1 } } })
+  await send('q', 'native')
+  await client.call('queue.take', { queue: 'q', worker: 'native' })
+  const got = await collect('q', false)
+  await send('q', 'm', ...range(12).map(() => 'x'.repeat(150_000)))
+  await sleep(SETTLE_MS)
+  for (const message of got.slice(1)) channel.nack(message)
+  await sleep(SETTLE_MS)
+  // One turn requeues `m`, and makes letters that need several requests.
+  channel.nackAll(true)
+  await sleep(500)
+  await depth('q')
+  await sleep(3000)
+  assert.deepEqual(textsOf(got.slice(25)), ['m*'])
+  assert.equal(await depth('dead'), 12)
+})
