@@ -27,12 +27,11 @@ import {
   type StoreEvents,
   type TakeOptions,
 } from './store.ts'
+import { Trimmer } from './trimmer.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 /** The pause after an error, and after takes that should have waited and did not. */
 const AGAIN_MS = 250
-/** Publishers wait for a queue that has so many messages more than its `x-max-length`. */
-const MOST_EXCESS = 2000
 /** The queues that drop messages at the same time take about so many together. */
 const MOST_PEEKED = 8000
 
@@ -65,6 +64,7 @@ export class Queue {
   isDeleting = false
   readonly #host: QueueHost
   readonly #demand = new Demand()
+  readonly #trimmer: Trimmer
   /** Null without an exchange for dead letters. */
   readonly #forwarder: Forwarder | null
   /** While `causes` is not 0, new messages wait here. */
@@ -78,11 +78,6 @@ export class Queue {
   #emptyTakes = 0
   /** The last message on its way back. The next take waits for it, or would overtake it. */
   #returning: Promise<unknown> | null = null
-  /**
-   * How many of the ready messages were too many while no consumer had credit. As in RabbitMQ, they go before any
-   * delivery. `isNew` says that the number was noted after the last trim for it had begun.
-   */
-  #overflow = { count: 0, isNew: false }
   /** Whether the store may have messages from before this queue. The first method waits for a check of their TTL. */
   #hasInherited: boolean
   /** Whether a message may be *spent*: the last delivery that the queue allows has ended with an earlier listener. */
@@ -113,6 +108,19 @@ export class Queue {
       drop: (entry) => this.drop(entry, 'expired'),
       release: (entry) => void this.#giveBack(entry, 'released'),
       requestPass: () => this.#requestPass(),
+    })
+    this.#trimmer = new Trimmer({
+      settings,
+      store: this.store,
+      hasCredit: () => this.consumers.credit(1) > 0,
+      credit: () => this.#credit(LISTENER_LIMITS.unacked),
+      count: () => this.#awaitReturns().then(() => this.store.count()),
+      peek: (max, leave) => this.#peek(max, leave),
+      drop: (entries) => {
+        if (entries.length > 0 && this.expiry.state !== 'idle') this.expiry.noteChange()
+        return Promise.all(entries.map((entry) => this.drop(entry, 'maxlen')))
+      },
+      deferPuts: (work) => this.#deferPuts(work),
     })
     this.disuse = new Disuse({
       settings,
@@ -214,7 +222,7 @@ export class Queue {
       await this.#deferPuts(() => this.#forwardExpired())
       const count = await this.store.count()
       if (count > 0) await this.store.purge()
-      this.#overflow.count = 0
+      this.#trimmer.noteDepartures(count)
       const purged = count + ((await this.#forwarder?.purge()) ?? 0)
       counts.dropped.purged += purged
       this.expiry.noteTake()
@@ -240,7 +248,7 @@ export class Queue {
   }
 
   requeue(entry: Entry): Promise<void> {
-    this.#noteOverflow(1)
+    this.#trimmer.noteArrival(1)
     if (entry.attempt > (this.settings.arguments['x-delivery-limit'] ?? NEVER))
       return this.drop(entry, 'delivery_limit')
     if (this.#endOf(entry) !== NEVER) this.expiry.noteChange()
@@ -343,14 +351,8 @@ export class Queue {
     // With the TTL of its queue, a message that overtakes the head expires after it.
     if (expiration !== undefined && mostPriority && priority?.[0]) this.expiry.noteChange()
     else if ((ttl ?? expiration) !== undefined) this.expiry.noteArrival()
-    this.#noteOverflow(0)
+    this.#trimmer.noteArrival()
     this.#requestPass()
-  }
-
-  /** @param returning the messages that the store does not count yet */
-  #noteOverflow(returning: number): void {
-    const excess = this.store.length + returning - (this.settings.arguments['x-max-length'] ?? NEVER)
-    if (excess > 0 && this.consumers.credit(1) === 0) this.#overflow = { count: excess, isNew: true }
   }
 
   #forget(): Promise<unknown> {
@@ -404,13 +406,7 @@ export class Queue {
   /** @param isAwaited whether methods wait for this pass */
   async #pass(isAwaited: boolean): Promise<void> {
     if (this.#mayHaveSpent) await this.#dropSpent(this.settings.arguments['x-delivery-limit']!)
-    while (this.#overflow.count > 0) {
-      this.#overflow.isNew = false
-      await this.#trim(this.#overflow.count)
-      if (!this.#overflow.isNew) this.#overflow.count = 0
-      // More may have overflowed meanwhile. That can wait for the next pass unless a delivery follows.
-      if (this.consumers.credit(1) === 0) break
-    }
+    if (this.#trimmer.hasOverflow) await this.#trimmer.dropOverflow()
     const hasMore = this.#updateDemand() === 0 || (await this.#serve(isAwaited))
     if (hasMore) await this.#dropSurplus(isAwaited)
   }
@@ -436,7 +432,7 @@ export class Queue {
     await this.#awaitReturns()
     if (this.isGone || this.#forwarder?.isFull) return []
     const entries = await this.store.take(Math.min(max, LIMITS.leaseJobs), options)
-    this.#overflow.count -= entries.length
+    this.#trimmer.noteDepartures(entries.length)
     return entries
   }
 
@@ -512,29 +508,10 @@ export class Queue {
     if (this.expiry.state === 'idle' && !('x-max-length' in this.settings.arguments)) return
     this.#host.dropping++
     try {
-      await this.#trim()
+      await this.#trimmer.dropExcess()
       await this.expiry.check(isAwaited)
     } finally {
       this.#host.dropping--
     }
-  }
-
-  /** @param overflow so many may go although consumers have credit for them; otherwise such messages do not count */
-  async #trim(overflow?: number): Promise<void> {
-    const most = this.settings.arguments['x-max-length'] ?? NEVER
-    const credit = (): number => (overflow === undefined ? this.#credit(LISTENER_LIMITS.unacked) : 0)
-    const kept = (): number => Math.min(most + credit(), Number.MAX_SAFE_INTEGER)
-    if (rejectsOverflow(this.settings) || this.store.length <= most || this.store.length <= kept()) return
-    await this.#awaitReturns()
-    let excess = Math.min((await this.store.count()) - kept(), overflow ?? NEVER)
-    const dropExcess = async (): Promise<void> => {
-      while (excess > 0) {
-        const entries = await this.#peek(excess, kept())
-        if (entries.length > 0 && this.expiry.state !== 'idle') this.expiry.noteChange()
-        await Promise.all(entries.map((entry) => this.drop(entry, 'maxlen')))
-        excess = entries.length === 0 ? 0 : excess - entries.length
-      }
-    }
-    await (excess > MOST_EXCESS ? this.#deferPuts(dropExcess) : dropExcess())
   }
 }

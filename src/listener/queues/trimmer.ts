@@ -1,0 +1,81 @@
+/** Drops the oldest messages of a queue that is longer than its `x-max-length`, unless the queue refuses new ones. */
+import { type QueueSettings, rejectsOverflow } from './settings.ts'
+import type { Entry, Store } from './store.ts'
+
+const NEVER = Number.POSITIVE_INFINITY
+/** Publishers wait for a queue that has so many messages too many. */
+const MOST_EXCESS = 2000
+
+export type TrimmedQueue = {
+  readonly settings: QueueSettings
+  readonly store: Store
+  hasCredit(): boolean
+  /** How many messages the consumers are about to get. These do not count for the length. */
+  credit(): number
+  /** It waits for the messages on their way back. */
+  count(): Promise<number>
+  /** Takes messages for no consumer, and leaves at least so many. */
+  peek(max: number, leave: number): Promise<Entry[]>
+  drop(entries: readonly Entry[]): Promise<unknown>
+  deferPuts(work: () => Promise<void>): Promise<void>
+}
+
+export class Trimmer {
+  readonly #queue: TrimmedQueue
+  readonly #most: number
+  /** How many of the ready messages were too many while no consumer had credit. */
+  #overflow = 0
+  /** Whether that number was noted after the last trim for it had begun. */
+  #isOverflowNew = false
+
+  constructor(queue: TrimmedQueue) {
+    this.#queue = queue
+    this.#most = rejectsOverflow(queue.settings) ? NEVER : (queue.settings.arguments['x-max-length'] ?? NEVER)
+  }
+
+  get hasOverflow(): boolean {
+    return this.#overflow > 0
+  }
+
+  /** @param returning the messages that the store does not count yet */
+  noteArrival(returning = 0): void {
+    const excess = this.#queue.store.length + returning - this.#most
+    if (excess <= 0 || this.#queue.hasCredit()) return
+    this.#overflow = excess
+    this.#isOverflowNew = true
+  }
+
+  /** So many ready messages have left, for any reason. */
+  noteDepartures(count: number): void {
+    this.#overflow = Math.max(0, this.#overflow - count)
+  }
+
+  /** As in RabbitMQ, what has overflowed goes before any delivery, even if a consumer has come since. */
+  async dropOverflow(): Promise<void> {
+    do {
+      this.#isOverflowNew = false
+      await this.#trim(() => this.#most, this.#overflow)
+      if (!this.#isOverflowNew) this.#overflow = 0
+      // More may have overflowed meanwhile. That can wait for the next pass unless a delivery follows.
+    } while (this.hasOverflow && this.#queue.hasCredit())
+  }
+
+  /** Drops what is too many now. */
+  dropExcess(): Promise<void> {
+    return this.#trim(() => Math.min(this.#most + this.#queue.credit(), Number.MAX_SAFE_INTEGER), NEVER)
+  }
+
+  async #trim(kept: () => number, mostDropped: number): Promise<void> {
+    const queue = this.#queue
+    if (queue.store.length <= this.#most || queue.store.length <= kept()) return
+    let excess = Math.min((await queue.count()) - kept(), mostDropped)
+    const drop = async (): Promise<void> => {
+      while (excess > 0) {
+        const entries = await queue.peek(excess, kept())
+        await queue.drop(entries)
+        excess = entries.length === 0 ? 0 : excess - entries.length
+      }
+    }
+    await (excess > MOST_EXCESS ? queue.deferPuts(drop) : drop())
+  }
+}
