@@ -39,6 +39,9 @@ test('a message in memory may die if its ack ends with the listener', () =>
 
 test('a takeover costs waiting dead letters no delivery', () => check(301821, 'amqp replacedQueue+topology'))
 
+test('at level 10, a trim leaves enough beside a native worker', () =>
+  check(500805, 'amqp sharedQueue+topology, mixed'))
+
 test('the profile that a run reports repeats it', async () => {
   const once = await runAmqpSeed(5)
   assert.match(once.profile, /^amqp \w+.*, mixed$/)

@@ -69,7 +69,23 @@ export class NativeQueue implements Native {
     term.ages.notePosition(this.#known)
     // A lease lists its jobs by number, although it has chosen them by priority.
     const jobs = (reply.jobs as NativeJob[]).sort((a, b) => (b.priority ?? 0) - (a.priority ?? 0))
+    if (fences.leave !== undefined && !('leave' in request)) await this.#restoreLength(jobs, fences.leave)
     return { jobs, leaseMs: reply.lease_ms as number }
+  }
+
+  /** Without its fence, a take may leave too few jobs, because a native worker has taken some since the count. */
+  async #restoreLength(taken: NativeJob[], least: number): Promise<void> {
+    if (taken.length === 0) return
+    const missing = least - ((await findNative(this.#term, this.queue))?.ready ?? least)
+    if (missing > 0) await this.#release(taken.splice(-missing).map(({ n }) => n))
+  }
+
+  /** @returns false if the jobs are no longer this listener's */
+  #release(released: number[]): Promise<boolean> {
+    return this.finish(this.made, { released }, 0).then(
+      () => true,
+      (error) => (isMissing(error) || isRefused(error, 'lease_lost') ? false : Promise.reject(error)),
+    )
   }
 
   /** @param made that of the queue from which the jobs were taken */
@@ -87,11 +103,11 @@ export class NativeQueue implements Native {
         const released = (jobs as NativeJob[]).flatMap(({ n, worker }) =>
           worker === this.#worker && !spared.has(n) ? n : [],
         )
-        if (released.length > 0) return await this.finish(this.made, { released }, 0).then(() => true)
+        if (released.length > 0) return await this.#release(released)
         after = next
       }
     } catch (error) {
-      if (!isMissing(error) && !isRefused(error, 'lease_lost')) throw error
+      if (!isMissing(error)) throw error
     }
     return false
   }
