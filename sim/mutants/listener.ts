@@ -39,7 +39,7 @@ const ROWS: readonly Row[] = [
     'Math.max(this.#ownOffset, ...',
   ],
   ['a commit ignores a refused message', 'transactions', `${CHANNELS}/channel.js`, 'failure ??= why', 'void why'],
-  ['at-least-once is ignored', 'fullTarget', `${QUEUES}/forwarder.js`, "=== 'at-least-once'", "=== 'never'"],
+  ['at-least-once is ignored', 'fullTarget', `${QUEUES}/settings.js`, "=== 'at-least-once'", "=== 'never'"],
   [
     'the headers of a dead letter count for the limit',
     'largeMessages',

@@ -15,7 +15,7 @@ import { MemoryStore } from './memory-store.ts'
 import { findNative, type NativeView } from './native.ts'
 import { isMissing, type NativeJob, NativeQueue } from './native-queue.ts'
 import { Outbox } from './outbox.ts'
-import { goesIfUnused, type QueueSettings } from './settings.ts'
+import { goesIfUnused, isAtLeastOnce, type QueueSettings } from './settings.ts'
 import {
   type Conditions,
   DELETED,
@@ -65,14 +65,14 @@ export class ClusterStore implements Store {
   readonly #oversized: MemoryStore
   /** The jobs whose dead letters have been sent in several requests. */
   readonly #divided = new WeakSet<Entry>()
-  /** The last such job while it is under way, or the last one that waits behind it to keep its order. */
+  /** A dead letter that needs several requests is under way. This resolves when the next letter may be sent. */
   #lastInLine: Promise<unknown> | null = null
   /** The ready jobs, and those that are taken and not finished. */
   #ready: number
   #held = 0
   /**
-   * If the queue has begun without fences: how often each job is among those, because a take may overtake the answer
-   * to its requeue. Only this shows the lease of a late take from that time.
+   * The numbers of the jobs that `#held` counts, if the queue has begun without fences. Any other job of this listener
+   * comes from a late take. A job counts twice while a take has overtaken the answer to its requeue.
    */
   readonly #taken: Map<number, number> | null
   /** The writes under way that add a ready job, and how many have begun in all. */
@@ -186,7 +186,13 @@ export class ClusterStore implements Store {
     if (copies.length > most) this.#divided.add(entry)
     const ends = targets.map((target) => target.#beginAddition())
     let [sent, error]: [number, unknown] = [0, undefined]
-    await this.#inOrder(copies.length > most, async () => {
+    // Without fences, the servers accept a letter for a channel that has lost its queue.
+    const checksTargets = !term.hasFences && targets.length > 0 && isAtLeastOnce(this.#options.settings)
+    await this.#inOrder(copies.length > most || checksTargets, async () => {
+      if (checksTargets && (await Promise.all(targets.map(({ native }) => native.exists()))).includes(false)) {
+        error = UNSENT
+        return
+      }
       do {
         const followUps = copies.slice(sent, sent + most)
         const ending = sent + most >= copies.length ? ({ how: 'done', result } as const) : ({ how: 'held' } as const)
@@ -291,7 +297,7 @@ export class ClusterStore implements Store {
     return channel === this.native.channel && !goesIfUnused(this.#options.settings) && this.#options.isSaved()
   }
 
-  /** The count ends a long poll, which would not find them. */
+  /** Asks for a count, which ends the long poll. That poll would not find the letters in memory. */
   #noteOversized(): void {
     if (this.#oversized.length > 0) this.#events.onDoubt()
   }
@@ -324,12 +330,12 @@ export class ClusterStore implements Store {
   }
 
   /** The finisher keeps the order of its calls, so a later letter waits only for one that needs several requests. */
-  async #inOrder(isDivided: boolean, send: () => Promise<void>): Promise<void> {
-    if (!isDivided && this.#lastInLine === null) return send()
+  async #inOrder(needsSeveral: boolean, send: () => Promise<void>): Promise<void> {
+    if (!needsSeveral && this.#lastInLine === null) return send()
     let sent!: Promise<void>
     const place = Promise.resolve(this.#lastInLine).then(async () => {
       sent = send()
-      if (isDivided) await sent
+      if (needsSeveral) await sent
       if (this.#lastInLine === place) this.#lastInLine = null
     })
     this.#lastInLine = place
@@ -415,7 +421,7 @@ export class ClusterStore implements Store {
   }
 }
 
-/** Stands for any refusal of copies that were sent without their outcome. */
+/** Stands for any refusal of copies that is not the answer to an outcome. */
 const UNSENT = Symbol('unsent')
 
 const isOfFollowUps = (error: unknown): boolean =>

@@ -13,7 +13,7 @@ import { Alarm } from './alarm.ts'
 import type { ClusterStore } from './cluster-store.ts'
 import { type DeadLetter, deadLetterOf, type Reason } from './dead-letters.ts'
 import { isInOtherQueues } from './memory-store.ts'
-import type { QueueSettings } from './settings.ts'
+import { isAtLeastOnce, type QueueSettings } from './settings.ts'
 import { type Entry, isJob, type Store } from './store.ts'
 
 /** With so many bytes of copies under way, further messages wait. That also bounds the work of one turn. */
@@ -213,7 +213,7 @@ export class Forwarder {
   }
 
   get #isAtLeastOnce(): boolean {
-    return this.#source.settings.arguments['x-dead-letter-strategy'] === 'at-least-once'
+    return isAtLeastOnce(this.#source.settings)
   }
 
   #whyUnrouted({ entry, reached }: Dead, letter: DeadLetter, routed: readonly Target[]): string | null {

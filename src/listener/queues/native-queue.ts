@@ -50,6 +50,12 @@ export class NativeQueue implements Native {
     return this.view()
   }
 
+  /** It never rejects. */
+  async exists(): Promise<boolean> {
+    const view = await findNative(this.#term, this.queue).catch(() => undefined)
+    return view !== undefined && this.is(view)
+  }
+
   async enqueue(jobs: Data[], bytes: number): Promise<number> {
     const { ns } = await this.#term.writeMessages('enqueue', { channel: this.channel, jobs }, bytes)
     const last = (ns as number[]).at(-1)!

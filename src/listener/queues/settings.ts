@@ -74,3 +74,6 @@ export const rejectsOverflow = ({ arguments: given }: QueueSettings): boolean =>
 /** Whether the listener deletes the queue when nobody uses it. */
 export const goesIfUnused = ({ auto_delete, arguments: given }: QueueSettings): boolean =>
   auto_delete || 'x-expires' in given
+
+export const isAtLeastOnce = ({ arguments: given }: QueueSettings): boolean =>
+  given['x-dead-letter-strategy'] === 'at-least-once'

@@ -70,6 +70,7 @@ export type Store = {
   /** Only one call of `take` or `count` at a time. */
   take(max: number, options?: TakeOptions): Promise<Entry[]>
   count(): Promise<number>
+  /** False while the native queue is paused, or the level of rules lacks `tried`. */
   canTakeTried(): Promise<boolean>
   /** Makes sure that `length` is not too high. It never rejects. @returns null if it is recent */
   confirmLength(): Promise<unknown> | null

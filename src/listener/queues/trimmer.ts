@@ -3,7 +3,7 @@ import { type QueueSettings, rejectsOverflow } from './settings.ts'
 import type { Entry, Store } from './store.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
-/** Publishers wait for a queue that has so many messages too many. */
+/** Publishers wait while a queue exceeds its length by more than this. */
 const MOST_EXCESS = 2000
 
 export type TrimmedQueue = {
