@@ -237,3 +237,42 @@ virtualTest('a count does not release a job that a consumer has again', { level:
   assert.deepEqual(textsOf(got.slice(25)), ['m*'])
   assert.equal(await depth('dead'), 12)
 })
+
+virtualTest('at level 10, a takeover costs a waiting message no delivery', { level: 10 }, async (scene) => {
+  const { cluster, declare, send, restart } = scene
+  await declare({ q: { arguments: { 'x-delivery-limit': 0 } } })
+  await send('q', 'waiting')
+  const { drain } = await restart()
+  await sleep(2000)
+  // A take would count as a delivery if this listener died too.
+  assert.equal(cluster.log.lines.filter(({ op }) => op === 'take').length, 0)
+  assert.deepEqual(await drain('q'), ['waiting'])
+})
+
+virtualTest(
+  'the channel of a deleted queue stays until level 11',
+  { level: 10, limits: { sweepMs: 2000 } },
+  async ({ cluster, channel }) => {
+    const erasures = () => cluster.log.lines.filter(({ op }) => op === 'erase').length
+    await channel.assertQueue('q')
+    await channel.deleteQueue('q')
+    await sleep(10_000)
+    assert.equal(erasures(), 0)
+    cluster.rules.holds = false
+    await sleep(30_000)
+    assert.equal(erasures(), 1)
+  },
+)
+
+virtualTest('at level 10, a trim leaves enough beside a native worker', { level: 10, servers: 3 }, async (scene) => {
+  const { client, declare, send, delayRequest, jobsIn } = scene
+  await declare({ q: { maxLength: 2 } })
+  await send('q', 1, 2)
+  await sleep(SETTLE_MS)
+  delayRequest('queue.take', 80)
+  await send('q', 3)
+  await sleep(20)
+  await client.call('queue.take', { queue: 'q' })
+  await sleep(2000)
+  assert.deepEqual(await jobsIn('q'), { waiting: 2, leased: 1, done: 0 })
+})
