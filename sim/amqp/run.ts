@@ -1,6 +1,6 @@
 /** One seed: programs work under faults, then in calm, and at last all queues are drained. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
+import { LEVELS, NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import { Violation } from '../checks/violation.ts'
 import type { Random } from '../random.ts'
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts'
@@ -57,7 +57,7 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
   const [cluster, ledger] = [new Cluster(seed), new Ledger()]
   const [stage, judge] = [new Stage(cluster, ledger), new LineJudge(ledger)]
   const isMixed = profile === 'amqp' ? seed % MIXED_EVERY === 0 : profile.endsWith(MIXED)
-  const options = { ...drawCluster(stage.random), ...(isMixed && { level: NEWEST_LEVEL - 1 }) }
+  const options = { ...drawCluster(stage.random), ...(isMixed && { level: LEVELS.terms }) }
   const programs = programsOf(profile.replace(MIXED, ''), stage.random)
   cluster.log.onLine = (line) => {
     cluster.note(describe(line))

@@ -19,6 +19,8 @@ export const LEVELS = {
   terms: 10,
   /** Q22 to Q26 there, with a larger `meta` for listeners. */
   fences: 11,
+  /** Q27 and the later ones there: steps that belong to their parents, and schedules with owners that recover. */
+  workflows: 12,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))
