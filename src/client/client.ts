@@ -197,12 +197,21 @@ function readKey(key: ClientOptions['key']): Partial<KeyFile> {
 }
 
 /** An endpoint in ZeroMQ's notation. */
-const ENDPOINT = /^(?:tcp:\/\/\S+:\d{1,5}|ipc:\/\/\S+)$/
+const ENDPOINT = /^(?:tcp:\/\/[^\s,/]+:\d{1,5}|ipc:\/\/\S+)$/
+/** Commas or spaces between endpoints, as in BROKER_URL. The path of a socket may contain a comma. */
+const SEPARATOR = /[\s,]+(?=\w+:\/\/)/
 
 function endpoints(given: string | readonly string[], name: string): string[] {
-  const urls = [given].flat()
+  const urls = [given].flat().flatMap((list) =>
+    typeof list === 'string'
+      ? list
+          .trim()
+          .replace(/[\s,]+$/, '')
+          .split(SEPARATOR)
+      : [list],
+  )
   for (const url of urls)
     if (typeof url !== 'string' || !ENDPOINT.test(url))
       throw new TypeError(`${name} must be an endpoint like tcp://127.0.0.1:5555, got ${quote(url)}`)
-  return urls
+  return [...new Set(urls)]
 }

@@ -114,6 +114,7 @@ class BaseClient:
 
 def _endpoints(given: Endpoints | None) -> list[str]:
     parts = given.split(",") if isinstance(given, str) else given or []
+    parts = [one for part in parts for one in re.split(r"[\s,]+(?=\w+://)", part)]
     endpoints = list(dict.fromkeys(part.strip() for part in parts if part.strip()))
     for endpoint in endpoints:
         if not ENDPOINT.fullmatch(endpoint):

@@ -72,6 +72,22 @@ def cut(text: str, length: int = ERROR_LENGTH) -> str:
     return text[:length].encode("utf-16-le", "replace")[: 2 * length].decode("utf-16-le", "ignore")
 
 
+def ungrouped(error: BaseException) -> list[BaseException]:
+    """The exception and, if it is a group such as a TaskGroup raises, all that it contains at any depth."""
+    found, seen = [error], {id(error)}
+    for one in found:
+        members = [member for member in _members(one) if id(member) not in seen]
+        seen.update(map(id, members))
+        found.extend(members)
+    return found
+
+
+def _members(error: BaseException) -> list[BaseException]:
+    # Python 3.10 has groups only from other packages, so they have no common class.
+    members = getattr(error, "exceptions", None)
+    return [one for one in members if isinstance(one, BaseException)] if isinstance(members, list | tuple) else []
+
+
 def _parts(error: object, lead: str, seen: set[int]) -> Iterator[str]:
     if not isinstance(error, BaseException) or id(error) in seen:
         return
@@ -85,9 +101,7 @@ def _parts(error: object, lead: str, seen: set[int]) -> Iterator[str]:
         text = f"{text} {said if isinstance(said, str) else said.decode(errors='replace')}".strip()
     is_worded = isinstance(error, JobError)
     yield lead + (text if text and is_worded else f"{type(error).__name__}: {text}".removesuffix(": "))
-    # Python 3.10 has groups only from other packages, so they have no common class.
-    members = getattr(error, "exceptions", None)
-    for member in members if isinstance(members, list | tuple) else ():
+    for member in _members(error):
         yield from _parts(member, "; with ", seen)
     yield from _parts(error.__cause__, "; caused by ", seen)
     if not (error.__suppress_context__ or is_worded):

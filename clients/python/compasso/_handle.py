@@ -1,5 +1,6 @@
 """What the handles of a queue for threads and for asyncio share. A handle only makes calls."""
 
+import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
@@ -64,7 +65,9 @@ class BaseQueue(Generic[Payload, Result]):
         except CallError as error:
             if not added:
                 raise
-            description = f"the first {len(added)} jobs were added; among the next ones: {error.description}"
+            # The servers count from the start of the part that they got.
+            why = re.sub(r"(?<=^jobs\.)\d+", lambda index: str(len(added) + int(index[0])), error.description)
+            description = f"the first {len(added)} jobs were added; among the next ones: {why}"
             partly = CallError(error.code, description, error.retriable, error.reason)
             partly.added = added
             raise partly from None

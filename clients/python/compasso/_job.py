@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, cast
 
 from ._calls import Brokers
 from ._codec import Data, encode
-from ._errors import CallError, JobError, forked, text_of
+from ._errors import CallError, JobError, forked, text_of, ungrouped
 from ._flag import Flag
 from ._generics import Next, NextResult, Payload, PayloadOf
 from ._handle import BaseQueue
@@ -176,15 +176,19 @@ def attempt(handler: Callable[[Any], Any], job: BaseJob) -> Plan[tuple[Outcome, 
 
 
 def unstorable(job: BaseJob, refusal: CallError) -> tuple[Outcome, CallError]:
-    """The failure is final, because another attempt would repeat the handler's effects and end in the same way."""
+    """The failure is final, because another attempt would repeat the handler's effects and end in the same way.
+
+    Only a follow-up's missing channel may be there the next time.
+    """
     error = CallError(refusal.code, f"the handler has run, but its outcome cannot be stored: {refusal.description}")
-    return failed(job, JobError(str(error), final=True)), error
+    return failed(job, JobError(str(error), final=refusal.code != "unknown_channel")), error
 
 
 def failed(job: BaseJob, error: BaseException, text: str | None = None) -> Outcome:
     entry = {"n": job.n, "error": text_of(error) if text is None else text}
-    if isinstance(error, JobError):
-        entry |= _given(final=bool(error.final) or None, delay_ms=_clamped(error.delay_ms))
+    wishes = [one for one in ungrouped(error) if isinstance(one, JobError)]
+    delays = [delay for one in wishes if (delay := _clamped(one.delay_ms)) is not None]
+    entry |= _given(final=any(one.final for one in wishes) or None, delay_ms=max(delays, default=None))
     return Outcome(job, "failed", encode(entry))
 
 

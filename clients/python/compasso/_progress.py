@@ -49,18 +49,20 @@ class Progress:
 
 def plain_progress(value: Any) -> Any:
     """Returns the value as the servers will get it. Raises CallError if they would refuse it."""
-    plain = decode(encode(value, "the progress"))
-    _check(plain, DEEPEST)
+    plain = _as_json(decode(encode(value, "the progress")), DEEPEST)
     if (size := len(json.dumps(plain, ensure_ascii=False, separators=(",", ":")).encode())) > MOST_BYTES:
         raise CallError("too_large", f"the progress must have at most {MOST_BYTES} bytes as JSON, got {size}")
     return plain
 
 
-def _check(value: Any, depth: int) -> None:
+def _as_json(value: Any, depth: int) -> Any:
     if isinstance(value, list) or (isinstance(value, dict) and all(isinstance(key, str) for key in value)):
         if depth == 0:
             raise CallError("too_large", f"the progress must be nested at most {DEEPEST} deep")
-        for inner in value.values() if isinstance(value, dict) else value:
-            _check(inner, depth - 1)
-    elif not (value is None or isinstance(value, str) or (isinstance(value, int | float) and math.isfinite(value))):
+        if isinstance(value, list):
+            return [_as_json(inner, depth - 1) for inner in value]
+        return {key: _as_json(inner, depth - 1) for key, inner in value.items()}
+    if not (value is None or isinstance(value, str | int | float)):
         raise CallError("bad_request", f"the progress must have only values that JSON has, got {value!r:.80}")
+    # A share of an empty list may be NaN, which must not fail the job.
+    return None if isinstance(value, float) and not math.isfinite(value) else value

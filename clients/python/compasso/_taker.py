@@ -15,7 +15,7 @@ from collections.abc import Callable
 from functools import partial
 
 from ._calls import Brokers, Call, Pace
-from ._codec import Data, encode, encode_fields
+from ._codec import Data, Fields, encode, encode_fields
 from ._errors import CallError
 from ._job import MakeJob
 from ._lease import Lease
@@ -28,6 +28,8 @@ PLACE_WAIT_SECONDS = 0.1
 SUSPECT_PAUSE_SECONDS = 1
 # A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue.
 SUSPECT_WAIT_SECONDS = 60
+# After an older server has refused `sequential`, takes go without it for so long.
+UPGRADE_SECONDS = 60
 
 # The leases of the suspects that each process runs.
 _suspects: dict[Loop, set[Lease]] = {}
@@ -67,6 +69,7 @@ class Taker:
         self._timer = Timer()
         self._paused_until = 0.0
         self._knows_busy = False
+        self._sequential_from = -math.inf if request["max"] > 1 else math.inf
         self._suspect_since = math.inf
         self._suspect_seen_at = -math.inf
         self._last_seconds: float | None = None
@@ -127,6 +130,8 @@ class Taker:
         if self._knows_busy and not says_busy:
             self._width = 1
         fields = {**self._fields, "busy": encode(True)} if says_busy else self._fields
+        if time.monotonic() >= self._sequential_from:
+            fields = {**fields, "sequential": encode(True)}
         is_early = len(self.leases) + len(self._takes) >= self._concurrency
         ahead = next(reversed(self._followed)) if is_early else None
 
@@ -136,12 +141,12 @@ class Taker:
 
         take = Call(self._brokers, "queue.take", fields, insists=True, is_held=is_held)
         self._takes.add(take)
-        take.start(partial(self._hear, take, says_busy, time.monotonic()))
+        take.start(partial(self._hear, take, fields, time.monotonic()))
 
     def _has_waited_enough(self) -> bool:
         return self._suspect_seen_at - self._suspect_since >= SUSPECT_WAIT_SECONDS
 
-    def _hear(self, take: Call, said_busy: bool, sent_at: float, reply: Data | CallError) -> None:
+    def _hear(self, take: Call, sent: Fields, sent_at: float, reply: Data | CallError) -> None:
         self._takes.discard(take)
         if not isinstance(reply, CallError):
             self._knows_busy = "alone" in reply
@@ -157,7 +162,9 @@ class Taker:
                 self._suspect_since = math.inf
                 if not self._takes:
                     self._paused_until = time.monotonic() + self._pace.after_empty(sent_at)
-        elif said_busy and reply.code == "bad_request":
+        elif "sequential" in sent and reply.code == "bad_request":
+            self._sequential_from = time.monotonic() + UPGRADE_SECONDS
+        elif "busy" in sent and reply.code == "bad_request":
             self._knows_busy = False
         elif self._last_seconds is None:
             self._on_refusal(reply)

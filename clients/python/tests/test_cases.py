@@ -12,7 +12,7 @@ from typing import Any
 
 from support import BROKER, LIMIT_SECONDS, Case, worker_key
 
-from compasso import Data, Job, JobError
+from compasso import Data, Job, JobError, NewJob
 from compasso._wire import error_in
 
 HOUR_MS = 3_600_000
@@ -92,6 +92,30 @@ class Cases(Case):
                 self.assertEqual([one["state"] for one in jobs], [state], job)
 
         self.each("followUps", check)
+
+    def test_a_job_whose_follow_up_has_no_channel_yet_is_tried_again(self) -> None:
+        job = self.run_once(lambda job: job.send("made later", 1))
+        self.assertEqual(job["state"], "delayed")
+        self.assertIn('no channel "made later"', job["error"])
+
+    def test_a_refused_list_names_the_job(self) -> None:
+        def check(options: Data, index: int, text: str) -> None:
+            with self.refused("bad_request", text):
+                self.queue().add_many([NewJob(0)] * index + [NewJob(0, **options)])
+
+        self.each("refusedOptions", check)
+
+    def test_progress_that_is_not_finite_is_shown_as_null(self) -> None:
+        def check(value: Any, shown: Any) -> None:
+            def handle(job: Job) -> Any:
+                job.progress(value)
+                job.progress([value])
+                self.until(lambda: isinstance(self.job(job.n).get("progress"), list))
+                return self.job(job.n)["progress"]
+
+            self.assertEqual(self.run_once(handle).get("result"), [shown])
+
+        self.each("progress", check)
 
     def test_a_failure_keeps_its_error_with_any_delay(self) -> None:
         def check(delay_ms: Any, hours: int) -> None:

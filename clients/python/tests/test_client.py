@@ -157,12 +157,12 @@ class Workers(Case):
             if job.payload == "final":
                 raise JobError("never \ud800", final=True)
             if job.payload == "channel":
-                job.send("nowhere", 1)
+                job.send("", 1)
             return {"large": "x" * 300_000, "set": {1}}.get(job.payload, "fine")
 
         self.client.work(self.name, handle, batch=10)
         self.assertEqual([self.result(numbers[0]), self.result(numbers[5]), len(leases)], ["fine", "fine", 1])
-        for n, cause in zip(numbers[1:4], ("too_large", "cannot be encoded", "unknown_channel"), strict=True):
+        for n, cause in zip(numbers[1:4], ("too_large", "cannot be encoded", "channel"), strict=True):
             with self.refused("job_dead", cause):
                 self.result(n)
         with self.refused("job_dead", "never"):

@@ -3,6 +3,8 @@
 Each `type: ignore` is a test too: `mypy --strict` fails if the line has no such error.
 """
 
+import asyncio
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -224,6 +226,33 @@ class Attempts(Case):
             queue.work(handle, batch=3)
             self.assertEqual([job.result(deadline_ms=LIMIT_MS) for job in (quick, slow, later)], [1, 1, 1])
 
+    def test_under_a_rate_a_batch_has_one_job(self) -> None:
+        numbers = self.fill(1, 2, 3, rate={"max": 3, "per_ms": 3_600_000})
+        self.client.work(self.name, lambda job: job.lease, batch=10)
+        self.assertEqual(len({self.result(n) for n in numbers}), 3)
+
+    def test_a_job_error_counts_inside_a_group(self) -> None:
+        if sys.version_info < (3, 11):
+            self.skipTest("TaskGroup needs Python 3.11")
+        errors: list[list[Exception]] = [
+            [ValueError(), JobError("no", final=True)],
+            [JobError("later", delay_ms=ms) for ms in (0, 7_200_000)],
+        ]
+
+        async def fail(error: Exception) -> None:
+            raise error
+
+        async def together(*coroutines: Any) -> None:
+            async with vars(asyncio)["TaskGroup"]() as group:
+                for coroutine in coroutines:
+                    group.create_task(coroutine)
+
+        final, later = self.fill(0, 1, backoff_ms=3_600_000)
+        self.client.work(self.name, lambda job: asyncio.run(together(together(*map(fail, errors[job.payload])))))
+        self.until(lambda: self.job(later).get("error"))
+        hours = round((self.job(later)["due"] / 1000 - time.time()) / 3600)
+        self.assertEqual([self.job(final)["state"], hours], ["dead", 2])
+
     def test_the_newest_progress_is_shown(self) -> None:
         queue = self.queue(attempts=1)
 
@@ -232,7 +261,7 @@ class Attempts(Case):
                 job.progress("x" * 1023)
             with self.refused("too_large", "nested"):
                 job.progress([[[[[[[]]]]]]])
-            for value in (b"bytes", float("nan"), {1: 2}):
+            for value in (b"bytes", {1: 2}):
                 with self.refused("bad_request", "JSON"):
                     job.progress(value)
             job.progress("x" * 1022)

@@ -59,7 +59,7 @@ export async function finishAll(outcomes: readonly Outcome[], finishing: Finishi
   return false
 }
 
-/** Records the refusal of a job's result as its final failure, if the job is still ours. */
+/** Records the refusal of a job's result as its failure, if the job is still ours. */
 async function failAlone(outcome: Outcome, refusal: CallError, finishing: Finishing): Promise<void> {
   if (outcome.kind === 'released') return
   if (outcome.kind === 'failed' || refusal.code === 'lease_lost') return finishing.onRefused(refusal, outcome.job)

@@ -59,7 +59,9 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
       for (const part of partsOf(jobs.map(packNew))) await addHalving(part, added)
     } catch (error) {
       if (added.length === 0 || !(error instanceof CallError)) throw error
-      const description = `the first ${added.length} jobs were added; among the next ones: ${error.description}`
+      // The servers count from the start of the part that they got.
+      const why = error.description.replace(/(?<=^jobs\.)\d+/, (index) => String(added.length + Number(index)))
+      const description = `the first ${added.length} jobs were added; among the next ones: ${why}`
       throw Object.assign(new CallError(error.code, description, error.retriable, error.reason), { added })
     }
     return added

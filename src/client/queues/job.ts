@@ -35,9 +35,12 @@ export class JobError extends Error {
   }
 }
 
-/** The handler has done its work, so its job is dead at once: another attempt would repeat that work. */
+/**
+ * The handler has done its work, so its job is dead at once: another attempt would repeat that work, and end in the same
+ * way. Only a follow-up's missing channel may be there the next time.
+ */
 export class Unstorable extends CallError {
-  readonly final = true
+  readonly final = this.code !== 'unknown_channel'
 
   constructor(what: string, why: Error) {
     const [code, text] = why instanceof CallError ? [why.code, why.description] : ['bad_request', why.message]
@@ -194,7 +197,7 @@ export class Attempt implements Job {
     const traced = thrown instanceof JobError ? thrown.cause : thrown
     const error = withStack(text, traced instanceof CallError ? null : traced)
     const outcome = { job: this, bytes: ENTRY_BYTES + Buffer.byteLength(error), kind: 'failed', error } as const
-    if (thrown instanceof Unstorable) return { ...outcome, final: true }
+    if (thrown instanceof Unstorable) return { ...outcome, final: thrown.final || undefined }
     if (!(thrown instanceof JobError)) return outcome
     // A delay that the servers would refuse must not cost the job its error.
     const wanted = Math.ceil(Number(thrown.delayMs ?? Number.NaN))

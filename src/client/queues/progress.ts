@@ -1,10 +1,17 @@
 /** Sends the progress of a lease's jobs: the newest value of each, at most once a second. */
 import { capturePlain } from '../../protocol/capture.ts'
-import type { Data } from '../../protocol/envelope.ts'
+import { type Data, isMap } from '../../protocol/envelope.ts'
 import { checkJson } from '../../protocol/json-values.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 
 const PAUSE_MS = 1000
+
+/** A share of an empty list is 0 / 0, which must not fail the job. It becomes null, as in `JSON.stringify`. */
+function finite(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(finite)
+  if (isMap(value)) return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, finite(inner)]))
+  return typeof value === 'number' && !Number.isFinite(value) ? null : value
+}
 
 export class Progress {
   readonly #send: (progress: Data[]) => Promise<unknown>
@@ -18,7 +25,7 @@ export class Progress {
 
   /** @throws {TypeError} if the servers would refuse the value */
   report(n: number, given: unknown): void {
-    const value = capturePlain(given, 'the progress') ?? null
+    const value = finite(capturePlain(given, 'the progress') ?? null)
     const refusal = checkJson('the progress', value, LIMITS.progress)
     if (refusal !== null) throw new TypeError(refusal.description)
     this.#values.set(n, value)

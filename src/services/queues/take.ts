@@ -103,6 +103,7 @@ export const take = orderedService({
     upto: optional(1, Number.MAX_SAFE_INTEGER, 'the lease ends before the first job with a higher number'),
     term: termField,
     ...TAKE_FENCES,
+    sequential: flag('whether the worker runs the jobs one after the other; under a rate, it then gets only one'),
   }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ work: [queue] }),
@@ -117,11 +118,14 @@ export const take = orderedService({
     const isNews =
       request.term == null ? queue.watch?.isUsed === false : strayLeaseOf(queue, request.known) !== undefined
     if (!isNews && nextChange(queue, now) > now && !freesJob(previous, queue, now)) return nothing()
+    // A rate counts takes, so jobs that wait in a worker could later begin all at once.
+    const { rate, serial } = queue.settings
+    const isSequential = request.sequential || (serial && state.level >= LEVELS.workflows)
     const body: Data = {
       op: 'take',
       queue: queue.name,
       now,
-      max: request.max ?? 1,
+      max: isSequential && rate !== undefined ? 1 : (request.max ?? 1),
       worker: request.worker ?? undefined,
       upto: request.upto ?? undefined,
     }

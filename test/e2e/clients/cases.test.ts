@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { type Client, connect, type Handler, JobError } from '../../../src/client/client.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Client, connect, type Handler, JobError, type SendOptions } from '../../../src/client/client.ts'
 import { type Cluster, startCluster } from '../../support/cluster.ts'
 import { CHECKOUT } from '../../support/python-package.ts'
 
@@ -13,7 +14,10 @@ type Cases = {
   payloadValues: unknown[]
   refusedValues: { value: unknown; code: string }[]
   /** `state` is that of the follow-up, or null if it is refused. */
-  followUps: { options: { key?: string; delay_ms?: number; due?: number | Date }; state: string | null }[]
+  followUps: { options: SendOptions & { delay_ms?: number }; state: string | null }[]
+  /** The job at `index` of a list has these options. */
+  refusedOptions: { options: SendOptions; index: number; text: string }[]
+  progress: { value: unknown; shown: unknown }[]
   /** `hours` is the time until the next attempt, in a queue whose back-off is an hour. */
   failures: { delay_ms: number; hours: number }[]
   spellings: { stored: string; given: string }[]
@@ -97,12 +101,39 @@ for (const [index, { value, code }] of CASES.refusedValues.entries())
 
 for (const [index, { options, state }] of CASES.followUps.entries())
   test(`follow-up ${index} is ${state ?? 'refused'}`, async () => {
-    const { key, delay_ms: delayMs, due } = options
-    const handler: Handler = (job) => job.send(following(), 1, { key, delayMs, due })
+    const { delay_ms: delayMs, ...others } = options
+    const handler: Handler = (job) => job.send(following(), 1, { ...others, delayMs })
     if (state === null) return assertUnstorable(handler)
     const { error } = await runOnce(handler)
     const { jobs } = await client.call('queue.jobs', { queue: following() })
     assert.deepEqual([error, ...jobs.map((job) => job.state)], [undefined, state])
+  })
+
+test('a job whose follow-up has no channel yet is tried again', async () => {
+  const { state, error } = await runOnce((job) => job.send('made later', 1))
+  assert.equal(state, 'delayed')
+  assert.match(String(error), /no channel "made later"/)
+})
+
+for (const { options, index, text } of CASES.refusedOptions)
+  test(`a list of jobs is refused with ${text}`, async () => {
+    const queue = client.queue('lists')
+    await queue.set()
+    const jobs = [...Array(index).fill({ payload: 0 }), { payload: 0, ...options }]
+    await assert.rejects(queue.addMany(jobs), (error: Error) => error.message.includes(text))
+  })
+
+for (const { value, shown } of CASES.progress)
+  test(`progress that is not finite is shown as ${JSON.stringify(shown)}`, async () => {
+    const { result, error } = await runOnce(async ({ progress, channel: queue, n }) => {
+      progress(value)
+      progress([value])
+      for (; ; await sleep(20)) {
+        const job = await client.call('queue.job', { queue, n })
+        if (Array.isArray(job.progress)) return job.progress
+      }
+    })
+    assert.deepEqual([error, result], [undefined, [shown]])
   })
 
 for (const { delay_ms: delayMs, hours } of CASES.failures)
@@ -127,7 +158,9 @@ for (const concurrency of CASES.concurrencies)
 
 for (const endpoint of CASES.endpoints)
   test(`a client takes the endpoint ${endpoint}`, async (t) => {
-    const other = connect({ broker: endpoint.replace('PORT', cluster.config.brokerUrls[0]!.split(':').at(-1)!) })
+    const at = ([url]: readonly string[]): string => endpoint.replaceAll('PORT', url!.split(':').at(-1)!)
+    const other = connect({ broker: at(cluster.config.brokerUrls), proxy: [at(cluster.config.proxyOutUrls)] })
     t.after(() => other.close())
     assert.ok('users' in (await other.call('users', {})))
+    await other.subscribe('news', { signal: AbortSignal.timeout(60_000) }).ready
   })

@@ -104,7 +104,6 @@ test('a handler runs once if its result or a follow-up cannot be stored', async 
     () => new Response('sent'),
     () => 'x'.repeat(300_000),
     (job: Job) => job.send('unstorable', () => {}),
-    (job: Job) => job.send('no such channel', 1),
     (job: Job) => job.send('unstorable', 1, { due: new Date('never') }),
     (job: Job) => job.send('unstorable', 1, { delay_ms: 5000 } as never),
   ]

@@ -259,3 +259,15 @@ test('a stored state with priorities, a rate and a time limit is read, and writt
   bench.now += 1000
   assert.deepEqual(drain(), [urgent[2], backlog[0]])
 })
+
+test('under a rate, jobs that would run one after the other are leased one at a time', () => {
+  const rate = { max: 10, per_ms: 1000 }
+  const taken = (settings: object, request: object): number => {
+    const bench = createBench()
+    bench.call('queue.set', { queue, ...settings })
+    for (const payload of [1, 2, 3]) bench.call('enqueue', { channel: queue, payload })
+    return bench.call('queue.take', { queue, max: 10, ...request }).jobs.length
+  }
+  assert.deepEqual([taken({ rate }, { sequential: true }), taken({ rate, serial: true }, {})], [1, 1])
+  assert.deepEqual([taken({}, { sequential: true }), taken({ rate }, {})], [3, 3])
+})

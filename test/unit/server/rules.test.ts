@@ -43,7 +43,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '33a8011648a3ddf4',
+      requests: 'af7691e58e48f795',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
