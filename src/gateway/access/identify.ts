@@ -1,6 +1,6 @@
 /** Finds the user of a token. Only the servers know the passwords, so they are asked. */
 import { CallError, type Client } from '../../client/client.ts'
-import { readToken } from '../../platform/keys/tokens.ts'
+import { isWeak, readToken } from '../../platform/keys/tokens.ts'
 import { HttpError } from '../http-error.ts'
 
 /** A valid token is checked again after this time. */
@@ -16,6 +16,8 @@ export function createIdentify(client: Client): Identify {
   return async (token = '') => {
     const claims = readToken(token)
     if (claims === null || claims.expires <= Date.now()) return null
+    // A user has all rights here, and a worker with a limited key must not get them from its callers.
+    if (isWeak(token)) return null
     const { user } = claims
     if (performance.now() - (checkedAt.get(token) ?? -RECHECK_MS) < RECHECK_MS) return user
     const isValid = await client.call('account', { user, token }, { deadlineMs: DEADLINE_MS }).then(
