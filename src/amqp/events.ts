@@ -8,12 +8,12 @@ import type { Client } from '../client/client.ts'
 import { type Item, type Page, readPage, watchFloor } from '../client/pages.ts'
 import { endedBy, pause } from '../platform/base/waiting.ts'
 import type { Logger } from '../platform/logger/logger.ts'
+import { EVENTS_EXCHANGE } from '../protocol/forwarding.ts'
 import { valueToJson } from '../protocol/json.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { publish, withChannel } from './channels.ts'
 import { JSON_TYPE } from './request.ts'
 
-export const EVENTS_EXCHANGE = 'compasso.events'
 /** An empty queue. Its exclusive consumer is the AMQP gateway that copies. */
 const LOCK_QUEUE = 'compasso.events.lock'
 /** A queue that keeps only its newest message: the position up to which everything is copied. */

@@ -1,16 +1,25 @@
 /** What outlives the listener: durable exchanges, replicated queues, and the bindings among them, as routes. */
 import { createHash } from 'node:crypto'
+import type { Owned } from '../protocol/forwarding.ts'
 import type { QueueSettings } from './queues/settings.ts'
 import { type Binding, type ExchangeSettings, idOf } from './routing/exchange.ts'
 import type { Term } from './term.ts'
 
 /**
  * `queue` and `channel` are the native names. With `keepsChannel`, native programs had the channel first. A queue that
- * is `deleted` has left its channel behind, whose messages then ended at the position `last`.
+ * is `deleted` has left its channel behind, whose messages then ended at the position `last`. The owners of an exchange
+ * are those of its alternate exchange, and the owners of a queue are those of its dead letters.
  */
 export type Saved =
-  | { kind: 'exchange'; name: string; settings: ExchangeSettings }
-  | { kind: 'queue'; name: string; settings: QueueSettings; queue: string; channel: string; keepsChannel?: true }
+  | ({ kind: 'exchange'; name: string; settings: ExchangeSettings } & Owned)
+  | ({
+      kind: 'queue'
+      name: string
+      settings: QueueSettings
+      queue: string
+      channel: string
+      keepsChannel?: true
+    } & Owned)
   | { kind: 'deleted'; name: string; channel: string; last?: number }
   | ({ kind: 'binding' } & Binding)
   /** The publications up to `n` are copied to this exchange. */

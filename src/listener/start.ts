@@ -13,6 +13,7 @@ import { LIMITS } from '../protocol/limits.ts'
 import { createMethods } from '../rpc/methods.ts'
 import { createApplication, NO_HOST } from '../services/index.ts'
 import { createLogins, warnOfGuest } from './access/logins.ts'
+import { Owners } from './access/owners.ts'
 import { Listener } from './listener.ts'
 import { createAnswers } from './own/requests.ts'
 import { createTls, openPort } from './port.ts'
@@ -55,6 +56,7 @@ export async function startListener(context: RoleContext): Promise<Listener> {
       audit,
       keys: keys ? { list: keys.list, clusterKey, connectWith } : null,
     }),
+    ...(keys && { owners: new Owners(keys) }),
     answers: createAnswers(forUsers, createMethods(app.services), clusterKey.secretFor('amqp ids'), complain),
     complain,
     onChange: (standing) => report(standing),

@@ -3,8 +3,11 @@
  * its method is answered when the part that must outlive the listener is saved.
  */
 import { setImmediate as turn } from 'node:timers/promises'
-import { EVENTS_EXCHANGE } from '../amqp/events.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
+import { EVENTS_EXCHANGE, type Owned, type SendNames, sendNameOf } from '../protocol/forwarding.ts'
+import { Forwardings } from './access/forwardings.ts'
+import { type Declarer, type Owners, ownedBy } from './access/owners.ts'
+import { sendNamesOf } from './access/rights.ts'
 import { Budget } from './budget.ts'
 import { Buffers } from './buffers.ts'
 import { LISTENER_LIMITS } from './limits.ts'
@@ -20,17 +23,14 @@ import { Queue, type QueueHost } from './queues/queue.ts'
 import { ReplicatedQueues } from './queues/replicated.ts'
 import { isReplicated, type QueueSettings } from './queues/settings.ts'
 import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
-import { BUILT_IN, Exchanges, type Removed } from './routing/exchanges.ts'
+import { BINDINGS_PER_TURN, BUILT_IN, Exchanges, type Removed } from './routing/exchanges.ts'
 import { type Saved, SavedRoutes } from './saved.ts'
 import { isRefused, type Term } from './term.ts'
 import { Unread } from './unread.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
 
-/** Indexing all bindings at once could take so long that a standby takes over. */
-const BINDINGS_PER_TURN = 1000
-
-/** The listener takes jobs under its `name`. */
-export type VhostOptions = { name: string; complain: Complain; answers: Answers }
+/** The listener takes jobs under its `name`. `owners` is missing if clients need no keys. */
+export type VhostOptions = { name: string; complain: Complain; answers: Answers; owners?: Owners }
 
 export class Vhost {
   readonly exchanges = new Exchanges()
@@ -44,7 +44,9 @@ export class Vhost {
   readonly requests: OwnRequests
   readonly complain: Complain
   readonly term: Term
+  readonly sendNames: SendNames = (name) => sendNamesOf(name, this.queues.get(name))
   readonly #worker: string
+  readonly #forwardings: Forwardings | undefined
   readonly #saved: SavedRoutes
   readonly #replicated: ReplicatedQueues
   readonly #events: EventCopier
@@ -61,10 +63,11 @@ export class Vhost {
   /** How often a queue has come or gone. */
   #queueChanges = 0
 
-  constructor(term: Term, { name: worker, complain, answers }: VhostOptions) {
+  constructor(term: Term, { name: worker, complain, answers, owners }: VhostOptions) {
     this.complain = complain
     this.term = term
     this.#worker = worker
+    this.#forwardings = owners && new Forwardings(this, owners, term.ended)
     this.#saved = new SavedRoutes(term)
     this.#replicated = new ReplicatedQueues(term, this.#saved, complain)
     this.requests = new OwnRequests(this, answers, term.ended)
@@ -88,28 +91,34 @@ export class Vhost {
           mayEnter(channelOf(queue) === channelOf(source) ? source.name : queue.name),
         ),
       forget: (queue) => this.#forgetQueue(queue),
-      routingVersion: () => this.#queueChanges + this.exchanges.changes + Number(term.hasFences),
+      whyStopped: (source) => this.#forwardings?.whyNoDeadLetters(source) ?? null,
+      routingVersion: () =>
+        (this.#forwardings?.changes ?? 0) + this.#queueChanges + this.exchanges.changes + Number(term.hasFences),
     }
   }
 
   /** Reads what earlier terms have saved. */
   async load(): Promise<void> {
     await this.term.readStanding()
+    if (this.#forwardings !== undefined) await this.#forwardings.untilKeysAreKnown()
     const all = await this.#saved.read()
     const queues = await this.#replicated.load(all)
-    for (const saved of all) if (saved.kind === 'exchange') this.exchanges.add(saved.name, saved.settings)
-    const [names, dangling] = [new Set(queues.map(({ name }) => name)), [] as Saved[]]
+    for (const saved of all) if (saved.kind === 'exchange') this.#addExchange(saved.name, saved.settings, saved)
+    const [byName, dangling] = [new Map(queues.map((queue) => [queue.name, queue])), [] as Saved[]]
     for (const [index, saved] of all.entries()) {
       if ((index + 1) % BINDINGS_PER_TURN === 0) await turn()
       if (saved.kind !== 'binding') continue
-      const hasDestination = saved.to === 'queue' ? names.has(saved.destination) : this.exchanges.get(saved.destination)
-      if (hasDestination && this.exchanges.get(saved.source) && this.exchanges.bind(saved))
+      const hasDestination =
+        saved.to === 'queue' ? byName.has(saved.destination) : this.exchanges.get(saved.destination)
+      if (hasDestination && this.exchanges.get(saved.source) && this.exchanges.bind(saved)) {
         this.#savedBindings.add(saved)
-      else dangling.push(saved)
+        this.#forwardings?.reviewBinding(saved, (name) => [sendNameOf(name, byName.get(name))])
+      } else dangling.push(saved)
     }
     this.term.ended.throwIfAborted()
     // The queues are added last and in one turn, because a queue may begin with dead letters for others.
-    for (const { name, settings, view } of queues) this.#addReplicated(name, settings, view)
+    for (const { name, settings, view, owners } of queues) this.#addReplicated(name, settings, view, { owners })
+    this.#forwardings?.watch()
     this.#events.resume(all)
     void watchForNativeChanges(this.term, this.queues)
     void expireInheritedMessages([...this.queues.values()], this.term.ended)
@@ -160,17 +169,25 @@ export class Vhost {
   }
 
   /** @returns the queue with this name, which may have other settings, or else a new one */
-  async declareQueue(name: string, settings: QueueSettings, connection: object): Promise<Queue> {
+  async declareQueue(name: string, settings: QueueSettings, connection: object, by?: Declarer): Promise<Queue> {
     if (this.#unbinding.has(name)) await this.#unbinding.get(name)
     const known = this.queues.get(name) ?? this.#creating.get(name)
     if (known !== undefined) return known
-    if (!isReplicated(settings)) return this.#addInMemory(name, settings, settings.exclusive ? connection : null)
+    const owned = 'x-dead-letter-exchange' in settings.arguments ? ownedBy(by) : {}
+    if (!isReplicated(settings)) return this.#addInMemory(name, settings, settings.exclusive ? connection : null, owned)
     const creating = this.#replicated
-      .create(name, settings)
-      .then((view) => this.#addReplicated(name, settings, view), asRefusal)
+      .create(name, settings, owned)
+      .then((view) => this.#addReplicated(name, settings, view, owned), asRefusal)
       .finally(() => this.#creating.delete(name))
     this.#creating.set(name, creating)
     return creating
+  }
+
+  /** Call this after a declaration that agrees with the queue's settings. */
+  async shareQueue(queue: Queue, by: Declarer): Promise<void> {
+    const save = (): Promise<void> | false =>
+      queue.store.isShared && !queue.isGone && this.#replicated.saveOwners(queue.name, queue.owners)
+    await this.#forwardings?.shareDeadLetters(queue, by, save).catch(asRefusal)
   }
 
   async #forgetQueue(queue: Queue): Promise<void> {
@@ -197,12 +214,27 @@ export class Vhost {
   }
 
   /** @returns the exchange with this name, which may have other settings, or else a new one */
-  async declareExchange(name: string, settings: ExchangeSettings): Promise<Exchange> {
+  async declareExchange(name: string, settings: ExchangeSettings, by?: Declarer): Promise<Exchange> {
     const known = this.exchanges.get(name)
-    const exchange = known ?? this.exchanges.add(name, settings)
+    const exchange = known ?? this.#addExchange(name, settings, settings.alternate === null ? {} : ownedBy(by))
     if (!exchange.settings.durable) return exchange
     if (known !== undefined) await this.#saved.written
-    else await this.#save({ kind: 'exchange', name, settings }, undefined, () => this.exchanges.delete(exchange))
+    else await this.#save(routeOf(exchange), undefined, () => this.exchanges.delete(exchange))
+    return exchange
+  }
+
+  /** Call this after a declaration that agrees with the exchange's settings. */
+  async shareExchange(exchange: Exchange, by: Declarer): Promise<void> {
+    const isSaved = exchange.settings.durable && this.exchanges.get(exchange.name) === exchange
+    await this.#forwardings
+      ?.shareAlternate(exchange, by, () => isSaved && this.#saved.set(routeOf(exchange)))
+      .catch(asRefusal)
+  }
+
+  #addExchange(name: string, settings: ExchangeSettings, { owners }: Owned): Exchange {
+    const exchange = this.exchanges.add(name, settings)
+    exchange.owners = owners
+    this.#forwardings?.reviewAlternate(exchange)
     return exchange
   }
 
@@ -211,20 +243,30 @@ export class Vhost {
   }
 
   /** Both ends must exist. */
-  async bind(binding: Binding): Promise<void> {
-    await this.#bind(binding)
+  async bind(binding: Binding, by?: Declarer): Promise<void> {
+    await this.#bind(binding, by)
     if (binding.source === EVENTS_EXCHANGE) await this.#events.noteBinding()
   }
 
-  async #bind(binding: Binding): Promise<void> {
-    const { source, to, destination } = binding
+  async #bind(given: Binding, by: Declarer): Promise<void> {
+    const { to, destination } = given
+    const source = this.exchanges.get(given.source)!
     const store = to === 'queue' ? this.queues.get(destination)!.store : null
     const isLasting = store === null ? this.exchanges.get(destination)!.settings.durable : store.isShared
-    const isNew = this.exchanges.bind(binding)
-    if (!isLasting || !this.exchanges.get(source)!.settings.durable) return
-    if (!isNew) return void (await this.#saved.written)
-    this.#savedBindings.add(binding)
+    const isSaved = isLasting && source.settings.durable
     const channel = store instanceof ClusterStore ? store.native.channel : undefined
+    const [known] = source.find(given)
+    // The exact twin of a loose binding repeats one that has no owners.
+    const binding = { ...given, ...(known === undefined && ownedBy(by)) }
+    if (!this.exchanges.bind(binding)) {
+      const save = (): Promise<unknown> | false => isSaved && this.#saved.set({ kind: 'binding', ...known! }, channel)
+      if (known!.owners !== undefined) await this.#forwardings?.shareBinding(known!, by, save).catch(asRefusal)
+      if (isSaved) await this.#saved.written
+      return
+    }
+    this.#forwardings?.reviewBinding(binding)
+    if (!isSaved) return
+    this.#savedBindings.add(binding)
     await this.#save({ kind: 'binding', ...binding }, channel, () => this.exchanges.unbind(binding))
   }
 
@@ -252,20 +294,18 @@ export class Vhost {
   async #forget({ exchanges, bindings }: Removed): Promise<void> {
     const routes: Saved[] = [
       ...bindings.filter((one) => this.#savedBindings.has(one)).map((one): Saved => ({ kind: 'binding', ...one })),
-      ...exchanges.flatMap(({ name, settings }): Saved[] =>
-        settings.durable ? [{ kind: 'exchange', name, settings }] : [],
-      ),
+      ...exchanges.filter(({ settings }) => settings.durable).map(routeOf),
     ]
     if (routes.length > 0) await this.#saved.remove(routes)
   }
 
-  #addInMemory(name: string, settings: QueueSettings, owner: object | null): Queue {
+  #addInMemory(name: string, settings: QueueSettings, owner: object | null, owned: Owned): Queue {
     const most = LISTENER_LIMITS.memoryQueues
     if (this.#memoryQueues >= most) refuse('PRECONDITION_FAILED', `Compasso allows at most ${most} queues in memory`)
     const mostPriority = settings.arguments['x-max-priority'] ?? 0
     const queue = new Queue(
       this.#host,
-      { name, settings, owner },
+      { name, settings, owner, ...owned },
       (events) => new MemoryStore(this.memory, mostPriority, events),
     )
     this.#memoryQueues++
@@ -275,7 +315,7 @@ export class Vhost {
     return queue
   }
 
-  #addReplicated(name: string, settings: QueueSettings, view: NativeView): Queue {
+  #addReplicated(name: string, settings: QueueSettings, view: NativeView, owned: Owned): Queue {
     const readers = (this.#readers.get(view.channel) ?? new Set<QueueSettings>()).add(settings)
     this.#readers.set(view.channel, readers)
     const options = {
@@ -289,12 +329,23 @@ export class Vhost {
       settings,
       readers,
     }
-    const queue = new Queue(this.#host, { name, settings, owner: null }, (events) => new ClusterStore(options, events))
+    const queue = new Queue(
+      this.#host,
+      { name, settings, owner: null, ...owned },
+      (events) => new ClusterStore(options, events),
+    )
     this.queues.set(name, queue)
     this.#queueChanges++
     return queue
   }
 }
+
+const routeOf = ({ name, settings, owners }: Exchange): Saved => ({
+  kind: 'exchange',
+  name,
+  settings,
+  ...(owners && { owners }),
+})
 
 /** A queue in memory has no channel, so its store stands for one. */
 const channelOf = ({ store }: Pick<Queue, 'store'>): unknown =>

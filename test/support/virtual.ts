@@ -25,8 +25,8 @@ export const range = (length: number, from = 0) => Array.from({ length }, (_, i)
 export const textsOf = (messages: Message[]) =>
   messages.map(({ content, fields }) => `${content}${fields.redelivered ? '*' : ''}`)
 
-async function open(cluster: Cluster, listener = 0) {
-  const connection = (await amqplib.connect(`amqp://listener:${cluster.listeners[listener]!.port}`)).on(
+async function open(cluster: Cluster, listener: number, login: string) {
+  const connection = (await amqplib.connect(`amqp://${login}@listener:${cluster.listeners[listener]!.port}`)).on(
     'error',
     () => {},
   )
@@ -67,7 +67,7 @@ async function open(cluster: Cluster, listener = 0) {
   }
 }
 
-async function sceneOf(cluster: Cluster) {
+async function sceneOf(cluster: Cluster, login = 'guest:guest') {
   const client = cluster.connect()
   const vhost = () => {
     const { standing } = cluster.active!.listener!
@@ -104,7 +104,7 @@ async function sceneOf(cluster: Cluster) {
       await meanwhile?.()
       cluster.startListener(0)
       while (cluster.active === undefined) await sleep(1)
-      return open(cluster)
+      return open(cluster, 0, login)
     },
     /** The next request with this text reaches its server late. From 100 ms on, the broker may repeat it on another. */
     delayRequest(text: string, ms: number) {
@@ -117,20 +117,24 @@ async function sceneOf(cluster: Cluster) {
         cluster.network.onSend = null
       }
     },
-    open: (listener = 0) => open(cluster, listener),
-    ...(await open(cluster)),
+    open: (listener = 0, as = login) => open(cluster, listener, as),
+    ...(await open(cluster, 0, login)),
   }
 }
 
 export type Scene = Awaited<ReturnType<typeof sceneOf>>
 
 /** The body gets a new cluster, a native client, and a connection to the active listener. All its timers are virtual. */
-export function virtualTest(title: string, options: ClusterOptions, body: (scene: Scene) => Promise<unknown>) {
+export function virtualTest(
+  title: string,
+  options: ClusterOptions & { login?: string },
+  body: (scene: Scene) => Promise<unknown>,
+) {
   test(title, async (t) => {
     const cluster = new Cluster(1)
     const main = async () => {
       setTimeout(() => cluster.scheduler.fail(new Error('the test hangs')), LONGEST_MS)
-      await body(await sceneOf(cluster))
+      await body(await sceneOf(cluster, options.login))
     }
     await cluster.run(options, main).catch((error) => {
       t.diagnostic(cluster.trace.slice(-20).join('\n'))

@@ -8,7 +8,7 @@ import { counts } from '../../../src/listener/counts.ts'
 import { LISTENER_LIMITS } from '../../../src/listener/limits.ts'
 import type { Listener } from '../../../src/listener/listener.ts'
 import { startListener } from '../../../src/listener/start.ts'
-import { loadConfig } from '../../../src/platform/config/config.ts'
+import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { withTell } from '../../../src/platform/logger/logger.ts'
 import type { RoleContext } from '../../../src/platform/process/role.ts'
@@ -22,7 +22,7 @@ import { Log } from './log.ts'
 import { type Server, startServer } from './server.ts'
 
 const CONFIG = loadConfig({})
-const KEY = new ClusterKey(Buffer.alloc(32))
+export const KEY = new ClusterKey(Buffer.alloc(32))
 const FIRST_PORT = 5672
 
 export type ClusterOptions = {
@@ -33,6 +33,8 @@ export type ClusterOptions = {
   limits?: { [Name in keyof typeof LISTENER_LIMITS]?: unknown }
   /** The level of rules, which stays until `rules.holds` is cleared. */
   level?: number
+  /** With this, the listeners admit only the keys in that folder. The rest of the cluster stays open. */
+  keysDir?: string
 }
 
 /** One run of a listener's process. `listener` and `counters` are missing until it has started. */
@@ -55,6 +57,7 @@ export class Cluster {
   readonly trace: string[] = []
   servers: Server[] = []
   broker!: Process
+  #access: Partial<Config> = {}
 
   constructor(seed: number) {
     this.scheduler = new Scheduler(seed)
@@ -72,6 +75,7 @@ export class Cluster {
 
   /** Starts all processes, and runs `main` once a listener is active. @throws the first error of any process */
   async run(options: ClusterOptions, main: () => Promise<unknown>): Promise<void> {
+    if (options.keysDir !== undefined) this.#access = { access: 'keys', keysDir: options.keysDir }
     const usual = { ...LISTENER_LIMITS }
     Object.assign(LISTENER_LIMITS, options.limits)
     try {
@@ -94,7 +98,7 @@ export class Cluster {
   startListener(index: number): void {
     const [name, port, stoppers] = [`listener-${index + 1}`, FIRST_PORT + index, [] as (() => unknown)[]]
     const process = this.scheduler.spawn(name, async () => {
-      const config = { ...CONFIG, name, amqpPort: port }
+      const config = { ...CONFIG, ...this.#access, name, amqpPort: port }
       started.counters = counts.dropped
       started.listener = await startListener({ ...this.#role(), config, onStop: (one) => void stoppers.unshift(one) })
     })

@@ -9,6 +9,7 @@ import type { Credentials } from '../../platform/keys/pair.ts'
 import { credentialsOfToken, isKeyToken } from '../../platform/keys/tokens.ts'
 import type { Audit } from '../../platform/logger/audit.ts'
 import { isLoopback } from '../../platform/process/open-ports.ts'
+import { ownerOf } from '../../protocol/forwarding.ts'
 import { isPasswordLogin } from '../../rpc/calls.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { refuse } from '../wire/refusal.ts'
@@ -18,6 +19,8 @@ export type Login = {
   user: string
   /** Null for all rights. */
   guard: Guard | null
+  /** For a key: what it declares works only while it has the rights. */
+  owner?: string
   /** It makes the calls that the user sends to `compasso.rpc` or to an old queue. */
   client: Client
   /** Aborted when the key is changed or removed. */
@@ -129,7 +132,8 @@ function createKeyLogins(
         void client.close(0)
       }
       const guard = key.rights === undefined ? null : new Guard(name, key.rights, audit)
-      logins.set(hex, { login: { user: name, guard, client, revoked: revoking.signal }, end })
+      const owner = ownerOf(key.publicKey)
+      logins.set(hex, { login: { user: name, guard, owner, client, revoked: revoking.signal }, end })
     }
     return logins.get(hex)!.login
   }

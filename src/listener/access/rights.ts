@@ -1,13 +1,18 @@
 /** What a limited key may do. Its patterns apply to the names of queues and of exchanges. */
 import type { Audit } from '../../platform/logger/audit.ts'
-import { allows, RIGHTS, type Right, type Rights, refuseLacking } from '../../protocol/rights.ts'
+import { isMadeUp, sendNameOf } from '../../protocol/forwarding.ts'
+import { allows, type Needs, RIGHTS, type Right, type Rights, refuseLacking } from '../../protocol/rights.ts'
 import { ClusterStore } from '../queues/cluster-store.ts'
 import type { Queue } from '../queues/queue.ts'
 import { refuse } from '../wire/refusal.ts'
 
-const MADE_UP = /^amq\.(gen-|rabbitmq\.reply-to)/
-/** Only the pattern for all names allows this one. */
-export const EVERY_NAME = '*'
+const needsNoRight = (name: string, queue: Queue | undefined): boolean => isMadeUp(name) && queue?.owner !== null
+
+/** See `SendNames`. @param queue undefined if there is none with this name */
+export const sendNamesOf = (name: string, queue: Queue | undefined): string[] =>
+  needsNoRight(name, queue)
+    ? []
+    : [sendNameOf(name, queue?.store instanceof ClusterStore ? queue.store.native : undefined)]
 
 export class Guard {
   readonly #key: string
@@ -22,36 +27,26 @@ export class Guard {
 
   /** @throws {Refusal} */
   demand(right: Right, name: string): void {
-    const refusal = refuseLacking({ key: this.#key, rights: this.#rights }, { [right]: [name] })
+    this.demandAll({ [right]: [name] })
+  }
+
+  /** @throws {Refusal} */
+  demandAll(needs: Needs): void {
+    const refusal = refuseLacking({ key: this.#key, rights: this.#rights }, needs)
     if (refusal === null) return
     this.#audit('right_refused', `refused an AMQP client: ${refusal.description}`, { key: this.#key })
     refuse('ACCESS_REFUSED', refusal.description)
   }
 
-  /**
-   * An exclusive queue whose name the listener has made up needs no right, so that every key can get and send replies.
-   * @param queue undefined if there is none with this name
-   */
+  /** @param queue undefined if there is none with this name */
   demandOnQueue(right: Right | 'any', name: string, queue: Queue | undefined): void {
-    if (MADE_UP.test(name) && queue?.owner !== null) return
+    if (needsNoRight(name, queue)) return
     if (right === 'any') return this.demandAny(name)
-    // A native queue may read a channel with another name, and the message would go there.
-    const native = right === 'send' && queue?.store instanceof ClusterStore ? queue.store.native : null
-    this.demand(right, native?.queue === name ? native.channel : name)
+    this.demandAll({ [right]: right === 'send' ? sendNamesOf(name, queue) : [name] })
   }
 
   /** For a declaration that changes nothing. Libraries repeat those, whatever their program is going to do. */
   demandAny(name: string): void {
     if (!RIGHTS.some((right) => allows(this.#rights, right, name))) this.demand('read', name)
-  }
-
-  /**
-   * For a setting that passes messages on to an exchange. The default exchange reaches every queue.
-   * @param key the routing key, if it is fixed
-   * @param queue the queue with that name, if there is one
-   */
-  demandForwarding(exchange: string, key: string = EVERY_NAME, queue?: Queue): void {
-    if (exchange === '') this.demandOnQueue('send', key, queue)
-    else this.demand('send', exchange)
   }
 }

@@ -1,9 +1,13 @@
 /** The methods that declare, bind and delete. Each returns the fields of its reply. */
 import { randomBytes } from 'node:crypto'
-import { EVENTS_EXCHANGE } from '../../amqp/events.ts'
 import { RPC_QUEUE } from '../../amqp/rpc-handler.ts'
-import type { Right } from '../../protocol/rights.ts'
-import { EVERY_NAME, type Guard } from '../access/rights.ts'
+import {
+  alternateForwarding,
+  bindingForwarding,
+  deadLetterForwarding,
+  EVENTS_EXCHANGE,
+} from '../../protocol/forwarding.ts'
+import type { Guard } from '../access/rights.ts'
 import { checkArguments } from '../arguments.ts'
 import { comparable, isReplicated, type QueueSettings, readSettings } from '../queues/settings.ts'
 import { type Binding, EXCHANGE_TYPES, type ExchangeSettings } from '../routing/exchange.ts'
@@ -58,9 +62,12 @@ export async function declareExchange(channel: ChannelContext, fields: Methods['
   if (vhost.exchanges.get(name) === undefined) {
     checkNotReserved('exchange', name)
     guard?.demand('manage', name)
-    if (settings.alternate !== null) guard?.demandForwarding(settings.alternate)
+    if (settings.alternate !== null) guard?.demandAll(alternateForwarding(name, settings.alternate).needs)
   }
-  checkSame(`exchange '${name}'`, (await vhost.declareExchange(name, settings)).settings, settings)
+  const { owner } = channel.link.login
+  const exchange = await vhost.declareExchange(name, settings, owner)
+  checkSame(`exchange '${name}'`, exchange.settings, settings)
+  if (exchange.owners !== undefined) await vhost.shareExchange(exchange, owner)
 }
 
 export async function deleteExchange(
@@ -81,15 +88,9 @@ export async function deleteExchange(
 async function checkMayDeclare(vhost: Vhost, guard: Guard, name: string, settings: QueueSettings): Promise<void> {
   const known = vhost.queues.get(name)
   if (known !== undefined) return guard.demandOnQueue('any', name, known)
-  const demand = (right: Right): void =>
-    settings.exclusive ? guard.demandOnQueue(right, name, undefined) : guard.demand(right, name)
-  demand('manage')
-  const { 'x-dead-letter-exchange': exchange, 'x-dead-letter-routing-key': key } = settings.arguments
-  if (exchange !== undefined) {
-    // Dead letters are a way to get the queue's messages.
-    demand('work')
-    guard.demandForwarding(exchange, key, vhost.queues.get(key ?? ''))
-  }
+  if (settings.exclusive) guard.demandOnQueue('manage', name, undefined)
+  else guard.demand('manage', name)
+  guard.demandAll(deadLetterForwarding(name, settings, vhost.sendNames)?.needs ?? {})
   const channel = isReplicated(settings) ? await vhost.sharedChannelOf(name) : undefined
   if (channel !== undefined) guard.demand('manage', channel)
 }
@@ -110,9 +111,10 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
     checkNotReserved('queue', vhost.queues.has(given) ? '' : given)
     const name = given || uniqueName('amq.gen-')
     if (channel.guard !== null) await checkMayDeclare(vhost, channel.guard, name, settings)
-    queue = await vhost.declareQueue(name, settings, link)
+    queue = await vhost.declareQueue(name, settings, link, link.login.owner)
     if (queue.owner !== (settings.exclusive ? link : null)) refuseLocked(queue)
     checkSame(`queue '${queue.name}'`, comparable(queue.settings), comparable(settings))
+    if (queue.owners !== undefined) await vhost.shareQueue(queue, link.login.owner)
   }
   channel.lastQueue = queue.name
   const messageCount = (queue === known ? counted : null) ?? (await queue.declare())
@@ -152,26 +154,26 @@ export async function bind(channel: ChannelContext, fields: BindFields): Promise
   const binding = bindingOf(channel, fields)
   checkBinding(channel, binding)
   const queue = binding.to === 'queue' ? channel.vhost.queues.get(binding.destination) : undefined
-  if (!queue?.store.isShared) return channel.vhost.bind(binding)
+  if (!queue?.store.isShared) return channel.vhost.bind(binding, channel.link.login.owner)
   // The client cannot use the queue while it waits for the cluster.
   await queue.disuse.during(async () => {
     // The count makes the listener forget a queue that a native client has deleted.
     await queue.count()
     checkBinding(channel, binding)
-    await channel.vhost.bind(binding)
+    await channel.vhost.bind(binding, channel.link.login.owner)
   })
 }
 
 /** @throws {Refusal} without the rights, or if an end is missing */
 function checkBinding(channel: ChannelContext, binding: Binding): void {
   const { source, to, destination } = binding
-  const isNew = !channel.vhost.exchanges.get(source)?.find(binding).length
-  if (isNew) channel.guard?.demand('read', source === EVENTS_EXCHANGE ? EVERY_NAME : source)
+  const exchange = channel.vhost.exchanges.get(source)
+  const isWorking = exchange?.find(binding).some((one) => !exchange.isStopped(one))
+  if (!isWorking) channel.guard?.demandAll(bindingForwarding(binding, channel.vhost.sendNames).needs)
   channel.exchange(source)
-  if (to === 'queue') channel.queue(destination, isNew ? 'send' : 'any')
+  if (to === 'queue') channel.queue(destination, isWorking ? 'any' : 'send')
   else {
-    if (isNew) channel.guard?.demand('send', destination)
-    else channel.guard?.demandAny(destination)
+    channel.guard?.demandAny(destination)
     channel.exchange(destination)
   }
 }

@@ -2,10 +2,11 @@
  * Copies the publications of all channels to the exchange `compasso.events`, in order and at least once. It reads them
  * only while that exchange has a binding, and saves its position only while a binding outlives the term.
  */
-import { EVENTS_EXCHANGE, eventOf, POLL_MS } from '../../amqp/events.ts'
+import { eventOf, POLL_MS } from '../../amqp/events.ts'
 import type { Client } from '../../client/client.ts'
 import { type Item, type Page, readPage, watchFloor } from '../../client/pages.ts'
 import { pause } from '../../platform/base/waiting.ts'
+import { EVENTS_EXCHANGE } from '../../protocol/forwarding.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Message } from '../message.ts'
 import { isFromListener } from '../queues/jobs.ts'

@@ -4,6 +4,7 @@
  */
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Complain } from '../../platform/logger/complaints.ts'
+import type { Owned } from '../../protocol/forwarding.ts'
 import type { Budget } from '../budget.ts'
 import { counts } from '../counts.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
@@ -21,7 +22,7 @@ const SENDING_BYTES = 2 << 20
 const RETRY = { ms: 100, routes: 200 }
 /** Held jobs take memory on the servers too. */
 const MOST_HELD = 10_000
-/** The route of the letters that only a change of queues or bindings can help. */
+/** The route of the letters that only a change of queues, bindings or keys can help. */
 const UNROUTED = ''
 const FULL_OR_DELETED = 'its queue is full or deleted'
 
@@ -36,7 +37,7 @@ export type Target = {
   isFull(): boolean
 }
 
-export type Source = {
+export type Source = Owned & {
   readonly name: string
   readonly settings: QueueSettings
   readonly store: Store
@@ -48,7 +49,9 @@ export type ForwarderHost = {
   readonly unacked: Budget
   readonly complain: Complain
   targetsOf(letter: DeadLetter, source: Source): Target[]
-  /** It rises whenever `targetsOf`, or what a target takes, may have changed. */
+  /** Why the queue may pass on no letters now, or null. */
+  whyStopped(source: Source): string | null
+  /** It rises whenever `targetsOf`, `whyStopped`, or what a target takes, may have changed. */
   routingVersion(): number
 }
 
@@ -116,6 +119,8 @@ export class Forwarder {
     const routed = this.#host.targetsOf(letter, this.#source)
     const targets = routed.filter((target) => !target.isFull() && target.deletion === null)
     counts.dropped.maxlen++
+    const whyStopped = this.#host.whyStopped(this.#source)
+    if (whyStopped !== null) return this.#noteDropped(1, whyStopped)
     if (routed.length === 0) return this.#noteDropped(1, this.#whyNoRoute(letter))
     this.#noteDropped(routed.length - targets.length + (await putAll(letter, targets)).length, FULL_OR_DELETED)
   }
@@ -193,7 +198,7 @@ export class Forwarder {
   #trySend(dead: Dead, isNew: boolean): boolean {
     const letter = this.#letterOf(dead.entry.message, dead.reason)
     const routed = this.#host.targetsOf(letter, this.#source).filter((target) => !dead.reached?.includes(target))
-    const whyUnrouted = this.#whyUnrouted(dead, letter, routed)
+    const whyUnrouted = this.#host.whyStopped(this.#source) ?? this.#whyUnrouted(dead, letter, routed)
     const why = whyUnrouted ?? this.#whyWaits(dead, routed)
     if (why !== null && why !== dead.loggedWhy)
       this.#host.complain('dead letters wait in their queue', { queue: this.#source.name, why })

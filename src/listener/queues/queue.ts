@@ -4,6 +4,7 @@
  */
 import { setImmediate as turn } from 'node:timers/promises'
 import { pause } from '../../platform/base/waiting.ts'
+import type { Owned } from '../../protocol/forwarding.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { counts } from '../counts.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
@@ -52,6 +53,8 @@ export class Queue {
   readonly settings: QueueSettings
   /** The connection of an exclusive queue. */
   readonly owner: object | null
+  /** The keys that have declared its dead letters. */
+  owners?: Owned['owners']
   readonly store: Store
   readonly consumers: Consumers
   readonly expiry: Expiry
@@ -85,12 +88,13 @@ export class Queue {
 
   constructor(
     host: QueueHost,
-    { name, settings, owner }: Pick<Queue, 'name' | 'settings' | 'owner'>,
+    { name, settings, owner, owners }: Pick<Queue, 'name' | 'settings' | 'owner' | 'owners'>,
     open: (events: StoreEvents) => Store,
   ) {
     this.name = name
     this.settings = settings
     this.owner = owner
+    this.owners = owners
     this.#host = host
     this.consumers = new Consumers(settings.arguments['x-single-active-consumer'] === true)
     this.store = open({

@@ -9,6 +9,7 @@
 import { pause } from '../../platform/base/waiting.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import type { Data } from '../../protocol/envelope.ts'
+import type { Owned } from '../../protocol/forwarding.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Saved, SavedRoutes } from '../saved.ts'
@@ -22,7 +23,8 @@ const MOST_DELETED = 200
 /** A `publish` is answered before it is ordered, so the servers get this long to hear that a channel is closed. */
 const CLOSING_MS = 2000
 
-type Loaded = Extract<Saved, { kind: 'queue' }> & { view: NativeView }
+type Route = Extract<Saved, { kind: 'queue' }>
+type Loaded = Route & { view: NativeView }
 type Deleted = Extract<Saved, { kind: 'deleted' }>
 /** The last message of a channel. */
 type Last = Data | 'none' | 'no channel'
@@ -39,8 +41,7 @@ export class ReplicatedQueues {
   readonly #complain: Complain
   readonly #changes = new Map<string, Promise<unknown>>()
   readonly #deleted = new Map<string, Deleted>()
-  /** The queues whose routes have `keepsChannel`. */
-  readonly #keepsChannel = new Set<string>()
+  readonly #routes = new Map<string, Route>()
   #sweepNow = (): void => {}
 
   constructor(term: Term, saved: SavedRoutes, complain: Complain) {
@@ -56,7 +57,7 @@ export class ReplicatedQueues {
     for (const saved of all) {
       if (saved.kind === 'deleted') this.#deleted.set(saved.name, saved)
       if (saved.kind !== 'queue') continue
-      if (saved.keepsChannel) this.#keepsChannel.add(saved.name)
+      this.#routes.set(saved.name, saved)
       const view = views.get(saved.queue)
       if (view?.channel === saved.channel) loaded.push({ ...saved, view })
       else await this.forget(saved.name, saved)
@@ -66,26 +67,45 @@ export class ReplicatedQueues {
   }
 
   /** @throws {CallError | Refusal} */
-  create(name: string, settings: QueueSettings): Promise<NativeView> {
+  create(name: string, settings: QueueSettings, owned: Owned): Promise<NativeView> {
     return this.#inTurn(name, async () => {
       const { view, isNew } = await openNative(this.#term, name)
       const { queue, channel } = view
       const isOwn = isNew && !isNative(await this.#lastMessage(channel, view.n), this.#deleted.get(name))
-      await this.#saved.set(
-        { kind: 'queue', name, settings, queue, channel, ...(!isOwn && { keepsChannel: true }) },
+      await this.#save({
+        kind: 'queue',
+        name,
+        settings,
+        queue,
         channel,
-      )
-      if (!isOwn) this.#keepsChannel.add(name)
+        ...(!isOwn && { keepsChannel: true }),
+        ...owned,
+      })
       this.#deleted.delete(name)
       return view
     })
+  }
+
+  /** @throws {CallError} */
+  saveOwners(name: string, owners: Owned['owners']): Promise<void> {
+    return this.#inTurn(name, async () => {
+      if (!this.#routes.has(name)) return
+      const { owners: _, ...route } = this.#routes.get(name)!
+      await this.#save({ ...route, ...(owners && { owners }) })
+    })
+  }
+
+  async #save(route: Route): Promise<void> {
+    await this.#saved.set(route, route.channel)
+    this.#routes.set(route.name, route)
   }
 
   /** Call this when the native queue is gone. If the listener dies in between, the next one finds it missing. */
   forget(name: string, { queue, channel }: Native): Promise<void> {
     return this.#inTurn(name, async () => {
       const deleted: Deleted = { kind: 'deleted', name, channel }
-      const isOwn = !this.#keepsChannel.delete(name) && channel === queue
+      const isOwn = !this.#routes.get(name)?.keepsChannel && channel === queue
+      this.#routes.delete(name)
       const last = isOwn ? await this.#lastMessage(channel) : 'no channel'
       // The name of a channel that was erased must not be written again.
       if (last === 'no channel') return this.#saved.remove([deleted])

@@ -1,4 +1,6 @@
 /** An exchange, with the bindings of which it is the source. */
+
+import type { BindingEnds, Owned } from '../../protocol/forwarding.ts'
 import { headersOf, type Message } from '../message.ts'
 import { type BindingArguments, conditionOf, subsetAutomaton, tokensOf } from './headers.ts'
 import { KeyIndex } from './key-index.ts'
@@ -16,7 +18,7 @@ export type ExchangeSettings = {
   alternate: string | null
 }
 
-export type Binding = { source: string; to: Destination['to']; destination: string; key: string } & BindingArguments
+export type Binding = BindingEnds & { key: string } & BindingArguments & Owned
 
 export const idOf = ({ source, to, destination, key, arguments: text, exact }: Binding): string =>
   JSON.stringify([source, to, destination, key, text, ...(typeof exact === 'string' ? [exact] : [])])
@@ -72,6 +74,10 @@ export class Exchange {
   readonly settings: ExchangeSettings
   /** By their ids. */
   readonly bindings = new Map<string, Binding>()
+  /** Those of its alternate exchange. */
+  owners?: Owned['owners']
+  /** The bindings that match nothing, because their owners lack the rights. The exchange stands for its alternate one. */
+  readonly #stopped = new Set<Binding | Exchange>()
   readonly #destinations = new Map<string, Destination>()
   readonly #byKey = new KeyIndex()
   readonly #byPath = new Trie()
@@ -97,8 +103,28 @@ export class Exchange {
 
   /** @param binding one of `bindings` */
   remove(binding: Binding): void {
-    this.#index('remove', binding)
+    if (!this.#stopped.delete(binding)) this.#index('remove', binding)
     this.bindings.delete(idOf(binding))
+  }
+
+  /** The exchange that now gets the messages that no binding matches. */
+  get alternate(): string | null {
+    return this.#stopped.has(this) ? null : this.settings.alternate
+  }
+
+  isStopped(binding: Binding): boolean {
+    return this.#stopped.has(binding)
+  }
+
+  /** @returns whether that has changed anything */
+  setStopped(what: Binding | Exchange, isStopped: boolean): boolean {
+    if (this.#stopped.has(what) === isStopped) return false
+    if (!(what instanceof Exchange)) {
+      if (this.bindings.get(idOf(what)) !== what) return false
+      this.#index(isStopped ? 'remove' : 'add', what)
+    }
+    this.#stopped[isStopped ? 'add' : 'delete'](what)
+    return true
   }
 
   search(address: Address): Search {

@@ -4,6 +4,9 @@ import type { Message } from '../message.ts'
 import { refuse } from '../wire/refusal.ts'
 import { Address, type Binding, EXCHANGE_TYPES, Exchange, type ExchangeSettings, idOf } from './exchange.ts'
 
+/** Indexing all bindings at once could take so long that a standby takes over. */
+export const BINDINGS_PER_TURN = 1000
+
 export const BUILT_IN: Omit<ExchangeSettings, 'type'> = {
   durable: true,
   auto_delete: false,
@@ -37,9 +40,13 @@ export class Exchanges {
     return this.#steps
   }
 
-  /** It rises whenever an exchange or a binding comes or goes. */
+  /** It rises whenever an exchange or a binding comes, goes, stops or resumes. */
   get changes(): number {
     return this.#changes
+  }
+
+  get all(): Iterable<Exchange> {
+    return this.#byName.values()
   }
 
   /** The default exchange is not among them. */
@@ -66,6 +73,14 @@ export class Exchanges {
     const incoming = this.#incoming[binding.to]
     incoming.set(binding.destination, (incoming.get(binding.destination) ?? new Set<Binding>()).add(binding))
     this.#bindings++
+    this.#changes++
+    return true
+  }
+
+  /** Stops or resumes a binding, or the alternate exchange of an exchange. @returns whether that has changed anything */
+  setStopped(what: Binding | Exchange, isStopped: boolean): boolean {
+    const source = what instanceof Exchange ? what : this.#byName.get(what.source)
+    if (!source?.setStopped(what, isStopped)) return false
     this.#changes++
     return true
   }
@@ -123,7 +138,7 @@ export class Exchanges {
       const { found, steps } = exchange.search(address)
       this.#steps += steps
       for (const destination of found) (destination.to === 'queue' ? queues : reached).add(destination.name)
-      if (found.size === 0 && exchange.settings.alternate !== null) reached.add(exchange.settings.alternate)
+      if (found.size === 0 && exchange.alternate !== null) reached.add(exchange.alternate)
     }
     this.#steps += keys.length + address.steps
     return queues

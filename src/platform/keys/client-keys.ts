@@ -10,6 +10,14 @@ import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
 import { type Rights, readRights } from '../../protocol/rights.ts'
 import { replaceFileSync, syncPathSync } from '../disk/atomic.ts'
 import { readText } from '../text/decode.ts'
+import { isWithin } from './narrowing.ts'
+
+/** A version vector: for each host, the `version` of its last change of rights that an entry takes into account. */
+export type Seen = Readonly<Record<string, number>>
+
+const isSeen = (value: unknown): value is Seen =>
+  isMap(value) &&
+  Object.entries(value).every(([host, version]) => /^[0-9a-f]+$/.test(host) && Number.isSafeInteger(version))
 
 export type ClientKey = {
   name: string
@@ -22,6 +30,8 @@ export type ClientKey = {
   http?: true
   /** It grows with each change. Missing counts as 0. */
   version?: number
+  /** Missing in a new key, and after a change by an older release. */
+  seen?: Seen
   /** Missing if the key has all rights. */
   rights?: Rights
 }
@@ -82,7 +92,7 @@ function parseRemovedKey(text: string, publicKey: Buffer): RemovedKey {
 
 /** Reads what `fieldsOf` gives for a key that is not removed. @returns null if a field is wrong */
 export function keyOfFields(fields: Data, publicKey: Buffer): ClientKey | null {
-  const { name, worker, serves, http, version } = fields
+  const { name, worker, serves, http, version, seen } = fields
   if (!isKeyName(name) || (worker !== null && typeof worker !== 'string')) return null
   const rights = fields.rights === undefined ? undefined : readRights(fields.rights)
   if (rights === null || (rights !== undefined && worker !== null)) return null
@@ -93,6 +103,7 @@ export function keyOfFields(fields: Data, publicKey: Buffer): ClientKey | null {
     ...(typeof serves === 'string' && { serves }),
     ...(http === true && { http }),
     ...(Number.isSafeInteger(version) && { version: version as number }),
+    ...(isSeen(seen) && { seen }),
     ...(rights !== undefined && { rights }),
   }
 }
@@ -100,8 +111,8 @@ export function keyOfFields(fields: Data, publicKey: Buffer): ClientKey | null {
 /** All but the public key, in a fixed order. */
 export function fieldsOf(entry: Entry): Data {
   if (isRemoved(entry)) return { name: entry.name }
-  const { name, worker, serves, http, version, rights } = entry
-  const fields = Object.entries({ name, worker, serves, http, version, rights })
+  const { name, worker, serves, http, version, seen, rights } = entry
+  const fields = Object.entries({ name, worker, serves, http, version, seen, rights })
   return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
 }
 
@@ -156,9 +167,35 @@ export function storeEntry(directory: string, entry: Entry): void {
   try {
     if (!existsSync(fileOf(directory, REMOVED, hex))) write(REMOVED)
   } finally {
-    // This also works on a full disk. In this order, an interruption cannot leave a limited key with all rights.
-    for (const folder of [FULL, LIMITED]) removeIfThere(fileOf(directory, folder, hex))
+    removeGrants(directory, hex)
   }
+}
+
+/** Whether the files give the key a right that the entry does not. */
+export function filesGrantMore(directory: string, entry: Entry): boolean {
+  const stored = readEntry(directory, entry.publicKey)
+  if (stored === null || isRemoved(stored)) return false
+  return isRemoved(entry) || ((stored.version ?? 0) <= (entry.version ?? 0) && !isWithin(stored.rights, entry.rights))
+}
+
+/**
+ * Stores a change that is in force. If that fails, it deletes the files that grant more, which needs no space. Until a
+ * later attempt succeeds, a restart then finds no key, instead of one with its old rights.
+ */
+export function storeOrWithdraw(directory: string, entry: Entry): void {
+  try {
+    storeEntry(directory, entry)
+  } catch (error) {
+    if (!filesGrantMore(directory, entry)) throw error
+    removeGrants(directory, entry.publicKey.toString('hex'))
+    // That may have freed enough space.
+    storeEntry(directory, entry)
+  }
+}
+
+/** This also works on a full disk. In this order, an interruption cannot leave a limited key with all rights. */
+function removeGrants(directory: string, hex: string): void {
+  for (const folder of [FULL, LIMITED]) removeIfThere(fileOf(directory, folder, hex))
 }
 
 function versionIn(path: string): number {

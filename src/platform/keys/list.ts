@@ -1,27 +1,28 @@
 /**
  * The list of keys as one process knows it: the files of its host, and what other hosts have told it (exchange.ts).
- * Lists merge in any order with the same result, so a key can be changed or removed without a majority.
+ * Lists that are merged in any order end up equal, so a key can be changed or removed without a majority.
  *
  * - R1: a removal is final. No file and no other host brings the key back.
  * - R2: a key never returns to a lower version.
- * - R3: a change takes effect when it is known, also if it cannot be stored.
+ * - R3: a change takes effect when it is known, also if it cannot be stored. The files then grant no more than it does.
  * - R4: a key whose file is deleted or damaged stops working in this process, and is not passed on. That is no removal,
  *   because a lost folder must not destroy the keys of the cluster. The process does not take the same version again,
  *   because older releases remove a key in this way.
+ * - R5: if neither of two changes knew of the other, the key keeps only the rights that both give. No clock decides.
  */
 import { existsSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import {
   type ClientKey,
   type Entry,
-  fieldsOf,
   isRemoved,
   type KeyFiles,
   listFiles,
   readEntry,
-  storeEntry,
+  storeOrWithdraw,
 } from './client-keys.ts'
 import { clusterKeyFile } from './cluster-key.ts'
+import { mergeEntries, versionOf } from './merging.ts'
 
 export type KeyChange = 'added' | 'changed' | 'removed'
 
@@ -36,15 +37,9 @@ type Known = {
 const keyOf = (known: Known | undefined): ClientKey | null =>
   known === undefined || known.files === 'lost' || isRemoved(known.entry) ? null : known.entry
 
-const versionOf = (entry: Entry): number => (isRemoved(entry) ? Number.POSITIVE_INFINITY : (entry.version ?? 0))
-
-/** A total order, so that all hosts decide alike. Within one version, a limited key comes after a full one. */
-function isLater(one: Entry, other: Entry): boolean {
-  if (isRemoved(one) || isRemoved(other) || versionOf(one) !== versionOf(other))
-    return versionOf(one) > versionOf(other)
-  const textOf = (key: ClientKey): string => `${key.rights === undefined ? 0 : 1}${JSON.stringify(fieldsOf(key))}`
-  return textOf(one) > textOf(other)
-}
+/** Whether somebody may have edited the file: a command changes `version` or `seen`. */
+const isSameChange = (one: Entry, other: Entry): boolean =>
+  versionOf(one) === versionOf(other) && (isRemoved(one) || isRemoved(other) || isDeepStrictEqual(one.seen, other.seen))
 
 export class KeyList {
   readonly #directory: string
@@ -96,11 +91,12 @@ export class KeyList {
     this.#compare(marks)
   }
 
-  /** Takes an entry of another process, if it is later than the known one. */
+  /** Takes what is new in an entry of another process. */
   merge(entry: Entry): void {
     const hex = entry.publicKey.toString('hex')
     const known = this.#known.get(hex)
-    if (known === undefined || isLater(entry, known.entry)) this.#set(hex, entry, 'behind')
+    const merged = known === undefined ? entry : mergeEntries(known.entry, entry)
+    if (!isDeepStrictEqual(merged, known?.entry)) this.#set(hex, merged, 'behind')
   }
 
   /** The entries that have changed after the change with this number, in that order. */
@@ -127,7 +123,7 @@ export class KeyList {
       this.#read(hex)
       const known = this.#known.get(hex)!
       try {
-        if (known.files === 'behind') storeEntry(this.#directory, known.entry)
+        if (known.files === 'behind') storeOrWithdraw(this.#directory, known.entry)
         known.files = 'same'
       } catch (error) {
         this.#failed.add(known.entry)
@@ -155,11 +151,9 @@ export class KeyList {
       if (known?.files === 'same') this.#set(hex, known.entry, isRemoved(known.entry) ? 'behind' : 'lost')
       return
     }
-    // Within one version, a file that has changed counts: somebody has edited it.
-    const isOld =
-      known !== undefined &&
-      (known.files === 'behind' ? isLater(known.entry, found) : versionOf(known.entry) > versionOf(found))
-    if (isOld) this.#set(hex, known.entry, 'behind')
+    const fileCounts = known === undefined || (known.files !== 'behind' && isSameChange(known.entry, found))
+    const merged = fileCounts ? found : mergeEntries(found, known.entry)
+    if (!isDeepStrictEqual(merged, found)) this.#set(hex, merged, 'behind')
     else this.#set(hex, found, this.#marks.get(hex)?.isHalfRemoved ? 'behind' : 'same')
   }
 

@@ -49,6 +49,8 @@ export type SharedKeys = {
   list: KeyList
   /** Writes some of what the files lack. It never throws. */
   store(): void
+  /** Resolves when a broker has first given its list. */
+  heard: Promise<void>
 }
 
 type Owner = {
@@ -69,8 +71,7 @@ export function readList(directory: string): KeyList {
 
 function auditChanges(list: KeyList, audit: Audit): void {
   list.onChange(({ name, publicKey, worker, rights }, change) => {
-    const may = rights === undefined ? 'all rights' : `only ${showRights(rights)}`
-    const has = change === 'removed' || worker !== null ? '' : `, and has ${may}`
+    const has = change === 'removed' || worker !== null ? '' : `, and has ${showRights(rights)}`
     audit('key_changed', `key ${fingerprint(publicKey)} of ${name} was ${change}${has}`)
   })
 }
@@ -97,10 +98,14 @@ export async function shareKeys(
   const credentials = clusterKey.clientCredentials
   const brokers = brokerExchanges(list, config.brokerUrls, { kept: createExchanges(credentials) }, role === 'broker')
   const busy = new Set<BrokerExchange>()
+  let onHeard: () => void
+  const heard = new Promise<void>((resolve) => {
+    onHeard = resolve
+  })
   const exchange = async (broker: BrokerExchange): Promise<void> => {
     if (busy.has(broker)) return
     busy.add(broker)
-    await broker.exchange()
+    if ((await broker.exchange()) === null) onHeard()
     busy.delete(broker)
   }
   everySecond(() => {
@@ -110,5 +115,5 @@ export async function shareKeys(
   })
   const first = Promise.all(brokers.map(exchange))
   if (brokers.length > 1) await isDoneWithin(first, FIRST_EXCHANGE_MS)
-  return { list, store }
+  return { list, store, heard }
 }

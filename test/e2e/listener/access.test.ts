@@ -182,8 +182,20 @@ test('a limited key is refused everything else, with the name of the missing rig
   assert.match(textsOf(await replies(1))[0]!, /key team lacks the right --send/)
 })
 
-test('the connections of a key end when it is removed', async (t) => {
-  const { closed } = await logIn(t, 'leaving')
+test('the connections of a key end when it is removed, and the command says what else does', async (t) => {
+  const [{ closed, channel }, admin, rita] = [
+    await logIn(t, 'leaving'),
+    await logIn(t, 'admin'),
+    await logIn(t, 'rita', PASSWORD),
+  ]
+  await channel.assertExchange('news', 'fanout', { alternateExchange: 'shop' })
+  const queues = ['own', 'shared', 'public']
+  for (const queue of queues) {
+    await channel.assertQueue(queue, queue === 'own' ? { deadLetterExchange: 'shop' } : {})
+    await channel.bindQueue(queue, 'news', '')
+  }
+  await admin.channel.bindQueue('shared', 'news', '')
+  await rita.channel.bindQueue('public', 'news', '')
   const removed = await compasso(['keys', 'remove', 'leaving'], {
     ACCESS: 'keys',
     KEYS_DIR: cluster.config.keysDir,
@@ -192,4 +204,15 @@ test('the connections of a key end when it is removed', async (t) => {
   assert.equal(removed.code, 0, removed.errors)
   assert.match(await closed, /the key was changed or removed/)
   await assert.rejects(logIn(t, 'leaving'), /403/)
+  admin.channel.publish('news', '', BODY)
+  await admin.channel.waitForConfirms()
+  const counts = queues.map(async (queue) => (await admin.channel.checkQueue(queue)).messageCount)
+  assert.deepEqual(await Promise.all(counts), [0, 1, 1])
+  assert.deepEqual(removed.errors.replaceAll('compasso: ', '').trimEnd().split('\n'), [
+    'kept for another key that has declared the same: the bindings of queue "shared" to exchange "news"',
+    'kept, because no key is recorded for them: 1 of the AMQP routes',
+    'stopped until a key with the rights declares the same: the alternate exchange of "news"',
+    'stopped until a key with the rights declares the same: the bindings of queue "own" to exchange "news"',
+    'stopped until a key with the rights declares the same: the dead letters of queue "own"',
+  ])
 })

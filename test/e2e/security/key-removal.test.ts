@@ -1,15 +1,19 @@
-/** A removal must reach a broker whatever is full. */
+/** A restriction must reach a broker whatever is full, and the command fails if it reaches none. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { cpSync, symlinkSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { Dealer } from 'zeromq'
 import { MAX_WAITING } from '../../../src/broker/traffic.ts'
 import { readKeyFile } from '../../../src/platform/keys/key-file.ts'
+import { KeyList } from '../../../src/platform/keys/list.ts'
 import { curveOptions } from '../../../src/platform/net/libzmq/sockets.ts'
 import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import { planApart } from '../../support/apart.ts'
 import { compasso } from '../../support/command.ts'
+import { plantKey } from '../../support/keys.ts'
 import { makeKey } from '../../support/limited.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { waitFor } from '../../support/wait.ts'
@@ -44,7 +48,36 @@ test('a key that floods a broker is removed from a host whose folder takes no re
     BROKER_URL: brokerUrls[0]!,
   })
   assert.equal(code, 0, errors)
-  assert.match(errors, /^compasso: .*; the change is in force, and the cluster stores it where it can\n$/)
+  assert.match(
+    errors,
+    /^compasso: .*; the change is in force, and the cluster stores it where it can\n.*cannot be listed.*\n$/,
+  )
   await apart.shows('broker', /of leaked was removed/)
   await apart.shows('broker', /its\s+name\s+was\s+leaked/)
+})
+
+test('a restriction that no broker of several has taken is an error, but stays on this host', async (t) => {
+  const keysDir = temporaryFolder(t)
+  plantKey(keysDir)
+  const brokerUrls: string[] = []
+  while (brokerUrls.length < 2) {
+    const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
+    t.after(() => server.close())
+    await once(server, 'listening')
+    brokerUrls.push(`tcp://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  }
+  for (const name of ['leaked', 'web']) makeKey({ keysDir, brokerUrls, proxyOutUrls: brokerUrls }, name, null)
+  const keys = (...words: string[]) =>
+    compasso(['keys', ...words], { ACCESS: 'keys', KEYS_DIR: keysDir, BROKER_URL: brokerUrls.join() })
+  for (const { code, out, errors } of await Promise.all([
+    keys('remove', 'leaked'),
+    keys('set', 'web', '--send', 'a'),
+  ])) {
+    assert.deepEqual([code, out], [1, ''])
+    assert.match(errors, /stored only on this host, so the others still grant the old rights/)
+  }
+  assert.deepEqual(
+    new KeyList(keysDir).keys.map(({ rights }) => rights?.send),
+    [['a']],
+  )
 })

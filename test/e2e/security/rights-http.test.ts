@@ -7,6 +7,7 @@ import { type Client, connect, type Data } from '../../../src/client/client.ts'
 import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { EXCHANGE_KEYS } from '../../../src/platform/keys/exchange.ts'
 import { readKeyFile } from '../../../src/platform/keys/key-file.ts'
+import { weaken } from '../../../src/platform/keys/tokens.ts'
 import { ask } from '../../../src/platform/net/ask.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso } from '../../support/command.ts'
@@ -132,4 +133,26 @@ test("only the cluster's processes can read or change the list of keys", async (
   const own = readClusterKey(cluster.config.keysDir).clientCredentials
   await ask({ ...to, credentials: own }, EXCHANGE_KEYS, request)
   assert.match((await asOperator('keys', 'list')).out, /intruder/)
+})
+
+test('the weak token that a worker gets opens no route', async () => {
+  const { token } = await operator.call('login', { user: 'caller', password: 'correct horse' })
+  for (const path of ['/logs', '/events?channel=payroll'])
+    assert.deepEqual([(await get(path, token!)).status, (await get(path, weaken(token!))).status], [200, 401])
+  assert.equal((await callOverHttp(gateway, weaken(token!), 'history', { channel: 'payroll' })).status, 401)
+})
+
+test('keys list warns of a name that was added on two hosts', async () => {
+  for (const rights of [null, { send: ['orders'] }]) makeToken(cluster.config, 'twice', rights)
+  assert.match((await asOperator('keys', 'list')).errors, /^compasso: twice has 2 keys \(\w{8}, \w{8}\), .*\n$/)
+})
+
+test('the commands say that a key can read a channel through a queue', async () => {
+  const { out, errors } = await asOperator('keys', 'add', 'spy', '--http', '--manage', '*', '--work', 'spy')
+  assert.match(errors, /--manage '\*' also lets this key read what it matches/)
+  await callOverHttp(gateway, out.trim(), 'queue.set', { queue: 'spy', channel: 'payroll' })
+  assert.equal(
+    (await asOperator('keys', 'set', 'spy', '--work', 'spy')).errors,
+    'compasso: spy still gets the messages of "payroll", through --work for the queue "spy"\n',
+  )
 })

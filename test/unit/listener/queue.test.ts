@@ -13,6 +13,7 @@ function inMemory(budget = new Budget(1 << 20), given = {}, retire = async () =>
   const host = {
     ended: new AbortController().signal,
     targetsOf: () => [],
+    whyStopped: () => null,
     routingVersion: () => 0,
     unread: new Unread(),
     forget: retire,

@@ -1,17 +1,17 @@
-/** R1 to R4 of platform/keys/list.ts, with real folders and exchanges that go through MessagePack. */
+/** R1 to R5 of platform/keys/list.ts, with real folders and exchanges that go through MessagePack. */
 
 import assert from 'node:assert/strict'
-import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { nextVersion } from '../../../src/cli/commands/keys/shared-list.ts'
+import { nextChange, nextVersion } from '../../../src/cli/commands/keys/shared-list.ts'
 import { type ClientKey, type Entry, readEntry, storeEntry } from '../../../src/platform/keys/client-keys.ts'
 import { answerExchanges, exchangeWith } from '../../../src/platform/keys/exchange.ts'
 import { KeyList } from '../../../src/platform/keys/list.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
-import { KEY_LIMITS, NO_RIGHTS } from '../../../src/protocol/rights.ts'
+import { KEY_LIMITS, NO_RIGHTS, type Rights } from '../../../src/protocol/rights.ts'
 import { plantKey } from '../../support/keys.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
@@ -59,6 +59,16 @@ class Host {
   command(entry: Entry): void {
     storeEntry(this.folder, entry)
     this.list.review()
+  }
+
+  /** Like `keys set` for the only key, without a broker. */
+  set(rights: Rights | undefined, aheadMs = 0): void {
+    const { rights: _, ...key } = this.list.keys[0]!
+    const version = Math.max(key.version ?? 0, Date.now() + aheadMs)
+    this.command({
+      ...nextChange({ ...key, version }, { keysDir: this.folder, advertiseHost: '' }),
+      ...(rights && { rights }),
+    })
   }
 
   async ask(other: Host): Promise<void> {
@@ -251,4 +261,105 @@ test('removals are stored first, and an entry that cannot be stored holds up no 
 test('a change wins over one from a host whose clock is ahead', () => {
   const ahead = Date.now() + 86_400_000
   assert.equal(nextVersion(keyOf(1, { version: ahead })), ahead + 1)
+})
+
+const HOUR = 3_600_000
+const reading = (...read: string[]): Rights => ({ ...NO_RIGHTS, read })
+
+/** @returns the rights that all hosts then have, in memory and in their files */
+async function agreedRights(hosts: readonly Host[]): Promise<Rights | undefined> {
+  for (const host of [...hosts, ...hosts]) for (const other of hosts) await host.ask(other)
+  const { keys } = hosts[0]!.list
+  for (const host of hosts) {
+    host.settle()
+    assert.deepEqual([host.list.keys, new KeyList(host.folder).keys], [keys, keys])
+  }
+  return keys[0]!.rights
+}
+
+test('changes that did not know of each other leave their common rights, and the next change replaces those', async (t) => {
+  const cases = [
+    [undefined, reading('a'), reading('a')],
+    [reading('a'), undefined, reading('a')],
+    [reading('a*', 'c'), reading('ab', 'd'), reading('ab')],
+    [reading('a'), reading('b'), reading()],
+  ]
+  for (const [ahead, other, common] of cases) {
+    const hosts = [0, 1, 2].map(() => new Host(t, keyOf(1, mayRead('*'))))
+    for (const rights of [reading('first'), ahead]) hosts[0]!.set(rights, HOUR)
+    hosts[1]!.set(other)
+    assert.deepEqual(await agreedRights(hosts), common)
+    hosts[2]!.set(undefined)
+    assert.equal(await agreedRights(hosts), undefined)
+  }
+})
+
+test('a right returns only through a change that knew of its withdrawal, whatever the clocks say', async (t) => {
+  for (let seed = 1; seed <= 20; seed++) {
+    let state = seed
+    const below = (limit: number): number => {
+      state = (state * 48271) % 2147483647
+      return state % limit
+    }
+    const hosts = [0, 1, 2].map(() => new Host(t, keyOf(1)))
+    const known = hosts.map(() => new Set<Rights>())
+    const unreplaced = new Set<Rights>()
+    for (let step = 0; step < 15; step++) {
+      const [one, other] = [below(3), below(3)]
+      if (one === other) {
+        const rights = reading(...[...'abcdefgh'].filter(() => below(4) > 0))
+        hosts[one]!.set(rights, below(3) * HOUR)
+        for (const earlier of known[one]!) unreplaced.delete(earlier)
+        for (const set of [unreplaced, known[one]!]) set.add(rights)
+      } else {
+        await hosts[one]!.ask(hosts[other]!)
+        for (const at of [one, other]) known[at] = new Set([...known[one]!, ...known[other]!])
+      }
+    }
+    const agreed = await agreedRights(hosts)
+    for (const { read } of unreplaced)
+      assert.deepEqual(
+        agreed!.read.filter((name) => !read.includes(name)),
+        [],
+        `seed ${seed}`,
+      )
+    if (unreplaced.size === 1) assert.deepEqual([agreed], [...unreplaced], `seed ${seed}`)
+  }
+})
+
+test('a stored change is merged for releases that go by versions alone', (t) => {
+  const fixture = join(FIXTURE, '../keys-seen-1')
+  const stored = new KeyList(fixture).keys[0]!
+  const { seen: _, ...copy } = stored
+  const { rights, ...full } = copy
+  const { list, folder } = new Host(t, stored)
+  assert.deepEqual(readFileSync(pathOf(folder, 'limited', stored)), readFileSync(pathOf(fixture, 'limited', stored)))
+  list.merge(copy)
+  assert.deepEqual(list.keys, [stored], 'such a release passes it on without its vector')
+  list.merge({ ...full, version: 9000, seen: { cc: 9000 } })
+  assert.deepEqual([list.keys[0]!.rights, list.keys[0]!.version], [rights, 9001])
+  list.merge({ ...full, version: 9002 })
+  assert.equal(list.keys[0]!.rights, undefined, 'its commands still work')
+})
+
+test('a limit that cannot be stored leaves no file with more rights, and is stored later', (t) => {
+  const host = new Host(t, keyOf(1))
+  const limited = keyOf(1, { version: 1, ...mayRead('a') })
+  // This folder reads as empty, but takes no file.
+  symlinkSync(join(host.folder, 'nowhere'), join(host.folder, 'limited'))
+  host.list.merge(limited)
+  assert.throws(() => host.settle())
+  assert.deepEqual([host.list.keys, new KeyList(host.folder).keys], [[limited], []])
+  rmSync(join(host.folder, 'limited'))
+  host.settle()
+  assert.deepEqual(new KeyList(host.folder).keys, [limited])
+})
+
+test('more rights that cannot be stored leave the old file', (t) => {
+  const limited = keyOf(1, mayRead('a'))
+  const host = new Host(t, limited)
+  symlinkSync(join(host.folder, 'nowhere'), join(host.folder, 'clients'))
+  host.list.merge(keyOf(1, { version: 1 }))
+  assert.throws(() => host.settle())
+  assert.deepEqual(new KeyList(host.folder).keys, [limited])
 })

@@ -1,14 +1,15 @@
 /** `compasso keys`: manages the keys of clients and workers. */
 import { type Command, InvalidArgumentError } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
-import { type ClientKey, isKeyName } from '../../../platform/keys/client-keys.ts'
+import { type ClientKey, isKeyName, type RemovedKey } from '../../../platform/keys/client-keys.ts'
 import { fingerprint } from '../../../platform/keys/pair.ts'
 import { showRights } from '../../../platform/keys/show-rights.ts'
 import { Failure, misuse } from '../../failure.ts'
 import { print, printJson, say, tableOf } from '../../terminal/output.ts'
 import { defineAdd } from './add.ts'
+import { tellConsequences } from './consequences.ts'
 import { PATTERNS_HELP, type RightsOptions, rightsOf, tellRights, withRights, withRightsOptions } from './rights.ts'
-import { describeKey, NEEDS_ACCESS, nextVersion, openList } from './shared-list.ts'
+import { describeKey, NEEDS_ACCESS, nextChange, openList } from './shared-list.ts'
 
 type Options = { json?: true }
 type SetOptions = Options & RightsOptions & { all?: true }
@@ -25,7 +26,8 @@ Examples:
 `
 
 const SET_HELP = `
-The new rights replace all old ones. The key's file stays the same.
+The new rights replace all old ones. The key's file stays the same. Its schedules and AMQP bindings stop if it
+lacks the rights for them, and the command names those.
 ${PATTERNS_HELP}
 
 Examples:
@@ -53,7 +55,7 @@ export function addKeys(program: Command): void {
     .addHelpText('after', '\nExamples:\n  ./compasso keys list\n')
     .action(list)
   forOneKey('remove')
-    .description('Remove a key, and end its connections.')
+    .description('Remove a key, end its connections, and stop its schedules and AMQP bindings.')
     .option('--json', 'print JSON')
     .addHelpText('after', '\nExamples:\n  ./compasso keys remove ana\n')
     .action(remove)
@@ -63,40 +65,52 @@ async function set(name: string, options: SetOptions): Promise<void> {
   const rights = rightsOf(options)
   if ((rights === undefined) !== (options.all === true))
     throw misuse('give either --all, or the rights with --send, --work, --read and --manage')
-  const { config, keysOf, olderBrokers, change } = await openList()
+  const shared = await openList()
+  const { config, keysOf, olderBrokers, change } = shared
   if (rights !== undefined && olderBrokers.length > 0 && keysOf(name).some((key) => key.rights === undefined))
     throw new Failure(`${olderBrokers[0]} is of an older release, and would still grant all rights — upgrade it first`)
-  const changed = keysOf(name).map(({ rights: _, ...key }) => withRights({ ...key, version: nextVersion(key) }, rights))
+  const changed = keysOf(name).map(({ rights: _, ...key }) => withRights(nextChange(key, config), rights))
+  warnOfTwins(keysOf(name))
   await change(changed)
   if (config.access !== 'keys') say(NEEDS_ACCESS)
   if (options.json) printJson(describeKey(changed[0]!))
   else print(tellRights(changed[0]!))
+  if (rights !== undefined) await tellConsequences(shared, changed)
 }
 
 async function list({ json }: Options): Promise<void> {
   const { keys, warnOfSilent } = await openList()
   warnOfSilent()
+  warnOfTwins(keys)
   if (json) printJson({ keys: keys.map(describeKey) })
   else if (keys.length === 0) print(`there are no keys; ${commandName()} keys add NAME makes one`)
   else print(tableOf(['name', 'key', 'for'], keys.map(rowOf)).join('\n'))
 }
 
+function warnOfTwins(keys: readonly ClientKey[]): void {
+  for (const name of new Set(keys.map((key) => key.name))) {
+    const twins = keys.filter((key) => key.name === name).map(({ publicKey }) => fingerprint(publicKey))
+    if (twins.length < 2) continue
+    const has = `${name} has ${twins.length} keys (${twins.sort().join(', ')})`
+    say(`${has}, which were added on different hosts; keys set and keys remove apply to all of them`)
+  }
+}
+
 function rowOf({ name, publicKey, worker, serves, http, rights }: ClientKey): string[] {
   const service = serves ?? worker
   const role = service !== null ? `workers of ${service}` : http ? 'an HTTP client' : 'a client'
-  return [
-    name,
-    fingerprint(publicKey),
-    worker !== null ? role : `${role}, ${rights === undefined ? 'all rights' : `only ${showRights(rights)}`}`,
-  ]
+  return [name, fingerprint(publicKey), worker !== null ? role : `${role}, ${showRights(rights)}`]
 }
 
 async function remove(name: string, { json }: Options): Promise<void> {
-  const { keysOf, change } = await openList()
-  const found = keysOf(name)
-  await change(found.map(({ publicKey }) => ({ name, publicKey, removed: true })))
+  const shared = await openList()
+  const found = shared.keysOf(name)
+  const removals = found.map(({ publicKey }): RemovedKey => ({ name, publicKey, removed: true }))
+  warnOfTwins(found)
+  await shared.change(removals)
   if (json) printJson(describeKey(found[0]!))
   else print(`the key of ${name} has been removed`)
+  await tellConsequences(shared, removals)
 }
 
 function readName(text: string): string {

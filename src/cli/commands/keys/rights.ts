@@ -2,7 +2,9 @@
 
 import { type Command, InvalidArgumentError } from 'commander'
 import type { ClientKey } from '../../../platform/keys/client-keys.ts'
+import { commonPatterns, covers } from '../../../platform/keys/narrowing.ts'
 import { showRights } from '../../../platform/keys/show-rights.ts'
+import { shellWord } from '../../../platform/text/shell.ts'
 import { quote } from '../../../protocol/errors.ts'
 import {
   countPatterns,
@@ -22,7 +24,7 @@ const DESCRIPTIONS: Readonly<Record<Right, string>> = {
   send: 'it may publish and enqueue to these channels, and call these RPC workers',
   work: 'it may take and finish the jobs of these queues',
   read: 'it may list and read these channels and queues',
-  manage: 'it may make these channels, and make, change and delete these queues',
+  manage: 'it may make these channels and put queues on them, and make, change and delete these queues',
 }
 
 export const PATTERNS_HELP = `
@@ -53,7 +55,16 @@ export function rightsOf(options: RightsOptions): Rights | undefined {
   for (const right of RIGHTS) rights[right] = options[right] ?? []
   const count = countPatterns(rights)
   if (count > KEY_LIMITS.patterns) throw misuse(`a key may have at most ${KEY_LIMITS.patterns} patterns, got ${count}`)
+  warnOfReadingThroughQueues(rights)
   return count === 0 ? undefined : rights
+}
+
+function warnOfReadingThroughQueues({ manage, work, read }: Rights): void {
+  const unread = manage.find((pattern) => !covers([...read, ...work], pattern))
+  const [queue] = commonPatterns(manage, work)
+  if (unread === undefined || queue === undefined) return
+  const how = `it may make the queue ${shellWord(queue)} on such a channel, and work on that`
+  say(`--manage ${shellWord(unread)} also lets this key read what it matches: ${how}`)
 }
 
 export function withRights(key: ClientKey, rights: ClientKey['rights']): ClientKey {
@@ -62,5 +73,4 @@ export function withRights(key: ClientKey, rights: ClientKey['rights']): ClientK
   throw misuse(`a key for ${key.worker} opens only that port of BROKER_ROUTES, so it takes no rights`)
 }
 
-export const tellRights = ({ name, rights }: ClientKey): string =>
-  `the key of ${name} has ${rights === undefined ? 'all rights' : `only ${showRights(rights)}`}`
+export const tellRights = ({ name, rights }: ClientKey): string => `the key of ${name} has ${showRights(rights)}`

@@ -1,18 +1,33 @@
 /** The cluster's list of keys, for a command. It works on this host's files, so the cluster need not run. */
 
+import { createHash } from 'node:crypto'
+import { hostname, networkInterfaces } from 'node:os'
+import { resolve } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { commandName } from '../../../platform/base/installation.ts'
 import { unusable } from '../../../platform/base/start-error.ts'
 import { type Config, loadConfig } from '../../../platform/config/config.ts'
-import { type ClientKey, type Entry, storeEntry } from '../../../platform/keys/client-keys.ts'
+import {
+  type ClientKey,
+  type Entry,
+  filesGrantMore,
+  isRemoved,
+  storeEntry,
+  storeOrWithdraw,
+} from '../../../platform/keys/client-keys.ts'
 import { type ClusterKey, readClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { fingerprint } from '../../../platform/keys/pair.ts'
+import { showRights } from '../../../platform/keys/show-rights.ts'
 import type { AskError } from '../../../platform/net/ask.ts'
 import { isListening } from '../../../platform/net/listening.ts'
-import { isLocal } from '../../cluster/probe.ts'
+import { hostOf, isLocal } from '../../cluster/probe.ts'
 import { Failure } from '../../failure.ts'
 import { say } from '../../terminal/output.ts'
 
 export const NEEDS_ACCESS = 'ACCESS=keys is not set here; keys work only if the cluster runs with it'
+
+const ONLY_HERE =
+  "the change is stored only on this host, so the others still grant the old rights — start this host's broker first, or repeat the command on each of them"
 
 export type SharedList = {
   config: Config
@@ -22,7 +37,12 @@ export type SharedList = {
   olderBrokers: string[]
   /** Keys may be added on several hosts at once, so a name can have more than one. @throws {Failure} if none */
   keysOf(name: string): ClientKey[]
-  /** Stores the entries on this host, gives them to the brokers, and says which have not taken them. @throws {Failure} */
+  /** The brokers that have answered each time. */
+  reached(): string[]
+  /**
+   * Stores the entries on this host, gives them to the brokers, and says which have not taken them.
+   * @throws {Failure} also if a restriction would not hold on the other hosts, or after a restart
+   */
   change(entries: readonly Entry[]): Promise<void>
   /** Names the brokers whose changes `keys` may lack. */
   warnOfSilent(): void
@@ -42,13 +62,17 @@ export async function openList(): Promise<SharedList> {
     const errors = await Promise.all(asked.map((broker) => broker.exchange()))
     for (const [index, error] of errors.entries()) if (error !== null) failures.set(asked[index]!.url, error)
   }
-  const isAlone = (): boolean => failures.size === brokers.length
+  const reached = (): string[] => urls.filter((url) => !failures.has(url))
+  const isAlone = (): boolean => reached().length === 0
   await exchange()
   const { keys } = list
+  const isNew = (entry: Entry): boolean => !keys.some(({ publicKey }) => publicKey.equals(entry.publicKey))
+  const restricts = (entry: Entry): boolean => isRemoved(entry) || (entry.rights !== undefined && !isNew(entry))
   return {
     config,
     clusterKey,
     keys,
+    reached,
     olderBrokers: [...failures].flatMap(([url, error]) => (isFromOlderBroker(error) && !isLocal(url) ? url : [])),
     keysOf(name) {
       const found = keys.filter((key) => key.name === name)
@@ -64,24 +88,55 @@ export async function openList(): Promise<SharedList> {
         } catch (error) {
           unstored = unusable(config.keysDir, error).message
           // A new key can wait, but a removal must reach the other hosts from a full disk too.
-          if (!keys.some(({ publicKey }) => publicKey.equals(entry.publicKey))) throw new Failure(unstored)
+          if (isNew(entry)) throw new Failure(unstored)
         }
         list.merge(entry)
       }
       await exchange()
       if (unstored !== null && isAlone()) throw new Failure(`${unstored}, and no broker has taken the change`)
-      if (unstored !== null) say(`${unstored}; the change is in force, and the cluster stores it where it can`)
+      if (unstored !== null) withdrawOldRights(config.keysDir, entries)
+      const until = isAlone() ? 'a process of this host runs and reaches it' : `it reaches ${reached().join(' or ')}`
       for (const [url, error] of failures)
         say(
           isFromOlderBroker(error)
             ? `${url} is of an older release: if it is on another host, copy ${config.keysDir} there with rsync -a --delete`
-            : `${url} has not taken the change yet (${error.description}); the other hosts pass it on when it is back`,
+            : `${url} has not taken the change yet (${error.description}); it follows its host's list until ${until}`,
         )
+      const hasSilent = [...failures.values()].some((error) => !isFromOlderBroker(error))
+      if (isAlone() && hasSilent && !isOnlyHost(config) && entries.some(restricts)) throw new Failure(ONLY_HERE)
+      for (const entry of entries) {
+        const merged = list.find(entry.publicKey)
+        if (isRemoved(entry) || (merged !== null && isDeepStrictEqual(merged.rights, entry.rights))) continue
+        const outcome = merged === null ? 'is removed' : `has ${showRights(merged.rights)}`
+        throw new Failure(`the key of ${entry.name} was also changed elsewhere just now, and ${outcome}`)
+      }
     },
     warnOfSilent() {
       if (failures.size > 0) say(`this list may lack the changes of ${[...failures.keys()].join(', ')}`)
     },
   }
+}
+
+/** For entries that a broker has taken, but this host could not store. @throws {Failure} */
+function withdrawOldRights(directory: string, entries: readonly Entry[]): void {
+  for (const entry of entries) {
+    try {
+      storeOrWithdraw(directory, entry)
+    } catch (error) {
+      const inForce = `${unusable(directory, error).message}; the change is in force`
+      if (filesGrantMore(directory, entry))
+        throw new Failure(`${inForce}, but a restart may bring the old rights back — make that folder writable first`)
+      say(`${inForce}, and the cluster stores it where it can`)
+      if (!isRemoved(entry)) say(`if all hosts restart before one has stored it, ${entry.name} may need a new key`)
+    }
+  }
+}
+
+/** Whether the cluster has one broker, and that is on this host. */
+function isOnlyHost({ brokerUrls, advertiseHost }: Config): boolean {
+  const addresses = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address))
+  // `broker` is its name under Compose, whose containers share the folder.
+  return brokerUrls.length === 1 && [...addresses, advertiseHost, hostname(), 'broker'].includes(hostOf(brokerUrls[0]!))
 }
 
 /** A broker of this host that does not run reads the folder when it starts, so nobody needs to wait for it. */
@@ -93,6 +148,16 @@ async function brokersToAsk({ access, brokerUrls }: Config): Promise<string[]> {
 
 /** Clocks differ, so the version also exceeds the last one that any host has told. */
 export const nextVersion = (key?: ClientKey): number => Math.max(Date.now(), (key?.version ?? 0) + 1)
+
+/** Marks a key as changed on this host, with knowledge of all changes that it has seen (R5 of platform/keys/list.ts). */
+export function nextChange(
+  key: ClientKey,
+  { keysDir, advertiseHost }: Pick<Config, 'keysDir' | 'advertiseHost'>,
+): ClientKey {
+  const place = JSON.stringify([hostname(), advertiseHost, resolve(keysDir)])
+  const [host, version] = [createHash('sha256').update(place).digest('hex').slice(0, 12), nextVersion(key)]
+  return { ...key, version, seen: { ...key.seen, [host]: version } }
+}
 
 export const describeKey = ({ name, publicKey, worker, serves, http, rights }: ClientKey): object => ({
   name,

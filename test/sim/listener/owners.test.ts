@@ -1,0 +1,240 @@
+/** D11: bindings, alternate exchanges and dead letters work only while a key that has declared them has the rights. */
+import '../../../sim/virtual/seam.ts'
+import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { KEY } from '../../../sim/amqp/cluster/cluster.ts'
+import { storeEntry } from '../../../src/platform/keys/client-keys.ts'
+import { credentialsOfToken } from '../../../src/platform/keys/tokens.ts'
+import { NO_RIGHTS, type Rights } from '../../../src/protocol/rights.ts'
+import { deadTo, KINDS, type Scene, virtualTest } from '../../support/virtual.ts'
+
+const FIXTURE = join(import.meta.dirname, '../../../../test/vectors/listener-routes-5.jsonl')
+/** The listener reads its folder every second, and tries held letters again soon afterwards. */
+const NOTICE_MS = 1500
+const EVERYTHING = { send: ['*'], work: ['*'], read: ['*'], manage: ['*'] }
+
+const folder = mkdtempSync(join(tmpdir(), 'compasso-owners-'))
+after(() => rmSync(folder, { recursive: true }))
+
+function createKeys(keysDir: string) {
+  let version = 0
+  /** `app.2` is another key with the name `app`. */
+  const nameOf = (key: string) => key.split('.')[0]!
+  const entryOf = (key: string) => ({
+    name: nameOf(key),
+    publicKey: credentialsOfToken(KEY, `compasso_key_${key.replace('.', '')}`).publicKey,
+  })
+  return {
+    loginOf: (key: string) => `${nameOf(key)}:compasso_key_${key.replace('.', '')}`,
+    store: (key: string, rights?: Partial<Rights>) =>
+      storeEntry(keysDir, {
+        ...entryOf(key),
+        worker: null,
+        version: ++version,
+        ...(rights && { rights: { ...NO_RIGHTS, ...rights } }),
+      }),
+    remove: (key: string) => storeEntry(keysDir, { ...entryOf(key), removed: true }),
+  }
+}
+
+type Connected = Awaited<ReturnType<Scene['open']>>
+type Keys = {
+  /** Adds or changes a key, and connects with it. Without `rights`, it has all. */
+  set(key: string, rights?: Partial<Rights>): Promise<Connected>
+  remove(key: string): Promise<void>
+}
+
+/** The scene's own connections have a key with all rights. */
+function keysTest(title: string, body: (scene: Scene, keys: Keys) => Promise<unknown>) {
+  const keysDir = mkdtempSync(join(folder, 'keys-'))
+  const { store, remove, loginOf } = createKeys(keysDir)
+  store('admin')
+  virtualTest(title, { keysDir, login: loginOf('admin') }, (scene) =>
+    body(scene, {
+      async set(key, rights) {
+        store(key, rights)
+        await sleep(NOTICE_MS)
+        return scene.open(0, loginOf(key))
+      },
+      async remove(key) {
+        remove(key)
+        await sleep(NOTICE_MS)
+      },
+    }),
+  )
+}
+
+type Kind = {
+  /** After this, a message for the exchange `from` passes on to the queue `out`. */
+  declare(client: Connected): Promise<unknown>
+  needs: Partial<Rights>
+}
+
+const FORWARDINGS: Record<string, Kind> = {
+  'a binding of a queue': {
+    declare: ({ channel }) => channel.assertExchange('from', 'topic').then(() => channel.bindQueue('out', 'from', '#')),
+    needs: { read: ['from'], send: ['out'] },
+  },
+  'a binding of an exchange': {
+    declare: ({ channel }) =>
+      channel.assertExchange('from', 'fanout').then(() => channel.bindExchange('amq.fanout', 'from', '')),
+    needs: { read: ['from'], send: ['amq.fanout'] },
+  },
+  'an alternate exchange': {
+    declare: ({ channel }) => channel.assertExchange('from', 'direct', { alternateExchange: 'amq.fanout' }),
+    needs: { read: ['from'], send: ['amq.fanout'] },
+  },
+}
+
+async function declareOut({ channel }: Connected) {
+  await channel.assertQueue('out')
+  await channel.bindQueue('out', 'amq.fanout', '')
+}
+
+async function passes({ channel, drain }: Connected): Promise<boolean> {
+  channel.publish('from', 'key', Buffer.from('x'))
+  await channel.waitForConfirms()
+  return (await drain('out')).length > 0
+}
+
+for (const [kind, { declare, needs }] of Object.entries(FORWARDINGS)) {
+  keysTest(
+    `${kind} stops with either of its rights, also in later terms, and resumes with both`,
+    async (scene, keys) => {
+      await declareOut(scene)
+      await declare(await keys.set('app'))
+      for (const right of Object.keys(needs)) {
+        await keys.set('app', needs)
+        assert.equal(await passes(scene), true)
+        await keys.set('app', { ...EVERYTHING, [right]: [] })
+        assert.equal(await passes(scene), false, right)
+      }
+      assert.match(scene.cluster.trace.join('\n'), /"from\\": no key that has declared .*stopped passing messages on/)
+      const next = await scene.restart()
+      assert.equal(await passes(next), false)
+      await keys.set('app', needs)
+      assert.equal(await passes(next), true)
+    },
+  )
+
+  keysTest(`${kind} outlives its key only if another key with the rights has declared it`, async (scene, keys) => {
+    await declareOut(scene)
+    await declare(await keys.set('old'))
+    await declare(await keys.set('app', needs))
+    await declare(await keys.set('worker', { work: ['*'] }))
+    const next = await scene.restart()
+    await keys.remove('old')
+    assert.equal(await passes(next), true)
+    await keys.remove('app')
+    await keys.set('worker')
+    const namesake = await keys.set('app.2', needs)
+    assert.equal(await passes(next), false)
+    await declare(namesake)
+    assert.equal(await passes(next), true)
+  })
+}
+
+keysTest(
+  'a stopped binding gets no events, needs the rights to be repeated, and can be removed',
+  async (scene, keys) => {
+    const bind = ({ channel }: Connected) => channel.bindQueue('stats', 'compasso.events', '#')
+    const countCopies = async () => {
+      await scene.client.call('enqueue', { channel: 'salaries', payload: 1 })
+      await sleep(5000)
+      return (await scene.drain('stats')).length
+    }
+    await scene.client.call('queue.set', { queue: 'salaries' })
+    await scene.declare({ stats: {} })
+    await bind(await keys.set('stats', EVERYTHING))
+    assert.equal(await countCopies(), 1)
+    const limited = await keys.set('stats', { send: ['stats'], work: ['stats'] })
+    assert.equal(await countCopies(), 0)
+    await assert.rejects(bind(limited), /lacks the right --read for "\*"/)
+    await scene.channel.unbindQueue('stats', 'compasso.events', '#')
+    await keys.set('stats')
+    assert.equal(await countCopies(), 0)
+  },
+)
+
+keysTest('an alternate exchange needs --read for its source', async (_, keys) => {
+  const app = await keys.set('app', { ...EVERYTHING, read: [] })
+  await assert.rejects(FORWARDINGS['an alternate exchange']!.declare(app), /lacks the right --read for "from"/)
+})
+
+for (const [kind, options] of KINDS)
+  keysTest(`dead letters wait until a key with the rights declares their queue: ${kind}`, async (scene, keys) => {
+    const q = { ...options, messageTtl: 1, ...deadTo('out') }
+    await scene.declare({ out: {} })
+    await (await keys.set('app')).declare({ q })
+    for (const right of ['work', 'send']) {
+      await (await keys.set('app', { ...EVERYTHING, [right]: [] })).declare({ q })
+      await scene.send('q', right)
+      await sleep(NOTICE_MS)
+      assert.deepEqual(await scene.drain('out'), [])
+    }
+    await (await keys.set('next', { work: ['q'], send: ['out'] })).declare({ q })
+    await sleep(NOTICE_MS)
+    assert.deepEqual(await scene.drain('out'), ['work', 'send'])
+  })
+
+keysTest('a refused message becomes no dead letter without the rights', async (scene, keys) => {
+  const q = { maxLength: 0, overflow: 'reject-publish-dlx', ...deadTo('out') }
+  await (await keys.set('app')).declare({ out: {}, q })
+  await keys.remove('app')
+  await assert.rejects(scene.send('q', 'refused'), /nack/)
+  assert.deepEqual(await scene.drain('out'), [])
+})
+
+keysTest('dead letters for a queue that is declared later need --send for its channel', async (scene, keys) => {
+  const rights = { manage: ['q'], work: ['q'], send: ['view'] }
+  await (await keys.set('app', rights)).declare({ q: { messageTtl: 1, ...deadTo('view') } })
+  await scene.client.call('queue.set', { queue: 'view', channel: 'payments' })
+  await scene.declare({ view: {} })
+  await scene.send('q', 'letter')
+  await sleep(NOTICE_MS)
+  const next = await scene.restart()
+  await sleep(NOTICE_MS)
+  assert.deepEqual(await next.drain('view'), [])
+  await keys.set('app', { ...rights, send: ['payments'] })
+  assert.deepEqual(await next.drain('view'), ['letter'])
+})
+
+const routesOf = async ({ client }: Scene) => (await client.call('routes' as string, {})).routes as object[]
+const stored = () =>
+  readFileSync(FIXTURE, 'utf8')
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line))
+
+async function declareStored({ channel, declare }: Connected) {
+  await channel.assertExchange('from', 'topic', { alternateExchange: 'amq.fanout' })
+  await declare({ out: deadTo('dead') })
+  await channel.bindQueue('out', 'from', '#')
+}
+
+keysTest('owners are saved as in the fixture, and a repetition by an owner makes no event', async (scene, keys) => {
+  const clients = [await keys.set('old'), await keys.set('app')]
+  for (const client of clients) await declareStored(client)
+  assert.deepEqual(await routesOf(scene), stored())
+  let writes = 0
+  scene.cluster.network.onSend = (_, bytes) => {
+    if (bytes.includes('routes.set')) writes++
+  }
+  for (const client of clients) await declareStored(client)
+  assert.equal(writes, 0)
+})
+
+keysTest('a route that was saved without owners depends on no key that repeats it', async (scene, keys) => {
+  const { client } = scene
+  await client.call('queue.set', { queue: 'out' })
+  const routes = stored().map(({ name, value: { owners: _, ...value } }) => ({ name, value }))
+  await client.call('routes.set', { term: scene.vhost().term.n, routes })
+  const next = await scene.restart()
+  await declareStored(await keys.set('app'))
+  await keys.remove('app')
+  assert.equal(await passes(next), true)
+})
