@@ -28,7 +28,8 @@ export function createCallers(list: Pick<KeyList, 'find'>, ownKey: Buffer, audit
     const key = list.find(publicKey)
     // The requests of a removed key may still be waiting.
     if (key === null) return withFrame({ key: fingerprint(publicKey), rights: NO_RIGHTS })
-    if (!made.has(key)) made.set(key, withFrame({ key: key.name, rights: key.rights ?? null }))
+    if (!made.has(key))
+      made.set(key, withFrame({ key: key.name, rights: key.rights ?? null, publicKey: publicKey.toString('hex') }))
     return made.get(key)!
   }
   return {

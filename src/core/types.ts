@@ -19,7 +19,7 @@ import type { Data } from '../protocol/envelope.ts'
 import type { Refusal } from '../protocol/errors.ts'
 import type { LogEffect } from '../protocol/log-messages.ts'
 import type { Cluster, Instance, Origin, Position, ReplicaMessage, Seqs, View } from '../protocol/replica.ts'
-import type { Rights } from '../protocol/rights.ts'
+import type { Caller, Rights } from '../protocol/rights.ts'
 import type { Query, WriteService } from '../protocol/service.ts'
 import type { RawBatch } from './raw/batch.ts'
 import type { Window } from './writes/window.ts'
@@ -37,6 +37,7 @@ export type ClientRequest = {
   clock: number
   stamp: number
   rights?: Rights | undefined
+  caller?: Caller | undefined
   /** `data` as the service's schema has read it, if the check of rights has done that already. */
   checked?: Data | undefined
 }
@@ -106,7 +107,7 @@ export type Effect =
   | { type: 'notifyRaw'; notice: RawNotice }
   | { type: 'report' }
   | { type: 'stop'; why: string }
-  /** A message of another server was dropped. The log output warns of this, but not for every message. */
+  /** A message of another server was dropped, or a service has failed. The log warns of this, but not every time. */
   | { type: 'complain'; text: string; fields: Data }
   | LogEffect
 

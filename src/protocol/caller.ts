@@ -1,7 +1,7 @@
 /**
- * The frame in which a broker tells a server with which key a request came: `[key, rights]`. It stands directly before
- * the stamp, which says that it is there (stamp.ts). Clients choose the frames of their route but never the stamp, so
- * they can neither forge it nor leave it out.
+ * The frame in which a broker tells a server with which key a request came: `[key, rights, publicKey]`. It stands
+ * directly before the stamp, which says that it is there (stamp.ts). Clients choose the frames of their route but never
+ * the stamp, so they can neither forge it nor leave it out.
  */
 import { encode, tryDecode } from './msgpack/codec.ts'
 import { type Caller, KEY_LIMITS, NO_RIGHTS, readRights } from './rights.ts'
@@ -15,7 +15,8 @@ export const CHECKS_CALLERS = 'checks-callers'
 
 const UNREADABLE: Caller = { key: '(unreadable)', rights: NO_RIGHTS }
 
-export const writeCaller = ({ key, rights }: Caller): Buffer => encode([key, rights])
+export const writeCaller = ({ key, rights, publicKey }: Caller): Buffer =>
+  encode(publicKey === undefined ? [key, rights] : [key, rights, publicKey])
 
 /** @returns a function that reads such frames, and remembers them. A frame that it cannot read has no rights. */
 export function createCallerReader(): (frame: Buffer) => Caller {
@@ -33,6 +34,10 @@ export function createCallerReader(): (frame: Buffer) => Caller {
 function readCaller(frame: Buffer): Caller {
   const value = tryDecode(frame)
   if (!Array.isArray(value) || typeof value[0] !== 'string') return UNREADABLE
-  const [key, rights] = value
-  return { key, rights: rights === null ? null : (readRights(rights) ?? NO_RIGHTS) }
+  const [key, rights, publicKey] = value
+  return {
+    key,
+    rights: rights === null ? null : (readRights(rights) ?? NO_RIGHTS),
+    ...(typeof publicKey === 'string' && { publicKey }),
+  }
 }

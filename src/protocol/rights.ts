@@ -13,8 +13,8 @@ export type Rights = Readonly<Record<Right, readonly string[]>>
 /** What a request needs: for each right, the names of channels, queues or services. `{}` lets every key pass. */
 export type Needs = { readonly [One in Right]?: readonly string[] }
 
-/** The key with which a request came. `rights` is null if it has all. */
-export type Caller = { readonly key: string; readonly rights: Rights | null }
+/** The key with which a request came. `rights` is null if it has all. An older broker omits `publicKey` (hex). */
+export type Caller = { readonly key: string; readonly rights: Rights | null; readonly publicKey?: string }
 
 /** The most keys of a cluster, and the most patterns of one key, for all its rights together. */
 export const KEY_LIMITS = { keys: 1000, patterns: 100 } as const

@@ -10,7 +10,7 @@ import type { Offer } from './levels.ts'
 import type { LogCatalog } from './logs.ts'
 import { isInternal } from './names.ts'
 import type { Origin } from './replica.ts'
-import type { Needs, Rights } from './rights.ts'
+import type { Caller, Needs, Rights } from './rights.ts'
 import type { StateCodec } from './snapshot.ts'
 import type { Compactable } from './storage.ts'
 
@@ -24,6 +24,8 @@ export type Occasion = {
   now: number
   /** This server's last event, if the state does not have it yet. A new event would be ordered after it. */
   previous?: { log: string; body: Data } | undefined
+  /** Missing if the request came without a key, or with the cluster's own. */
+  caller?: Caller | undefined
 }
 
 /** A question that only the public files can answer. The platform reads them page by page. */

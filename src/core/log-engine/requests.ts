@@ -7,6 +7,7 @@ import type { ClientRequest, Outcome } from '../types.ts'
 import { admit } from '../writes/admit.ts'
 import { ID_IN_USE, mayJoin, outcomeOf, UNAVAILABLE } from '../writes/answers.ts'
 import { chainOf } from '../writes/chains.ts'
+import { prepareWrite } from '../writes/prepare.ts'
 import { codeOf, findId, NO_OUTCOME } from '../writes/window.ts'
 import { type Deferred, type Follower, stateOf, type Write } from './state.ts'
 
@@ -17,14 +18,14 @@ function reply(f: Follower, replyTo: unknown, outcome: Outcome): void {
 }
 
 export function takeRequest(f: Follower, asked: ClientRequest): void {
-  const { replyTo, id, rights } = asked
+  const { replyTo, id, rights, caller } = asked
   const admitted = admit(f, asked)
   if (!('service' in admitted)) return reply(f, replyTo, admitted)
   const { service, request } = admitted
   if (stateOf(f) !== 'following') return reply(f, replyTo, NO_LOG)
   const deadline = f.now + f.options.requestTimeoutMs
   if (service.ack === 'read') defer(f, { replyTo, id, service, request, deadline, rights })
-  else takeWrite(f, { replyTo, id, service, request, deadline, rights }, false)
+  else takeWrite(f, { replyTo, id, service, request, deadline, rights, caller }, false)
 }
 
 /** L4. The batch that is on its way does not count: it may be in the log already. */
@@ -41,7 +42,7 @@ function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
   const known = findId(f.window, id)
   if (known !== NO_OUTCOME) return reply(f, replyTo, outcomeOf(f, known, write))
   if (f.queuedBytes >= f.options.queueBytes) return reply(f, replyTo, UNAVAILABLE('too many events wait for the log'))
-  const prepared = service.prepare(request, f.state, { id, now: f.agreed })
+  const prepared = prepareWrite(f, service, request, { id, now: f.agreed, caller: write.caller })
   if ('body' in prepared) {
     const first = prepared.service === undefined ? write : { ...write, service: prepared.service }
     addEvent(f, first, first.service.log, prepared.body, null)

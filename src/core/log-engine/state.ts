@@ -5,7 +5,7 @@ import type { Refusal } from '../../protocol/errors.ts'
 import type { Digest } from '../../protocol/hash.ts'
 import type { Offer } from '../../protocol/levels.ts'
 import type { Cluster, Origin, Position, Rank } from '../../protocol/replica.ts'
-import type { Rights } from '../../protocol/rights.ts'
+import type { Caller, Rights } from '../../protocol/rights.ts'
 import type { Application, ReadService, WriteService } from '../../protocol/service.ts'
 import type { LogEngineState } from '../../protocol/status.ts'
 import type { LineWriter } from '../records/lines.ts'
@@ -87,6 +87,7 @@ type PendingRequest<Service> = {
   request: Data
   deadline: number
   rights?: Rights | undefined
+  caller?: Caller | undefined
 }
 export type Write = PendingRequest<WriteService<unknown>>
 /** A request that is answered when the batch with this number is back (L4). */

@@ -13,6 +13,7 @@ import type { RawWaiter, Replica } from '../state.ts'
 import type { RawNotice, RawRequest } from '../types.ts'
 import { broadcastEvents, sendOwn } from '../writes/events.ts'
 import { appendEvent } from '../writes/origin-events.ts'
+import { prepareWrite } from '../writes/prepare.ts'
 import { keyOf } from '../writes/raw-waiters.ts'
 import { recordedRefusal } from '../writes/refusals.ts'
 import { cannotWrite, takeRequest } from '../writes/requests.ts'
@@ -48,7 +49,7 @@ function prepare(r: Replica, { service, heads }: RawBatch): Data[] | null {
   const occasion = { id: '', now: r.agreed }
   for (const head of heads) {
     const checked = checkRequest(service.schema, head)
-    const prepared = 'request' in checked ? service.prepare(checked.request, r.state, occasion) : checked
+    const prepared = 'request' in checked ? prepareWrite(r, service, checked.request, occasion) : checked
     if (!('body' in prepared)) return null
     bodies.push(prepared.body)
   }

@@ -10,6 +10,7 @@ import { ID_IN_USE, mayJoin, outcomeOf, refusalOf, reply, UNAVAILABLE } from './
 import { chainOf } from './chains.ts'
 import { addEvent } from './events.ts'
 import { EVENT_BYTES, type OriginEvents } from './origin-events.ts'
+import { prepareWrite } from './prepare.ts'
 import { findRaw } from './raw-waiters.ts'
 import { recordedRefusal, refuseWrite } from './refusals.ts'
 import { codeOf, findId, isRecorded, NO_OUTCOME } from './window.ts'
@@ -19,12 +20,12 @@ const QUORUM_SILENCE_MS = 1000
 
 /** Takes one request: answers it, attaches it to an earlier copy that is under way, or makes an event. */
 export function takeRequest(r: Replica, asked: ClientRequest): void {
-  const { replyTo, id, rights } = asked
+  const { replyTo, id, rights, caller } = asked
   const admitted = admit(r, asked)
   if (!('service' in admitted)) return reply(r, replyTo, admitted)
   const { service, request } = admitted
   if (service.ack === 'read') return waitForState(r, { replyTo, id, request, service, rights })
-  takeWrite(r, { replyTo, id, request, service, rights }, false)
+  takeWrite(r, { replyTo, id, request, service, rights, caller }, false)
 }
 
 /**
@@ -32,7 +33,7 @@ export function takeRequest(r: Replica, asked: ClientRequest): void {
  * @param settled whether the state is known to hold everything up to the request's clock, so that a refusal is final
  */
 export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
-  const { replyTo, id, request, service } = item
+  const { replyTo, id, request, service, caller } = item
   const waiter = r.requests.writes.get(id)
   if (waiter !== undefined) {
     // The event is durable but not ordered yet, which is enough for a `durable` service.
@@ -54,7 +55,7 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
   if (hindrance !== null) return reply(r, replyTo, hindrance)
   const before = codeOf(known) ?? recordedRefusal(r, id)
   if (before !== null) return refuseWrite(r, item, refusalOf(before, service, request))
-  const prepared = service.prepare(request, r.state, { id, now: r.agreed, previous: previousOf(r) })
+  const prepared = prepareWrite(r, service, request, { id, now: r.agreed, previous: previousOf(r), caller })
   if ('body' in prepared) {
     makeEvent(r, prepared.service === undefined ? item : { ...item, service: prepared.service }, prepared.body)
     if (prepared.followUps !== undefined) makeFollowUps(r, item, prepared.followUps)

@@ -309,7 +309,8 @@ function decodeBody(bytes: Buffer, layout: Layout, complain: Complain): Content 
 /** Turns a batch into requests for the core. Malformed requests, and those that need no replica, are answered here. */
 function toRequests(batch: Batch, stamp: Buffer | null, answerEarly: EarlyAnswer): ClientRequest[] {
   const broker = stamp === null ? 0 : stampClock(stamp)
-  const rights = batch.caller?.rights ?? undefined
+  const { caller } = batch
+  const rights = caller?.rights ?? undefined
   const requests: ClientRequest[] = []
   for (let index = 0; index < batch.requests.length; index++) {
     const request = batch.requests[index]!
@@ -320,7 +321,16 @@ function toRequests(batch: Batch, stamp: Buffer | null, answerEarly: EarlyAnswer
     if (answered !== null) answer(replyTo, answered)
     else {
       const { service, data, clock } = request
-      requests.push({ replyTo, service, id: request.id ?? idOf(stamp, index), data, clock, stamp: broker, rights })
+      requests.push({
+        replyTo,
+        service,
+        id: request.id ?? idOf(stamp, index),
+        data,
+        clock,
+        stamp: broker,
+        rights,
+        caller,
+      })
     }
   }
   return requests
