@@ -17,7 +17,7 @@ import { lacksSnapshot, trackReplication } from '../../src/core/restart/switch.t
 import type { Input } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import type { State } from '../../src/services/index.ts'
-import { lastUserErasure } from '../../src/services/queues/erased.ts'
+import { lastSweptErasure } from '../../src/services/queues/erased.ts'
 import { compact } from '../../src/services/storage/compactions.ts'
 import { createFileAccess, emptyStaging, readBase, sha256Of } from '../cluster/archive.ts'
 import { liveFiles } from '../cluster/disk.ts'
@@ -167,7 +167,7 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
   const look = (): void => {
     if (!mayCompact(state.storage) && !lacksSnapshot(replica) && scheduler.staged === null) return
     // No guest has jobs in the weather's queues, so a sweep would find nothing.
-    if (weather.queues !== null) state.queues.swept = lastUserErasure(state.storage)
+    if (weather.queues !== null) state.queues.swept = lastSweptErasure(state.storage)
     const task = nextTask(scheduler, see())
     judge.checkHidden(server, base?.manifest.cut ?? 0)
     judge.checkReceipts()

@@ -14,6 +14,7 @@ export const textsOf = (erased: readonly Entry[]): string[] =>
 
 function nameOf({ subject }: Erased): string | null {
   if (subject.kind === 'message') return null
+  if (subject.kind === 'schedule') return subject.schedule
   return subject.kind === 'user' ? subject.user : subject.kind === 'key' ? subject.key : subject.channel
 }
 

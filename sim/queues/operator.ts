@@ -1,10 +1,11 @@
 /** The operator makes the queues, meddles with them while the faults last, and afterwards leaves no job dead. */
 import type { Data } from '../../src/protocol/envelope.ts'
+import { LEVELS } from '../../src/protocol/levels.ts'
 import { DEAD, type Job, LEASED, type Queue, type Queues } from '../../src/services/queues/types.ts'
 import { CLOCKS_PROFILE } from '../cluster/timekeeping.ts'
 import type { Cluster } from '../cluster/types.ts'
 import type { Caller } from './callers.ts'
-import { CHAT, FIRST, PACED, SCHEDULE, SECOND, SERIAL } from './plan.ts'
+import { CHAT, FIRST, PACED, REMOVED_KEY, SCHEDULE, SECOND, SENDERS, SERIAL } from './plan.ts'
 
 const LOOK_MS = 200
 /** No delay, back-off or lease of the workload is so long. Only a wrong clock can have set such a time, ms. */
@@ -20,6 +21,7 @@ export function startOperator(
   caller: Caller,
   hasPriorities: () => boolean,
   seen: () => [Queues, number],
+  level: () => number,
 ): Operator {
   const { world, times, servers } = cluster
   const { random, schedule, weather } = world
@@ -45,6 +47,12 @@ export function startOperator(
     if (kind > 0.2 || queue.jobs.size === 0) return kind > 0.4 ? repair(queue) : null
     return [random.pick(['queue.retry', 'queue.drop']), { ...named, jobs: [random.pick([...queue.jobs.values()]).n] }]
   }
+  const changeSchedule = (): Order => {
+    if (level() < LEVELS.workflows) return ['schedule.set', SCHEDULE]
+    const user = random.pick([null, ...SENDERS, REMOVED_KEY])
+    if (random.chance(0.1)) return ['schedule.delete', { schedule: SCHEDULE.schedule, user }]
+    return ['schedule.set', { ...SCHEDULE, overlap: random.chance(0.5), user }]
+  }
   const decide = (): Order | null => {
     const [{ byName, schedules }, position] = seen()
     const wanted = [SECOND, FIRST, CHAT, ...(schedule.now >= serialAt ? [SERIAL] : [])]
@@ -56,7 +64,7 @@ export function startOperator(
     const paced = world.raging && hasPriorities() ? PACED.find(isUnset) : undefined
     if (paced !== undefined) return ['queue.set', paced]
     const hasSchedule = schedules.byName.size > 0
-    if (world.raging && hasPriorities() && (!hasSchedule || random.chance(0.05))) return ['schedule.set', SCHEDULE]
+    if (world.raging && hasPriorities() && (!hasSchedule || random.chance(0.05))) return changeSchedule()
     if (!world.raging && hasSchedule) return ['schedule.delete', { schedule: SCHEDULE.schedule }]
     const queues = [...byName.values()]
     return world.raging ? meddle(random.pick(queues)) : (queues.map(repair).find((order) => order !== null) ?? null)

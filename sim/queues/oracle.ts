@@ -52,7 +52,7 @@ export class Oracle {
       fail: (what) => check.fail(`${what} (at ${this.position})`),
       count: (kind) => countFault(world, kind),
     }
-    this.schedule = new ScheduleLedger(this.#judge)
+    this.schedule = new ScheduleLedger(this.#judge, this.ledgers, calls)
     this.terms = new TermLedger(this.#judge)
     // Servers may be taken away, down to one.
     this.#leastQuorum = world.weather.scaling > 0 ? 1 : 2
@@ -122,6 +122,7 @@ export class Oracle {
     if (this.#isTaken(dedupe)) fail(`${line.id} has the dedupe of a recent job`)
     if (typeof dedupe === 'string') this.#dedupes.push(dedupe)
     this.messages.push(line)
+    if (line.body.schedule !== undefined && this.level >= LEVELS.workflows) this.schedule.lastJob = line.n
     for (const ledger of this.#ledgersOf(channel)) ledger.add(line)
     this.#checkMemory()
     if (line.body.with === undefined) return

@@ -45,11 +45,15 @@ export const PACED = [
 
 export const SCHEDULE = { schedule: 'tick', channel: SECOND.channel, every_ms: 1000, payload: { of: 'the schedule' } }
 
+/** Keys that may only send. A request names one as its `user`. The servers have heard that the last is removed. */
+export const [SENDERS, REMOVED_KEY] = [['web', 'shop'], 'leaked']
+
 /** What must happen in a thousand seeds with priorities. */
 export const PRIORITY_CASES: readonly string[] = [
   ...['jobs added together', 'job of a batch existed', 'job ahead of the backlog', 'job overtaken', 'queue purged'],
   ...['rate reached', 'concurrency reached', 'time limit reached', 'progress'],
   ...['schedule set again', 'schedule fired', 'schedule missed times', 'fire outrun'],
+  ...['schedule fired without overlap', 'schedule taken over'],
 ]
 
 /** What must happen in a thousand seeds with terms. */

@@ -42,10 +42,16 @@ export function startQueues(cluster: Cluster): QueueRun {
   const oracle = new Oracle(cluster, callers.calls)
   const [replies, prober] = [callers.open('operator'), callers.open('producer')]
   const hasPriorities = (): boolean => world.weather.priorities && oracle.level >= LEVELS.fullJobs
-  const operator = startOperator(cluster, replies, hasPriorities, () => {
-    oracle.catchUp()
-    return [oracle.queues, oracle.position]
-  })
+  const operator = startOperator(
+    cluster,
+    replies,
+    hasPriorities,
+    () => {
+      oracle.catchUp()
+      return [oracle.queues, oracle.position]
+    },
+    () => oracle.level,
+  )
   checkOutages(cluster, oracle)
   let idle: { at: number; position: number; messages: number } | null = null
   let probe: { at: number; isMet: boolean } | null = null

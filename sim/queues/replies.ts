@@ -7,13 +7,14 @@ import { previousOf } from '../../src/core/writes/requests.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { refuse } from '../../src/protocol/errors.ts'
 import { type Park, type Wakes, writeWakes } from '../../src/protocol/park.ts'
+import { NO_RIGHTS } from '../../src/protocol/rights.ts'
 import { PUBLICATIONS } from '../../src/services/publication.ts'
 import { enqueue } from '../../src/services/queues/enqueue.ts'
 import { findQueue, lacksQueue } from '../../src/services/queues/fields.ts'
 import { QUEUES_LOG } from '../../src/services/queues/logs.ts'
 import { PROBE_MS, watchForOutages } from '../../src/services/queues/outages.ts'
 import { isGuess, readJob } from '../../src/services/queues/reads.ts'
-import { createFiring } from '../../src/services/queues/schedules/fire.ts'
+import { createFiring } from '../../src/services/queues/schedules/firing.ts'
 import { freesJob } from '../../src/services/queues/shared-commit.ts'
 import { endStory, type JobStory, tell } from '../../src/services/queues/story.ts'
 import { nextChange, type Taken, take, unusedId } from '../../src/services/queues/take.ts'
@@ -25,6 +26,7 @@ import { countFault } from '../world.ts'
 import { checkChains } from './chains.ts'
 import { floorOf, itemAt, itemsOf } from './files.ts'
 import { createLoader } from './loader.ts'
+import { REMOVED_KEY } from './plan.ts'
 
 const LOADING_MS = 300
 /** The longest time that reading the files takes, and how often a paused server is looked at, ms. */
@@ -68,7 +70,8 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
   let asked = 0
   const lookAtSchedules = createFiring({
     rank: server.rank,
-    schedules: () => state.queues.schedules,
+    state,
+    warn() {},
     ranks: () => replica.known!.ranks ?? replica.known!.members.map(({ rank }) => rank),
     ask(service, data, then) {
       const id = `firing-${replica.instance}-${++asked}`
@@ -139,6 +142,8 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
       })
 
   const attend = (request: ClientRequest, answer: ParkingAnswer, hasWaited = false): ClientRequest => {
+    if (request.service.startsWith('schedule.') && typeof request.data.user === 'string')
+      return { ...request, caller: { key: request.data.user, rights: { ...NO_RIGHTS, send: ['*'] } } }
     if (request.service === enqueue.name && request.data.jobs !== undefined)
       return { ...request, replyTo: endOfChain(answer) }
     if (request.service !== take.name && request.service !== readJob.name) return request
@@ -170,6 +175,7 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
   return {
     attend,
     stepDone(effects) {
+      state.queues.schedules.standingOf = ({ name }) => (name === REMOVED_KEY ? 'removed' : 'allowed')
       if (state.queues.byName.size === 0) return
       for (const effect of effects) checkChains(cluster, replica, effect)
       wake(waking.wakes(state.queues, agreed()))

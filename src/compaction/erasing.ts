@@ -76,7 +76,7 @@ export class Erasing {
     const { n, log, fields } = line
     const isOfJobs = log === this.#catalog.jobs.log
     const declared = namedIn(this.#catalog.of(log), fields)
-    const names = isOfJobs ? { users: [], channel: owner, key: declared.key } : declared
+    const names = isOfJobs ? { users: [], channel: owner, key: declared.key, schedule: declared.schedule } : declared
     const named = this.#matches(file, n, names)
     if (named !== undefined) {
       if (named.kind === 'message') this.#ids.set(idOf(file, line), named)

@@ -14,6 +14,7 @@ export const reaches = ({ upTo }: Erasure, n: number): boolean => upTo === 0 || 
 function nameOf(subject: Subject): unknown {
   if (subject.kind === 'message') return subject.message
   if (subject.kind === 'user') return subject.user
+  if (subject.kind === 'schedule') return subject.schedule
   return subject.kind === 'key' ? `${subject.channel}\n${subject.key}` : subject.channel
 }
 
@@ -26,10 +27,14 @@ function isOwn(erasure: Erasure, { isAccount }: Named, n: number): boolean {
 }
 
 export function createMatcher({ messageLogs }: LogCatalog, erasures: readonly Erasure[]): Matcher {
-  const byKind = { message: new Map(), key: new Map(), channel: new Map(), user: new Map(), own: new Map() } as Record<
-    Subject['kind'] | 'own',
-    Map<unknown, Erasure[]>
-  >
+  const byKind = {
+    message: new Map(),
+    key: new Map(),
+    channel: new Map(),
+    schedule: new Map(),
+    user: new Map(),
+    own: new Map(),
+  } as Record<Subject['kind'] | 'own', Map<unknown, Erasure[]>>
   for (const erasure of erasures) {
     if (erasure.subject === null) continue
     const [names, name] = [byKind[ownOf(erasure) ? 'own' : erasure.subject.kind], nameOf(erasure.subject)]
@@ -41,6 +46,7 @@ export function createMatcher({ messageLogs }: LogCatalog, erasures: readonly Er
     (messageLogs.includes(file) ? find('message', n, n) : undefined) ??
     (typeof named.key === 'string' ? find('key', `${named.channel}\n${named.key}`, n) : undefined) ??
     find('channel', named.channel, n) ??
+    find('schedule', named.schedule, n) ??
     named.users.map((user) => find('user', user, n)).find((erasure) => erasure !== undefined) ??
     byKind.own.get(named.author)?.find((erasure) => isOwn(erasure, named, n))
 }

@@ -13,9 +13,10 @@ export type LogDeclaration = {
   authors: readonly string[]
   /** The fields that name other users. Only an operator's erasure of such a user removes the line (K13). */
   mentions?: readonly string[]
-  /** The fields that name a channel, and a key within it. Their erasures remove the line. */
+  /** The fields that name a channel, a key within it, and a schedule. Their erasures remove the line. */
   channel?: string
   key?: string
+  schedule?: string
   /**
    * Set if the lines are messages: each can be erased by its position, and ends in its text or payload. One log has
    * those `of channels`, which follow the policies of their channels. A `direct` one is for the users that it mentions.
@@ -50,7 +51,13 @@ export type JobLines = {
 }
 
 /** For `skipped.jsonl`, which has lines of all logs, and for those among them that were meant for a plug-in. */
-export const CUSTOMARY: LogDeclaration = { authors: ['user', 'src'], mentions: ['dst'], channel: 'channel', key: 'key' }
+export const CUSTOMARY: LogDeclaration = {
+  authors: ['user', 'src'],
+  mentions: ['dst'],
+  channel: 'channel',
+  key: 'key',
+  schedule: 'schedule',
+}
 
 /** All declarations of an application. */
 export type LogCatalog = {
@@ -71,6 +78,7 @@ export type Named = {
   author?: unknown
   channel?: unknown
   key?: unknown
+  schedule?: unknown
   isAccount?: boolean
 }
 
@@ -80,9 +88,16 @@ export function authorIn({ authors }: LogDeclaration, fields: Data): unknown {
 }
 
 export function namedIn(log: LogDeclaration, fields: Data): Named {
-  const { authors, mentions = [], key, isAccount = false } = log
+  const { authors, mentions = [], key, schedule, isAccount = false } = log
   const users = [...authors, ...mentions].map((name) => fields[name])
-  return { users, author: authorIn(log, fields), channel: channelIn(log, fields), key: key && fields[key], isAccount }
+  return {
+    users,
+    author: authorIn(log, fields),
+    channel: channelIn(log, fields),
+    key: key && fields[key],
+    schedule: schedule && fields[schedule],
+    isAccount,
+  }
 }
 
 /** The positions of the jobs that a line names. */

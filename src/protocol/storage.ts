@@ -49,6 +49,7 @@ export type Subject =
   | { kind: 'message'; message: number; request?: string }
   | { kind: 'key'; channel: string; key: string }
   | { kind: 'channel'; channel: string }
+  | { kind: 'schedule'; schedule: string }
   | { kind: 'user'; user: string; own?: Own }
 
 /**

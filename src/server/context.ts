@@ -1,6 +1,7 @@
 /** The values that nearly every part of a server needs. */
 
 import type { ClusterKey } from '../platform/keys/cluster-key.ts'
+import type { KeyList } from '../platform/keys/list.ts'
 import type { Audit } from '../platform/logger/audit.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
@@ -23,6 +24,8 @@ export type ServerContext = {
   readonly clock: Clock
   readonly time: ClusterTime
   readonly jobsInMemory: number
+  /** Gives undefined until the list has been read. It is missing if clients need no keys. */
+  readonly keyList?: () => KeyList | undefined
 }
 
 const WRONG_PORT = 'an address leads to the wrong port'

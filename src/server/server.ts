@@ -11,7 +11,7 @@ import { createTokens } from '../platform/keys/tokens.ts'
 import { createComplaints } from '../platform/logger/complaints.ts'
 import { trace } from '../platform/logger/trace.ts'
 import { measure } from '../platform/metrics/measure.ts'
-import { shareKeys } from '../platform/net/share-keys.ts'
+import { type SharedKeys, shareKeys } from '../platform/net/share-keys.ts'
 import { describeHost } from '../platform/process/host.ts'
 import { isLoopback } from '../platform/process/open-ports.ts'
 import { loadServices } from '../platform/process/plugins.ts'
@@ -63,9 +63,13 @@ const engineAdvice = ({ logAddress }: Config): string =>
 export async function startServer(role: RoleContext): Promise<void> {
   const { config, logger, clusterKey, onStop, setHealth, fatal } = role
   keepHeapSmall()
-  // A server checks no client's key. But its host's folder is one more copy of the list, and commands change it.
-  shareKeys(role, 'server').catch(({ message }: Error) =>
-    logger.warn(`this server keeps no copy of the keys: ${message}`),
+  // Schedules stop with the rights of their keys. This host's folder is also one more copy of the list.
+  let shared: SharedKeys | undefined
+  shareKeys(role, 'server').then(
+    (keys) => {
+      shared = keys
+    },
+    ({ message }: Error) => logger.warn(`this server keeps no copy of the keys: ${message}`),
   )
   const { name } = config
   const host = describeHost(name)
@@ -82,7 +86,16 @@ export async function startServer(role: RoleContext): Promise<void> {
     holder.clock = merge(holder.clock, clock.now)
     lamport = holder
   }
-  const context: ServerContext = { ...role, name, instance, complain, clock, time, jobsInMemory: config.jobsInMemory }
+  const context: ServerContext = {
+    ...role,
+    name,
+    instance,
+    complain,
+    clock,
+    time,
+    jobsInMemory: config.jobsInMemory,
+    ...(config.access === 'keys' && { keyList: () => shared?.list }),
+  }
 
   // Messages may arrive before the engine runs. Until then, they are ignored.
   let engine: Engine | null = null

@@ -13,16 +13,17 @@ import type { QueueState } from './queues/types.ts'
 export const CLOSED = {
   refusal: refuse(
     'unavailable',
-    'a user, channel or key of this request is being erased; its name is free again in a moment, try again then',
+    'a user, channel, key or schedule of this request is being erased; its name is free again in a moment, try again then',
   ),
 }
 
 /** Whether a line with these fields would be erased at once, because its subject's erasure awaits a compaction. */
 export function isClosed({ open }: Storage, log: string, fields: Data): boolean {
-  const { users, channel, key } = namedIn(CATALOG.of(log), fields)
+  const { users, channel, key, schedule } = namedIn(CATALOG.of(log), fields)
   return open.some(({ subject, upTo }) => {
     if (subject === null || upTo !== 0 || subject.kind === 'message') return false
     if (subject.kind === 'user') return users.includes(subject.user)
+    if (subject.kind === 'schedule') return schedule === subject.schedule
     return channel === subject.channel && (subject.kind === 'channel' || key === subject.key)
   })
 }

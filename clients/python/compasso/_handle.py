@@ -2,13 +2,14 @@
 
 import re
 from collections.abc import Callable, Iterable, Iterator
+from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ._calls import DEADLINE_MS, Brokers, Call
 from ._codec import Data, Fields, encode, encode_fields, join_list
 from ._errors import CallError
 from ._generics import Payload, Result
-from ._options import JobOptions, ScheduleOptions, Settings, fields_of, job_fields, setting_fields
+from ._options import JobOptions, ScheduleOptions, Settings, job_fields, schedule_fields, setting_fields
 from ._plans import Ask, Plan
 
 if TYPE_CHECKING:
@@ -87,9 +88,11 @@ class BaseQueue(Generic[Payload, Result]):
         yield from self._add_part(jobs[: len(jobs) // 2], on_added)
         yield from self._add_part(jobs[len(jobs) // 2 :], on_added)
 
-    def _schedule(self, name: str, payload: Payload, options: ScheduleOptions) -> Plan[Data]:
-        fields = fields_of(options, ScheduleOptions.__annotations__)
-        return self._call("schedule.set", {"schedule": name, "channel": self.name, **fields, "payload": payload})
+    def _schedule(self, name: str, payload: Payload, options: ScheduleOptions) -> Plan[list[datetime]]:
+        fields = {"schedule": name, "channel": self.name, **schedule_fields(options), "payload": payload}
+        reply = yield from self._call("schedule.set", fields)
+        # Servers of older releases name no times.
+        return [datetime.fromtimestamp(time / 1000, timezone.utc) for time in reply.get("times", [])]
 
     def _unschedule(self, name: str) -> Plan[Data]:
         return self._call("schedule.delete", {"schedule": name, "channel": self.name})

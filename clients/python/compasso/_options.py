@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Collection, Mapping
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, timezone, tzinfo
 from typing import Any, Literal, TypedDict
 
 from ._codec import Data
@@ -57,12 +57,13 @@ class Settings(TypedDict, total=False):
 
 class ScheduleOptions(TypedDict, total=False):
     cron: str | None
-    timezone: str | None
-    """An IANA name for `cron`; UTC by default."""
+    timezone: str | tzinfo | None
+    """An IANA name or a `ZoneInfo` for `cron`; UTC by default."""
     every_ms: Duration | None
     """Instead of `cron`: a period, whose times are its multiples since 1970."""
     key: str | None
-    """With a key, the jobs of a schedule do not overlap."""
+    overlap: bool | None
+    """With False, the schedule adds no job until its last one is finished or dead."""
     priority: int | None
     paused: bool | None
     """Without it, a pause stays as it is."""
@@ -89,6 +90,17 @@ def job_fields(payload: Any, options: Mapping[str, Any], kind: type = JobOptions
     if fields.get("priority") == 0:
         del fields["priority"]
     return {**fields, "payload": payload}
+
+
+def schedule_fields(options: ScheduleOptions) -> Data:
+    fields = fields_of(options, ScheduleOptions.__annotations__)
+    if isinstance(zone := fields.get("timezone"), tzinfo):
+        # A ZoneInfo has its name in `key`, and a zone of pytz in `zone`.
+        name = "UTC" if zone == timezone.utc else getattr(zone, "key", None) or getattr(zone, "zone", None)
+        if name is None:
+            raise TypeError(f"timezone needs an IANA name, as in ZoneInfo('America/Sao_Paulo'); {zone!r} has none")
+        fields["timezone"] = name
+    return fields
 
 
 def setting_fields(settings: Settings) -> Data:

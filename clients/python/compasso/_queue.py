@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic
 
 from ._generics import Payload, Result
@@ -59,12 +60,12 @@ class Queue(BaseQueue[Payload, Result]):
         result: Result = self._client.result(self.name, n, deadline_ms=deadline_ms)
         return result
 
-    def schedule(self, name: str, payload: Payload, **options: "Unpack[ScheduleOptions]") -> None:
+    def schedule(self, name: str, payload: Payload, **options: "Unpack[ScheduleOptions]") -> list[datetime]:
         """Adds a job at each time of `cron` or `every_ms`, exactly once. It is safe to call at every start.
 
-        The name is one for the whole cluster.
+        The name is one for the whole cluster. Returns the next three times, or none while it is paused.
         """
-        follow(self._schedule(name, payload, options))
+        return follow(self._schedule(name, payload, options))
 
     def unschedule(self, name: str) -> None:
         """Deletes a schedule of this queue. Raises CallError `not_found` if there is none."""

@@ -8,9 +8,10 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import timedelta
+from datetime import timedelta, timezone
 from typing import Any, TypedDict
 from unittest.mock import patch
+from zoneinfo import ZoneInfo
 
 from support import LIMIT_MS, LIMIT_SECONDS, Case
 
@@ -104,7 +105,11 @@ class Handle(Case):
         queue.purge()
         with self.refused("job_dropped"):
             job.result(deadline_ms=LIMIT_MS)
-        queue.schedule(self.name, "leap", cron="0 7 29 2 *", timezone="America/Sao_Paulo")
+        for zone, hour in [("America/Sao_Paulo", 10), (ZoneInfo("Asia/Dubai"), 3), (timezone.utc, 7)]:
+            times = queue.schedule(self.name, "leap", cron="0 7 29 2 *", timezone=zone, overlap=False)
+            self.assertEqual([(one.day, one.hour, one.tzinfo) for one in times], [(29, hour, timezone.utc)] * 3)
+        with self.assertRaisesRegex(TypeError, "needs an IANA name"):
+            queue.schedule(self.name, "leap", cron="@daily", timezone=timezone(timedelta(hours=-3)))
         queue.schedule(self.name, "tick", every_ms=timedelta(seconds=1))
         self.until(lambda: "tick" in self.payloads(self.name))
         queue.unschedule(self.name)

@@ -8,7 +8,16 @@ import type { Client } from '../types.ts'
 import type { Adding } from './adding.ts'
 import { checkOptions, JOB_OPTIONS } from './options.ts'
 import { type Added, addPart, type Packed, pack, partsOf } from './parts.ts'
-import type { AddedJob, Handler, NewJob, Queue, QueueSettings, ResultOptions, WorkOptions } from './types.ts'
+import type {
+  AddedJob,
+  Handler,
+  NewJob,
+  Queue,
+  QueueSettings,
+  ResultOptions,
+  SetSchedule,
+  WorkOptions,
+} from './types.ts'
 
 /** The protocol's name for each setting. */
 const SETTINGS: Readonly<Record<keyof QueueSettings, string>> = {
@@ -91,9 +100,9 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
     result,
     async schedule(schedule, times, payload, options = {}) {
       checkOptions(times, ['cron', 'timezone', 'everyMs'])
-      checkOptions(options, ['key', 'priority', 'paused'])
+      checkOptions(options, ['key', 'priority', 'overlap', 'paused'])
       const { everyMs, ...cron } = times as { everyMs?: number }
-      await call('schedule.set', {
+      const reply = await call('schedule.set', {
         schedule,
         channel: name,
         ...cron,
@@ -101,6 +110,7 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
         ...options,
         payload: payload ?? null,
       })
+      return { times: ((reply.times ?? []) as number[]).map((time) => new Date(time)) } as SetSchedule
     },
     async unschedule(schedule) {
       await call('schedule.delete', { schedule, channel: name })

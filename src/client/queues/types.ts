@@ -138,8 +138,16 @@ export type NewJob<Payload> = SendOptions & { payload: Payload }
 /** A cron expression, in UTC or in an IANA time zone; or a period, whose times are its multiples since 1970. */
 export type ScheduleTimes = { cron: string; timezone?: string | undefined } | { everyMs: number }
 
-/** With a `key`, the jobs of a schedule do not overlap. Without `paused`, a pause stays as it is. */
-export type ScheduleOptions = Pick<SendOptions, 'key' | 'priority'> & { paused?: boolean | undefined }
+export type ScheduleOptions = Pick<SendOptions, 'key' | 'priority'> & {
+  /** With false, the schedule adds no job until its last one is finished or dead. */
+  overlap?: boolean | undefined
+  /** Without it, a pause stays as it is. */
+  paused?: boolean | undefined
+}
+
+/** The next three times; none while the schedule is paused, or from a server of an older release. */
+// biome-ignore lint/suspicious/noConfusingVoidType: programs may pass the promise on as a `Promise<void>`
+export type SetSchedule = { times: Date[] } & void
 
 export type AddedJob<Result> = {
   readonly n: number
@@ -169,7 +177,7 @@ export type Queue<Payload = unknown, Result = unknown> = {
    * Adds a job at each of these times, exactly once. It is safe to call at every start.
    * @param name it is one name for the whole cluster
    */
-  schedule(name: string, times: ScheduleTimes, payload: Payload, options?: ScheduleOptions): Promise<void>
+  schedule(name: string, times: ScheduleTimes, payload: Payload, options?: ScheduleOptions): Promise<SetSchedule>
   /** Deletes a schedule of this queue. @throws {CallError} `not_found` */
   unschedule(name: string): Promise<void>
   /** Drops all jobs that no worker has. */

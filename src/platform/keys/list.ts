@@ -70,6 +70,11 @@ export class KeyList {
     return this.#known.get(publicKey.toString('hex'))?.entry.name
   }
 
+  isRemoved(publicKey: Buffer): boolean {
+    const known = this.#known.get(publicKey.toString('hex'))
+    return known !== undefined && isRemoved(known.entry)
+  }
+
   /** The keys that may connect, sorted by name. */
   get keys(): ClientKey[] {
     return [...this.#known.values()].flatMap((known) => keyOf(known) ?? []).sort((a, b) => a.name.localeCompare(b.name))

@@ -1,14 +1,22 @@
-/** Looks at the schedules when one is due. services/queues/schedules/fire.ts decides what to do then. */
-import { createFiring } from '../../services/queues/schedules/fire.ts'
+/** Looks at the schedules every second, and when one is due. schedules/firing.ts of the services decides what to do. */
+import { createFiring } from '../../services/queues/schedules/firing.ts'
+import type { ServerContext } from '../context.ts'
 import { Refused } from '../own-request.ts'
 import type { QueueHost } from './loader.ts'
+import { judgeOwners } from './owners.ts'
 
 /** The least time between two looks, and the most, which limits the delay after a step of the clock. In ms. */
 const [SOONEST_MS, LATEST_MS] = [20, 1000]
 /** The pause after a request has failed, and between looks while a schedule waits for other servers. */
 const AGAIN_MS = 200
 
-export type FiringOptions = QueueHost & { rank: number; ranks(): readonly number[]; now(): number }
+export type FiringOptions = QueueHost & {
+  rank: number
+  ranks(): readonly number[]
+  now(): number
+  logger: ServerContext['logger']
+  keyList: ServerContext['keyList']
+}
 
 export type Firing = {
   /** Call this after each step of the core. */
@@ -16,14 +24,18 @@ export type Firing = {
   stop(): void
 }
 
-export function startFiring({ state, rank, ranks, now, canWrite, ask, onError }: FiringOptions): Firing {
+export function startFiring(options: FiringOptions): Firing {
+  const { state, rank, ranks, now, canWrite, ask, onError, logger } = options
+  const standingOf = judgeOwners(options.keyList)
   let timer: NodeJS.Timeout | undefined
   let timerAt = Number.POSITIVE_INFINITY
   let isStopped = false
   const look = createFiring({
     rank,
     ranks,
-    schedules: () => state.queues.schedules,
+    state,
+    warn: (schedule, { reason, description }) =>
+      logger.warn({ schedule, reason }, `a schedule has a problem: ${description}`),
     ask(service, data, then) {
       ask(service, data).then(then, (error: Error) => {
         if (!(error instanceof Refused)) onError(error)
@@ -32,8 +44,9 @@ export function startFiring({ state, rank, ranks, now, canWrite, ask, onError }:
     },
   })
   const plan = (whenDueMs: number): void => {
-    const next = state.queues.schedules.coming.first?.next
-    if (next == null || isStopped) return
+    const { byName, coming } = state.queues.schedules
+    if (byName.size === 0 || isStopped) return
+    const next = coming.first?.next ?? Number.POSITIVE_INFINITY
     const ms = next > now() ? Math.min(next - now(), LATEST_MS) : whenDueMs
     if (performance.now() + ms >= timerAt) return
     clearTimeout(timer)
@@ -46,7 +59,11 @@ export function startFiring({ state, rank, ranks, now, canWrite, ask, onError }:
     plan(AGAIN_MS)
   }
   return {
-    stepDone: () => plan(SOONEST_MS),
+    stepDone() {
+      // A snapshot installation replaces the schedules.
+      state.queues.schedules.standingOf = standingOf
+      plan(SOONEST_MS)
+    },
     stop() {
       isStopped = true
       clearTimeout(timer)

@@ -83,7 +83,7 @@ export type QueueReplies = {
 
 /** @returns null if queues are switched off */
 export function createQueueReplies(
-  { jobsInMemory, time, clock, complain }: ServerContext,
+  { jobsInMemory, time, clock, complain, logger, keyList }: ServerContext,
   options: QueueRepliesOptions,
 ): QueueReplies | null {
   if (options.app.watch === undefined) return null
@@ -102,7 +102,7 @@ export function createQueueReplies(
   const host: QueueHost = { ...options, ask: (service, data) => ask(options, NO_CAUSE, service, data), onError }
   const loader = createLoader({ ...host, rank, files })
   const sweeper = createSweeper({ ...host, erasedAmong: (jobs) => completion.erasedAmong(jobs, position()) })
-  const firing = startFiring({ ...host, rank, ranks: options.ranks, now: () => time.agreed() })
+  const firing = startFiring({ ...host, rank, ranks: options.ranks, now: () => time.agreed(), logger, keyList })
   const chains = createChainReplies()
   const hasWaited = new WeakSet<ReplyTo>()
   const lookForOutage = watchForOutages({

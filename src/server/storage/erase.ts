@@ -12,7 +12,7 @@ import { streamKeeps } from '../../protocol/storage-tools.ts'
 import { findUser } from '../../services/actors.ts'
 import type { State } from '../../services/index.ts'
 import { CATALOG } from '../../services/logs.ts'
-import { erase } from '../../services/storage/erase.ts'
+import { erase, untilErasable } from '../../services/storage/erase.ts'
 import { offsetAfter, type Readable } from '../../store/files/lines.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
 import { Refused } from '../own-request.ts'
@@ -63,6 +63,8 @@ export async function answerErase(
   const sent = readSubject(data)
   if (engineOf(host.config) === 'rabbitmq' && data.files_only !== true) throw new Refused(STREAM_KEEPS)
   await catchUp(host)
+  const early = untilErasable(requireOpen(host).state, sent)
+  if (early !== null) throw new Refused(early.refusal)
   if (data.preview === true) return preview(host, sent, signal)
   // A repeated request gets the first one's answer, although its subject may be gone by now.
   const isRepeated = findId(requireOpen(host).window, id) !== NO_OUTCOME
@@ -103,12 +105,13 @@ const find = async (host: StorageHost, sent: Subject, signal: AbortSignal): Prom
 
 /** The subject as its event has it, if it is known without a survey that it exists as it is spelt. */
 async function known(host: StorageHost, subject: Subject): Promise<Subject | null> {
-  const { users, channels } = requireOpen(host).state
+  const { users, channels, queues } = requireOpen(host).state
   if (subject.kind === 'message') {
     const message = await findMessage(host, subject.message)
     return message === null ? null : { ...subject, request: message.id }
   }
   if (subject.kind === 'user') return users.has(subject.user) ? subject : null
+  if (subject.kind === 'schedule') return queues.schedules.byName.has(subject.schedule) ? subject : null
   return subject.kind === 'channel' && channels.has(subject.channel) ? subject : null
 }
 
@@ -150,6 +153,7 @@ async function search(host: StorageHost, sent: Subject, signal: AbortSignal): Pr
 
 function respelt(state: State, subject: Subject): Subject {
   if (subject.kind === 'message') return subject
+  if (subject.kind === 'schedule') return { ...subject, schedule: subject.schedule.normalize() }
   if (subject.kind === 'user')
     return { ...subject, user: state.users.find(subject.user) ?? findUser(subject.user, state) }
   return { ...subject, channel: state.channels.find(subject.channel) ?? subject.channel }
@@ -159,6 +163,8 @@ function whyMissing({ channels }: State, subject: Subject): Refusal {
   if (subject.kind === 'message') return refuse('not_found', `there is no message at position ${subject.message}`)
   if (subject.kind === 'user')
     return refuse('not_found', `there is no user ${quote(subject.user)}, and no line has that name`, 'unknown_user')
+  if (subject.kind === 'schedule')
+    return refuse('not_found', `there is no schedule ${quote(subject.schedule)}, and no line has that name`)
   if (subject.kind === 'channel' || !channels.has(subject.channel))
     return refuse('not_found', `there is no channel ${quote(subject.channel)}`, 'unknown_channel')
   return refuse('not_found', `no message of the channel ${quote(subject.channel)} has the key ${quote(subject.key)}`)

@@ -42,8 +42,8 @@ export function readKeep(data: Data): { target: KeepTarget; rule: RetentionPolic
 
 /** @throws {Refused} */
 export function readSubject(data: Data): Subject {
-  if (!['message', 'key', 'channel', 'user'].includes(data.kind as string))
-    throw wrong(`kind must be message, key, channel or user, got ${quote(data.kind)}`)
+  if (!['message', 'key', 'channel', 'schedule', 'user'].includes(data.kind as string))
+    throw wrong(`kind must be message, key, channel, schedule or user, got ${quote(data.kind)}`)
   const subject = checked(namedSubject, data)
   checkFields('erase', data, Object.keys(subject), ['preview', 'files_only'])
   return subject as Subject

@@ -11,6 +11,7 @@ export const CHAT_LOGS: Record<string, LogDeclaration> = {
     authors: ['user'],
     channel: 'channel',
     key: 'key',
+    schedule: 'schedule',
     messages: 'of channels',
     indexed: ['channel'],
     payloads: PAYLOAD,

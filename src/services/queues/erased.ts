@@ -1,11 +1,11 @@
 /**
- * Jobs whose lines are erased, although the state still has them: those of an erased user, and those of a `load` that
- * was under way. Only a server's files show which they are. The server never hands them out, and drops them.
+ * Jobs whose lines are erased, although the state still has them: those of an erased user or schedule, and those of a
+ * `load` that was under way. Only a server's files show which they are. It never hands them out, and drops them.
  */
 
 import type { Data } from '../../protocol/envelope.ts'
 import { hiddenBy } from '../../protocol/erasure.ts'
-import type { Storage } from '../../protocol/storage.ts'
+import type { Storage, Subject } from '../../protocol/storage.ts'
 import { mayExpire } from '../../protocol/storage.ts'
 import { CATALOG } from '../logs.ts'
 import { PUBLICATIONS } from '../publication.ts'
@@ -35,24 +35,27 @@ export function judgeLines(state: QueueState, snapshot: OwnSnapshot): () => Eras
   }
 }
 
-/** The position of the last erasure of a user; 0 if there is none. */
-export function lastUserErasure({ open, receipts }: Storage): number {
+/** The state knows neither the user nor the schedule of a job. */
+const needsSweep = (kind: Subject['kind']): boolean => kind === 'user' || kind === 'schedule'
+
+/** The position of the last such erasure; 0 if there is none. */
+export function lastSweptErasure({ open, receipts }: Storage): number {
   let last = 0
-  for (const list of [open, receipts]) for (const { kind, n } of list) if (kind === 'user' && n > last) last = n
+  for (const list of [open, receipts]) for (const { kind, n } of list) if (needsSweep(kind) && n > last) last = n
   return last
 }
 
 /**
- * A sweep is due whenever `mark` changes: when a user is erased, and when a compaction has taken that up, because
+ * A sweep is due whenever `mark` changes: at such an erasure, and when a compaction has taken that up, because
  * messages may have been under way. Jobs after `upTo` cannot be erased.
- * @returns null if no user was ever erased
+ * @returns null if there has never been such an erasure
  */
 export function sweepOf(storage: Storage): { mark: string; erasure: number; upTo: number } | null {
-  const erasure = lastUserErasure(storage)
+  const erasure = lastSweptErasure(storage)
   if (erasure === 0) return null
-  const open = storage.open.filter(({ kind }) => kind === 'user')
+  const open = storage.open.filter(({ kind }) => needsSweep(kind))
   const closed = open.filter(({ upTo }) => upTo === 0).length
-  const cut = Math.max(0, ...storage.receipts.map((receipt) => (receipt.kind === 'user' ? receipt.cut : 0)))
+  const cut = Math.max(0, ...storage.receipts.map((receipt) => (needsSweep(receipt.kind) ? receipt.cut : 0)))
   const ends = open.map(({ upTo }) => upTo || Number.POSITIVE_INFINITY)
   if (cut > 0) ends.push(storage.bases.find((snapshot) => snapshot.cut >= cut)?.n ?? Number.POSITIVE_INFINITY)
   return { mark: `${erasure} ${closed}`, erasure, upTo: Math.max(...ends) }
@@ -63,7 +66,7 @@ export function sweepOf(storage: Storage): { mark: string; erasure: number; upTo
  * the job, and would stay in the files. A later lease is safe, because its worker did not get such jobs.
  */
 export function awaitsSweep({ storage, queues }: QueueState, lease: number): boolean {
-  return hasErased(storage) && lastUserErasure(storage) > Math.max(lease, queues.swept)
+  return hasErased(storage) && lastSweptErasure(storage) > Math.max(lease, queues.swept)
 }
 
 /** K6: a queue that was made after a compaction must not get the messages that this compaction removes. */

@@ -13,6 +13,7 @@ import { Dedupe } from './dedupe.ts'
 import { addJob, letWait } from './jobs.ts'
 import { type Message, messageOfLine } from './message.ts'
 import { hasRoom, lowerLimit, type MemoryState, mostTail, raiseLimit } from './room.ts'
+import { noteRun } from './schedules/runs.ts'
 import type { Channel, Queue, QueueState, Queues } from './types.ts'
 
 /** @returns the message of a channel that has this `dedupe`, or 0 */
@@ -53,8 +54,8 @@ function takeMessage(state: MemoryState, { n, rank, time, bytes, fields }: Watch
     all.dedupe.add(hashOf(`${channel.name}\n${dedupe}`), n)
   }
   const schedule = fields.schedule === undefined ? undefined : all.schedules.byName.get(fields.schedule as string)
-  if (schedule !== undefined) schedule.job = n
   const message = messageOfLine(n, bytes, time, fields)
+  if (schedule !== undefined) noteRun(state, schedule, { n, isUrgent: message.priority !== undefined })
   // The jobs of one `enqueue` are follow-ups too, but have an index, and were checked as single ones are.
   const isFollowUp = fields.with !== undefined && fields.index === undefined
   channel.tail.push(message)

@@ -16,7 +16,9 @@ import { applyDelete, applyDrop, applyRetry, deleteQueue, drop, retry } from './
 import { applyPurge, purge } from './purge.ts'
 import { listJobs, listQueues, readJob } from './reads.ts'
 import { applyClock, applyFire, fire, readClock } from './schedules/fire.ts'
-import { applySchedule, applyUnschedule, deleteSchedule, listSchedules, setSchedule } from './schedules/set.ts'
+import { listSchedules } from './schedules/list.ts'
+import { applyMove, rewind } from './schedules/rewind.ts'
+import { applySchedule, applyUnschedule, deleteSchedule, setSchedule } from './schedules/set.ts'
 import { applySet, setQueue } from './set.ts'
 import { strict } from './strict.ts'
 import { applyTake, take } from './take.ts'
@@ -41,7 +43,11 @@ export const QUEUE_SERVICES = [
 ] as const
 
 /** @internal */
-export const QUEUES = { name: 'queues', services: [...QUEUE_SERVICES, readClock, fire, { ...load, apply }], watch }
+export const QUEUES = {
+  name: 'queues',
+  services: [...QUEUE_SERVICES, readClock, fire, rewind, { ...load, apply }],
+  watch,
+}
 
 const CHANGES = new Map<unknown, (event: QueueEvent, queue: Queue, all: Queues, level: number) => ErrorCode | null>([
   ['take', applyTake],
@@ -62,6 +68,7 @@ const OF_CHANNELS = new Map<unknown, (event: QueueEvent, state: QueueState) => E
   ['unschedule', applyUnschedule],
   ['clock', applyClock],
   ['fire', applyFire],
+  ['move', applyMove],
 ])
 
 function apply({ n, origin, body }: AppliedEvent, state: QueueState): ErrorCode | null {

@@ -13,5 +13,13 @@ export const JOB_LINES: JobLines = {
 }
 
 export const QUEUE_LOGS: Record<string, LogDeclaration> = {
-  [QUEUES_LOG]: { authors: [], channel: 'channel', key: 'key', indexed: ['queue'], payloads: RESULTS, jobs: JOB_LINES },
+  [QUEUES_LOG]: {
+    authors: [],
+    channel: 'channel',
+    key: 'key',
+    schedule: 'schedule',
+    indexed: ['queue'],
+    payloads: RESULTS,
+    jobs: JOB_LINES,
+  },
 }

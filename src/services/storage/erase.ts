@@ -4,6 +4,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import type { Refused } from '../../protocol/service.ts'
 import {
   CUTS_LOG,
   type Erasure,
@@ -16,6 +17,7 @@ import {
 import { ownLinesOf } from '../claims.ts'
 import { orderedService, readService } from '../define.ts'
 import { type ErasableState, forget } from '../forget.ts'
+import { untilLevel } from '../levels.ts'
 import { whole } from '../schema.ts'
 import { isOfOldTerm } from '../terms.ts'
 
@@ -27,6 +29,7 @@ const message = z.object({ kind: z.literal('message'), message: position("the me
 const others = [
   z.object({ kind: z.literal('key'), channel: text, key: text }),
   z.object({ kind: z.literal('channel'), channel: text }),
+  z.object({ kind: z.literal('schedule'), schedule: text }),
 ] as const
 const user = z.object({ kind: z.literal('user'), user: text })
 const own = z.object({ from: z.int().min(0), since: z.int().min(0) })
@@ -50,12 +53,15 @@ export const describeErase = (code: ErrorCode): string =>
 
 export const eraseEvent = (what: Subject, now: number): Data => ({ op: 'erase', now, ...what })
 
+export const untilErasable = (state: StorageState, { kind }: Subject): Refused | null =>
+  kind === 'schedule' ? untilLevel(state, LEVELS.workflows, 'erasing a schedule') : null
+
 export const erase = orderedService({
   name: '(erase)',
-  summary: 'Erases a message, a key, a channel or a user.',
+  summary: 'Erases a message, a key, a channel, a schedule or a user.',
   schema: subject,
   log: CUTS_LOG,
-  prepare: (what, _: StorageState, { now }) => ({ body: eraseEvent(what, now) }),
+  prepare: (what, state: StorageState, { now }) => untilErasable(state, what) ?? { body: eraseEvent(what, now) },
   describe: describeErase,
   successAt: (n) => ({ status: 'OK', erasure: n }),
 })
@@ -70,6 +76,7 @@ export function whyNotDeletable({ channels, queues, storage }: ErasableState, ch
 export function applyErase(n: number, now: number, body: Data, state: ErasableState): ErrorCode | null {
   const { data } = subject.safeParse(body)
   if (data === undefined || (data.kind === 'message' && data.message >= n)) return 'bad_request'
+  if (untilErasable(state, data) !== null) return 'bad_request'
   const isAsked = data.kind === 'channel' && body.asked === true && state.level >= LEVELS.terms
   const code = isOfOldTerm(body, state) ? 'lease_lost' : isAsked ? whyNotDeletable(state, data.channel) : null
   if (code !== null) return code

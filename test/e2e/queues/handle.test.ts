@@ -428,9 +428,33 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     })
     await untilErased(cluster, erasure)
     assert.deepEqual(
-      [tracesIn(cluster.dataDir, ['secret plan']), (await client.call('schedules', {})).schedules],
+      [tracesIn(cluster.dataDir, ['secret plan', '"tick"']), (await client.call('schedules', {})).schedules],
       [[], []],
     )
+  })
+
+  test('the erasure of a deleted schedule removes its name, its payload, its jobs and their results', async () => {
+    const queue = await made<unknown>('reminders')
+    const { times } = await queue.schedule('remind-maria', { everyMs: 1000 }, 'maria@example.org')
+    assert.deepEqual(
+      times.map((time) => time.getTime() - times[0]!.getTime()),
+      [0, 1000, 2000],
+    )
+    const take = () => client.call('queue.take', { queue: 'reminders', max: 1, wait_ms: 10_000 })
+    const { lease, jobs } = await take()
+    await client.call('queue.finish', {
+      queue: 'reminders',
+      lease,
+      done: [{ n: jobs[0]!.n, result: 'sent to maria@' }],
+    })
+    await take()
+    await queue.unschedule('remind-maria')
+    const other = await queue.add('for somebody else')
+    const { out } = await command('erase', '--schedule', 'remind-maria', '--files-only', '--yes', '--json')
+    await untilErased(cluster, JSON.parse(out).erasure)
+    assert.deepEqual(tracesIn(cluster.dataDir, ['remind-maria', 'maria@']), [])
+    const open = async () => (await client.call('queue.jobs', { queue: 'reminders' })).jobs.map(({ n }) => n)
+    await waitFor(async () => String(await open()) === String(other.n), 'only the other job to be open')
   })
 
   test('the commands set, list and delete a schedule, and say what is wrong with one', async () => {
@@ -438,11 +462,12 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     const set = (...words: string[]) => command('schedule', 'set', 'digest', 'digests', '{"size": 21.0}', ...words)
     assert.match((await set('--cron', '0 0 31 2 *')).errors, /"0 0 31 2 \*" matches no time in the future/)
     assert.match((await set()).errors, /give either --cron or --every/)
-    assert.equal((await set('--cron', '0 7 29 2 *', '--timezone', 'America/Sao_Paulo')).code, 0)
+    const { out } = await set('--cron', '0 7 29 2 *', '--timezone', 'America/Sao_Paulo', '--no-overlap')
+    assert.match(out, /^schedule digest is set\n( {2}\w{3} \d{4}-02-29 07:00:00 UTC-03:00\n){3}$/)
     const next = await waitFor(async () => (await client.call('schedules', {})).schedules[0]?.next, 'its next time')
     assert.match(new Date(next).toISOString(), /-02-29T10:00:00.000Z$/)
     assert.equal((await command('schedule', 'pause', 'digest')).code, 0)
-    await shows(/"paused": ?true.*"size": ?21\.0/s, 'schedules', '--json')
+    await shows(/"overlap": ?false.*"paused": ?true.*"size": ?21\.0/s, 'schedules', '--json')
     assert.equal((await command('schedule', 'delete', 'digest')).code, 0)
     await assert.rejects(client.queue('digests').unschedule('digest'), { code: 'not_found' })
   })

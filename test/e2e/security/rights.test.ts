@@ -340,3 +340,27 @@ test('a flood of refusals fills few lines, and hides no other key', async (t) =>
   await waitFor(() => audited('right_refused').some((line) => line.includes('key quiet')), 'the record')
   assert.ok(audited('right_refused').filter((line) => line.includes('key noisy')).length <= 30)
 })
+
+test('a schedule belongs to its key, stops with it, says so, and can be taken over', async (t) => {
+  await operator.call('queue.set', { queue: 'ticks' })
+  const [own, other] = ['ticker', 'rival'].map((name) => connectAs(t, name, { send: ['ticks'] }).queue('ticks'))
+  const view = async () => (await operator.call('schedules', { channel: 'ticks' })).schedules[0]!
+  await own!.schedule('tick', { everyMs: 1000 }, 1)
+  await assert.rejects(other!.schedule('tick', { everyMs: 1000 }, 2), NO_RIGHT)
+  await assert.rejects(other!.unschedule('tick'), NO_RIGHT)
+  await waitFor(async () => (await view()).job, 'a job')
+
+  await asOperator('keys', 'set', 'ticker', '--read', 'ticks')
+  const warnings = () => cluster.records().filter(({ msg }) => String(msg).includes('key ticker has lost the right'))
+  await waitFor(() => warnings().length === 3, 'a warning of each server')
+  assert.match((await asOperator('schedules')).out, / ticker\n! tick: it is stopped, because its key ticker has lost/)
+  const { job } = await view()
+  await asOperator('keys', 'remove', 'ticker')
+  assert.match((await asOperator('doctor')).out, /tick: it is stopped/)
+  await waitFor(async () => (await view()).problem?.description.endsWith('has been removed'), 'the removal')
+  assert.equal((await view()).job, job)
+
+  await asOperator('schedule', 'resume', 'tick')
+  await waitFor(async () => (await view()).job !== job, 'a further job')
+  await operator.queue('ticks').unschedule('tick')
+})

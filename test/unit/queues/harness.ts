@@ -6,6 +6,7 @@ import { createWindow } from '../../../src/core/writes/window.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
+import type { Caller } from '../../../src/protocol/rights.ts'
 import { type Application, checkRequest, type WriteService } from '../../../src/protocol/service.ts'
 import { createApplication, type State, withInternal } from '../../../src/services/index.ts'
 import { createQueues, SIZES } from '../../../src/services/queues/snapshot.ts'
@@ -33,7 +34,7 @@ export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
 
   /** @returns the reply, or the refusal */
   // biome-ignore lint/suspicious/noExplicitAny: the tests look at replies of many shapes
-  function call(name: string, data: Data): any {
+  function call(name: string, data: Data, caller?: Caller): any {
     const service = app.services.get(name)!
     const checked = checkRequest(service.schema, data)
     if ('refusal' in checked) return checked.refusal
@@ -41,7 +42,7 @@ export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
     const made =
       service.ack === 'read'
         ? service.read(checked.request, state, bench.now)
-        : service.prepare(checked.request, state, { id: `id-${r.position + 1}`, now: bench.now })
+        : service.prepare(checked.request, state, { id: `id-${r.position + 1}`, now: bench.now, caller })
     if ('refusal' in made) return made.refusal
     if (service.ack === 'read' || !('body' in made)) return 'data' in made ? made.data : made
     const code = apply((made.service ?? service).log, made.body)

@@ -2,11 +2,13 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { LEVELS, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { createApplication, NO_HOST } from '../../../src/services/index.ts'
 import type { Kit } from '../../../src/services/kit.ts'
-import { applyClock, createFiring } from '../../../src/services/queues/schedules/fire.ts'
-import { nextTime, timesAfter, whyNoTimes } from '../../../src/services/queues/schedules/times.ts'
+import { applyClock } from '../../../src/services/queues/schedules/fire.ts'
+import { createFiring } from '../../../src/services/queues/schedules/firing.ts'
+import { nextTime, type Timing, timesAfter, whyNoTimes } from '../../../src/services/queues/schedules/times.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench, START } from './harness.ts'
 
@@ -15,7 +17,7 @@ const FIXTURE = join(import.meta.dirname, '../../../../test/vectors/schedules-le
 function timesOf(cron: string, timezone: string, from: string, length: number): string[] {
   let time = Date.parse(from)
   return Array.from({ length }, () => {
-    time = nextTime({ cron, timezone }, time)!
+    time = nextTime({ cron, timezone }, time)!.time
     return new Date(time).toISOString().slice(0, 16)
   })
 }
@@ -79,14 +81,18 @@ test('an expression that is invalid or never matches is refused with the reason'
 test('missed times are counted, those of an expression up to a limit', () => {
   const hourly = { cron: '0 * * * *', timezone: 'Europe/Berlin' }
   const HOUR = 3_600_000
-  assert.deepEqual(timesAfter(hourly, START, START + HOUR - 1), { missed: 0, next: START + HOUR })
-  assert.deepEqual(timesAfter(hourly, START, START + 5 * HOUR), { missed: 5, next: START + 6 * HOUR })
-  assert.deepEqual(timesAfter(hourly, START, START + 2000 * HOUR), { missed: 1000, next: START + 2001 * HOUR })
-  assert.deepEqual(timesAfter({ every_ms: 1000 }, START, START + HOUR), { missed: 3600, next: START + HOUR + 1000 })
+  const upTo = (timing: Timing, now: number) => {
+    const { missed, next } = timesAfter(timing, { time: START }, now)
+    return { missed, next: next?.time }
+  }
+  assert.deepEqual(upTo(hourly, START + HOUR - 1), { missed: 0, next: START + HOUR })
+  assert.deepEqual(upTo(hourly, START + 5 * HOUR), { missed: 5, next: START + 6 * HOUR })
+  assert.deepEqual(upTo(hourly, START + 2000 * HOUR), { missed: 1000, next: START + 2001 * HOUR })
+  assert.deepEqual(upTo({ every_ms: 1000 }, START + HOUR), { missed: 3600, next: START + HOUR + 1000 })
 })
 
-function withSchedule() {
-  const bench = createBench()
+function withSchedule(level = NEWEST_LEVEL) {
+  const bench = createBench({}, level)
   bench.call('queue.set', { queue: 'q' })
   const set = (more = {}) =>
     bench.call('schedule.set', { schedule: 's', channel: 'q', payload: 1, every_ms: 1000, ...more })
@@ -154,7 +160,7 @@ test('a server fires only when those before it have fired nothing for their turn
   for (const rank of [2, 1]) applyClock({ n: 100 - rank, rank, now: START + 1000, body: {} }, bench.state)
   const firing = new Set<number>()
   const looks = [1, 2, 3].map((rank) =>
-    createFiring({ rank, schedules: () => schedules, ranks: () => [1, 2, 3], ask: () => firing.add(rank) }),
+    createFiring({ rank, state: bench.state, warn() {}, ranks: () => [1, 2, 3], ask: () => firing.add(rank) }),
   )
   const at = (ms: number) => {
     for (const look of looks) look(START + 1000, ms)
@@ -197,7 +203,7 @@ test('wrong schedules, and one too many, are refused', () => {
 })
 
 test('a stored state with schedules is read, and written alike', () => {
-  const { bench, set, fire } = withSchedule()
+  const { bench, set, fire } = withSchedule(LEVELS.fullJobs)
   set({ schedule: 'night', every_ms: null, cron: '0 7 * * *', timezone: 'Europe/Berlin', key: 'k', paused: true })
   fire(1000, 1000)
   const [bytes, listed] = [Buffer.concat(showQueues(bench.state.queues)), bench.call('schedules', {})]

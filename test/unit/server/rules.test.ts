@@ -10,6 +10,7 @@ import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
 import { isMap } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
+import { NO_RIGHTS } from '../../../src/protocol/rights.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { SIZES } from '../../../src/services/queues/snapshot.ts'
@@ -111,6 +112,7 @@ function effects(level: number): unknown {
   outcomes.push(queues(level))
   if (level >= LEVELS.fairAttempts) outcomes.push(suspects(level), jobsInMemory(level))
   if (level >= LEVELS.fullJobs) outcomes.push(priorities(level), schedules(level))
+  if (level >= LEVELS.workflows) outcomes.push(ownedSchedules(level))
   if (level >= LEVELS.terms) outcomes.push(terms(level))
   if (level >= LEVELS.fences) outcomes.push(fences(level))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
@@ -229,7 +231,27 @@ function schedules(level: number): unknown {
     bench.call('(read clock)', { channel: 'a' })
     bench.call('(fire)', { schedule: 's', ranks: [1] })
     bench.now += 400 * (i % 7)
-    return bench.call('schedules', {})
+    const list = bench.call('schedules', {})
+    // What a view says of a problem is no rule.
+    for (const view of list.schedules) delete view.problem
+    return list
+  })
+}
+
+/** Who may change a schedule, when it waits for its jobs, and where it goes when the clocks jump. */
+function ownedSchedules(level: number): unknown {
+  const bench = createBench({}, level)
+  const { call, state } = bench
+  call('queue.set', { queue: 'a', limit: 6 })
+  return Array.from({ length: 60 }, (_, i) => {
+    state.queues.schedules.standingOf = () => (i % 7 ? 'allowed' : 'removed')
+    const settings = { schedule: 's', channel: 'a', payload: 1, every_ms: 1000, overlap: i % 20 < 12 }
+    const { code } = call('schedule.set', settings, { key: `k${i % 3}`, rights: NO_RIGHTS })
+    call('(read clock)', { channel: 'a' })
+    for (const service of ['(rewind)', '(fire)']) call(service, { schedule: 's', ranks: [1] })
+    if (i % 6 === 0) call('queue.purge', { queue: 'a' })
+    bench.now += i % 9 ? 1000 : i % 2 ? -1e6 : 1e6
+    return [code, stateBytes(state).toString('hex')]
   })
 }
 

@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic
 
 from .._codec import encode_fields
@@ -62,9 +63,12 @@ class Queue(BaseQueue[Payload, Result]):
         result: Result = await self._client.result(self.name, n, deadline_ms=deadline_ms)
         return result
 
-    async def schedule(self, name: str, payload: Payload, **options: "Unpack[ScheduleOptions]") -> None:
-        """Adds a job at each time of `cron` or `every_ms`, exactly once. It is safe to call at every start."""
-        await follow(self._schedule(name, payload, options))
+    async def schedule(self, name: str, payload: Payload, **options: "Unpack[ScheduleOptions]") -> list[datetime]:
+        """Adds a job at each time of `cron` or `every_ms`, exactly once. It is safe to call at every start.
+
+        Returns the next three times, or none while it is paused.
+        """
+        return await follow(self._schedule(name, payload, options))
 
     async def unschedule(self, name: str) -> None:
         """Deletes a schedule of this queue. Raises CallError `not_found` if there is none."""

@@ -19,6 +19,7 @@ import { checkOwnClock, checkServerClock, offsetOfCluster, type TimedReply } fro
 import { type Finding, fine, warning, wrong } from './finding.ts'
 import { checkQueues } from './queues.ts'
 import { checkRules } from './rules.ts'
+import { checkSchedules } from './schedules.ts'
 
 /** @returns the findings, and which of broker, proxy, ref and gateway can be reached */
 export async function probeAll(config: Config): Promise<{ present: ReadonlySet<string>; findings: Finding[] }> {
@@ -80,7 +81,11 @@ export async function checkCluster(config: Config, present: ReadonlySet<string>)
   try {
     const answers = await checkAnswers(client, clocks)
     const isSilent = answers.every(({ state }) => state === 'wrong')
-    return [...servers, ...answers, ...(isSilent ? [] : await checkQueues(client))]
+    return [
+      ...servers,
+      ...answers,
+      ...(isSilent ? [] : [...(await checkQueues(client)), ...(await checkSchedules(client))]),
+    ]
   } finally {
     await client.close(0)
   }

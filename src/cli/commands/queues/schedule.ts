@@ -6,7 +6,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import type { ScheduleView } from '../../../services/queues/schedules/set.ts'
+import type { ScheduleView } from '../../../services/queues/schedules/list.ts'
 import { secondsBetween, wholeBetween } from '../../cluster/numbers.ts'
 import { whyEmpty } from '../../cluster/rights.ts'
 import { request, withClient } from '../../cluster/session.ts'
@@ -23,17 +23,19 @@ type SetOptions = Options & {
   timezone?: string
   key?: string
   priority?: number
+  overlap: boolean
   paused?: boolean
 }
 
 const EXAMPLES = `
 Examples:
   ./compasso schedule set digest emails '{"to": "all"}' --cron '0 7 * * *' --timezone America/Sao_Paulo
-  ./compasso schedule set ping checks --every 30s --key ping
+  ./compasso schedule set ping checks --every 30s --no-overlap
 `
 
 const SET_HELP = `
-It is safe to repeat: the same times keep the next one, and a pause stays. All else is replaced.
+Prints the next three times. It is safe to repeat: the same times keep the next one, and a pause stays. All else is
+replaced.
 ${EXAMPLES}`
 
 export function addSchedules(program: Command): void {
@@ -55,7 +57,8 @@ export function addSchedules(program: Command): void {
       'instead of --cron: its period, such as 30 or 5m',
       secondsBetween(least / 1000, most / 1000),
     )
-    .option('--key <key>', "its jobs' key, so that they run one at a time")
+    .option('--no-overlap', 'add no job until the last one is finished or dead')
+    .option('--key <key>', "its jobs' key: they run in order, and a dead one holds back the rest")
     .option('--priority <0-255>', "its jobs' priority", wholeBetween(0, LIMITS.priority))
     .option('--paused', 'add no jobs')
     .option('--no-paused', 'add jobs again')
@@ -96,33 +99,54 @@ async function set(
   schedule: string,
   channel: string,
   typed: string | undefined,
-  { every, json, ...options }: SetOptions,
+  { every, json, overlap, ...options }: SetOptions,
 ): Promise<void> {
   if ((every === undefined) === (options.cron === undefined))
     throw misuse('give either --cron or --every; schedule pause and schedule resume need neither')
   const payload = readPayload(typed ?? 'null')
-  const reply = await request('schedule.set', { schedule, channel, payload, every_ms: asMs(every), ...options })
-  if (json === true) printJson(reply)
-  else print(`schedule ${escapeControls(schedule)} is set`)
+  const reply = await request('schedule.set', {
+    schedule,
+    channel,
+    payload,
+    every_ms: asMs(every),
+    ...options,
+    ...(!overlap && { overlap }),
+  })
+  if (json === true) return printJson(reply)
+  print(`schedule ${escapeControls(schedule)} is set`)
+  // Servers of older releases name no times.
+  for (const time of (reply.times ?? []) as number[]) print(`  ${showTime(time, options.timezone ?? 'UTC')}`)
+}
+
+/** The weekday and the offset show a mistake in the expression or the zone. */
+function showTime(time: number, timeZone: string): string {
+  const date = new Date(time)
+  try {
+    const named = date.toLocaleString('en-US', { timeZone, weekday: 'short', timeZoneName: 'longOffset' })
+    return `${named.slice(0, 3)} ${date.toLocaleString('sv-SE', { timeZone })} UTC${/[+-](?!00:00)[\d:]+/.exec(named) ?? ''}`
+  } catch {
+    // This Node.js may lack a zone that the server knows.
+    return date.toUTCString()
+  }
 }
 
 async function setPaused(client: Client, name: string, paused: boolean, { json }: Options): Promise<void> {
   const found = (await readSchedules(client)).find(({ schedule }) => schedule === name.normalize())
   if (found === undefined)
     throw new Failure(`there is no schedule ${quote(name)} — ${commandName()} schedules lists them`)
-  const { next: _, last: __, job: ___, ...settings } = found
+  const { next, last, job, owner, problem, ...settings } = found
   const reply = await client.call('schedule.set', { ...settings, paused })
   if (json === true) printJson(reply)
   else print(`schedule ${escapeControls(name)} is ${paused ? 'paused' : 'running'}`)
 }
 
-async function readSchedules(client: Client): Promise<ScheduleView[]> {
+export async function readSchedules(client: Client): Promise<ScheduleView[]> {
   const schedules: ScheduleView[] = []
   for (let after: string | null = null; ; ) {
     const page: { schedules: ScheduleView[]; next: string | null } = await client.call('schedules', { after })
     schedules.push(...page.schedules)
     after = page.next
-    if (after === null) return schedules
+    if (after == null) return schedules
   }
 }
 
@@ -131,7 +155,13 @@ async function list(client: Client, { json }: Options): Promise<void> {
   if (json === true) return printJson({ schedules })
   const none = `there are no schedules — ${commandName()} schedule set makes one`
   if (schedules.length === 0) return say(await whyEmpty(client, 'schedules', none))
-  printTable(['schedule', 'channel', 'times', 'next', 'last', 'job'], schedules.map(rowOf))
+  const hasOwners = schedules.some(({ owner }) => owner !== undefined)
+  printTable(
+    ['schedule', 'channel', 'times', 'next', 'last', 'job', ...(hasOwners ? ['owner'] : [])],
+    schedules.map((one) => [...rowOf(one), ...(hasOwners ? [one.owner?.name ?? ''] : [])]),
+  )
+  for (const { schedule, problem } of schedules)
+    if (problem !== undefined) print(escapeControls(`! ${schedule}: ${problem.description}`))
 }
 
 function rowOf({

@@ -1,4 +1,4 @@
-/** `compasso erase`: removes a message, a key, a channel or a user from all files, and prints the receipt. */
+/** `compasso erase`: removes a message, a key, a channel, a schedule or a user, and prints the receipt. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
@@ -20,6 +20,7 @@ export type EraseOptions = Consent & {
   message?: number
   channel?: string
   key?: string
+  schedule?: string
   user?: string
   status?: number
   wait?: number
@@ -40,6 +41,7 @@ Examples:
   ./compasso erase --message 812
   ./compasso erase --channel samba
   ./compasso erase --channel emails --key customer-42
+  ./compasso erase --schedule reminder-42
   ./compasso erase --user maria --yes
   ./compasso erase --status 90412
 `
@@ -48,10 +50,11 @@ export function addErase(program: Command): void {
   const position = once(wholeBetween(1, 1e15 - 1))
   program
     .command('erase')
-    .description('Remove a message, a key, a channel or a user for good.')
+    .description('Remove a message, a key, a channel, a schedule or a user for good.')
     .option('--message <position>', 'a message in a channel, or a direct message', position)
     .option('--channel <channel>', 'a channel, with its messages and its queues', once(String))
     .option('--key <key>', 'with --channel: only the messages with this key', once(String))
+    .option('--schedule <name>', 'a schedule, also a deleted one, with its payloads and its jobs', once(String))
     .option('--user <name>', 'a user, with all that was sent by or to that user', once(String))
     .option('--status <erasure>', 'erase nothing, and print the receipt of an earlier erasure', position)
     .option(
@@ -73,14 +76,15 @@ export function addErase(program: Command): void {
 }
 
 /** @returns null for `--status` @throws {Failure} */
-export function readSubject({ message, channel, key, user, status }: EraseOptions): Subject | null {
+export function readSubject({ message, channel, key, schedule, user, status }: EraseOptions): Subject | null {
   if (key !== undefined && channel === undefined) throw misuse('--key needs --channel')
-  const given = [message, channel, user, status].filter((one) => one !== undefined).length
+  const given = [message, channel, schedule, user, status].filter((one) => one !== undefined).length
   if (given !== 1)
     throw misuse(
-      `give ${given === 0 ? '' : 'only '}one of --message, --channel, --user and --status — ${commandName()} erase --help`,
+      `give ${given === 0 ? '' : 'only '}one of --message, --channel, --schedule, --user and --status — ${commandName()} erase --help`,
     )
   if (message !== undefined) return { kind: 'message', message }
+  if (schedule !== undefined) return { kind: 'schedule', schedule }
   if (user !== undefined) return { kind: 'user', user }
   if (channel === undefined) return null
   return key === undefined ? { kind: 'channel', channel } : { kind: 'key', channel, key }
@@ -90,7 +94,7 @@ async function erase(servers: Servers, subject: Subject, options: EraseOptions):
   const scope = options.filesOnly === true ? { files_only: true } : {}
   let asked = servers.ask((to, asking) => askPreview(to, 'erase', { ...subject, ...scope }, asking))
   if (subject.kind === 'user') asked = asked.catch(ifUnknown('user', subject.user))
-  else if (subject.kind !== 'message') asked = asked.catch(ifUnknown('channel', subject.channel))
+  else if ('channel' in subject) asked = asked.catch(ifUnknown('channel', subject.channel))
   const preview = await asked.catch(nameTheFlag)
   await requireConsent(options, describe(preview), preview, 'Erase this for good?')
   const first = await servers.ask(
@@ -108,6 +112,7 @@ function nameOf(subject: Subject): string {
   if (subject.kind === 'message') return `message #${subject.message}`
   if (subject.kind === 'key') return `the messages with the key ${subject.key} in channel ${subject.channel}`
   if (subject.kind === 'channel') return `channel ${subject.channel}, with all its messages`
+  if (subject.kind === 'schedule') return `schedule ${subject.schedule}, with its payloads and all its jobs`
   return `user ${subject.user}, with password, profile, playlists and all messages from or to that user`
 }
 

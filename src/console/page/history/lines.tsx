@@ -71,6 +71,10 @@ function sentenceOfQueue({ op, queue, channel, worker = t('a worker', 'um worker
     schedule: t(`a schedule for #${channel} is set`, `um agendamento de #${channel} é configurado`),
     unschedule: t(`a schedule for #${channel} is deleted`, `um agendamento de #${channel} é apagado`),
     clock: t('a server tells its time for the schedules', 'um servidor informa a sua hora para os agendamentos'),
+    move: t(
+      `a schedule for #${channel} follows a jump of the clocks`,
+      `um agendamento de #${channel} acompanha um salto dos relógios`,
+    ),
     fire: t(`a schedule adds a job to #${channel}`, `um agendamento acrescenta uma tarefa a #${channel}`),
   }
   return sentences[op ?? '']

@@ -1,6 +1,7 @@
 /** The schedules of one queue's channel, or all of them, with their next times. */
 import { useState } from 'preact/hooks'
-import type { ScheduleView } from '../../../services/queues/schedules/set.ts'
+import type { ScheduleView } from '../../../services/queues/schedules/list.ts'
+import type { Problem } from '../../../services/queues/schedules/problems.ts'
 import { call } from '../api.ts'
 import { Search } from '../parts.tsx'
 import { type Answer, Status, useReading } from '../reading.tsx'
@@ -15,6 +16,18 @@ const PAGE = 10
 /** The length of a name. */
 const LONGEST_SEARCH = 64
 const PREVIEW_LENGTH = 200
+
+const IN_PORTUGUESE: Record<Problem['reason'], string> = {
+  no_right: 'está parado, porque a sua chave foi removida ou perdeu o direito --send',
+  unreadable: 'um servidor não consegue calcular os seus horários, e o deixa para os que conseguem',
+  clock: 'os relógios voltaram, e ele já usou horários que ainda estão por vir',
+  no_queue: 'o seu canal não tem fila, então nenhuma tarefa é executada',
+  dead_job: 'uma tarefa morta retém as suas tarefas',
+  overlap: 'espera o fim da sua última tarefa',
+  backlog: 'as suas tarefas se acumulam na fila',
+  late: 'o seu horário passou, e a maioria dos servidores ainda não o disparou',
+  ambiguous: 'a sua expressão ou o seu fuso horário é ambíguo',
+}
 
 type Schedule = ScheduleView & { payload: string }
 
@@ -74,6 +87,14 @@ export function Schedules({ queues, channel }: { queues: SeenQueue[]; channel?: 
           ]}
         />
       )}
+      {schedules.map(
+        ({ schedule, problem }) =>
+          problem && (
+            <p key={schedule} class="warn">
+              {schedule}: {t(problem.description, IN_PORTUGUESE[problem.reason] ?? problem.description)}
+            </p>
+          ),
+      )}
       {reading.value !== null && schedules.length === 0 && <p class="lead">{t('None here.', 'Nenhum aqui.')}</p>}
       <Pager trail={trail} next={next} onChange={(changed) => setPlace({ search, trail: changed })} />
     </section>
@@ -89,9 +110,10 @@ function timesOf({ cron, timezone, every_ms: everyMs }: Schedule) {
   )
 }
 
-function nextOf({ paused, next }: Schedule) {
+function nextOf({ paused, next, problem }: Schedule) {
   if (paused) return <span class="warn">{t('paused', 'pausado')}</span>
   if (next === null) return '–'
+  if (problem !== undefined && next < Date.now()) return <span class="warn">{timeOf(next)}</span>
   return (
     <>
       {timeOf(next)} <span class="faint">{`${t('in', 'em')}\u00a0${ageOf(Math.max(0, next - Date.now()))}`}</span>

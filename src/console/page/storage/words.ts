@@ -27,5 +27,6 @@ export const kindNamed = (kind: Subject['kind']): string =>
     message: t('a message', 'uma mensagem'),
     key: t('a key', 'uma chave'),
     channel: t('a channel', 'um canal'),
+    schedule: t('a schedule', 'um agendamento'),
     user: t('a user', 'um usuário'),
   })[kind] ?? kind

@@ -6,7 +6,6 @@
  * corrected.
  */
 import { z } from 'zod'
-import type { Data } from '../../../protocol/envelope.ts'
 import type { ErrorCode } from '../../../protocol/errors.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
@@ -16,17 +15,20 @@ import { PUBLICATIONS } from '../../publication.ts'
 import { enqueue } from '../enqueue.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { hasRoomAhead } from '../room.ts'
-import type { QueueEvent, QueueState } from '../types.ts'
-import { putSchedule, type Reading, type Schedule, type Schedules, UNPLACED } from './state.ts'
-import { nextTime, timesAfter } from './times.ts'
+import type { QueueEvent, QueueState, Queues } from '../types.ts'
+import { standingOf } from './owners.ts'
+import { JUMP_MS, placeAt, placeToReturnTo } from './rewind.ts'
+import { awaitedQueue } from './runs.ts'
+import { namesOf, type Place, putSchedule, type Reading, type Schedule, type Schedules, UNPLACED } from './state.ts'
+import { nextTime, type Time, timesAfter } from './times.ts'
 
-const isFor = ({ n, next }: Schedule, reading: Reading | undefined): reading is Reading =>
+export const isFor = ({ n, next }: Schedule, reading: Reading | undefined): reading is Reading =>
   reading !== undefined && reading.n > n && reading.time >= next!
 
 /**
  * @returns the time that a majority has reached, and the rank that has said so first; null if the schedule is not due
  */
-function majorityFor(
+export function majorityFor(
   { readings }: Schedules,
   schedule: Schedule,
   ranks: readonly number[],
@@ -42,7 +44,7 @@ function majorityFor(
 /** The line names a channel so that it expires with that. */
 export const readClock = orderedService({
   name: '(read clock)',
-  summary: "Says that this server's clock has passed the time of a schedule.",
+  summary: "Says what this server's clock shows, for a schedule that is due or ahead.",
   since: LEVELS.fullJobs,
   schema: z.object({ channel: z.string() }),
   log: QUEUES_LOG,
@@ -54,6 +56,11 @@ export function applyClock({ n, rank, now }: QueueEvent, { queues }: QueueState)
   return null
 }
 
+/** Whether a schedule may add no job now, whatever the time. */
+export const isHeld = (all: Queues, schedule: Schedule): boolean =>
+  schedule.next !== UNPLACED &&
+  (standingOf(all.schedules, schedule) !== 'allowed' || awaitedQueue(all, schedule) !== undefined)
+
 export const fire = orderedService({
   name: '(fire)',
   summary: "Adds a schedule's job, and says its next time.",
@@ -64,95 +71,50 @@ export const fire = orderedService({
     const { schedules } = state.queues
     const schedule = schedules.byName.get(name)
     const majority = schedule?.next == null || schedule.paused ? null : majorityFor(schedules, schedule, ranks)
-    if (schedule === undefined || majority === null) return { data: {} }
-    const { channel, key, timing, json, n: follows, next: due } = schedule
-    const head = { op: 'fire', now, schedule: name, channel, follows, due }
+    if (schedule === undefined || majority === null || isHeld(state.queues, schedule)) return { data: {} }
+    const { channel, key, timing, json, n: follows, local } = schedule
+    const [due, { time }] = [schedule.next!, majority]
+    const head = { op: 'fire', now, ...namesOf(schedule, state.level), follows }
+    const placed = (next: Time | null, since: number): Place =>
+      state.level < LEVELS.workflows ? { next: next?.time ?? null } : placeAt(next, since)
     // The server that has set it may have had a wrong clock. One that was behind gives one job too early.
-    const from = Math.max(schedule.last ?? 0, Math.min(schedule.setAt, majority.time))
-    if (due === UNPLACED) return { body: { ...head, next: nextTime(timing, from) } }
-    const { missed, next } = timesAfter(timing, due!, majority.time)
+    const from = Math.max(schedule.last ?? 0, Math.min(schedule.setAt, time))
+    if (due === UNPLACED) return { body: { ...head, due, ...placed(nextTime(timing, from), from) } }
+    const left = placeToReturnTo(schedule, time)
+    if (left !== undefined) return { body: { ...head, op: 'move', ...left } }
+    const { missed, next } = timesAfter(timing, { time: due, local }, time)
+    const since = missed > 0 && time - due > JUMP_MS ? time : (schedule.since ?? due)
     const priority = schedule.priority && hasRoomAhead(state) ? schedule.priority : undefined
     const meta = { schedule: name, due, missed }
     const job = { channel, key, priority, with: id, schedule: name, meta, payload: new Payload(json) }
-    return { body: { ...head, missed, next }, followUps: [{ log: PUBLICATIONS, body: job, service: enqueue }] }
+    return {
+      body: { ...head, due, missed, ...placed(next, since) },
+      followUps: [{ log: PUBLICATIONS, body: job, service: enqueue }],
+    }
   },
 })
 
-export function applyFire({ n, rank, body }: QueueEvent, { queues: { schedules } }: QueueState): ErrorCode | null {
+export function applyFire({ n, rank, body }: QueueEvent, { queues, level }: QueueState): ErrorCode | null {
+  const { schedules } = queues
   const schedule = schedules.byName.get(body.schedule as string)
   if (schedule === undefined || schedule.n !== body.follows) return 'already_exists'
   const { next: due } = schedule
   const { next } = body
   if (due === null || !(next === null || (isCount(next) && next > due))) return 'bad_request'
-  putSchedule(schedules, { ...schedule, n, next, ...(due !== UNPLACED && { last: due, job: null }) })
+  if (due !== UNPLACED && awaitedQueue(queues, schedule) !== undefined) return 'full'
+  const [local, since] = [body.local, body.since].map((time) =>
+    level >= LEVELS.workflows && isCount(time) ? time : undefined,
+  )
+  const left = due < (schedule.left?.since ?? 0) ? schedule.left : undefined
+  putSchedule(schedules, {
+    ...schedule,
+    n,
+    next,
+    local,
+    since,
+    left,
+    ...(due !== UNPLACED && { last: due, job: null }),
+  })
   schedules.fired.set(rank, (schedules.fired.get(rank) ?? 0) + 1)
   return null
-}
-
-/** Each server leaves a `fire` to those before it, until they have fired nothing for this long each, ms. */
-const TURN_MS = 700
-const LONGEST_TURN_MS = 30_000
-/** The most schedules that one server fires at a time. */
-const AT_ONCE = 200
-/** Counting the times that an expression has missed takes long, so a schedule that is this late counts as many. */
-const LATE = { ms: 10_000, weight: 50 }
-
-export type FiringHost = {
-  rank: number
-  schedules(): Schedules
-  /** The ranks that count for a majority. */
-  ranks(): readonly number[]
-  /** Makes a request to this server's engine. It calls `then` later, whatever the outcome. */
-  ask(service: string, data: Data, then: () => void): void
-}
-
-/**
- * @returns a function to call after each step of the core, and some times a second while a schedule is due. It takes
- * the agreed time and a monotonic one.
- */
-export function createFiring({ rank, schedules, ranks, ask }: FiringHost): (now: number, monotonic: number) => void {
-  let isReading = false
-  const firing = new Set<string>()
-  let weight = 0
-  /** When this server first saw a majority for a schedule. Each change makes a new object. */
-  const seenAt = new WeakMap<Schedule, number>()
-  /** When each rank's number of fires was last seen to change. */
-  const activity = new Map<number, { count: number; at: number }>()
-
-  const isOwnTurn = (schedule: Schedule, order: readonly number[], monotonic: number): boolean => {
-    if (!seenAt.has(schedule)) seenAt.set(schedule, monotonic)
-    const [since, before] = [seenAt.get(schedule)!, order.slice(0, order.indexOf(rank))]
-    const quietSince = Math.max(since, ...before.map((other) => activity.get(other)?.at ?? since))
-    return monotonic - quietSince >= TURN_MS * before.length || monotonic - since >= LONGEST_TURN_MS
-  }
-  const readOwnClock = ({ channel }: Schedule): void => {
-    isReading = true
-    ask(readClock.name, { channel }, () => {
-      isReading = false
-    })
-  }
-  const fireOne = ({ name, timing, next }: Schedule, counted: readonly number[], now: number): void => {
-    const own = 'cron' in timing && next !== UNPLACED && now - next! > LATE.ms ? LATE.weight : 1
-    firing.add(name)
-    weight += own
-    ask(fire.name, { schedule: name, ranks: counted }, () => {
-      firing.delete(name)
-      weight -= own
-    })
-  }
-  return (now, monotonic) => {
-    const all = schedules()
-    if ((all.coming.first?.next ?? Number.POSITIVE_INFINITY) > now) return
-    for (const [other, count] of all.fired)
-      if (activity.get(other)?.count !== count) activity.set(other, { count, at: monotonic })
-    const counted = ranks()
-    all.coming.upTo(now, (schedule) => {
-      if (weight >= AT_ONCE || firing.has(schedule.name)) return
-      const majority = majorityFor(all, schedule, counted)
-      if (majority === null) {
-        if (!isReading && !isFor(schedule, all.readings.get(rank))) readOwnClock(schedule)
-      } else if (isOwnTurn(schedule, [...new Set([majority.first, ...counted, rank])], monotonic))
-        fireOne(schedule, counted, now)
-    })
-  }
 }

@@ -1,21 +1,23 @@
-/** Makes, changes, deletes and lists schedules. */
+/** Makes, changes and deletes schedules. */
 
 import { z } from 'zod'
 import { type Data, parseJson } from '../../../protocol/envelope.ts'
-import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
+import { type ErrorCode, quote, type Reason, refuse } from '../../../protocol/errors.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { Payload } from '../../../protocol/payload/payload.ts'
-import { allows } from '../../../protocol/rights.ts'
-import { NOTHING, orderedService, readService } from '../../define.ts'
+import { noRight } from '../../../protocol/rights.ts'
+import { orderedService } from '../../define.ts'
+import { untilLevel } from '../../levels.ts'
 import { name, omissible, optional, optionalText } from '../../schema.ts'
 import { checkChain } from '../chain.ts'
 import { flag } from '../fields.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { channelField, job } from '../message.ts'
-import type { QueueEvent, QueueState, Queues } from '../types.ts'
-import { type Plan, putSchedule, removeSchedule, type Schedule, UNPLACED } from './state.ts'
-import { whyNoTimes } from './times.ts'
+import type { QueueEvent, QueueState } from '../types.ts'
+import { authorOf, authorSchema, mayChange, notYours, ownerAfter } from './owners.ts'
+import { JUMP_MS } from './rewind.ts'
+import { namesOf, type Plan, putSchedule, removeSchedule, type Schedule, UNPLACED } from './state.ts'
+import { nextTime, type Time, timesAfter, whyNoTimes, whyUnreadable } from './times.ts'
 
 const { schedules: MOST, scheduleBytes, everyMs } = LIMITS
 const scheduleField = name('schedule', 'the schedule')
@@ -31,21 +33,36 @@ const settings = {
   timezone: optionalText(64, "the expression's time zone, as an IANA name; UTC by default"),
   key: job.key,
   priority: job.priority,
+  overlap: flag('with false, it adds no job until its last one is finished or dead'),
   paused: flag('whether it adds no jobs; by default that stays as it is'),
 }
 
-const schema = z.object({ ...settings, payload: job.payload }).check(({ value, issues }) => {
-  const wrong = (message: string): void => void issues.push({ code: 'custom', input: value, message })
-  if ((value.cron == null) === (value.every_ms == null)) wrong('give either cron or every_ms')
-  else if (value.cron == null && value.timezone != null) wrong('a timezone needs cron')
-  else if (value.priority && value.key != null) wrong('a job with a key keeps its place, so it cannot have a priority')
-})
+const ignored = z
+  .unknown()
+  .optional()
+  .describe('ignored, so that the settings in a reply of schedules can be sent back')
+
+const schema = z
+  .object({ ...settings, payload: job.payload, owner: ignored, problem: ignored })
+  .check(({ value, issues }) => {
+    const wrong = (message: string): void => void issues.push({ code: 'custom', input: value, message })
+    if ((value.cron == null) === (value.every_ms == null)) wrong('give either cron or every_ms')
+    else if (value.cron == null && value.timezone != null) wrong('a timezone needs cron')
+    else if (value.priority && value.key != null)
+      wrong('a job with a key keeps its place, so it cannot have a priority')
+  })
 
 /** The payload is a text in the line, because `apply` gets a parsed line, in which it would not be exact. */
-const lineSchema = z.object({ ...settings, json: z.string().refine((text) => parseJson(text) !== undefined) })
+const lineSchema = z.object({
+  ...settings,
+  ...authorSchema.shape,
+  json: z.string().refine((text) => parseJson(text) !== undefined),
+})
 
-function planOf(line: z.output<typeof lineSchema>, old: Schedule | undefined): Plan {
-  const { channel, cron, every_ms, timezone, json, key, priority, paused } = line
+type Line = z.output<typeof lineSchema>
+
+function planOf(line: Line, old: Schedule | undefined): Plan {
+  const { channel, cron, every_ms, timezone, json, key, priority, overlap, paused } = line
   const timing = cron == null ? { every_ms: every_ms ?? everyMs.most } : { cron, timezone: timezone ?? 'UTC' }
   return {
     channel,
@@ -53,26 +70,38 @@ function planOf(line: z.output<typeof lineSchema>, old: Schedule | undefined): P
     json,
     ...(key != null && { key }),
     ...(priority ? { priority } : {}),
+    ...(overlap === false && { overlap }),
     paused: paused ?? old?.paused ?? false,
   }
 }
 
 const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b)
 
-function check(
-  { channels, schedules: { byName, size } }: Queues,
-  name: string,
-  { channel, json }: Pick<Plan, 'channel' | 'json'>,
-): ErrorCode | null {
-  const old = byName.get(name)
-  if (old === undefined && !channels.has(channel)) return 'not_found'
-  if (old !== undefined && old.channel !== channel) return 'already_exists'
-  const isTooMuch =
-    (old === undefined && byName.size >= MOST) || size - (old?.json.length ?? 0) + json.length > scheduleBytes
-  return isTooMuch ? 'too_large' : null
+/** Whether two plans differ at most in their pause. */
+const isSameWork = (a: Plan, b: Plan): boolean =>
+  isSame(a.timing, b.timing) &&
+  a.json === b.json &&
+  a.key === b.key &&
+  a.priority === b.priority &&
+  a.overlap === b.overlap
+
+function check({ queues: { channels, schedules }, level }: QueueState, line: Line, plan: Plan): ErrorCode | null {
+  const old = schedules.byName.get(line.schedule)
+  if (old === undefined && !channels.has(plan.channel)) return 'not_found'
+  if (old === undefined && schedules.byName.size >= MOST) return 'too_large'
+  if (old !== undefined && old.channel !== plan.channel) return 'already_exists'
+  // Programs with different keys may set the same schedule at their starts.
+  if (old !== undefined && !mayChange(line, old) && !(isSameWork(old, plan) && old.paused === plan.paused))
+    return 'unauthorised'
+  const [used, growth] =
+    level < LEVELS.workflows
+      ? [schedules.size, plan.json.length - (old?.json.length ?? 0)]
+      : [schedules.bytes, Buffer.byteLength(plan.json) - Buffer.byteLength(old?.json ?? '')]
+  return growth > 0 && used + growth > scheduleBytes ? 'too_large' : null
 }
 
 function describe(code: ErrorCode, { schedule, channel }: { schedule: string; channel: string }): string {
+  if (code === 'unauthorised') return notYours(schedule)
   if (code === 'already_exists')
     return `schedule ${quote(schedule)} exists for another channel; schedule.delete removes it`
   if (code === 'not_found') return `channel ${quote(channel)} has no queue; queue.set makes one`
@@ -81,8 +110,21 @@ function describe(code: ErrorCode, { schedule, channel }: { schedule: string; ch
   return 'the expression or the time zone is invalid'
 }
 
-const channelOf = ({ queues, channels }: QueueState, channel: string): string =>
+export const channelOf = ({ queues, channels }: QueueState, channel: string): string =>
   queues.channels.has(channel) ? channel : channels.spelt(channel)
+
+const REASONS: { [Code in ErrorCode]?: Reason } = { not_found: 'unknown_queue', unauthorised: 'no_right' }
+const SHOWN_TIMES = 3
+
+function comingTimes({ paused, timing, next, local, last, setAt }: Schedule): number[] {
+  if (paused || next === null || whyUnreadable(timing) !== null) return []
+  const times: number[] = []
+  // After a jump of the clocks, the schedule is about to be rewound.
+  const from = last !== null && last <= setAt + JUMP_MS ? Math.max(last, setAt) : setAt
+  let one: Time | null = next === UNPLACED ? nextTime(timing, from) : { time: next, local }
+  while (one !== null && times.push(one.time) < SHOWN_TIMES) one = timesAfter(timing, one, one.time).next
+  return times
+}
 
 export const setSchedule = orderedService({
   name: 'schedule.set',
@@ -91,21 +133,31 @@ export const setSchedule = orderedService({
   schema,
   log: QUEUES_LOG,
   needs: ({ channel }, state: QueueState) => ({ send: [channelOf(state, channel)] }),
-  prepare(request, state: QueueState, { now }) {
-    const { payload, ...given } = request
+  prepare(request, state: QueueState, { now, caller }) {
+    const { payload, owner: _, problem: __, ...given } = request
+    const early = given.overlap === false ? untilLevel(state, LEVELS.workflows, 'overlap') : null
+    if (early !== null) return early
     const [schedule, channel] = [request.schedule.normalize(), channelOf(state, request.channel)]
-    const why = request.cron == null ? null : whyNoTimes(request.cron, request.timezone ?? 'UTC', now)
+    const old = findSchedule(state, schedule)
+    const own = { schedule, channel, ...authorOf(state, caller, channel, old), json: payload.text }
+    const line = { ...given, ...own }
+    const plan = planOf(line, old)
+    const { timing } = plan
+    // Stored times may have been accepted by another release or runtime, and their program sets them at every start.
+    const why = 'cron' in timing && !isSame(timing, old?.timing) ? whyNoTimes(timing.cron, timing.timezone, now) : null
     if (why !== null) return { refusal: refuse('bad_request', why) }
-    const json = payload.text
-    const code = check(state.queues, schedule, { channel, json })
-    if (code !== null)
-      return { refusal: refuse(code, describe(code, request), code === 'not_found' ? 'unknown_queue' : undefined) }
+    const code = check(state, line, plan)
+    if (code !== null) return { refusal: refuse(code, describe(code, request), REASONS[code]) }
     const named = Object.entries(given).filter(([, value]) => value != null)
-    const body: Data = { op: 'schedule', now, ...Object.fromEntries(named), schedule, channel, json }
+    const body: Data = { op: 'schedule', now, ...Object.fromEntries(named), ...own }
     const refusal = checkChain('the payload and the settings', body, [])
     return refusal === null ? { body } : { refusal }
   },
-  reasons: { not_found: 'unknown_queue' },
+  successAt(_, { schedule, channel }, state: QueueState) {
+    const found = findSchedule(state, schedule)
+    return { status: 'OK' as const, times: found?.channel === channelOf(state, channel) ? comingTimes(found) : [] }
+  },
+  reasons: REASONS,
   describe,
 })
 
@@ -113,18 +165,21 @@ export const setSchedule = orderedService({
  * Only other times, or the end of a pause, begin anew. So a program can set its schedules at every start.
  * @internal
  */
-export function applySchedule({ n, now, body }: QueueEvent, { queues }: QueueState): ErrorCode | null {
+export function applySchedule({ n, now, body }: QueueEvent, state: QueueState): ErrorCode | null {
   const { data: line } = lineSchema.safeParse(body)
   if (line === undefined) return 'bad_request'
-  const { schedules } = queues
+  const { schedules } = state.queues
   const old = schedules.byName.get(line.schedule)
   const plan = planOf(line, old)
-  const code = check(queues, line.schedule, plan)
+  const code = check(state, line, plan)
   if (code !== null) return code
   const goesOn = old !== undefined && isSame(old.timing, plan.timing) && old.paused === plan.paused
-  const isUnchanged = goesOn && old.json === plan.json && old.key === plan.key && old.priority === plan.priority
-  if (isUnchanged) return null
-  const times = goesOn ? { setAt: old.setAt, next: old.next } : { setAt: now, next: UNPLACED }
+  const keepsWork = old !== undefined && isSameWork(old, plan)
+  const owner = old === undefined ? line.by : ownerAfter(line, old, keepsWork ? line.paused : null)
+  if (goesOn && keepsWork && isSame(owner, old.owner)) return null
+  const times = goesOn
+    ? { setAt: old.setAt, next: old.next, local: old.local, since: old.since, left: old.left }
+    : { setAt: now, next: UNPLACED }
   putSchedule(schedules, {
     name: line.schedule,
     ...plan,
@@ -132,6 +187,8 @@ export function applySchedule({ n, now, body }: QueueEvent, { queues }: QueueSta
     ...times,
     last: old?.last ?? null,
     job: old?.job ?? null,
+    owner,
+    runs: old?.runs,
     at: 0,
   })
   return null
@@ -149,13 +206,16 @@ export const deleteSchedule = orderedService({
   log: QUEUES_LOG,
   needs: (request, state: QueueState) => ({ send: [channelToDelete(request, state)] }),
   implied: (request, state: QueueState) => ({ channel: channelToDelete(request, state) }),
-  prepare(request, state: QueueState, { now }) {
+  prepare(request, state: QueueState, { now, caller }) {
     const found = findSchedule(state, request.schedule)
     if (found?.channel !== channelToDelete(request, state))
       return { refusal: refuse('not_found', noSchedule(request.schedule)) }
-    return { body: { op: 'unschedule', now, schedule: found.name, channel: found.channel } }
+    const author = authorOf(state, caller, found.channel, found)
+    if (!mayChange(author, found)) return { refusal: noRight(notYours(request.schedule)) }
+    return { body: { op: 'unschedule', now, ...namesOf(found, state.level), ...author } }
   },
-  describe: (_, { schedule }) => noSchedule(schedule),
+  reasons: { unauthorised: 'no_right' },
+  describe: (code, { schedule }) => (code === 'unauthorised' ? notYours(schedule) : noSchedule(schedule)),
 })
 
 function channelToDelete(
@@ -169,58 +229,8 @@ function channelToDelete(
 export function applyUnschedule({ body }: QueueEvent, { queues: { schedules } }: QueueState): ErrorCode | null {
   const found = schedules.byName.get(body.schedule as string)
   if (found === undefined || found.channel !== body.channel) return 'not_found'
+  const { data: author } = authorSchema.safeParse(body)
+  if (author === undefined || !mayChange(author, found)) return 'unauthorised'
   removeSchedule(schedules, found.name)
   return null
 }
-
-export type ScheduleView = Pick<Schedule, 'channel' | 'key' | 'priority' | 'paused' | 'next' | 'last' | 'job'> & {
-  schedule: string
-  cron?: string
-  timezone?: string
-  every_ms?: number
-  payload: unknown
-}
-
-function viewOf({ name, timing, json, next, n: _, setAt: __, at: ___, ...rest }: Schedule): ScheduleView {
-  return {
-    schedule: name,
-    ...timing,
-    ...rest,
-    next: rest.paused || next === UNPLACED ? null : next,
-    payload: new Payload(json),
-  }
-}
-
-/** A page ends when it has so many schedules, or so much of their payloads. */
-const PAGE = { items: 100, length: 32 * 1024 }
-
-export const listSchedules = readService({
-  name: 'schedules',
-  summary: 'The schedules, with their next and last times, in pages.',
-  since: LEVELS.fullJobs,
-  largeReplies: true,
-  schema: z.object({
-    limit: optional(1, LIMITS.historyItems, `the maximum number of schedules; a page has at most ${PAGE.items}`),
-    after: omissible(name('after', 'the value of `next` in the previous page')),
-    channel: omissible(name('channel', 'only the schedules for this channel')),
-    search: optionalText(LIMITS.nameLength, 'only the schedules that have this in their names, in any case'),
-  }),
-  needs: NOTHING,
-  read({ limit, after, channel, search }, state: QueueState, _now, rights) {
-    const [wanted, part] = [channel && channelOf(state, channel), search?.normalize().toLowerCase()]
-    const isShown = (one: Schedule): boolean =>
-      one.name > (after ?? '') &&
-      (!wanted || one.channel === wanted) &&
-      (!part || one.name.toLowerCase().includes(part)) &&
-      (rights === undefined || allows(rights, 'read', one.channel))
-    const rest = [...state.queues.schedules.byName.values()].filter(isShown).sort((a, b) => (a.name < b.name ? -1 : 1))
-    const schedules: ScheduleView[] = []
-    let length = 0
-    for (const one of rest) {
-      if (schedules.length === Math.min(limit ?? PAGE.items, PAGE.items) || length >= PAGE.length) break
-      schedules.push(viewOf(one))
-      length += one.json.length
-    }
-    return { data: { schedules, next: schedules.length < rest.length ? schedules.at(-1)!.schedule : null } }
-  },
-})

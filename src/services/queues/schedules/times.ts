@@ -5,12 +5,16 @@
  */
 import { Cron } from 'croner'
 import { quote } from '../../../protocol/errors.ts'
+import { firstLine } from '../../../protocol/service.ts'
+import { fieldsOf, whyAmbiguous } from './dialects.ts'
 
 export type Timing = { cron: string; timezone: string } | { every_ms: number }
 
 /** So many times of an expression are counted when a schedule has missed them. */
 export const MOST_COUNTED = 1000
 const DAY_MS = 86_400_000
+/** By how much two releases of the time zone data usually differ, if they do. */
+export const ZONE_CHANGE_MS = 3_600_000
 
 const formats = new Map<string, Intl.DateTimeFormat>()
 
@@ -42,43 +46,75 @@ function place(timezone: string, local: number): number {
   return after
 }
 
-function timesOf(timing: Timing): (after: number) => number | null {
-  if ('every_ms' in timing) return (after) => (Math.floor(after / timing.every_ms) + 1) * timing.every_ms
+/** `local` is what the zone's clocks show then, in ms as if that were UTC. Only an expression has it. */
+export type Time = { time: number; local?: number | undefined }
+
+/** The function gives the first time that is later both by the moment and by the local time. */
+function timesOf(timing: Timing): (after: Time) => Time | null {
+  if ('every_ms' in timing) return ({ time }) => ({ time: (Math.floor(time / timing.every_ms) + 1) * timing.every_ms })
   const { cron, timezone } = timing
   const expression = new Cron(cron, { utcOffset: 0 })
   return (after) => {
-    for (let local: Date | null = new Date(after + offsetAt(timezone, after)); ; ) {
-      local = expression.nextRun(local)
-      const time = local && place(timezone, local.getTime())
-      if (time === null || time > after) return time
+    let local = expression.nextRun(new Date(Math.max(after.time + offsetAt(timezone, after.time), after.local ?? 0)))
+    for (; local !== null; local = expression.nextRun(local)) {
+      const time = place(timezone, local.getTime())
+      if (time > after.time) return { time, local: local.getTime() }
     }
+    return null
   }
 }
 
 /** @returns null if there is none */
-export const nextTime = (timing: Timing, after: number): number | null => timesOf(timing)(after)
+export const nextTime = (timing: Timing, after: number): Time | null => timesOf(timing)({ time: after })
+
+/**
+ * Q35: the local time that a stored time stands for. The server that has stored it may have had other time zone data.
+ * An expression for every hour needs none, and would pause for the difference.
+ */
+function localOf(timing: Timing, { time, local }: Time): number | undefined {
+  if ('every_ms' in timing || timing.timezone === 'UTC' || fieldsOf(timing.cron).hour === '*') return undefined
+  if (local !== undefined) return local
+  const nearest = nextTime(timing, time - 1)
+  return nearest !== null && nearest.time <= time + ZONE_CHANGE_MS ? nearest.local : undefined
+}
 
 /** How many times lie after `due` and up to `now`, and the first one after that. */
-export function timesAfter(timing: Timing, due: number, now: number): { missed: number; next: number | null } {
+export function timesAfter(timing: Timing, due: Time, now: number): { missed: number; next: Time | null } {
   const timeAfter = timesOf(timing)
-  if ('every_ms' in timing) return { missed: Math.floor((now - due) / timing.every_ms), next: timeAfter(now) }
-  let [missed, next] = [0, timeAfter(due)]
-  for (; next !== null && next <= now; missed++) next = timeAfter(missed + 1 < MOST_COUNTED ? next : now)
+  if ('every_ms' in timing)
+    return { missed: Math.floor((now - due.time) / timing.every_ms), next: timeAfter({ time: now }) }
+  let [missed, next] = [0, timeAfter({ time: due.time, local: localOf(timing, due) })]
+  for (; next !== null && next.time <= now; missed++) next = timeAfter(missed + 1 < MOST_COUNTED ? next : { time: now })
   return { missed, next }
 }
 
-/** Why a schedule cannot have this expression and zone, or null. */
-export function whyNoTimes(cron: string, timezone: string, now: number): string | null {
+const verdicts = new WeakMap<Timing, string | null>()
+
+/** Why this process cannot compute these times, or null. The functions above throw if it cannot. */
+export function whyUnreadable(timing: Timing): string | null {
+  if ('every_ms' in timing) return null
+  if (!verdicts.has(timing)) verdicts.set(timing, tryReading(timing.cron, timing.timezone))
+  return verdicts.get(timing) ?? null
+}
+
+function tryReading(cron: string, timezone: string): string | null {
   try {
     formatOf(timezone)
   } catch {
-    return `timezone: must be an IANA name such as America/Sao_Paulo, got ${quote(timezone)}`
+    return `timezone: must be an IANA name that the server's Node.js knows, such as America/Sao_Paulo, got ${quote(timezone)}`
   }
   // croner would take it for a date.
   if (cron.includes(':')) return `cron: must be an expression such as "0 7 * * *", got ${quote(cron)}`
   try {
-    return nextTime({ cron, timezone }, now) === null ? `cron: ${quote(cron)} matches no time in the future` : null
+    nextTime({ cron, timezone: 'UTC' }, 0)
+    return null
   } catch (error) {
-    return `cron: ${quote(cron)} is invalid: ${(error as Error).message.replace(/^CronPattern: /, '')}`
+    return `cron: ${quote(cron)} is invalid: ${firstLine(error).replace(/^CronPattern: /, '')}`
   }
 }
+
+/** Why a schedule cannot get this expression and zone, or null. */
+export const whyNoTimes = (cron: string, timezone: string, now: number): string | null =>
+  whyAmbiguous(cron, timezone) ??
+  tryReading(cron, timezone) ??
+  (nextTime({ cron, timezone }, now) === null ? `cron: ${quote(cron)} matches no time in the future` : null)

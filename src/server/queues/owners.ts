@@ -1,0 +1,28 @@
+/** Looks the owners of schedules up in this server's list of keys. */
+import type { ClientKey } from '../../platform/keys/client-keys.ts'
+import type { KeyList } from '../../platform/keys/list.ts'
+import { allows } from '../../protocol/rights.ts'
+import type { Owner, Schedules } from '../../services/queues/schedules/state.ts'
+
+/** Looking for a key that the list lacks reads files, so it is done only so often, ms. */
+const LOOK_AGAIN_MS = 1000
+
+/** @param list gives undefined until it has been read. It is missing if clients need no keys. */
+export function judgeOwners(list: (() => KeyList | undefined) | undefined): Schedules['standingOf'] {
+  if (list === undefined) return () => 'allowed'
+  const missedAt = new Map<string, number>()
+  const find = (keys: KeyList, { name, key }: Owner): ClientKey | null => {
+    if (performance.now() - (missedAt.get(key ?? name) ?? -LOOK_AGAIN_MS) < LOOK_AGAIN_MS) return null
+    const found = key === undefined ? keys.keys.find((one) => one.name === name) : keys.find(Buffer.from(key, 'hex'))
+    if (found == null) missedAt.set(key ?? name, performance.now())
+    return found ?? null
+  }
+  return (owner, channel) => {
+    const keys = list()
+    if (keys === undefined) return 'unknown'
+    if (owner.key !== undefined && keys.isRemoved(Buffer.from(owner.key, 'hex'))) return 'removed'
+    const found = find(keys, owner)
+    if (found === null) return owner.key === undefined ? 'removed' : 'unknown'
+    return found.rights === undefined || allows(found.rights, 'send', channel) ? 'allowed' : 'denied'
+  }
+}

@@ -1,0 +1,78 @@
+/** Lists the schedules. */
+import { z } from 'zod'
+import { LEVELS } from '../../../protocol/levels.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { Payload } from '../../../protocol/payload/payload.ts'
+import { allows } from '../../../protocol/rights.ts'
+import { NOTHING, readService } from '../../define.ts'
+import { name, omissible, optional, optionalText } from '../../schema.ts'
+import type { QueueState } from '../types.ts'
+import { type Problem, problemOf } from './problems.ts'
+import { channelOf } from './set.ts'
+import { type Owner, type Schedule, UNPLACED } from './state.ts'
+
+export type ScheduleView = Pick<
+  Schedule,
+  'channel' | 'key' | 'priority' | 'overlap' | 'paused' | 'next' | 'last' | 'job'
+> & {
+  schedule: string
+  cron?: string
+  timezone?: string
+  every_ms?: number
+  owner?: Owner
+  problem?: Problem
+  payload: unknown
+}
+
+function viewOf(schedule: Schedule, problem: Problem | undefined): ScheduleView {
+  const { name, timing, channel, key, priority, overlap, paused, last, job, next, owner, json } = schedule
+  return {
+    schedule: name,
+    ...timing,
+    channel,
+    ...(key !== undefined && { key }),
+    ...(priority !== undefined && { priority }),
+    ...(overlap !== undefined && { overlap }),
+    paused,
+    last,
+    job,
+    next: paused || next === UNPLACED ? null : next,
+    ...(owner && { owner }),
+    ...(problem && { problem }),
+    payload: new Payload(json),
+  }
+}
+
+/** A page ends when it has so many schedules, or so much of their payloads. */
+const PAGE = { items: 100, length: 32 * 1024 }
+
+export const listSchedules = readService({
+  name: 'schedules',
+  summary: 'The schedules, with their next and last times, in pages.',
+  since: LEVELS.fullJobs,
+  largeReplies: true,
+  schema: z.object({
+    limit: optional(1, LIMITS.historyItems, `the maximum number of schedules; a page has at most ${PAGE.items}`),
+    after: omissible(name('after', 'the value of `next` in the previous page')),
+    channel: omissible(name('channel', 'only the schedules for this channel')),
+    search: optionalText(LIMITS.nameLength, 'only the schedules that have this in their names, in any case'),
+  }),
+  needs: NOTHING,
+  read({ limit, after, channel, search }, state: QueueState, now, rights) {
+    const [wanted, part] = [channel && channelOf(state, channel), search?.normalize().toLowerCase()]
+    const isShown = (one: Schedule): boolean =>
+      one.name > (after ?? '') &&
+      (!wanted || one.channel === wanted) &&
+      (!part || one.name.toLowerCase().includes(part)) &&
+      (rights === undefined || allows(rights, 'read', one.channel))
+    const rest = [...state.queues.schedules.byName.values()].filter(isShown).sort((a, b) => (a.name < b.name ? -1 : 1))
+    const schedules: ScheduleView[] = []
+    let length = 0
+    for (const one of rest) {
+      if (schedules.length === Math.min(limit ?? PAGE.items, PAGE.items) || length >= PAGE.length) break
+      schedules.push(viewOf(one, problemOf(state.queues, one, now)))
+      length += one.json.length
+    }
+    return { data: { schedules, next: schedules.length < rest.length ? schedules.at(-1)!.schedule : null } }
+  },
+})

@@ -1,0 +1,77 @@
+/** Why a schedule adds no jobs, or its jobs do not run, as far as this server can tell. */
+import { quote } from '../../../protocol/errors.ts'
+import { hashOf } from '../../../protocol/hash.ts'
+import { DEAD, type Job, type Queue, type Queues } from '../types.ts'
+import { whyAmbiguous } from './dialects.ts'
+import { standingOf } from './owners.ts'
+import { isAhead, JUMP_MS } from './rewind.ts'
+import { awaitedQueue, backlogIn, queuesOf } from './runs.ts'
+import { type Schedule, UNPLACED } from './state.ts'
+import { whyUnreadable } from './times.ts'
+
+export type Problem = {
+  reason: 'no_right' | 'unreadable' | 'clock' | 'no_queue' | 'dead_job' | 'overlap' | 'backlog' | 'late' | 'ambiguous'
+  description: string
+}
+
+const LATE_MS = 60_000
+const NOTABLE_BACKLOG = 3
+
+const LAPSES = {
+  denied: 'has lost the right --send for the channel',
+  removed: 'has been removed',
+  unknown: "is not in a server's list of keys",
+}
+
+/** @internal */
+export function problemOf(all: Queues, schedule: Schedule, now: number): Problem | undefined {
+  const { paused, owner, timing, next, last, setAt } = schedule
+  if (paused) return undefined
+  const standing = standingOf(all.schedules, schedule)
+  if (standing !== 'allowed')
+    return { reason: 'no_right', description: `it is stopped, because its key ${owner!.name} ${LAPSES[standing]}` }
+  const unreadable = whyUnreadable(timing)
+  if (unreadable !== null)
+    return {
+      reason: 'unreadable',
+      description: `a server cannot compute its times, and leaves it to any that can (${unreadable})`,
+    }
+  if (isAhead(schedule, now) || (last !== null && last > now + JUMP_MS && (next === null || next > last)))
+    return {
+      reason: 'clock',
+      description: 'the clocks have gone back, and it has used up times that are still to come',
+    }
+  const ofJobs = problemOfJobs(all, schedule, now)
+  if (ofJobs !== undefined) return ofJobs
+  if (next !== null && now - (next === UNPLACED ? setAt : next) > LATE_MS)
+    return { reason: 'late', description: 'its time has passed, and a majority of the servers has not fired it yet' }
+  const description = 'cron' in timing ? whyAmbiguous(timing.cron, timing.timezone) : null
+  return description === null ? undefined : { reason: 'ambiguous', description }
+}
+
+function problemOfJobs(all: Queues, schedule: Schedule, now: number): Problem | undefined {
+  const queues = queuesOf(all, schedule)
+  if (queues.length === 0) return { reason: 'no_queue', description: 'its channel has no queue, so no job runs' }
+  for (const queue of queues) {
+    const dead = deadJobBefore(queue, schedule)
+    if (dead !== undefined)
+      return { reason: 'dead_job', description: `dead job ${dead.n} of queue ${quote(queue.name)} holds back its jobs` }
+  }
+  const awaited = schedule.next && schedule.next <= now ? awaitedQueue(all, schedule) : undefined
+  if (awaited !== undefined && schedule.overlap === false)
+    return {
+      reason: 'overlap',
+      description: `it waits for job ${schedule.runs!.last.n} of queue ${quote(awaited.name)} to end`,
+    }
+  const queue = awaited ?? queues.find((one) => backlogIn(one, schedule) >= NOTABLE_BACKLOG)
+  if (queue === undefined) return undefined
+  const waiting = `no worker of queue ${quote(queue.name)} has begun ${backlogIn(queue, schedule)} of its jobs`
+  return { reason: 'backlog', description: awaited === undefined ? waiting : `${waiting}, so it adds no more` }
+}
+
+function deadJobBefore({ dead, settings, jobs, lastOfKey }: Queue, { key }: Schedule): Job | undefined {
+  if (dead === 0) return undefined
+  let job = settings.serial ? jobs.first : key === undefined ? undefined : lastOfKey.get(hashOf(key))
+  while (job?.before) job = job.before
+  return job?.place === DEAD ? job : undefined
+}

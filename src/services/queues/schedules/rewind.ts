@@ -1,0 +1,98 @@
+/**
+ * Q36: how a schedule comes back from clocks that were ahead. It remembers since when it has followed the clocks without
+ * a jump. If a majority reads a time before that, it goes back to that time. Otherwise it waits, because the times in
+ * between have had their jobs.
+ *
+ * Nothing tells which of the two times was the wrong one. So the schedule also remembers the place that it has left, and
+ * returns there without a job if the clocks jump forward again.
+ */
+import { z } from 'zod'
+import type { ErrorCode } from '../../../protocol/errors.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import { orderedService } from '../../define.ts'
+import { QUEUES_LOG } from '../logs.ts'
+import type { QueueEvent, QueueState } from '../types.ts'
+import { namesOf, type Place, putSchedule, type Reading, type Schedule, type Schedules, UNPLACED } from './state.ts'
+import { nextTime, type Time, whyUnreadable, ZONE_CHANGE_MS } from './times.ts'
+
+/** Times that differ by more than this are taken for a jump of the clocks, ms. */
+export const JUMP_MS = 30_000
+/** A job that has run earlier than this is added again at its time, ms. */
+const EARLY_MS = 86_400_000
+
+/** From these times on, schedules without `since` are known not to be ahead. */
+const cleared = new WeakMap<Schedule, number>()
+
+export function isAhead(schedule: Schedule, now: number): boolean {
+  const { paused, next, since, timing } = schedule
+  if (paused || (next !== null && next <= now) || next === UNPLACED) return false
+  if (since !== undefined) return now + JUMP_MS < since
+  if (now >= (cleared.get(schedule) ?? Number.POSITIVE_INFINITY) || whyUnreadable(timing) !== null) return false
+  const sooner = nextTime(timing, now + JUMP_MS)
+  const margin = 'cron' in timing && timing.timezone !== 'UTC' ? ZONE_CHANGE_MS : 0
+  if (sooner !== null && (next === null || sooner.time + margin < next)) return true
+  cleared.set(schedule, now)
+  return false
+}
+
+/** An old reading may be of a clock that has been corrected since. */
+export const confirms = ({ n }: Schedule, reading: Reading | undefined, now: number): boolean =>
+  reading !== undefined && reading.n > n && Math.abs(reading.time - now) <= JUMP_MS
+
+export const mayRewind = (
+  { readings }: Schedules,
+  schedule: Schedule,
+  ranks: readonly number[],
+  now: number,
+): boolean =>
+  isAhead(schedule, now) &&
+  2 * ranks.filter((rank) => confirms(schedule, readings.get(rank), now)).length > ranks.length
+
+export const placeAt = (time: Time | null, since: number): Place => ({
+  next: time?.time ?? null,
+  local: time?.local,
+  since,
+})
+
+/** The place that a due schedule has left, if the clocks have jumped back to it, or have soon caught up with it. */
+export function placeToReturnTo({ left, next, since }: Schedule, time: number): Place | undefined {
+  if (left === undefined || time < left.since!) return undefined
+  if (next! < left.since!) return time - next! > JUMP_MS ? left : undefined
+  return left.since! - since! < EARLY_MS && next! < (left.next ?? 0) ? left : undefined
+}
+
+/** For a schedule without `since`. If it has missed times at its last job, nothing tells when the clocks jumped. */
+function guessSince({ timing, last, setAt, next }: Schedule): number {
+  const from = last ?? setAt
+  return next === null || nextTime(timing, from)?.time === next ? from : next
+}
+
+export const rewind = orderedService({
+  name: '(rewind)',
+  summary: 'Takes a schedule back to the time that a majority has read.',
+  since: LEVELS.workflows,
+  schema: z.object({ schedule: z.string(), ranks: z.array(z.int()) }),
+  log: QUEUES_LOG,
+  prepare({ schedule: name, ranks }, { queues: { schedules }, level }: QueueState, { now }) {
+    const schedule = schedules.byName.get(name)
+    if (schedule === undefined || !mayRewind(schedules, schedule, ranks, now)) return { data: {} }
+    const { timing, last, next, local, since = guessSince(schedule) } = schedule
+    const first = nextTime(timing, now)
+    const place = placeAt(first?.time === last ? nextTime(timing, last) : first, now)
+    const left = { next, local, since }
+    return { body: { op: 'move', now, ...namesOf(schedule, level), follows: schedule.n, ...place, left } }
+  },
+})
+
+const placeSchema = z.object({ next: z.int().min(1).nullable(), local: z.int().optional(), since: z.int() })
+const moveSchema = placeSchema.extend({ left: placeSchema.optional() })
+
+export function applyMove({ n, body }: QueueEvent, { queues: { schedules }, level }: QueueState): ErrorCode | null {
+  const { data } = moveSchema.safeParse(body)
+  if (data === undefined || level < LEVELS.workflows) return 'bad_request'
+  const schedule = schedules.byName.get(body.schedule as string)
+  if (schedule === undefined || schedule.n !== body.follows) return 'already_exists'
+  const { next, local, since, left } = data
+  putSchedule(schedules, { ...schedule, n, next, local, since, left })
+  return null
+}

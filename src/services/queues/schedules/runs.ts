@@ -1,0 +1,44 @@
+/** Q37: when a schedule waits for the jobs that it has added. Its next job counts the times in between as missed. */
+import { LEVELS } from '../../../protocol/levels.ts'
+import { DEAD, type Queue, type QueueState, type Queues } from '../types.ts'
+import type { Run, Schedule } from './state.ts'
+
+/** Jobs behind another of their key stay in memory, where they take the room of all queues. */
+export const MOST_WAITING_WITH_KEY = 1000
+
+export const queuesOf = ({ channels }: Queues, { channel }: Schedule): Queue[] => channels.get(channel)?.queues ?? []
+
+function stageOf({ jobs, loaded, since, unloaded }: Queue, { n, isUrgent }: Run): 'waiting' | 'begun' | 'over' {
+  const job = jobs.get(n)
+  if (job !== undefined) return job.place === DEAD ? 'over' : job.attempt === 0 ? 'waiting' : 'begun'
+  const isUnloaded = n > loaded && (n < since || (!isUrgent && unloaded > 0))
+  return isUnloaded ? 'waiting' : 'over'
+}
+
+/** How many of a schedule's jobs wait for a worker. Earlier ones than `runs.first` are not counted. */
+export const backlogIn = (queue: Queue, { runs }: Schedule): number =>
+  runs !== undefined && stageOf(queue, runs.first) === 'waiting' ? runs.count : 0
+
+export function noteRun({ queues, level }: Pick<QueueState, 'queues' | 'level'>, schedule: Schedule, last: Run): void {
+  schedule.job = last.n
+  if (level < LEVELS.workflows) return
+  const backlog = Math.max(0, ...queuesOf(queues, schedule).map((queue) => backlogIn(queue, schedule)))
+  schedule.runs = { first: backlog > 0 ? schedule.runs!.first : last, last, count: backlog + 1 }
+}
+
+/** Two counts may overlap, so half of a limit keeps all of a schedule's waiting jobs below it. */
+function mostWaiting({ settings: { limit } }: Queue, { key }: Schedule): number {
+  const most = key === undefined ? Number.POSITIVE_INFINITY : MOST_WAITING_WITH_KEY
+  return limit > 0 ? Math.min(most, Math.max(1, Math.floor(limit / 2))) : most
+}
+
+/** The queue for which a schedule must wait before it adds a job, if there is one. */
+export function awaitedQueue(all: Queues, schedule: Schedule): Queue | undefined {
+  const { runs, overlap } = schedule
+  if (runs === undefined) return undefined
+  return queuesOf(all, schedule).find((queue) =>
+    overlap === false
+      ? stageOf(queue, runs.last) !== 'over'
+      : backlogIn(queue, schedule) >= mostWaiting(queue, schedule),
+  )
+}
