@@ -33,6 +33,7 @@ const LIMITS = {
 /** What many seeds together must have met. */
 export const AMQP_CASES: readonly string[] = [
   ...Object.keys(FAULTS),
+  ...['schedule missed times', 'schedule went back', 'schedule returned'],
   ...Object.keys(REASONS).map((reason) => `message dropped: ${reason}`),
   ...['clock is wrong', 'message refused', 'message erased', 'channel erased', 'queue expired', 'queue purged'],
   ...['queue deleted by a client', 'queue deleted with its last consumer', 'step done', 'level has risen'],
@@ -72,6 +73,7 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
       await drain(stage)
       checkCounters(stage)
       await checkLeaks(cluster)
+      for (const epilogue of stage.epilogues) await epilogue()
     })
     .catch((thrown: Error) => thrown)
   const { now } = cluster.scheduler

@@ -37,6 +37,8 @@ export class Stage {
   readonly draining = new AbortController()
   /** The faults to which the programs are most exposed. Half of the runs have them. */
   readonly favoured: string[] = []
+  /** They run in turn after all other checks, so they may do what other programs would not survive. */
+  readonly epilogues: (() => Promise<void>)[] = []
   /** The part of the runs in which a clock is wrong. */
   wrongClocks = 0.3
   /** Publishers and faults go on while this is true. */

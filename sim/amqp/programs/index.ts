@@ -3,6 +3,13 @@ import type { Program } from '../stage.ts'
 import * as frameworks from './frameworks.ts'
 import * as native from './native.ts'
 import * as overload from './overload.ts'
+import * as schedules from './schedules.ts'
 import * as topology from './topology.ts'
 
-export const PROGRAMS: Readonly<Record<string, Program>> = { ...topology, ...frameworks, ...overload, ...native }
+export const PROGRAMS: Readonly<Record<string, Program>> = {
+  ...topology,
+  ...frameworks,
+  ...overload,
+  ...native,
+  ...schedules,
+}
