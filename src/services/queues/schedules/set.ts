@@ -33,17 +33,18 @@ const settings = {
   timezone: optionalText(64, "the expression's time zone, as an IANA name; UTC by default"),
   key: job.key,
   priority: job.priority,
-  overlap: flag('with false, it adds no job until its last one is finished or dead'),
   paused: flag('whether it adds no jobs; by default that stays as it is'),
 }
 
+const overlap = flag('with false, it adds no job until its last one is finished or dead')
 const ignored = z
   .unknown()
   .optional()
   .describe('ignored, so that the settings in a reply of schedules can be sent back')
 
+/** JSON-RPC also takes the fields by position, so new ones go last. */
 const schema = z
-  .object({ ...settings, payload: job.payload, owner: ignored, problem: ignored })
+  .object({ ...settings, payload: job.payload, overlap, owner: ignored, problem: ignored })
   .check(({ value, issues }) => {
     const wrong = (message: string): void => void issues.push({ code: 'custom', input: value, message })
     if ((value.cron == null) === (value.every_ms == null)) wrong('give either cron or every_ms')
@@ -55,6 +56,7 @@ const schema = z
 /** The payload is a text in the line, because `apply` gets a parsed line, in which it would not be exact. */
 const lineSchema = z.object({
   ...settings,
+  overlap,
   ...authorSchema.shape,
   json: z.string().refine((text) => parseJson(text) !== undefined),
 })
