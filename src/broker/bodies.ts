@@ -3,7 +3,15 @@
  * writes the reply when it refuses a request itself.
  */
 
-import { asText, type Envelope, errorReply, isMap, readBody, replyEnvelope } from '../protocol/envelope.ts'
+import {
+  asksForBuiltIn,
+  asText,
+  type Envelope,
+  errorReply,
+  isMap,
+  readBody,
+  replyEnvelope,
+} from '../protocol/envelope.ts'
 import type { Refusal } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { decodeRequest, encode } from '../protocol/msgpack/codec.ts'
@@ -20,13 +28,14 @@ export function requestsIn(body: Buffer): number {
 
 /**
  * The service that a body asks for.
- * @returns null if the body cannot be read, or is a batch for several services. Such a body goes to our own servers,
- * which answer or refuse each envelope.
+ * @returns null if the body cannot be read, says `builtin`, or is a batch for several services. Such a body goes to our
+ * own servers, which answer or refuse each envelope.
  */
 export function serviceOf(body: Buffer): string | null {
   const value = tryDecodeRequest(body)
   const envelopes = Array.isArray(value) ? value : [value]
-  const named = (envelope: unknown): unknown => (isMap(envelope) ? asText(envelope.service) : null)
+  const named = (envelope: unknown): unknown =>
+    isMap(envelope) && !asksForBuiltIn(envelope) ? asText(envelope.service) : null
   const service = named(envelopes[0])
   if (typeof service !== 'string') return null
   return envelopes.every((envelope) => named(envelope) === service) ? service : null

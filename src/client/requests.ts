@@ -9,6 +9,7 @@ import type { Clock } from '../protocol/lamport.ts'
 import { firstClock, lastClock } from '../protocol/msgpack/carried.ts'
 import type { ReadPayload } from '../protocol/msgpack/split-payloads.ts'
 import { WITHDRAW } from '../protocol/park.ts'
+import { SHARED_NAMES } from '../protocol/shared-names.ts'
 import type { Call } from './call.ts'
 import { CallTable } from './calls.ts'
 import { CallError, keyRefused } from './error.ts'
@@ -144,7 +145,8 @@ export function createRequests(urls: readonly string[], shared: Shared): Request
     if (typeof deadlineMs !== 'number' || !(deadlineMs >= 0))
       return Promise.reject(new CallError('bad_request', 'deadlineMs must be a number of milliseconds', false))
     return new Promise((resolve, reject) => {
-      const envelope = { service, id: id ?? nextUlid(Date.now()), data }
+      const envelope: Call['envelope'] = { service, id: id ?? nextUlid(Date.now()), data }
+      if (options.builtIn && SHARED_NAMES.has(service)) envelope.builtin = true
       const waitUntil = now() + waitMs
       const call: Call = {
         envelope,

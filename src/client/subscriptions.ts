@@ -8,6 +8,7 @@ import { retryWhenRefused } from '../platform/net/libzmq/retry.ts'
 import { connectSocket, createSocket, readLoop } from '../platform/net/libzmq/sockets.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { quote } from '../protocol/errors.ts'
+import { scopedId } from '../protocol/id-scope.ts'
 import { firstClock, lastClock } from '../protocol/msgpack/carried.ts'
 import { decode } from '../protocol/msgpack/codec.ts'
 import { readSimilar } from '../protocol/msgpack/similar.ts'
@@ -99,7 +100,7 @@ export function createSubscriptions(urls: string[], shared: Shared, refusal: Pro
   }
   function deliver(topic: Topic, map: unknown, bytes: number): void {
     if (!isMap(map)) return
-    if (typeof map.id === 'string' && topic.recent.seen(map.id)) return
+    if (typeof map.id === 'string' && topic.recent.seen(scopedId(map.id_scope as string | undefined, map.id))) return
     clock.merge(map.clock)
     // With PUBLICATION_SECONDS, the servers send `timestamp` in seconds.
     if (typeof map.timestamp_ms === 'number' && map.timestamp === Math.floor(map.timestamp_ms / 1000))

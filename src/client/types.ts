@@ -46,6 +46,8 @@ export type CallOptions = {
   signal?: AbortSignal | undefined
   /** Sends the call in a message of its own, never in a batch. Its publication is then never part of an array. */
   alone?: boolean | undefined
+  /** Calls Compasso's own service, even if an RPC worker has its name, such as `schedules`. */
+  builtIn?: boolean | undefined
   /** Called with each refusal after which the library tries again, so that a program can show why it waits. */
   onRetry?: ((refusal: CallError) => void) | undefined
 }

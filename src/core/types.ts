@@ -38,6 +38,8 @@ export type ClientRequest = {
   stamp: number
   rights?: Rights | undefined
   caller?: Caller | undefined
+  /** Stands for the key to which `id` belongs (protocol/id-scope.ts). */
+  scope?: string | undefined
   /** `data` as the service's schema has read it, if the check of rights has done that already. */
   checked?: Data | undefined
 }
@@ -46,7 +48,13 @@ export type ClientRequest = {
  * A message whose requests may stay bytes. One reply to `replyTo` answers all of them, unless `open` is called: that
  * gives them as ordinary requests.
  */
-export type RawRequest = { raw: RawBatch; replyTo: unknown; stamp: number; open(): ClientRequest[] }
+export type RawRequest = {
+  raw: RawBatch
+  replyTo: unknown
+  stamp: number
+  scope?: string | undefined
+  open(): ClientRequest[]
+}
 
 export type Input =
   | { type: 'requests'; requests: (ClientRequest | RawRequest)[]; time: number; agreed?: number }
@@ -86,7 +94,15 @@ export type Notice = {
 }
 
 /** The events of a raw batch. `seq` and `clock` are those of the first, and `bodies` has one for each of its heads. */
-export type RawNotice = { raw: RawBatch; bodies: Data[]; origin: Origin; seq: number; clock: number; time: number }
+export type RawNotice = {
+  scope?: string | undefined
+  raw: RawBatch
+  bodies: Data[]
+  origin: Origin
+  seq: number
+  clock: number
+  time: number
+}
 
 /** Why a checkpoint is made, if the scheduler has asked for it. */
 export type Occasion = { switches?: true; purges?: true }

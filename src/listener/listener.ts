@@ -141,7 +141,7 @@ export class Listener {
   }
 
   #ask(service: string, data: Data): Promise<Data> {
-    return this.#options.call(service, data, { deadlineMs: DEADLINE_MS, signal: this.#stopping.signal })
+    return this.#options.call(service, data, { builtIn: true, deadlineMs: DEADLINE_MS, signal: this.#stopping.signal })
   }
 
   /** @returns whether the active listener has answered */

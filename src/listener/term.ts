@@ -68,7 +68,12 @@ export class Term {
 
   /** Repeats a request with the same id until it has a final answer, or the term ends. */
   async read(service: string, data: Data, options: WaitOptions = {}): Promise<Data> {
-    const reply = await this.#call(service, data, { ...options, deadlineMs: Infinity, signal: this.ended })
+    const reply = await this.#call(service, data, {
+      ...options,
+      builtIn: true,
+      deadlineMs: Infinity,
+      signal: this.ended,
+    })
     this.ages.noteReply(reply.timestamp as number)
     if (reply.stale !== true) this.#answeredAt = performance.now()
     return reply
@@ -131,7 +136,9 @@ export class Term {
     if (this.ended.aborted) return
     this.#ending.abort()
     // Without an answer, the next listener makes a challenge.
-    await this.#call('listener.hold', { term: this.n, release: true }, { deadlineMs: RELEASE_MS }).catch(() => {})
+    await this.#call('listener.hold', { term: this.n, release: true }, { builtIn: true, deadlineMs: RELEASE_MS }).catch(
+      () => {},
+    )
   }
 
   async #watch(): Promise<void> {

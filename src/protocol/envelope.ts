@@ -6,6 +6,7 @@
 import { errorData, quote, type Refusal, refuse } from './errors.ts'
 import { LIMITS } from './limits.ts'
 import { checkId } from './names.ts'
+import { SHARED_NAMES } from './shared-names.ts'
 
 export type Data = Record<string, unknown>
 
@@ -13,10 +14,17 @@ export type Data = Record<string, unknown>
 export const extend = (map: Data, more: Data): Data => Object.assign({}, map, more)
 
 /** An envelope as it travels. */
-export type Envelope = { service: string; id?: string; data: Data }
+export type Envelope = { service: string; id?: string; builtin?: true; data: Data }
 
 /** A request as it was understood. If its form is wrong, `wrong` says why, and the other fields are a best effort. */
-export type Request = { service: string; id: string | null; data: Data; clock: number; wrong: Refusal | null }
+export type Request = {
+  service: string
+  id: string | null
+  data: Data
+  clock: number
+  wrong: Refusal | null
+  isBuiltIn?: true
+}
 
 const NO_DATA: Data = {}
 
@@ -40,8 +48,14 @@ export function readEnvelope(value: unknown): Request {
   const clock = readClock(fields.clock)
   if (clock === null)
     return bad(service, key, `clock must be a whole number from 0 to 2^53-1, got ${quote(fields.clock)}`)
-  return { service, id: key, data: fields, clock, wrong: null }
+  const request: Request = { service, id: key, data: fields, clock, wrong: null }
+  if (asksForBuiltIn(value)) request.isBuiltIn = true
+  return request
 }
+
+/** Whether an envelope is for the servers, even if a worker has the name of its service. */
+export const asksForBuiltIn = ({ builtin, service }: Data): boolean =>
+  builtin === true && SHARED_NAMES.has(asText(service) as string)
 
 const isName = (service: unknown): service is string =>
   typeof service === 'string' && service.length > 0 && service.length <= LIMITS.nameLength

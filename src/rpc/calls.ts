@@ -6,6 +6,7 @@ import { type ErrorCode, isRetriable, type Reason, readCode, refuse } from '../p
 import { LIMITS } from '../protocol/limits.ts'
 import { RPC_ERROR_OF, RPC_ERRORS, RPC_OTHER } from '../protocol/rpc-errors.ts'
 import { isServedName, SERVE } from '../protocol/served.ts'
+import { BUILT_IN_PREFIX, SHARED_NAMES } from '../protocol/shared-names.ts'
 import type { Invocation, Invoke, RpcError } from './json-rpc.ts'
 import { dataOf, keepPayloads, type Methods } from './methods.ts'
 import { createTurns, type Turns } from './turns.ts'
@@ -50,11 +51,15 @@ const TOO_MANY = new CallError(
 export function createInvoke(options: CallsOptions, key: string | null, noRoom: NoRoom, beginWait?: BeginWait): Invoke {
   const { client, methods, allMethods, discover } = options
   const largeCall = createLargeCall(options, noRoom)
-  return async (invocation) => {
+  return async (sent) => {
+    const bare = sent.method.slice(BUILT_IN_PREFIX.length)
+    const builtIn = sent.method.startsWith(BUILT_IN_PREFIX) && SHARED_NAMES.has(bare)
+    const invocation = builtIn ? { ...sent, method: bare } : sent
     const { method, params, index } = invocation
     if (method === DISCOVER) return { result: await discover() }
     if (!isServiceName(method)) return { error: RPC_ERRORS.methodNotFound }
-    const needsNames = allMethods !== undefined && Array.isArray(params) && params.length > 0 && !methods.has(method)
+    const mayBeServed = !methods.has(method) || (SHARED_NAMES.has(method) && !builtIn)
+    const needsNames = allMethods !== undefined && Array.isArray(params) && params.length > 0 && mayBeServed
     const known = needsNames ? await allMethods() : methods
     const named = dataOf(known, method, params)
     if ('wrong' in named) return { error: refusal('bad_request', named.wrong) }
@@ -74,7 +79,11 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
       if (signal) return { result: await client.call(method, named.data, { ...id, signal }) }
       const call = largeReplies ? largeCall : client.call
       return {
-        result: await call(method, waitMs > 0 ? { ...named.data, wait_ms: 0 } : named.data, { ...id, ...alone }),
+        result: await call(method, waitMs > 0 ? { ...named.data, wait_ms: 0 } : named.data, {
+          ...id,
+          ...alone,
+          ...(builtIn && { builtIn }),
+        }),
       }
     } catch (error) {
       return { error: errorOf(error, invocation) }

@@ -15,9 +15,9 @@ export function followServed(client: Pick<Client, 'call'>, methods: Methods): ()
   let failedAt = Number.NEGATIVE_INFINITY
   const ask = shared(async (): Promise<Methods> => {
     try {
-      const served = (await listAll(client)).filter(({ name }) => !methods.has(name))
-      const all = [...methods.values(), ...served].sort((a, b) => (a.name < b.name ? -1 : 1))
-      known = new Map(all.map((method) => [method.name, method]))
+      const served = (await listAll(client)).filter(({ name, workers }) => !methods.has(name) || workers! > 0)
+      const all = new Map([...methods, ...served.map((method) => [method.name, method] as const)])
+      known = new Map([...all].sort(([a], [b]) => (a < b ? -1 : 1)))
     } catch {
       failedAt = performance.now()
     }

@@ -4,6 +4,7 @@ import type { Effect, Notice, Outcome, RawNotice } from '../core/types.ts'
 import { createTokens } from '../platform/keys/tokens.ts'
 import { extend } from '../protocol/envelope.ts'
 import { refuse } from '../protocol/errors.ts'
+import { scopeOfId, sentId } from '../protocol/id-scope.ts'
 import { MESSAGES_LOG } from '../protocol/names.ts'
 import type { Origin } from '../protocol/replica.ts'
 import type { Query } from '../protocol/service.ts'
@@ -117,7 +118,9 @@ export function createOutcomes(
     if (publication === undefined) return
     const topic = publication.topic(body)
     if (!publisher.wanted(topic)) return
-    const map = extend(publication.map(body), { timestamp: time, clock, origin, seq, id })
+    const scope = scopeOfId(id)
+    const head = { timestamp: time, clock, origin, seq, id: sentId(id) }
+    const map = extend(publication.map(body), scope === undefined ? head : extend({ id_scope: scope }, head))
     const shown = service.log === MESSAGES_LOG ? withoutPrivateText(map, state) : map
     publisher.gather(topic, service.name, shown, batch)
   }

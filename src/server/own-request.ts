@@ -23,7 +23,7 @@ export const UNCERTAIN = refuse(
 )
 
 type Asked = Pick<Engine, 'onRequests'>
-type Cause = Pick<ClientRequest, 'clock' | 'stamp'>
+type Cause = Pick<ClientRequest, 'clock' | 'stamp' | 'scope'>
 
 /** For a request that no client has caused. */
 export const NO_CAUSE: Cause = { clock: 0, stamp: 0 }

@@ -83,6 +83,7 @@ class Call:
     A call that `insists` is one of the library's own: it warns of an outage, and is repeated without its `wait_ms`,
     so that the end of the outage shows at once. With `patience`, it also asks the next broker after so many seconds
     of silence. It is not repeated while `is_held` says so, and ends with the error of `abort` when that is set.
+    With `builtin`, it goes to the servers even if an RPC worker has the name of its service.
     """
 
     def __init__(
@@ -92,6 +93,7 @@ class Call:
         fields: Fields,
         *,
         id: str | None = None,
+        builtin: bool = False,
         insists: bool = False,
         patience: float | None = None,
         is_held: Callable[[], bool] = lambda: False,
@@ -108,7 +110,7 @@ class Call:
         self._abort = abort
         self._has_own_id = id is None
         self._reply: Data | CallError | None = None
-        self._request = envelope(service, fields, self._id)
+        self._request = envelope(service, fields, self._id, builtin)
         wait_ms = decode(fields["wait_ms"]) if "wait_ms" in fields else 0
         self._wait = max(0, wait_ms / 1000) if isinstance(wait_ms, int | float) else 0
         self._heard_at = time.monotonic()

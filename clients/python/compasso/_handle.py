@@ -42,7 +42,7 @@ class BaseQueue(Generic[Payload, Result]):
         return f"<Queue {self.name!r}>"
 
     def _call(self, service: str, data: Data, encoded: Fields | None = None) -> Plan[Data]:
-        call = Call(self._brokers(), service, {**encode_fields(data), **(encoded or {})})
+        call = Call(self._brokers(), service, {**encode_fields(data), **(encoded or {})}, builtin=True)
         reply: Data = yield Ask(call, DEADLINE_MS / 1000)
         return reply
 

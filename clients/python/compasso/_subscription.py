@@ -142,10 +142,11 @@ class BaseSubscription:
         patience = POLL_SECONDS
         while not self._is_closed():
             for item in items:
-                if item.get("id") in seen or ("user" in self._of and item.get("type") != "message"):
+                id = f"{item.get('id_scope')} {item['id']}" if "id" in item else None
+                if id in seen or ("user" in self._of and item.get("type") != "message"):
                     continue
-                if "id" in item:
-                    seen[item["id"]] = None
+                if id is not None:
+                    seen[id] = None
                 if len(seen) > REMEMBERED_IDS:
                     seen.popitem(last=False)
                 yield item

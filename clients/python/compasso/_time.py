@@ -16,6 +16,11 @@ class Instant(datetime):
     nanosecond = 0
     """What is left below `microsecond`, as in pandas."""
 
+    @property  # type: ignore[misc]
+    def __class__(self) -> Any:
+        """No class can inherit from both, because their layouts differ. `isinstance` asks for this after the type."""
+        return msgpack.Timestamp
+
     @property
     def seconds(self) -> int:
         return self.to_unix_nano() // NANOSECONDS
@@ -37,7 +42,7 @@ class Instant(datetime):
         return datetime.combine(self.date(), self.timetz())
 
     def __eq__(self, other: object) -> bool:
-        return bool(timestamp_of(self) == other) if isinstance(other, msgpack.Timestamp) else super().__eq__(other)
+        return bool(timestamp_of(self) == other) if type(other) is msgpack.Timestamp else super().__eq__(other)
 
     def __ne__(self, other: object) -> bool:
         return not self == other

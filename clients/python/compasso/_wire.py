@@ -17,9 +17,11 @@ CLOCK = encode("clock")
 NUMBER_BYTES = 9
 
 
-def envelope(service: str, fields: Fields, id: str | None = None) -> bytes:
+def envelope(service: str, fields: Fields, id: str | None = None, builtin: bool = False) -> bytes:
     """Returns a request up to the value of its clock, which `Wire.stamp` adds."""
     head = encode_fields({"service": service} if id is None else {"service": service, "id": id})
+    if builtin:
+        head["builtin"] = encode(True)
     data = join_map({name: value for name, value in fields.items() if name != "clock"}, more=1)
     body = join_map({**head, "data": data}) + CLOCK
     # A broker would close the connection without a word.

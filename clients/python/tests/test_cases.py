@@ -1,6 +1,7 @@
 """The cases of clients/cases.json. test/e2e/clients/cases.test.ts runs them with the library for TypeScript."""
 
 import json
+import pickle
 import threading
 import time
 from collections.abc import Callable
@@ -10,6 +11,7 @@ from functools import reduce
 from pathlib import Path
 from typing import Any
 
+from msgpack import Timestamp
 from support import BROKER, LIMIT_SECONDS, Case, worker_key
 
 from compasso import Data, Job, JobError, NewJob
@@ -139,6 +141,20 @@ class Cases(Case):
                 self.assertEqual(next(messages)["channel"], self.name + stored)
 
         self.each("spellings", check)
+
+    def test_a_time_is_both_a_datetime_and_a_timestamp(self) -> None:
+        self.fill(Timestamp(5, 7), Timestamp(5, 7))
+        first, second = self.payloads(self.name)
+        self.assertEqual([isinstance(first, kind) for kind in (datetime, Timestamp)], [True, True])
+        self.assertEqual([first] * 3, [second, Timestamp(5, 7), pickle.loads(pickle.dumps(first))])
+
+    def test_a_subscriber_hears_the_same_id_from_two_keys(self) -> None:
+        self.fill()
+        other = self.connect(key=worker_key("mirror"))
+        with self.client.subscribe(self.name) as messages:
+            for payload, (client, id) in enumerate([(self.client, self.name), (other, self.name), (other, None)]):
+                client.call("publish", {"channel": self.name, "payload": payload}, id=id)
+            self.assertEqual([next(messages)["payload"] for _ in range(2)], [0, 1])
 
     def test_concurrencies(self) -> None:
         for concurrency in CASES["concurrencies"]:

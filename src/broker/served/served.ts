@@ -34,6 +34,7 @@ import {
   type Serve,
   writePermit,
 } from '../../protocol/served.ts'
+import { SHARED_NAMES } from '../../protocol/shared-names.ts'
 import { tryDecodeRequest } from '../bodies.ts'
 import type { Callers } from '../callers.ts'
 import { Memory } from './memory.ts'
@@ -127,7 +128,7 @@ export class Served {
   /** Handles a message. @returns false if it is left to the servers, which also say what is wrong with a body */
   take(from: Sender, sent: Buffer, now: number): boolean {
     const { requests, batch } = readBody(tryDecodeRequest(sent))
-    if (!batch && requests[0]!.wrong !== null) return false
+    if (!batch && (requests[0]!.wrong !== null || requests[0]!.isBuiltIn)) return false
     this.#timestamp = this.#host.timestamp(now)
     const plain = scan(sent) === null ? sent : withoutMeaningless(sent)
     const body = (from.json === null ? null : fromExactJson(from.json)) ?? plain
@@ -246,7 +247,7 @@ export class Served {
     const settlerOf = this.#collect(from, new Answers(requests, isBatch), false)
     const others: number[] = []
     for (const [index, request] of requests.entries()) {
-      const pool = request.wrong === null ? this.#pools.get(request.service) : undefined
+      const pool = this.#poolFor(request)
       if (pool === undefined) others.push(index)
       else this.#call(from.connection, pool, request, envelopes[index]!, settlerOf(index), now)
     }
@@ -259,6 +260,11 @@ export class Served {
         settlerOf(index)(requests[index]!.service === LIST_SERVED ? this.#withWorkers(envelope) : envelope, true)
       }
     })
+  }
+
+  #poolFor({ service, wrong, isBuiltIn }: Request): Pool<Connection> | undefined {
+    const pool = wrong === null ? this.#pools.get(service) : undefined
+    return SHARED_NAMES.has(service) && (isBuiltIn || pool?.workers === 0) ? undefined : pool
   }
 
   #call(
@@ -278,9 +284,8 @@ export class Served {
     if (request.length > MAX_REQUEST_BYTES) return settle(refusalData(TOO_LARGE, this.#timestamp))
     if (isTooDeep(request)) return settle(refusalData(TOO_DEEP, this.#timestamp))
     if (this.#host.weakensTokens()) weakenTokenIn(request)
-    const caller = this.#host.callers.of(publicKey)
-    const owner = caller?.rights == null ? '' : caller.key
-    // With these in the key, nobody gets the reply of another user or a limited key by choosing the same id.
+    const owner = this.#host.callers.of(publicKey)?.key ?? ''
+    // With these in the key, nobody gets the reply of another user or key by choosing the same id.
     const key = id === null ? null : `${service} ${id}\n${owner}\n${typeof data.token === 'string' ? data.token : ''}`
     pool.call({ key, id, request, settle }, now)
   }

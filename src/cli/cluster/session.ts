@@ -47,8 +47,11 @@ export async function withClient<T>(use: (client: Client) => Promise<T>, options
     exactPayloads: true,
     ...(options.proxy === true && { proxy: proxyOutUrls }),
   })
+  const call = (service: string, data: Data, more?: CallOptions): Promise<Data> =>
+    client.call(service, data, { builtIn: true, ...more })
+  const own: Client = Object.assign(Object.create(client), { call })
   try {
-    return await use(options.quiet === true ? client : attended(client, config, signal))
+    return await use(options.quiet === true ? own : attended(own, config, signal))
   } finally {
     await client.close(0)
   }

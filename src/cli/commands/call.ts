@@ -83,7 +83,7 @@ async function call(
   if (service?.workers !== undefined && !loadConfig().brokerRoutes.has(name)) refuseMissingFields(service, all)
   if (all.payload === '-' && isPayloadField(service, 'payload')) all.payload = await onlyPayloadOfInput()
   try {
-    return await withClient((client) => client.call(name, all, { id, deadlineMs: inMs(deadline) }))
+    return await withClient((client) => client.call(name, all, { id, builtIn: false, deadlineMs: inMs(deadline) }))
   } catch (error) {
     if (!(error instanceof CallError)) throw error
     if (error.code === 'unknown_service' && unloaded !== null) throw new Failure(`${error.code}: ${unloaded}`)

@@ -48,7 +48,8 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
     checkOptions(options, ['signal'])
     return client.result<Result>(name, n, options)
   }
-  const { call, adding } = client
+  const { adding } = client
+  const call: Calls['call'] = (service, data, options) => client.call(service, data, { ...options, builtIn: true })
   const jobOf = ({ n, existed }: Added): AddedJob<Result> => ({ n, existed, result: (options) => result(n, options) })
   /** A part that is too long as JSON is halved. */
   const addHalving = async (jobs: readonly Packed[], added: AddedJob<Result>[]): Promise<void> => {

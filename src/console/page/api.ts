@@ -54,7 +54,9 @@ type Response<Result> =
  */
 export async function call<Result>(method: string, params: object | string = {}, id?: string): Promise<Result> {
   const headers = id === undefined ? {} : { 'idempotency-key': id }
-  const body = `{"jsonrpc":"2.0","method":${JSON.stringify(method)},"params":${jsonOf(params)},"id":1}`
+  // An RPC worker may have one of these names (protocol/shared-names.ts).
+  const name = /^(schedules|schedule\.(set|delete)|queue\.purge)$/.test(method) ? `compasso:${method}` : method
+  const body = `{"jsonrpc":"2.0","method":${JSON.stringify(name)},"params":${jsonOf(params)},"id":1}`
   const response = await request<Response<Result>>('/rpc', body, headers)
   if ('result' in response) return response.result
   const { message, data } = response.error

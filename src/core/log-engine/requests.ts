@@ -1,12 +1,14 @@
 /** Requests: each is checked, and then answered, deferred or made into an event. */
 import type { Data } from '../../protocol/envelope.ts'
 import { isRetriable, type Refusal } from '../../protocol/errors.ts'
+import { sentId } from '../../protocol/id-scope.ts'
 import { tick } from '../../protocol/lamport.ts'
 import { makeLine, REFUSALS } from '../records/lines.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
 import { admit } from '../writes/admit.ts'
 import { ID_IN_USE, mayJoin, outcomeOf, UNAVAILABLE } from '../writes/answers.ts'
 import { chainOf } from '../writes/chains.ts'
+import { eventIdOf } from '../writes/key-ids.ts'
 import { prepareWrite } from '../writes/prepare.ts'
 import { codeOf, findId, NO_OUTCOME } from '../writes/window.ts'
 import { type Deferred, type Follower, stateOf, type Write } from './state.ts'
@@ -25,7 +27,10 @@ export function takeRequest(f: Follower, asked: ClientRequest): void {
   if (stateOf(f) !== 'following') return reply(f, replyTo, NO_LOG)
   const deadline = f.now + f.options.requestTimeoutMs
   if (service.ack === 'read') defer(f, { replyTo, id, service, request, deadline, rights })
-  else takeWrite(f, { replyTo, id, service, request, deadline, rights, caller }, false)
+  else {
+    const eventId = eventIdOf(f, asked.scope, id, (one) => f.waiters.has(one))
+    takeWrite(f, { replyTo, id: eventId, service, request, deadline, rights, caller }, false)
+  }
 }
 
 /** L4. The batch that is on its way does not count: it may be in the log already. */
@@ -42,7 +47,7 @@ function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
   const known = findId(f.window, id)
   if (known !== NO_OUTCOME) return reply(f, replyTo, outcomeOf(f, known, write))
   if (f.queuedBytes >= f.options.queueBytes) return reply(f, replyTo, UNAVAILABLE('too many events wait for the log'))
-  const prepared = prepareWrite(f, service, request, { id, now: f.agreed, caller: write.caller })
+  const prepared = prepareWrite(f, service, request, { id: sentId(id), now: f.agreed, caller: write.caller })
   if ('body' in prepared) {
     const first = prepared.service === undefined ? write : { ...write, service: prepared.service }
     addEvent(f, first, first.service.log, prepared.body, null)

@@ -2,6 +2,7 @@
 
 import { copy, type Fixed, fixed, put, viewOf } from '../../protocol/bytes.ts'
 import { extend } from '../../protocol/envelope.ts'
+import { scopedId } from '../../protocol/id-scope.ts'
 import { WIDE } from '../../protocol/msgpack/carried.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
 import { ARRAY, TEXT, writeHeader, writeInteger } from '../../protocol/msgpack/headers.ts'
@@ -9,10 +10,10 @@ import type { Notice, RawNotice } from '../types.ts'
 import { HEAD, ID_END, ID_START, idAt, SPAN, TEXT_END, TEXT_START, textAt } from './batch.ts'
 
 /** One event of a raw batch. */
-export function noticeAt({ raw, bodies, seq, clock, time }: RawNotice, index: number): Notice {
+export function noticeAt({ raw, scope, bodies, seq, clock, time }: RawNotice, index: number): Notice {
   const { service, spans } = raw
   const body = extend(bodies[spans[index * SPAN + HEAD]!]!, { [service.verbatim!]: textAt(raw, index) })
-  return { service, body, id: idAt(raw, index), seq: seq + index, time, clock: clock + index }
+  return { service, body, id: scopedId(scope, idAt(raw, index)), seq: seq + index, time, clock: clock + index }
 }
 
 /** The indexes of the requests, by the topics that are wanted. */
@@ -40,7 +41,7 @@ const ARRAY_HEADER = 3
  * @param most the limits of an array; a message with one publication is no array
  */
 export function encodeRawPublications(
-  { raw, bodies, origin, seq, clock, time }: RawNotice,
+  { raw, scope, bodies, origin, seq, clock, time }: RawNotice,
   indexes: readonly number[],
   most: { maps: number; bytes: number },
 ): Buffer[] {
@@ -50,7 +51,9 @@ export function encodeRawPublications(
   const starts: Fixed[] = []
   const startOf = (head: number): Fixed =>
     (starts[head] ??= fixed(encode(service.publication!.map(bodies[head]!)).subarray(0, -1)))
-  const beforeClock = fixed(encode({ timestamp: time, clock: 0 }).subarray(1, -1))
+  const beforeClock = fixed(
+    encode({ ...(scope !== undefined && { id_scope: scope }), timestamp: time, clock: 0 }).subarray(1, -1),
+  )
   const beforeSeq = fixed(encode({ origin, seq: 0 }).subarray(1, -1))
   const roomOf = (row: number): number =>
     startOf(spans[row + HEAD]!).length +
@@ -68,7 +71,7 @@ export function encodeRawPublications(
       const row = index * SPAN
       map = at
       at = put(to, at, startOf(spans[row + HEAD]!))
-      body[map]! += LATER_ENTRIES
+      body[map]! += LATER_ENTRIES + (scope === undefined ? 0 : 1)
       at = putText(at, spans[row + TEXT_START]!, spans[row + TEXT_END]!)
       at = writeInteger(body, put(to, at, beforeClock), clock + index)
       at = writeInteger(body, put(to, at, beforeSeq), seq + index)

@@ -3,7 +3,8 @@
 import { copy, fixed, put, putDigits, viewOf } from '../../protocol/bytes.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
-import { type Hash, hashAscii } from '../../protocol/hash.ts'
+import { type Hash, hashAscii, hashText } from '../../protocol/hash.ts'
+import { PREFIX_LENGTH, scopedId } from '../../protocol/id-scope.ts'
 import { GROWTH, putText } from '../../protocol/json-text.ts'
 import { mergeTrusted, tick } from '../../protocol/lamport.ts'
 import { checkRequest } from '../../protocol/service.ts'
@@ -12,11 +13,12 @@ import { CLOCK, ID, originPart } from '../records/plain.ts'
 import type { RawWaiter, Replica } from '../state.ts'
 import type { RawNotice, RawRequest } from '../types.ts'
 import { broadcastEvents, sendOwn } from '../writes/events.ts'
+import { hasScopes } from '../writes/key-ids.ts'
 import { appendEvent } from '../writes/origin-events.ts'
 import { prepareWrite } from '../writes/prepare.ts'
 import { keyOf } from '../writes/raw-waiters.ts'
 import { recordedRefusal } from '../writes/refusals.ts'
-import { cannotWrite, takeRequest } from '../writes/requests.ts'
+import { cannotWrite, eventIdIn, takeRequest } from '../writes/requests.ts'
 import { findHash, NO_OUTCOME } from '../writes/window.ts'
 import { HEAD, ID_END, ID_START, idAt, type RawBatch, SPAN, TEXT_END, TEXT_START } from './batch.ts'
 
@@ -25,7 +27,8 @@ export function takeRaw(r: Replica, request: RawRequest): void {
   r.clock = mergeTrusted(r.clock, stamp)
   // How far a clock that is ahead counts is decided for each request.
   const bodies = raw.clock <= r.clock && cannotWrite(r, raw.count - 1) === null ? prepare(r, raw) : null
-  const ids = bodies === null ? null : claimIds(r, raw)
+  const scope = hasScopes(r) ? request.scope : undefined
+  const ids = bodies === null ? null : claimIds(r, raw, scope)
   if (bodies === null || ids === null) {
     for (const one of request.open()) takeRequest(r, one)
     return
@@ -33,7 +36,7 @@ export function takeRaw(r: Replica, request: RawRequest): void {
   // Events that this step has made so far come first.
   broadcastEvents(r)
   const { origin, held } = r.own!
-  const notice: RawNotice = { raw, bodies, origin, seq: held + 1, clock: tick(r.clock), time: r.time }
+  const notice: RawNotice = { raw, scope, bodies, origin, seq: held + 1, clock: tick(r.clock), time: r.time }
   makeEvents(r, notice, ids.hashes)
   sendOwn(r, notice.seq)
   const deadline = r.now + r.options.requestTimeoutMs
@@ -62,7 +65,7 @@ const hash: Hash = { hi: 0, lo: 0 }
  * Notes the ids as under way.
  * @returns their keys, and `hi` and `lo` of each; null if any of them is known, and then nothing is noted
  */
-function claimIds(r: Replica, raw: RawBatch): { keys: number[]; hashes: number[] } | null {
+function claimIds(r: Replica, raw: RawBatch, scope: string | undefined): { keys: number[]; hashes: number[] } | null {
   const { spans, count } = raw
   const { writes, rawSeqs } = r.requests
   const view = viewOf(raw.body)
@@ -72,10 +75,13 @@ function claimIds(r: Replica, raw: RawBatch): { keys: number[]; hashes: number[]
   const keys: number[] = []
   const hashes: number[] = []
   for (let i = 0, row = 0; i < count; i++, row += SPAN) {
-    hashAscii(view, spans[row + ID_START]!, spans[row + ID_END]!, hash)
+    // An id that stays shared is known or under way, so its batch is opened.
+    const id = scope === undefined ? null : eventIdIn(r, scope, idAt(raw, i))
+    if (id === null) hashAscii(view, spans[row + ID_START]!, spans[row + ID_END]!, hash)
+    else hashText(id, hash)
     const key = keyOf(hash)
     const isKnown = findHash(r.window, hash.hi, hash.lo) !== NO_OUTCOME
-    if (isKnown || rawSeqs.has(key) || (hasOthers && isOthers(idAt(raw, i)))) {
+    if (isKnown || rawSeqs.has(key) || (hasOthers && isOthers(id ?? idAt(raw, i)))) {
       for (const claimed of keys) rawSeqs.delete(claimed)
       return null
     }
@@ -89,23 +95,24 @@ function claimIds(r: Replica, raw: RawBatch): { keys: number[]; hashes: number[]
 /** The lines are made here, because their length is not known beforehand. */
 const SCRATCH = Buffer.allocUnsafeSlow(4 << 20)
 /** The most bytes of a line without its body and its id. */
-const HEAD_BYTES = 128
+const HEAD_BYTES = 128 + PREFIX_LENGTH
 const LINE_END = Buffer.from('"}\n')
 
-function makeEvents(r: Replica, { raw, bodies, origin, seq, clock, time }: RawNotice, hashes: number[]): void {
+function makeEvents(r: Replica, { raw, scope, bodies, origin, seq, clock, time }: RawNotice, hashes: number[]): void {
   const { spans, count, service } = raw
   // From the end of the id to the first quote of the text, which is the last value of a body.
   const middles = bodies.map((body) => fixed(`","time":${time},${escapeJson(JSON.stringify(body)).slice(1, -2)}`))
   const room = GROWTH * raw.body.length + count * (HEAD_BYTES + Math.max(...middles.map(({ length }) => length)))
   const lines = room <= SCRATCH.length ? SCRATCH : Buffer.allocUnsafeSlow(room)
   const [from, to, part] = [viewOf(raw.body), viewOf(lines), originPart(origin)]
+  const beforeId = scope === undefined ? ID : fixed(`,"id":"${scopedId(scope, '')}`)
   const ends: number[] = []
   let at = 0
   for (let i = 0, row = 0; i < count; i++, row += SPAN) {
     r.clock = tick(r.clock)
     at = putDigits(to, put(to, at, CLOCK), r.clock)
     at = putDigits(to, put(to, at, part), seq + i)
-    at = copy(to, put(to, at, ID), from, spans[row + ID_START]!, spans[row + ID_END]!)
+    at = copy(to, put(to, at, beforeId), from, spans[row + ID_START]!, spans[row + ID_END]!)
     at = putText(to, put(to, at, middles[spans[row + HEAD]!]!), from, spans[row + TEXT_START]!, spans[row + TEXT_END]!)
     for (let end = 0; end < LINE_END.length; end++) lines[at++] = LINE_END[end]!
     ends.push(at)

@@ -3,6 +3,7 @@
 import { viewOf } from '../../protocol/bytes.ts'
 import { type Data, isDeeper, parseJson } from '../../protocol/envelope.ts'
 import { type Hash, hashText } from '../../protocol/hash.ts'
+import { sentId } from '../../protocol/id-scope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { asBuffer } from '../../protocol/msgpack/values.ts'
 import { checkId } from '../../protocol/names.ts'
@@ -88,7 +89,7 @@ function parseHead(text: string, origin: Origin, seq: number): { clock: number; 
   // `addLine` replaces the closing brace to append to the line, so the line must end with it.
   if (typeof line !== 'object' || line === null || !text.endsWith('}')) return null
   const { clock, id, time } = line
-  if (!isCount(clock) || typeof id !== 'string' || checkId(id) !== null) return null
+  if (!isCount(clock) || typeof id !== 'string' || checkId(sentId(id)) !== null) return null
   if (typeof time !== 'number' || Math.abs(time) > MAX_TIME) return null
   // If a key occurs twice, JSON.parse takes the last one. The line must begin with the same values, for readers that
   // take the first.

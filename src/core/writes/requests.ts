@@ -1,6 +1,8 @@
 /** Requests: each is checked, and then answered or made into an event. */
 
 import type { Data } from '../../protocol/envelope.ts'
+import { hashText } from '../../protocol/hash.ts'
+import { sentId } from '../../protocol/id-scope.ts'
 import type { FollowUp, Occasion } from '../../protocol/service.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
@@ -9,6 +11,7 @@ import { admit } from './admit.ts'
 import { ID_IN_USE, mayJoin, outcomeOf, refusalOf, reply, UNAVAILABLE } from './answers.ts'
 import { chainOf } from './chains.ts'
 import { addEvent } from './events.ts'
+import { eventIdOf } from './key-ids.ts'
 import { EVENT_BYTES, type OriginEvents } from './origin-events.ts'
 import { prepareWrite } from './prepare.ts'
 import { findRaw } from './raw-waiters.ts'
@@ -25,7 +28,15 @@ export function takeRequest(r: Replica, asked: ClientRequest): void {
   if (!('service' in admitted)) return reply(r, replyTo, admitted)
   const { service, request } = admitted
   if (service.ack === 'read') return waitForState(r, { replyTo, id, request, service, rights })
-  takeWrite(r, { replyTo, id, request, service, rights, caller }, false)
+  takeWrite(r, { replyTo, id: eventIdIn(r, asked.scope, id), request, service, rights, caller }, false)
+}
+
+export const eventIdIn = (r: Replica, scope: string | undefined, id: string): string =>
+  scope === undefined ? id : eventIdOf(r, scope, id, (one) => isUnderWay(r, one))
+
+function isUnderWay(r: Replica, id: string): boolean {
+  hashText(id, r.window.scratch)
+  return r.requests.writes.has(id) || findRaw(r, r.window.scratch) !== null
 }
 
 /**
@@ -55,7 +66,7 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
   if (hindrance !== null) return reply(r, replyTo, hindrance)
   const before = codeOf(known) ?? recordedRefusal(r, id)
   if (before !== null) return refuseWrite(r, item, refusalOf(before, service, request))
-  const prepared = prepareWrite(r, service, request, { id, now: r.agreed, previous: previousOf(r), caller })
+  const prepared = prepareWrite(r, service, request, { id: sentId(id), now: r.agreed, previous: previousOf(r), caller })
   if ('body' in prepared) {
     makeEvent(r, prepared.service === undefined ? item : { ...item, service: prepared.service }, prepared.body)
     if (prepared.followUps !== undefined) makeFollowUps(r, item, prepared.followUps)

@@ -4,6 +4,7 @@ import { type Data, isMap } from '../../protocol/envelope.ts'
 import type { Reason } from '../../protocol/errors.ts'
 import { createClock } from '../../protocol/lamport.ts'
 import { readReason } from '../../protocol/read-reason.ts'
+import { SHARED_NAMES } from '../../protocol/shared-names.ts'
 import { type RefStatus, readRefStatus, readServerStatus, type ServerReply } from '../../protocol/status.ts'
 import { perProcess } from '../base/per-process.ts'
 import type { Port } from './ports.ts'
@@ -42,7 +43,11 @@ export async function ask(to: AskTarget, service: string, data: Data = {}): Prom
   // Every command loads this file, but few of them ask.
   const { exchange } = await import('./zmtp/exchange.ts')
   const { decode, encode } = await import('../../protocol/msgpack/codec.ts')
-  const request = encode({ service, data: { ...data, timestamp: Date.now(), clock: ownClock.tick() } })
+  const request = encode({
+    service,
+    ...(SHARED_NAMES.has(service) && { builtin: true }),
+    data: { ...data, timestamp: Date.now(), clock: ownClock.tick() },
+  })
   try {
     const body = await (kept?.(to, request, limitMs) ?? exchange(to, request, limitMs))
     if (body === null) throw new AskError('timeout', `no answer from ${url} within ${limitMs / 1000} s`)

@@ -4,14 +4,14 @@ import type { ClientRequest, RawRequest } from '../../core/types.ts'
 import { createTokens } from '../../platform/keys/tokens.ts'
 import { auditRefusal } from '../../platform/logger/audit.ts'
 import { type Data, isAboutPassword } from '../../protocol/envelope.ts'
-import { type Refusal, refuse } from '../../protocol/errors.ts'
+import { noWorkerFor, type Refusal, refuse } from '../../protocol/errors.ts'
 import { isInternal } from '../../protocol/names.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'
 import { type Application, unknownService } from '../../protocol/service.ts'
 import type { State } from '../../services/index.ts'
 import { type Asked, checkRights } from '../../services/rights.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
-import { refuseForeign } from '../clients/served.ts'
+import { isForAbsentWorker, refuseForeign } from '../clients/served.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine } from '../engine.ts'
 import { catchUp, Refused, UNCERTAIN } from '../own-request.ts'
@@ -66,6 +66,13 @@ export function createAuthoriser(
     return true
   }
 
+  const refuseForWorker = (request: ClientRequest): boolean => {
+    const replyTo = request.replyTo as ReplyTo
+    if (!isForAbsentWorker(app, replyTo.batch.requests[replyTo.index]!, engine.state())) return false
+    answer(replyTo, { refusal: noWorkerFor(request.service) })
+    return true
+  }
+
   /** It may change `data` (A8, A9). @param state null if it may be outdated */
   const check = (name: string, data: Data, state: State | null): Refusal | null => {
     if (isInternal(name)) return unknownService(app, name)
@@ -110,7 +117,7 @@ export function createAuthoriser(
     const passed: ClientRequest[] = []
     let caughtUp: Promise<unknown> | undefined
     for (const request of requests) {
-      if (refuseForRights(request)) continue
+      if (refuseForWorker(request) || refuseForRights(request)) continue
       // If the state is too old, all requests from the first that needs it wait, and so keep their order.
       const isBehindWaiting = state === null && caughtUp !== undefined
       const mustWait = isBehindWaiting || hasPassword(request)

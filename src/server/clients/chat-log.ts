@@ -7,6 +7,7 @@ import type { Notice, RawNotice } from '../../core/types.ts'
 import { createFew } from '../../platform/base/few.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import type { Data } from '../../protocol/envelope.ts'
+import { sentId } from '../../protocol/id-scope.ts'
 import type { Chat } from '../../protocol/log-messages.ts'
 
 export type ChatLog = { tell(event: Notice): void; tellRaw(notice: RawNotice): void }
@@ -14,7 +15,7 @@ export type ChatLog = { tell(event: Notice): void; tellRaw(notice: RawNotice): v
 export function createChat(logger: Pick<Logger, 'tell'>): ChatLog {
   const shownOf = createFew((messages) => logger.tell('info', 'said more', { messages }))
   const show = ({ id, clock }: Notice, fields: Chat): void =>
-    logger.tell('info', 'said', { id, ...fields, event_clock: clock })
+    logger.tell('info', 'said', { id: sentId(id), ...fields, event_clock: clock })
   return {
     tell(event) {
       const fields = chatFields(event.service.name, event.body)

@@ -14,6 +14,7 @@ import { type Connection, dial, type Frames } from '../../platform/net/zmtp/zmtp
 import { CHECKS_CALLERS, createCallerReader } from '../../protocol/caller.ts'
 import { type Request, readBody } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
+import { scopeOfKey } from '../../protocol/id-scope.ts'
 import type { Clock } from '../../protocol/lamport.ts'
 import { decodeRequest } from '../../protocol/msgpack/codec.ts'
 import { type Wakes, writePark, writeWakes } from '../../protocol/park.ts'
@@ -156,7 +157,8 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     checkServe(options.app, content.requests, message.route)
     const complete = (done: Batch): void => replies.add(() => reply(done))
     const caller = message.caller && readCaller(message.caller)
-    const batch: Batch = { found: 0, complete, handBack: null, isGivenBack: false, caller, ...content }
+    const scope = caller && scopeOfKey(caller.key)
+    const batch: Batch = { found: 0, complete, handBack: null, isGivenBack: false, caller, scope, ...content }
     const count = raw?.count ?? batch.requests.length
     if (message.stamp !== null && mayHandBack(message.stamp))
       batch.handBack = () => {
@@ -176,7 +178,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
       endRaw()
       return toRequests(Object.assign(batch, decodeBody(raw.body, layout, complain)), message.stamp, answerEarly)
     }
-    options.onRaw?.({ raw, replyTo: { batch, index: 0 } satisfies ReplyTo, stamp: carried, open })
+    options.onRaw?.({ raw, replyTo: { batch, index: 0 } satisfies ReplyTo, stamp: carried, scope, open })
   }
   const openLink = (url: string): Link => {
     const connection: Connection = dial(url, {
@@ -330,6 +332,7 @@ function toRequests(batch: Batch, stamp: Buffer | null, answerEarly: EarlyAnswer
         stamp: broker,
         rights,
         caller,
+        scope: batch.scope,
       })
     }
   }

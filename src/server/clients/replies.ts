@@ -45,6 +45,8 @@ export type Batch = {
   isGivenBack: boolean
   /** Missing unless the message came with a key from the list. */
   caller?: Caller | undefined
+  /** The scope of that key's ids. */
+  scope?: string | undefined
 }
 
 /** Identifies a request. The core returns it together with the outcome. */

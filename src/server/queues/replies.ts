@@ -158,7 +158,16 @@ export function createQueueReplies(
     while (isIdle() && performance.now() < until && (await loader.awaited(queue)));
     if (isIdle()) return parkTake(replyTo, queue, data)
     const { requests, caller } = replyTo.batch
-    options.onRequests([{ ...requests[replyTo.index]!, replyTo, id, stamp: 0, rights: caller?.rights ?? undefined }])
+    options.onRequests([
+      {
+        ...requests[replyTo.index]!,
+        replyTo,
+        id,
+        scope: replyTo.batch.scope,
+        stamp: 0,
+        rights: caller?.rights ?? undefined,
+      },
+    ])
   }
 
   const replyToTake = (replyTo: ReplyTo, queue: Queue | undefined, data: Taken): void => {

@@ -5,7 +5,7 @@ import { quote } from '../../protocol/errors.ts'
 import type { Schema } from '../../protocol/service.ts'
 
 /** Clients add these to every request. */
-const OF_ANY_REQUEST = ['timestamp', 'clock', 'token', 'user']
+export const OF_ANY_REQUEST = ['timestamp', 'clock', 'token', 'user']
 
 export const unknownField = (field: string, known: readonly string[]): string =>
   `unknown field ${quote(field)}; there are ${known.join(', ')}`

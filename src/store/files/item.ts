@@ -1,5 +1,6 @@
 /** Turns a public line into an item as clients see it. */
 import type { Data } from '../../protocol/envelope.ts'
+import { sentId } from '../../protocol/id-scope.ts'
 import type { LogDeclaration } from '../../protocol/logs.ts'
 import { Payload, PayloadBytes } from '../../protocol/payload/payload.ts'
 import { restorePayloads } from '../../protocol/payload/text.ts'
@@ -12,7 +13,7 @@ export function readItem(line: string, log: LogDeclaration): Data {
     return itemOf(line.slice(0, key), new Payload(line.slice(line.indexOf(':', key) + 1, line.lastIndexOf('}'))), log)
   const { n, clock, origin, seq, id, time, ...body } = JSON.parse(line) as Data
   keepPayloads(body, line, log)
-  return { n, clock, origin, seq, id, timestamp: time, ...body }
+  return { n, clock, origin, seq, id: sentId(String(id)), timestamp: time, ...body }
 }
 
 /** The same for the bytes of a line, with its newline. A message's payload stays a part of them. */
@@ -42,6 +43,7 @@ function itemOf(before: string, payload: Payload, { payloads, besidePayload }: L
   const { n, clock, origin, seq, id, time } = head
   const item: Data = { n, clock, origin, seq, id, timestamp: time, ...besidePayload }
   for (const name in head) if (name !== 'time') item[name] = head[name]
+  item.id = sentId(String(id))
   item[payloads!.name] = payload
   return item
 }

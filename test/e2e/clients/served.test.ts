@@ -218,6 +218,36 @@ test("a handler's errors reach the caller with a code, and a stop lets the runni
   await stopped
 })
 
+test('a worker may have the name of a later built-in service, which the tools still reach', async (t) => {
+  const names = ['routes', 'routes.set', 'listener', 'listener.hold', 'channel.delete', 'queue.purge']
+  const own = connectTo(t, brokers[0]!)
+  const schema = { properties: { city: { type: 'string' } } }
+  const env = { DATA_DIR: cluster.dataDir, PORT_OFFSET: String(cluster.portOffset) }
+  for (const name of [...names, 'schedules', 'schedule.set', 'schedule.delete']) {
+    await own.serve(name, { schema }, ({ city }) => ({ city })).ready
+    assert.equal((await client.call(name, { city: 'Recife' })).city, 'Recife')
+  }
+  assert.equal((await rpc('routes', ['Natal'])).result?.city, 'Natal')
+  assert.match((await compasso(['call', 'routes', 'city=Belém'], env)).out, /Belém/)
+
+  const queue = client.queue('timetable')
+  await queue.set()
+  await queue.schedule('new year', { cron: '@yearly' }, 1)
+  assert.match((await compasso(['schedules'], env)).out, /new year/)
+  await queue.unschedule('new year')
+  assert.deepEqual((await rpc('compasso:schedules', {})).result?.schedules, [])
+  const job = await queue.add(1)
+  await queue.purge()
+  await assert.rejects(job.result(), { code: 'job_dropped' })
+
+  await own.close()
+  await hasWorkers('schedules', 0)
+  assert.deepEqual((await client.call('schedules', {})).schedules, [])
+  const retry = new AbortController()
+  const options = { signal: retry.signal, onRetry: (refusal: CallError) => retry.abort(refusal) }
+  await assert.rejects(client.call('schedules' as string, { city: 'Recife' }, options), { reason: 'no_worker' })
+})
+
 test("the servers' own names and bad descriptions are refused, and so is serve at the gateway", async () => {
   for (const name of ['publish', 'soma', 'online', 'serve'])
     await assert.rejects(client.serve(name, {}, () => {}).ready, { code: 'reserved_name' })

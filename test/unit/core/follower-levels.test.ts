@@ -3,9 +3,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { rulesOf } from '../../../src/core/log-engine/levels.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { scopeOfKey } from '../../../src/protocol/id-scope.ts'
 import {
   describeRules,
   FIRST_OFFER,
+  LEVELS,
   levelOf,
   NEWEST_LEVEL,
   type Offer,
@@ -141,4 +143,37 @@ test('K13: a queue that comes during a compaction does not cancel it, and its re
   world.run(2000)
   assert.deepEqual(set(), ['ok'])
   assertUpgraded(world)
+})
+
+test('in a storm, each key writes once under a shared id, and a retry from before the upgrade has no effect', () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const { world, first, send } = begin(seed)
+    const { servers, random } = world
+    const publish = (key: string, id: string): void => {
+      const data = { user: key, channel: 'news', message: id }
+      random.pick(servers).ask('publish', id, data, undefined, undefined, scopeOfKey(key))
+      world.run(random.between(0, 300))
+    }
+    for (const server of servers) replace(server, { knows: LEVELS.fences, holds: false })
+    world.run(20_000)
+    send(first, 'channel', { channel: 'news' })
+    publish('shop', 'early')
+    world.run(1000)
+    assert.equal(linesIn(first.files).at(-1)!.id, 'early')
+    for (const server of servers) replace(server, APP.rules)
+    world.run(20_000)
+    for (const isStormy of [true, false]) {
+      world.isStormy = isStormy
+      world.run(isStormy ? 0 : CALM_MS)
+      for (let turn = 0; turn < 6; turn++) {
+        publish('shop', 'early')
+        publish(turn % 2 === 0 ? 'shop' : 'billing', 'late')
+      }
+    }
+    world.run(2000)
+    const written = linesIn(first.files).filter(({ log, skipped }) => log === 'publications' && !skipped)
+    const texts = written.map(({ body }) => `${body.user} ${body.message}`).sort()
+    assert.deepEqual(texts, ['billing late', 'shop early', 'shop late'], `seed ${seed}`)
+    assertUpgraded(world)
+  }
 })

@@ -130,12 +130,12 @@ export class Server {
     this.#step([{ type: 'disconnected' }])
   }
 
-  ask(service: string, id: string, data: Data, replyTo: OnReply = () => {}, rights?: Rights): void {
+  ask(service: string, id: string, data: Data, replyTo: OnReply = () => {}, rights?: Rights, scope?: string): void {
     this.#step([
       {
         type: 'requests',
         time: this.#world.now,
-        requests: [{ replyTo, service, id, data, clock: 0, stamp: 0, rights }],
+        requests: [{ replyTo, service, id, data, clock: 0, stamp: 0, rights, scope }],
       },
     ])
   }

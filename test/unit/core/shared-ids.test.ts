@@ -1,4 +1,4 @@
-/** Ids are shared by all keys, so a limited key must not get the answer to another's request that is under way. */
+/** Where keys share an id, a limited key must not get the answer to another's request that is under way. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NO_RIGHTS } from '../../../src/protocol/rights.ts'
