@@ -33,6 +33,8 @@ export type Proposed = Proposal & {
   rules: RuleBook
   /** Whether K13 to K15 hold, which the first level of rules does not promise. */
   isSafe: boolean
+  /** Whether an operator's erasure removes all earlier lines of routes. */
+  erasesRoutes: boolean
   /**
    * Lines up to this position have only their own time. The first policy was set at a time that was `aheadMs` wrong.
    */
@@ -196,6 +198,7 @@ export class History {
       ...proposal,
       ...facts,
       isSafe: this.isSafe,
+      erasesRoutes: this.state.level >= LEVELS.workflows,
       aheadMs: this.#aheadMs,
       summary: summarise(this.fold),
       votes: new Map(),

@@ -55,6 +55,13 @@ export class Removals {
     const erased = new Set(
       erasures.flatMap(({ erasure, named, related }) => [...named, ...related, ...doubtfulResults(erasure, past)]),
     )
+    const routes = entries.filter(
+      ({ line }) =>
+        cut.erasesRoutes &&
+        line.log === 'routes' &&
+        erasures.some(({ erasure }) => !isByUser(erasure) && line.n <= erasure.upTo),
+    )
+    for (const entry of routes) erased.add(entry)
     const byFile = new Map<string, Entry[]>([['publications', []]])
     for (const entry of entries) byFile.get(entry.file)?.push(entry) ?? byFile.set(entry.file, [entry])
     const wereMissing = new Set(this.missing)

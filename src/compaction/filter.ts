@@ -2,6 +2,7 @@
 
 import { lastPosition, positionAt, SKIPPED } from '../core/records/lines.ts'
 import { BlockSums } from '../core/records/sums.ts'
+import { reaches } from '../protocol/erasure.ts'
 import { LEVELS } from '../protocol/levels.ts'
 import { authorIn, channelIn, type LogCatalog } from '../protocol/logs.ts'
 import { CUTS_LOG, type Erasure, isPinned } from '../protocol/storage.ts'
@@ -118,8 +119,16 @@ export class LineFilter {
   verdictOf({ log, floors }: FilteredLog, line: Line, owner: string): Verdict {
     const erasure = this.#erasing?.find(log, line, owner)
     if (erasure !== undefined) return erasure
+    if (this.#erasing !== null && this.#goesWithAnyErasure(line)) return PERHAPS
     if (line.n > (floors.get(owner) ?? 0) && line.n > (floors.get(ALL) ?? 0)) return 'stays'
     return isPinned(this.#options.holds, log, line.n) ? 'held' : 'expired'
+  }
+
+  /** Any field of a route may name the subject, such as the key of a binding. The state has the routes that still count. */
+  #goesWithAnyErasure({ n, log }: Line): boolean {
+    const { catalog, erasures, level, own } = this.#options
+    if (level < LEVELS.workflows || log === CUTS_LOG || !catalog.of(log).onlyForState) return false
+    return own.includes(log) && erasures.some((erasure) => !erasure.byUser && reaches(erasure, n))
   }
 
   /** Calls `visit` for each line of a part from an offset on. */
