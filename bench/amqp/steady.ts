@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { POLICY } from '../../src/listener/queues/native.ts'
+import { LISTENER_POLICY } from '../../src/protocol/storage.ts'
 import type { Cluster } from '../cluster.ts'
 import { type Say, startClusters } from '../clusters.ts'
 import { memoryOf } from '../life.ts'
@@ -58,7 +58,7 @@ async function watchLoad(cluster: Cluster, bytes: number, say: Say): Promise<{ l
   try {
     await send(FIRST)
     const { size } = statSync(join(cluster.dataDir, cluster.servers[0]!, 'publications.jsonl'))
-    const messages = Math.round((POLICY.keep_bytes / size) * FIRST)
+    const messages = Math.round((LISTENER_POLICY.keep_bytes / size) * FIRST)
     const looks: Sizes[][] = []
     let seconds = 0
     while (looks.length < MULTIPLES) {

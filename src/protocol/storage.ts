@@ -7,6 +7,7 @@ export const CUTS_LOG = 'cuts'
  * How long, and how many bytes of lines, a channel or a file keeps. 0 is no limit. `asked`: by `queue.set`. `yields`:
  * the default applies instead, if that may keep a line for longer (K13). It then has `leastMs`, the age that was asked
  * for, and its size removes no younger message. `deletable`: `channel.delete` may erase the channel.
+ * `byListener`: the AMQP listener has asked for it, so only a listener may do that.
  */
 export type RetentionPolicy = {
   ms: number
@@ -15,7 +16,11 @@ export type RetentionPolicy = {
   yields?: true
   leastMs?: number
   deletable?: true
+  byListener?: true
 }
+
+/** An age alone would not bound the disk: an acked message of 100 bytes leaves several hundred. */
+export const LISTENER_POLICY = { keep_ms: 86_400_000, keep_bytes: 100_000_000, deletable: true }
 
 /** The files that can have a policy of their own. */
 export const POLICY_FILES = ['messages', 'plays', 'skipped'] as const

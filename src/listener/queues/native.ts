@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import type { Data } from '../../protocol/envelope.ts'
 import { checkName } from '../../protocol/names.ts'
-import type { Keeps } from '../../protocol/storage.ts'
+import { type Keeps, LISTENER_POLICY } from '../../protocol/storage.ts'
 import type { ListenerView, QueueView } from '../../services/queues/view.ts'
 import { isRefused, type Term } from '../term.ts'
 import { refuse } from '../wire/refusal.ts'
@@ -12,8 +12,6 @@ export type Native = { queue: string; channel: string }
 export type NativeView = QueueView & Partial<ListenerView> & { n: number; ready: number }
 type Opened = { view: NativeView; isNew: boolean }
 
-/** An age alone would not bound the disk: an acked message of 100 bytes leaves several hundred. */
-export const POLICY = { keep_ms: 86_400_000, keep_bytes: 100_000_000, deletable: true }
 const SETTINGS = { from: 'last', attempts: 0, backoff_ms: 0 }
 const PREFIX = 'amqp.'
 
@@ -32,7 +30,7 @@ function hashed(name: string): string {
 /** Under an operator's default policy no channel can be deleted, so policies may run out. The default then applies. */
 async function makeQueue(term: Term, queue: string): Promise<Data> {
   try {
-    return await term.write('queue.set', { queue, ...SETTINGS, ...POLICY })
+    return await term.write('queue.set', { queue, ...SETTINGS, ...LISTENER_POLICY })
   } catch (error) {
     if (!isRefused(error, 'too_large')) throw error
     return term.write('queue.set', { queue, ...SETTINGS })

@@ -8,6 +8,7 @@ const LEVELS = {
   key_changed: 'info',
   right_refused: 'warn',
   queue_deleted: 'info',
+  channel_deleted: 'info',
   jobs_dropped: 'info',
   login_failed: 'warn',
   password_changed: 'info',
@@ -30,6 +31,7 @@ const MAX_LINES = 5
 /** Each of these tells of something lost. Only the operator changes keys, so those lines need no limit. */
 const MORE_LINES: { readonly [Event in AuditEvent]?: number } = {
   queue_deleted: 100,
+  channel_deleted: 100,
   jobs_dropped: 100,
   key_changed: Number.POSITIVE_INFINITY,
 }

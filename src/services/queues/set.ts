@@ -105,10 +105,11 @@ function check({ queues, channels }: QueueState, queue: Queue | undefined, chann
 }
 
 /** The policy that a request asks for, if any. */
-function askedBy({ keep_ms: ms, keep_bytes: bytes, deletable }: Request, level: number): RetentionPolicy | null {
+function askedBy({ keep_ms: ms, keep_bytes: bytes, deletable, term }: Request, level: number): RetentionPolicy | null {
   if (ms == null) return null
   const policy: RetentionPolicy = { ms, bytes: 0, asked: true }
   if (level >= LEVELS.safeDeletion) policy.yields = true
+  if (level >= LEVELS.workflows && term != null) policy.byListener = true
   return level < LEVELS.terms ? policy : { ...policy, bytes: bytes ?? 0, ...(deletable && { deletable }) }
 }
 

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { CUTS_LOG } from '../../protocol/storage.ts'
+import { CUTS_LOG, LISTENER_POLICY } from '../../protocol/storage.ts'
 import { orderedService } from '../define.ts'
 import type { ErasableState } from '../forget.ts'
 import { name } from '../schema.ts'
@@ -17,6 +17,15 @@ function describe(code: ErrorCode, { channel }: { channel: string }): string {
   return `${it} was not made deletable, or an operator's rule applies to it; so it needs compasso erase`
 }
 
+/** K13: no client has chosen that such a channel is deletable, and native programs may have come to use it. */
+function isOfListener({ storage, routes }: ErasableState, channel: string): boolean {
+  const { byListener, ms, bytes } = storage.policies.channels.get(channel)!
+  if (byListener) return true
+  // A policy from below level 12 does not say who has asked for it.
+  const isAlike = ms === LISTENER_POLICY.keep_ms && bytes === LISTENER_POLICY.keep_bytes
+  return isAlike && [...routes.values()].some((route) => route.channel === channel)
+}
+
 export const deleteChannel = withTerm(
   orderedService({
     name: 'channel.delete',
@@ -24,12 +33,18 @@ export const deleteChannel = withTerm(
     since: LEVELS.terms,
     schema: z.object({ channel: name('channel', 'the channel'), term: termField }),
     log: CUTS_LOG,
-    needs: ({ channel }, { channels }: ErasableState) => ({ manage: [channels.spelt(channel)] }),
+    // A term is easy to guess, and a listener has all rights.
+    needs: ({ channel, term }, { channels }: ErasableState) =>
+      term == null ? { manage: [channels.spelt(channel)] } : null,
     prepare(request, state: ErasableState, { now }) {
       const channel = state.channels.spelt(request.channel)
       const code = whyNotDeletable(state, channel)
       if (code !== null)
         return { refusal: refuse(code, describe(code, request), code === 'unauthorised' ? 'operator_only' : undefined) }
+      if (request.term == null && isOfListener(state, channel)) {
+        const why = `channel ${quote(channel)} was made by the AMQP listener, so it needs compasso erase`
+        return { refusal: refuse('unauthorised', why, 'operator_only') }
+      }
       if (!hasRoomFor(state.storage, true)) return { refusal: refuse('unavailable', describeErase('full')) }
       return { body: { ...eraseEvent({ kind: 'channel', channel }, now), asked: true } }
     },

@@ -4,6 +4,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { noRight } from '../../protocol/rights.ts'
 import type { Refused } from '../../protocol/service.ts'
 import {
   CUTS_LOG,
@@ -15,7 +16,7 @@ import {
   type Subject,
 } from '../../protocol/storage.ts'
 import { ownLinesOf } from '../claims.ts'
-import { orderedService, readService } from '../define.ts'
+import { NOTHING, orderedService, readService } from '../define.ts'
 import { type ErasableState, forget } from '../forget.ts'
 import { untilLevel } from '../levels.ts'
 import { whole } from '../schema.ts'
@@ -135,8 +136,11 @@ export const erasure = readService({
   name: 'erasure',
   summary: 'Says where an erasure stands.',
   schema: z.object({ erasure: position("the erasure's number") }),
-  read({ erasure: n }, { storage }: StorageState) {
+  needs: NOTHING,
+  read({ erasure: n }, { storage }: StorageState, _now, rights) {
     const data = statusOfErasure(storage, n)
+    if (rights !== undefined && data !== null && (data.kind !== 'channel' || rights.manage.length === 0))
+      return { refusal: noRight('a limited key may read only the receipts of channels, and needs --manage for that') }
     const why = `there is no erasure ${n}; the last ${STORAGE_LIMITS.receipts} receipts are kept`
     return data === null ? { refusal: refuse('not_found', why) } : { data: { ...data } }
   },

@@ -156,3 +156,22 @@ test('the commands say that a key can read a channel through a queue', async () 
     'compasso: spy still gets the messages of "payroll", through --work for the queue "spy"\n',
   )
 })
+
+test('a limited key gets the receipt of its channel.delete, which is audited', async () => {
+  const token = makeToken(cluster.config, 'tidy', { manage: ['brief'] })
+  const call = (method: string, params: Data, as = token) => callOverHttp(gateway, as, method, params)
+  await call('queue.set', { queue: 'brief', keep_ms: 3_600_000, deletable: true })
+  await call('queue.delete', { queue: 'brief' })
+  const { erasure } = await call('channel.delete', { channel: 'brief' })
+  assert.equal((await call('erasure', { erasure })).kind, 'channel')
+  await waitFor(() => /key tidy deleted channel \W+brief/.test(cluster.log()), 'the record')
+
+  const login = await operator.call('login', { user: 'leaver', password: 'correct horse' })
+  const ofUser = await operator.call('account.erase', { user: 'leaver', token: login.token! })
+  const refusals = [
+    await call('erasure', { erasure: ofUser.erasure }),
+    await call('erasure', { erasure }, makeToken(cluster.config, 'sender', { send: ['*'] })),
+    await call('channel.delete', { channel: 'brief', term: 1 }),
+  ]
+  for (const { reason } of refusals) assert.equal(reason, 'no_right')
+})

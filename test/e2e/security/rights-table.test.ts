@@ -50,9 +50,10 @@ const FOR_ALL = [
   'info',
   'catalog',
   'key:rights',
+  'erasure',
 ]
 const FOR_FULL_KEYS = [
-  ...['login', 'account', 'account.erase', 'erasure', 'users', 'online', 'message', 'private_history', 'publications'],
+  ...['login', 'account', 'account.erase', 'users', 'online', 'message', 'private_history', 'publications'],
   ...['playlist.create', 'playlist.delete', 'playlist.add', 'playlist.remove', 'playlist.list', 'playlist.get'],
   ...['profile.set', 'profile.get', 'play', 'plays', 'top', 'listener', 'listener.hold', 'routes', 'routes.set'],
 ]

@@ -83,7 +83,7 @@ virtualTest('a queue that is made again before the listener notices keeps its bi
 virtualTest('a declaration saves its routes again if the queue was erased and made again', {}, async (scene) => {
   const { cluster, client } = await bindAndDelete(scene, 'q')
   cluster.active!.process.pause(3000)
-  await client.call('channel.delete', { channel: 'q' })
+  await client.call('channel.delete', { channel: 'q', term: scene.vhost().term.n })
   await sleep(2500)
   await client.call('queue.set', { queue: 'q' })
   assert.equal(await hasBinding(scene, 'q'), false)
@@ -181,3 +181,17 @@ virtualTest('a new term forgets a queue that has moved to another channel', {}, 
   await restart(() => client.call('queue.set', { queue: 'q', channel: 'far' }))
   assert.equal(await hasBinding(scene, 'q'), false)
 })
+
+for (const level of [11, 12])
+  virtualTest(
+    `a native client cannot erase a channel that the listener has made at level ${level}`,
+    { level },
+    async (scene) => {
+      const { client } = scene
+      await scene.declare({ orders: {} })
+      await client.call('enqueue', { channel: 'orders', payload: 'kept' })
+      await client.call('queue.delete', { queue: 'orders' })
+      await assert.rejects(client.call('channel.delete', { channel: 'orders' }), { reason: 'operator_only' })
+      assert.equal((await client.call('history', { channel: 'orders' })).items.length, 1)
+    },
+  )

@@ -1,11 +1,13 @@
 /** Terms, their leases, routes, and channels that programs delete. The simulator tests them under faults. */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { createApplication, NO_HOST, type State } from '../../../src/services/index.ts'
 import type { Kit } from '../../../src/services/kit.ts'
 import { restoreState, stateBytes } from '../../../src/services/snapshot.ts'
+import { readStorage } from '../../../src/services/storage/snapshot.ts'
 import { app, createBench } from './harness.ts'
 
 const queue = 'q'
@@ -181,6 +183,19 @@ test("a program deletes no channel that was made otherwise, or to which an opera
     call('queue.delete', { queue })
     assert.equal(call('channel.delete', { channel: queue }).reason, 'operator_only')
   }
+})
+
+test("only a listener deletes a listener's channel, also when no route names it", () => {
+  const { bench, call, term } = withListener()
+  const policy = { keep_ms: 24 * HOUR, keep_bytes: 100_000_000, deletable: true }
+  call('queue.set', { queue: 'amqp', ...policy, term })
+  call('queue.set', { queue: 'native', ...policy })
+  for (const queue of ['amqp', 'native']) call('queue.delete', { queue })
+  assert.equal(call('channel.delete', { channel: 'amqp' }).reason, 'operator_only')
+  const stored = readFileSync(new URL('../../../../test/vectors/policies-level-12.bin', import.meta.url))
+  assert.deepEqual(readStorage(stored).policies, bench.state.storage.policies)
+  assert.equal(call('channel.delete', { channel: 'native' }).status, 'OK')
+  assert.equal(call('channel.delete', { channel: 'amqp', term }).status, 'OK')
 })
 
 test('keep_bytes can be repeated but not changed, and yields to a default that may keep more', () => {

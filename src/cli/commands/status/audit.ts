@@ -13,6 +13,7 @@ const WORDS: Readonly<Record<AuditEvent, string>> = {
   key_changed: 'key changes',
   right_refused: 'requests without the right',
   queue_deleted: 'deleted queues',
+  channel_deleted: 'deleted channels',
   jobs_dropped: 'drops of jobs',
   login_failed: 'failed logins',
   password_changed: 'password changes',
