@@ -175,3 +175,13 @@ test('a limited key gets the receipt of its channel.delete, which is audited', a
   ]
   for (const { reason } of refusals) assert.equal(reason, 'no_right')
 })
+
+test('keys set names the schedules that it stops', async () => {
+  const token = makeToken(cluster.config, 'cron', null)
+  for (const channel of ['orders', 'payroll'])
+    await callOverHttp(gateway, token, 'schedule.set', { schedule: channel, channel, payload: 1, every_ms: 86_400_000 })
+  assert.equal(
+    (await asOperator('keys', 'set', 'cron', '--send', 'orders')).errors,
+    'compasso: stopped until a key with the rights sets it again: the schedule "payroll"\n',
+  )
+})

@@ -51,7 +51,7 @@ export async function tellConsequences(shared: SharedList, changed: readonly Ent
     const rows: Row[] = []
     let page: Data = {}
     do {
-      page = await client.call(service, { after: page.next }, { deadlineMs: DEADLINE_MS })
+      page = await client.call(service, { after: page.next }, { builtIn: true, deadlineMs: DEADLINE_MS })
       rows.push(...(page[service] as Row[]))
     } while (page.next != null)
     return rows
@@ -77,12 +77,18 @@ function aboutSchedules(schedules: readonly Schedule[], changed: readonly Entry[
   const stops = ({ owner, channel }: Schedule, entry: Entry): boolean =>
     (owner?.key === undefined ? owner?.name === entry.name : owner.key === entry.publicKey.toString('hex')) &&
     !may(entry, 'send', channel)
-  return schedules
+  const unowned = schedules.filter(({ owner, channel }) => owner === undefined && !may(changed[0]!, 'send', channel))
+  const lines = schedules
     .filter((one) => changed.some((entry) => stops(one, entry)))
     .map(
       ({ schedule }) => `stopped until a key with the rights sets it again: the schedule ${JSON.stringify(schedule)}`,
     )
+  return [...lines, ...aboutUnowned(unowned.length, 'schedules')]
 }
+
+/** The key may have set these up under an older release. */
+const aboutUnowned = (count: number, what: string): string[] =>
+  count === 0 ? [] : [`kept, because no key is recorded for them: ${count} of the ${what}`]
 
 function forwardingOf(route: Route, sendNames: SendNames): Forwarding | null {
   if (route.kind === 'binding') return bindingForwarding(route, sendNames)
@@ -118,8 +124,7 @@ function aboutRoutes(routes: readonly Route[], before: readonly ClientKey[], cha
           : `stopped until a key with the rights declares the same: ${forwarding.what}`,
       )
   }
-  if (unowned > 0) lines.add(`kept, because no key is recorded for them: ${unowned} of the AMQP routes`)
-  return [...lines].sort()
+  return [...lines, ...aboutUnowned(unowned, 'AMQP routes')].sort()
 }
 
 /** A queue belongs to no key, and `--work` gives all its jobs. */
