@@ -145,7 +145,7 @@ virtualTest('a listener works at level 10, and uses level 11 without a restart',
 
   cluster.rules.holds = false
   await sleep(15_000)
-  assert.equal(cluster.servers[0]!.state.level, 11)
+  assert.equal(cluster.servers[0]!.state.level, cluster.rules.knows)
   await sendWith('due', 'large', withTrace(20_000))
   assert.deepEqual(await scene.drain('q'), [])
   channel.ack(unacked)
@@ -181,7 +181,7 @@ virtualTest(
     await sleep(6000)
     cluster.rules.holds = false
     await sleep(120_000)
-    assert.equal(cluster.servers[0]!.state.level, 11)
+    assert.equal(cluster.servers[0]!.state.level, cluster.rules.knows)
     assert.equal((await drain('q')).length, 1)
   },
 )
