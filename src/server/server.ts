@@ -66,7 +66,9 @@ export async function startServer(role: RoleContext): Promise<void> {
   // Schedules stop with the rights of their keys. This host's folder is also one more copy of the list.
   let shared: SharedKeys | undefined
   shareKeys(role, 'server').then(
-    (keys) => {
+    async (keys) => {
+      // The folder of a host that was down may lack a removal.
+      await keys?.heard
       shared = keys
     },
     ({ message }: Error) => logger.warn(`this server keeps no copy of the keys: ${message}`),

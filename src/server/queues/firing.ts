@@ -9,6 +9,8 @@ import { judgeOwners } from './owners.ts'
 const [SOONEST_MS, LATEST_MS] = [20, 1000]
 /** The pause after a request has failed, and between looks while a schedule waits for other servers. */
 const AGAIN_MS = 200
+/** Thousands of schedules may stay due, because they wait. A pause is so many times as long as the look before it. */
+const PAUSE_PER_LOOK = 10
 
 export type FiringOptions = QueueHost & {
   rank: number
@@ -29,6 +31,7 @@ export function startFiring(options: FiringOptions): Firing {
   const standingOf = judgeOwners(options.keyList)
   let timer: NodeJS.Timeout | undefined
   let timerAt = Number.POSITIVE_INFINITY
+  let pauseMs = 0
   let isStopped = false
   const look = createFiring({
     rank,
@@ -47,7 +50,7 @@ export function startFiring(options: FiringOptions): Firing {
     const { byName, coming } = state.queues.schedules
     if (byName.size === 0 || isStopped) return
     const next = coming.first?.next ?? Number.POSITIVE_INFINITY
-    const ms = next > now() ? Math.min(next - now(), LATEST_MS) : whenDueMs
+    const ms = next > now() ? Math.min(next - now(), LATEST_MS) : Math.max(whenDueMs, pauseMs)
     if (performance.now() + ms >= timerAt) return
     clearTimeout(timer)
     timerAt = performance.now() + ms
@@ -55,7 +58,9 @@ export function startFiring(options: FiringOptions): Firing {
   }
   const run = (): void => {
     timerAt = Number.POSITIVE_INFINITY
-    if (canWrite()) look(now(), performance.now())
+    const began = performance.now()
+    if (canWrite()) look(now(), began)
+    pauseMs = Math.min(PAUSE_PER_LOOK * (performance.now() - began), LATEST_MS)
     plan(AGAIN_MS)
   }
   return {

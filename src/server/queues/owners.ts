@@ -7,7 +7,7 @@ import type { Owner, Schedules } from '../../services/queues/schedules/state.ts'
 /** Looking for a key that the list lacks reads files, so it is done only so often, ms. */
 const LOOK_AGAIN_MS = 1000
 
-/** @param list gives undefined until it has been read. It is missing if clients need no keys. */
+/** @param list gives undefined until a broker has confirmed it. It is missing if clients need no keys. */
 export function judgeOwners(list: (() => KeyList | undefined) | undefined): Schedules['standingOf'] {
   if (list === undefined) return () => 'allowed'
   const missedAt = new Map<string, number>()

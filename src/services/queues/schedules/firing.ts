@@ -17,6 +17,8 @@ const AT_ONCE = 200
 const LATE = { ms: 10_000, weight: 50 }
 /** All schedules are examined in turn: so many, so often. */
 const REVIEW = { schedules: 100, ms: 500 }
+/** After a start, schedules are late and keys are unknown for a moment. Only wrong clocks are reported that early. */
+const SETTLING_MS = 3000
 const WARN_AGAIN_MS = 3_600_000
 
 export type FiringHost = {
@@ -44,6 +46,7 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
   const ahead = new Set<Schedule>()
   let unreviewed: string[] = []
   let reviewAt = 0
+  let settledAt: number | undefined
   let warned = { of: new Set<string>(), until: 0 }
 
   const isOwnTurn = (schedule: Schedule, turns: readonly number[], monotonic: number): boolean => {
@@ -69,6 +72,7 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
   }
   const review = (now: number, monotonic: number): void => {
     const { byName } = state.queues.schedules
+    settledAt ??= monotonic + SETTLING_MS
     reviewAt = monotonic + REVIEW.ms
     if (monotonic >= warned.until) warned = { of: new Set(), until: monotonic + WARN_AGAIN_MS }
     if (unreviewed.length === 0) unreviewed = [...byName.keys()]
@@ -76,6 +80,7 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
       if (state.level >= LEVELS.workflows && isAhead(schedule, now)) ahead.add(schedule)
       const problem = problemOf(state.queues, schedule, now)
       if (problem === undefined || warned.of.has(`${problem.reason} ${schedule.name}`)) continue
+      if (monotonic < settledAt && problem.reason !== 'clock') continue
       warned.of.add(`${problem.reason} ${schedule.name}`)
       warn(schedule.name, problem)
     }
