@@ -3,9 +3,8 @@
 import math
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
-from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic
 
 from ._generics import Payload, Result

@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import timedelta, timezone
+from datetime import timedelta, timezone, tzinfo
 from typing import Any, TypedDict
 from unittest.mock import patch
 from zoneinfo import ZoneInfo
@@ -105,7 +105,8 @@ class Handle(Case):
         queue.purge()
         with self.refused("job_dropped"):
             job.result(deadline_ms=LIMIT_MS)
-        for zone, hour in [("America/Sao_Paulo", 10), (ZoneInfo("Asia/Dubai"), 3), (timezone.utc, 7)]:
+        hours: dict[str | tzinfo, int] = {"America/Sao_Paulo": 10, ZoneInfo("Asia/Dubai"): 3, timezone.utc: 7}
+        for zone, hour in hours.items():
             times = queue.schedule(self.name, "leap", cron="0 7 29 2 *", timezone=zone, overlap=False)
             self.assertEqual([(one.day, one.hour, one.tzinfo) for one in times], [(29, hour, timezone.utc)] * 3)
         with self.assertRaisesRegex(TypeError, "needs an IANA name"):

@@ -1,10 +1,10 @@
 /**
- * Q36: how a schedule comes back from clocks that were ahead. It remembers since when it has followed the clocks without
- * a jump. If a majority reads a time before that, it goes back to that time. Otherwise it waits, because the times in
- * between have had their jobs.
+ * Q36: how a schedule comes back from clocks that were ahead. It remembers since when it has followed the clocks
+ * without a jump. If a majority reads a time before that, it goes back to that time. Otherwise it waits, because the
+ * times in between have had their jobs.
  *
- * Nothing tells which of the two times was the wrong one. So the schedule also remembers the place that it has left, and
- * returns there without a job if the clocks jump forward again.
+ * Nothing tells which of the two times was the wrong one. So the schedule also remembers the place that it has left,
+ * and returns there without a job if the clocks jump forward again.
  */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
