@@ -167,7 +167,7 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
   const look = (): void => {
     if (!mayCompact(state.storage) && !lacksSnapshot(replica) && scheduler.staged === null) return
     // No guest has jobs in the weather's queues, so a sweep would find nothing.
-    if (weather.queues !== null) state.queues.swept = lastSweptErasure(state.storage)
+    if (weather.queues !== null) state.queues.swept = lastSweptErasure(state)
     const task = nextTask(scheduler, see())
     judge.checkHidden(server, base?.manifest.cut ?? 0)
     judge.checkReceipts()

@@ -76,6 +76,9 @@ export type {
 } from './types.ts'
 
 const NO_BROKER = "connect needs at least one broker, as in connect({ broker: 'tcp://127.0.0.1:5555' })"
+/** How long `close` waits for calls by default. */
+const CLOSE_MS = 5000
+const STILL_CLOSING = 'close() is waiting for the running handlers and their outcomes; close(ms) limits that wait'
 const NO_PROXY = 'subscribe needs a proxy: connect({ broker, proxy })'
 
 /**
@@ -153,12 +156,20 @@ export function connect(options: ClientOptions): Client {
     workers.add(serving)
     return serving
   }
-  const shutDown = async (graceMs: number): Promise<void> => {
+  const stopWorkers = (graceMs: number | undefined): Promise<unknown> =>
+    Promise.all([...workers].map((worker) => worker.stop(graceMs)))
+  /** The earliest end of any `close` with a limit. */
+  let closeBy = Number.POSITIVE_INFINITY
+  const shutDown = async (graceMs: number | undefined): Promise<void> => {
     subscriptions?.close()
     ending.abort()
-    const until = performance.now() + graceMs
     // Running handlers may still need the client.
-    if (workers.size > 0) await Promise.all([...workers].map((worker) => worker.stop(graceMs)))
+    if (workers.size > 0) {
+      const notice = graceMs === undefined ? setTimeout(warn, CLOSE_MS, STILL_CLOSING) : undefined
+      await stopWorkers(graceMs)
+      clearTimeout(notice)
+    }
+    const until = graceMs === undefined ? Math.min(closeBy, performance.now() + CLOSE_MS) : closeBy
     const lastAdds = adding.close(Math.max(0, until - performance.now()))
     if (lastAdds !== null) await lastAdds
     await requests.close(Math.max(0, until - performance.now()))
@@ -175,7 +186,11 @@ export function connect(options: ClientOptions): Client {
     get clock() {
       return clock.now
     },
-    close(graceMs = 5000) {
+    close(given) {
+      // As a listener for a signal, it gets the signal's name.
+      const graceMs = typeof given === 'number' ? given : undefined
+      closeBy = Math.min(closeBy, performance.now() + (graceMs ?? Number.POSITIVE_INFINITY))
+      if (closing !== null && graceMs !== undefined) void stopWorkers(graceMs)
       closing ??= shutDown(graceMs)
       return closing
     },

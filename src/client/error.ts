@@ -24,7 +24,7 @@ export class CallError extends Error {
 }
 
 /** The codes of the errors of queues. Only an RPC worker can choose others. */
-export type QueueErrorCode = ErrorCode | 'key_refused' | 'job_dead' | 'job_dropped'
+export type QueueErrorCode = ErrorCode | 'key_refused' | 'job_dead' | 'job_dropped' | 'step_changed' | 'deadlock'
 
 /** Like `instanceof CallError`, but a comparison of `code` with a misspelt text does not compile. */
 export const isQueueError = (error: unknown): error is CallError & { readonly code: QueueErrorCode } =>

@@ -7,7 +7,7 @@ export const LONGEST_TIMER_MS = 2 ** 31 - 1
 
 /** How long a call asks to wait, in ms. 0 also if the servers will refuse its `wait_ms`. */
 export function waitOf(service: string, data: Data): number {
-  if (service !== 'queue.take' && service !== 'queue.job') return 0
+  if (service !== 'queue.take' && service !== 'queue.job' && service !== 'step:wait') return 0
   const { wait_ms: ms } = data
   return typeof ms === 'number' && Number.isInteger(ms) && ms > 0 && ms <= LIMITS.waitMs ? ms : 0
 }

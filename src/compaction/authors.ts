@@ -2,12 +2,14 @@
  * A job's result can outlive its message, and then no line says whose it is. So the manifest has a filter of the users
  * who have written to each channel with queues: one of 1,024 bits for each name. It can only rule a user out.
  */
+
 import { hashOf } from '../protocol/hash.ts'
+import { userHashesIn } from '../protocol/lineage.ts'
 import type { Authored, Manifest } from './manifest.ts'
 
 const BITS = 1024
 
-const bitOf = (user: string): bigint => 1n << BigInt(hashOf(user) % BITS)
+const bitOf = (hash: number): bigint => 1n << BigInt(hash % BITS)
 
 export class Authors {
   readonly #after: number
@@ -19,18 +21,23 @@ export class Authors {
     this.#known = new Map(previous?.authors?.map(([name, after, hex]) => [name, { after, filter: BigInt(`0x${hex}`) }]))
   }
 
-  /** Takes a message after the previous snapshot. */
-  note(channel: string, user: unknown): void {
+  /** Takes a message after the previous snapshot. A step counts for the user of its oldest ancestor. */
+  note(channel: string, user: unknown, lineage?: unknown): void {
+    if (lineage !== undefined) for (const hash of userHashesIn(lineage)) this.#add(channel, hash)
     if (typeof user !== 'string' || (this.#last?.user === user && this.#last.channel === channel)) return
     this.#last = { channel, user }
+    this.#add(channel, hashOf(user))
+  }
+
+  #add(channel: string, hash: number): void {
     const { after, filter } = this.#of(channel)
-    this.#known.set(channel, { after, filter: filter | bitOf(user) })
+    this.#known.set(channel, { after, filter: filter | bitOf(hash) })
   }
 
   /** Whether a user may have written the message at position `n`. */
   mayHaveWritten(user: string, channel: string, n: number): boolean {
     const { after, filter } = this.#of(channel)
-    return n <= after || (filter & bitOf(user)) !== 0n
+    return n <= after || (filter & bitOf(hashOf(user))) !== 0n
   }
 
   show(channels: Iterable<string>): Authored[] {

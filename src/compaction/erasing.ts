@@ -80,7 +80,8 @@ export class Erasing {
     const named = this.#matches(file, n, names)
     if (named !== undefined) {
       if (named.kind === 'message') this.#ids.set(idOf(file, line), named)
-      if (named.kind !== 'channel' && this.#queued.hasQueues(owner)) this.#jobs.set(n, named)
+      const goesWithChannel = named.kind === 'channel' && declared.lineage === undefined
+      if (!goesWithChannel && this.#queued.hasQueues(owner)) this.#jobs.set(n, named)
       return named
     }
     if (log === CUTS_LOG) return this.#erasures.find((erasure) => erasure.n === n)

@@ -158,7 +158,8 @@ export class LineFilter {
       for (const line of own.includes(log) ? linesIn(catalog, log, chunk) : []) {
         if (log === catalog.jobs.log) this.spans.note(line)
         const owner = this.ownerOf(log, line)
-        if (log === catalog.publications) this.authors.note(owner, authorIn(catalog.of(log), line.fields))
+        if (log === catalog.publications)
+          this.authors.note(owner, authorIn(catalog.of(log), line.fields), line.fields.lineage)
         tally.add(line, owner, 'stays')
       }
     }

@@ -2,7 +2,9 @@
  * Which lines an erasure names by their own fields, as their logs declare them (logs.ts). compaction/erasing.ts adds
  * the lines that depend on these.
  */
+
 import type { Data } from './envelope.ts'
+import { rootIn, wordOfSubject, wordsIn } from './lineage.ts'
 import { type LogCatalog, type Named, namedIn } from './logs.ts'
 import type { Erasure, Own, Storage, Subject } from './storage.ts'
 
@@ -26,6 +28,21 @@ function isOwn(erasure: Erasure, { isAccount }: Named, n: number): boolean {
   return reaches(erasure, n) && (isAccount ? n >= from : n > since)
 }
 
+/** Q32: finds the erasure of one of a step's ancestors. A program's `channel.delete` reaches no other channel (K13). */
+function createAncestorMatcher(erasures: readonly Erasure[]): (n: number, lineage: unknown) => Erasure | undefined {
+  const byWord = new Map<string, Erasure[]>()
+  for (const erasure of erasures) {
+    if (erasure.subject === null || (erasure.byUser && erasure.kind !== 'user')) continue
+    const word = wordOfSubject(erasure.subject)
+    byWord.set(word, [...(byWord.get(word) ?? []), erasure])
+  }
+  return (n, lineage) => {
+    const words = wordsIn(lineage)
+    const found = words.flatMap((word) => byWord.get(word) ?? []).filter((erasure) => reaches(erasure, n))
+    return found.find((one) => !ownOf(one)) ?? found.find((one) => rootIn(words) > ownOf(one)!.since)
+  }
+}
+
 export function createMatcher({ messageLogs }: LogCatalog, erasures: readonly Erasure[]): Matcher {
   const byKind = {
     message: new Map(),
@@ -42,12 +59,14 @@ export function createMatcher({ messageLogs }: LogCatalog, erasures: readonly Er
   }
   const find = (kind: Subject['kind'], name: unknown, n: number): Erasure | undefined =>
     byKind[kind].get(name)?.find((erasure) => reaches(erasure, n))
+  const ofAncestor = createAncestorMatcher(erasures)
   return (file, n, named) =>
     (messageLogs.includes(file) ? find('message', n, n) : undefined) ??
     (typeof named.key === 'string' ? find('key', `${named.channel}\n${named.key}`, n) : undefined) ??
     find('channel', named.channel, n) ??
     find('schedule', named.schedule, n) ??
     named.users.map((user) => find('user', user, n)).find((erasure) => erasure !== undefined) ??
+    (named.lineage === undefined ? undefined : ofAncestor(n, named.lineage)) ??
     byKind.own.get(named.author)?.find((erasure) => isOwn(erasure, named, n))
 }
 

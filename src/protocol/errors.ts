@@ -64,6 +64,8 @@ export const REASONS = [
   'unknown_host',
   /** The connection has reached another kind of port than it was meant for. */
   'wrong_port',
+  /** With `full`: the servers have no memory to link further steps to their parents. */
+  'too_many_steps',
 ] as const
 
 export type Reason = (typeof REASONS)[number]

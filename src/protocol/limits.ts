@@ -40,6 +40,8 @@ export const LIMITS = {
   listenerMeta: { bytes: 250 * 1024, depth: 6 },
   /** Most jobs whose progress one `queue.extend` reports. */
   progressJobs: 250,
+  /** Longest lineage of a job that adds steps. Each ancestor takes 10 to 40 characters. */
+  lineageLength: 64 * 1024,
   /** Most schedules of a cluster, the length of all their payloads as JSON, and the period of one. */
   schedules: 10_000,
   scheduleBytes: 8 << 20,

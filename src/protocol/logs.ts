@@ -17,6 +17,8 @@ export type LogDeclaration = {
   channel?: string
   key?: string
   schedule?: string
+  /** The field with a step's lineage (lineage.ts). The erasure of an ancestor removes the line. */
+  lineage?: string
   /**
    * Set if the lines are messages: each can be erased by its position, and ends in its text or payload. One log has
    * those `of channels`, which follow the policies of their channels. A `direct` one is for the users that it mentions.
@@ -79,6 +81,7 @@ export type Named = {
   channel?: unknown
   key?: unknown
   schedule?: unknown
+  lineage?: unknown
   isAccount?: boolean
 }
 
@@ -96,6 +99,7 @@ export function namedIn(log: LogDeclaration, fields: Data): Named {
     channel: channelIn(log, fields),
     key: key && fields[key],
     schedule: schedule && fields[schedule],
+    lineage: log.lineage && fields[log.lineage],
     isAccount,
   }
 }

@@ -1,4 +1,5 @@
 /** Removes the subject of an erasure from the state. A compaction removes it from the files. */
+
 import { LIMITS } from '../protocol/limits.ts'
 import { BELONGINGS, type Belonging, type Subject } from '../protocol/storage.ts'
 import type { ChatState } from './chat/state.ts'
@@ -9,6 +10,7 @@ import { forgetChannel, forgetKey, forgetMessage } from './queues/forget.ts'
 import { forgetRoutes } from './queues/listeners/state.ts'
 import { removeSchedule } from './queues/schedules/state.ts'
 import type { QueueState, RouteState } from './queues/types.ts'
+import { dropOrphans } from './queues/workflows/cascade.ts'
 
 export type ErasableState = ChatState & MusicState & QueueState & RouteState
 
@@ -33,6 +35,7 @@ export function forget(state: ErasableState, subject: Subject, now: number): voi
     state.channels = state.channels.without(subject.channel)
     state.storage.policies.channels.delete(subject.channel)
   }
+  dropOrphans(state, now)
 }
 
 /** A compaction has taken an erasure up. Servers that did not know of it yet may have brought its subject back. */

@@ -2,9 +2,11 @@
  * Ends a command with the processes that it has started. These are its process group, and on Linux its whole session,
  * because programs such as `timeout` make groups of their own.
  */
-import type { ChildProcess } from 'node:child_process'
+
+import { type ChildProcess, execFile } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
 
 /** The time between SIGTERM and SIGKILL. */
 const KILL_MS = 2000
@@ -31,20 +33,43 @@ export function send(group: number, signal: NodeJS.Signals | 0): boolean {
   }
 }
 
-type Living = { group: number; session: number }
+type Living = { pid: string; group: number; session: number }
 
 /** Commands that end together share each look at the processes. */
 let nextLook: Promise<Living[] | null> | undefined
 
-/** The groups of a session that have a living process after a short pause. */
-async function groupsOf(session: number): Promise<number[]> {
+/** The living processes after a short pause; null without Linux's /proc. */
+function look(): Promise<Living[] | null> {
   nextLook ??= sleep(LOOK_MS)
     .then(() => {
       nextLook = undefined
       return process.platform === 'linux' ? readdirSync('/proc').flatMap(readProcess) : null
     })
     .catch(() => null)
-  const living = await nextLook
+  return nextLook
+}
+
+/** The command lines of a session's living processes after a short pause. Outside Linux, those of its first group. */
+export async function argumentsIn(session: number): Promise<string[][]> {
+  const living = await look()
+  if (living !== null) return living.flatMap((one) => (one.session === session ? readArguments(one.pid) : []))
+  const { stdout } = await promisify(execFile)('ps', ['-A', '-o', 'pgid=', '-o', 'args=']).catch(() => ({ stdout: '' }))
+  const rows = stdout.split('\n').map((row) => row.trim().split(/\s+/))
+  return rows.flatMap(([group, ...words]) => (Number(group) === session ? [words] : []))
+}
+
+function readArguments(pid: string): string[][] {
+  try {
+    return [readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')]
+  } catch {
+    // The process has ended meanwhile.
+    return []
+  }
+}
+
+/** The groups of a session that have a living process after a short pause. */
+async function groupsOf(session: number): Promise<number[]> {
+  const living = await look()
   if (!living?.length) return send(session, 0) ? [session] : []
   return [...new Set(living.filter((one) => one.session === session).map(({ group }) => group))]
 }
@@ -54,7 +79,7 @@ function readProcess(name: string): Living[] {
   try {
     const stat = readFileSync(`/proc/${name}/stat`, 'latin1')
     const [state, , group, session] = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-    return state === 'Z' ? [] : [{ group: Number(group), session: Number(session) }]
+    return state === 'Z' ? [] : [{ pid: name, group: Number(group), session: Number(session) }]
   } catch {
     // The process has ended meanwhile.
     return []

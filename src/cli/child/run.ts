@@ -1,4 +1,5 @@
 /** Runs a user's command for one call or job: JSON on its standard input, and JSON or text on its standard output. */
+
 import { isUtf8 } from 'node:buffer'
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import { getSystemErrorMap } from 'node:util'
@@ -8,9 +9,10 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { unguard } from './guard.ts'
 import { lastLines, type Output, readOutput } from './output.ts'
-import { endProcesses } from './processes.ts'
+import { endProcesses, send } from './processes.ts'
 import { whyUnusable } from './program.ts'
 import { type Started, start } from './start.ts'
+import { stepPhasesIn } from './step-processes.ts'
 
 export type ChildOptions = {
   /** Variables in addition to those of this process. */
@@ -18,7 +20,7 @@ export type ChildOptions = {
   /** Ends the command and the processes that it has started. */
   signal: AbortSignal
   /** Called when the command runs and cannot outlive this process. */
-  onStart?(): void
+  onStart?(pid: number): void
   warn(text: string): void
 }
 
@@ -53,7 +55,7 @@ export class CannotStart extends ChildError {}
 export async function runChild(command: readonly string[], json: string, options: ChildOptions): Promise<Output> {
   const program = command[0]!
   const started = await startPatiently(command, options)
-  options.onStart?.()
+  options.onStart?.(started.child.pid!)
   const { output, errors, isInterrupted, isHeld } = await attend(started, json, options.signal)
   const { exitCode, signalCode } = started.child
   if (isInterrupted) throw new ChildError(`${program} was interrupted: ${firstLine(options.signal.reason)}`)
@@ -84,6 +86,11 @@ async function startPatiently(command: readonly string[], { env, signal }: Child
     }
   }
   throw new ChildError(`${program} was not started: ${firstLine(signal.reason)}`)
+}
+
+/** A step that a command has begun in the background can be stored only while its job runs. */
+async function untilStepsAreStored(session: number, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted && send(session, 0) && (await stepPhasesIn(session)).some((phase) => phase !== 'waiting'));
 }
 
 type Ended = {
@@ -119,6 +126,7 @@ async function attend({ child, stdin, stdout, stderr }: Started, json: string, s
   stdin.on('error', () => {}).end(`${json}\n`)
   const forget = onAbort(signal, end)
   await new Promise((resolve) => child.on('exit', resolve))
+  if (child.exitCode === 0) await untilStepsAreStored(child.pid!, signal)
   forget()
   const isInterrupted = signal.aborted
   // If this process was paused, it first reads what has arrived meanwhile.

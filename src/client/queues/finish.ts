@@ -26,16 +26,29 @@ export type Finishing = {
 }
 
 /** How many of these outcomes go into the next request: at least one. */
-export function countFitting(outcomes: readonly Outcome[]): number {
+export function countFitting(outcomes: readonly Outcome[], isSerial = false): number {
   let bytes = 0
   let followUps = 0
   for (let i = 0; i < outcomes.length; i++) {
     const outcome = outcomes[i]!
+    if (isSerial && outcome.job.parent !== outcomes[0]!.job.parent) return i
     bytes += outcome.bytes
     if (outcome.kind === 'done') followUps += outcome.send.length
     if (i > 0 && (bytes > MAX_BYTES || followUps > LIMITS.leaseJobs)) return i
   }
   return outcomes.length
+}
+
+/**
+ * An erasure removes the whole line that has an erased job's result. So the steps of each parent get a request of their
+ * own, and no other workflow loses a result. For a serial queue, `countFitting` has parted them.
+ */
+export function finishByParent(outcomes: readonly Outcome[], finishing: Finishing): Promise<boolean> {
+  const { parent } = outcomes[0]!.job
+  if (outcomes.every(({ job }) => job.parent === parent)) return finishAll(outcomes, finishing)
+  const groups = new Map<number | undefined, Outcome[]>(outcomes.map(({ job }) => [job.parent, []]))
+  for (const outcome of outcomes) groups.get(outcome.job.parent)!.push(outcome)
+  return Promise.all([...groups.values()].map((group) => finishAll(group, finishing))).then((all) => all.every(Boolean))
 }
 
 /** @returns whether all outcomes were accepted as they are */

@@ -1,5 +1,6 @@
 /** One attempt at a job: what its handler sees, and what comes of it. */
 
+import type { Inherited } from '../../protocol/lineage.ts'
 import { types } from 'node:util'
 import { capture } from '../../protocol/capture.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
@@ -10,7 +11,8 @@ import { CallError } from '../error.ts'
 import { textOf } from '../error-text.ts'
 import { checkOptions, JOB_OPTIONS, jobFieldsOf } from './options.ts'
 import { withStack } from './stacks.ts'
-import type { Step } from './steps.ts'
+import { isFinalStepError } from './steps/step.ts'
+import type { Steps } from './steps/steps.ts'
 import type { Job, SendOptions } from './types.ts'
 
 export type JobErrorOptions = {
@@ -48,6 +50,9 @@ export class Unstorable extends CallError {
   }
 }
 
+/** A handler throws this to give its job back without using up an attempt. @internal */
+export const GIVE_BACK = new Error('the job is given back')
+
 /**
  * `bytes` estimates what the outcome adds to the lines of a `queue.finish`.
  * @internal
@@ -66,7 +71,10 @@ const NONE: readonly Data[] = []
 /** @internal */
 export type AttemptHost = {
   report(n: number, value: unknown): void
-  step(parent: Job, step: Step): Promise<unknown>
+  /** Whether the cluster links steps to their parents. */
+  isLinked: boolean
+  createSteps(parent: Attempt): Steps
+  onLateStep(error: Error): void
 }
 
 /**
@@ -92,12 +100,13 @@ export class Attempt implements Job {
   #unsendable: Unstorable | null = null
   #hasEnded = false
   readonly #host: AttemptHost
-  /** `ended` stops the waits for their results. */
-  #steps: { names: Set<string>; ended: AbortController } | null = null
+  #steps: Steps | null = null
+  readonly #item: Data
 
   /** @param item one of the jobs in the reply to a take */
   constructor(item: Data, lease: number, host: AttemptHost) {
     this.#host = host
+    this.#item = item
     this.n = item.n as number
     this.id = item.id as string
     this.attempt = item.attempt as number
@@ -110,6 +119,22 @@ export class Attempt implements Job {
     this.payload = item.payload
     this.message = item.message as string
     this.user = item.user as string
+  }
+
+  /** For a step: the number of its parent. */
+  get parent(): number | undefined {
+    return this.#item.parent as number | undefined
+  }
+
+  /** What its steps inherit, or null if the cluster cannot link them yet. */
+  get inherit(): Inherited | null {
+    const { user, schedule, lineage } = this.#item as Inherited
+    return this.#host.isLinked ? { user, schedule, lineage } : null
+  }
+
+  /** Null until the handler begins one. */
+  get steps(): Steps | null {
+    return this.#steps
   }
 
   get signal(): AbortSignal {
@@ -142,27 +167,22 @@ export class Attempt implements Job {
 
   get step(): Job['step'] {
     return (name, queue, payload, options = {}) => {
-      const result = this.#step({ name, queue: queue?.name, payload, options })
-      // The end of the attempt rejects all steps at once, also those that the handler does not await yet.
-      result.catch(() => {})
-      return result as Promise<never>
+      const signal = this.#controller?.signal
+      if (this.#hasEnded && !signal?.aborted) return this.#refuseLateStep(name)
+      if (this.#steps === null) {
+        this.#steps = this.#host.createSteps(this)
+        if (signal?.aborted) this.#steps.abort(signal.reason)
+      }
+      return this.#steps.begin(name, queue?.name, payload, options) as Promise<never>
     }
   }
 
-  async #step(step: Omit<Step, 'signal'>): Promise<unknown> {
-    this.#controller?.signal.throwIfAborted()
-    if (this.#hasEnded) throw new TypeError(`job ${this.n} cannot begin a step after its handler has ended`)
-    this.#steps ??= { names: new Set(), ended: new AbortController() }
-    const { names, ended } = this.#steps
-    if (names.has(step.name))
-      throw new TypeError(`job ${this.n} has two steps ${quote(step.name)}; each needs its own name`)
-    names.add(step.name)
-    return this.#host.step(this, { ...step, signal: ended.signal })
-  }
-
-  #end(): void {
-    this.#hasEnded = true
-    this.#steps?.ended.abort(new CallError('timeout', `the attempt at job ${this.n} has ended`, false))
+  #refuseLateStep(name: string): Promise<never> {
+    const error = new TypeError(`job ${this.n} cannot begin the step ${quote(name)} after its handler has ended`)
+    this.#host.onLateStep(error)
+    const refused = Promise.reject(error)
+    refused.catch(() => {})
+    return refused
   }
 
   get progress(): Job['progress'] {
@@ -172,12 +192,12 @@ export class Attempt implements Job {
   abort(reason: unknown): void {
     this.#controller ??= new AbortController()
     this.#controller.abort(reason)
-    this.#steps?.ended.abort(reason)
+    this.#steps?.abort(reason)
   }
 
   /** @throws {Unstorable} if the result or a follow-up cannot be encoded */
   done(returned: unknown): Outcome {
-    this.#end()
+    this.#hasEnded = true
     if (this.#unsendable !== null) throw this.#unsendable
     const send = this.#send ?? NONE
     try {
@@ -191,13 +211,14 @@ export class Attempt implements Job {
   }
 
   failed(thrown: unknown): Outcome {
-    this.#end()
+    this.#hasEnded = true
     const text = thrown instanceof Unstorable ? textOf(thrown.description) : textOf(thrown)
     // A `JobError` is thrown on purpose, and the stack of a `CallError` shows only this library.
     const traced = thrown instanceof JobError ? thrown.cause : thrown
     const error = withStack(text, traced instanceof CallError ? null : traced)
     const outcome = { job: this, bytes: ENTRY_BYTES + Buffer.byteLength(error), kind: 'failed', error } as const
     if (thrown instanceof Unstorable) return { ...outcome, final: thrown.final || undefined }
+    if (isFinalStepError(thrown)) return { ...outcome, final: true }
     if (!(thrown instanceof JobError)) return outcome
     // A delay that the servers would refuse must not cost the job its error.
     const wanted = Math.ceil(Number(thrown.delayMs ?? Number.NaN))

@@ -6,12 +6,14 @@
  */
 
 import type { Data } from '../../protocol/envelope.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { CallError } from '../error.ts'
 import { LONGEST_TIMER_MS } from '../waits.ts'
 import { Extender } from './extender.ts'
-import { countFitting, type Finishing, finishAll } from './finish.ts'
-import { Attempt, type AttemptHost, JobError, type Outcome } from './job.ts'
+import { countFitting, type Finishing, finishByParent } from './finish.ts'
+import { Attempt, type AttemptHost, GIVE_BACK, JobError, type Outcome } from './job.ts'
 import { Progress } from './progress.ts'
+import { type Failure, Steps, type StepsHost } from './steps/steps.ts'
 import { betweenHandlers, handlers, watchPromises } from './turns.ts'
 import type { Handler } from './types.ts'
 
@@ -25,12 +27,13 @@ export type Taken = {
   alone?: boolean
   deadline?: number
   full?: boolean
+  level?: number
 }
 
 /** What a lease needs of its worker. */
-export type Holder = {
+export type Holder = Pick<StepsHost, 'call' | 'warn'> & {
+  queue: string
   handler: Handler
-  step: AttemptHost['step']
   /** Makes a request about the queue, and repeats it until it is answered or the signal is aborted. */
   ask(service: string, fields: Data, signal: AbortSignal): Promise<Data>
   /** The same for `queue.finish`, until `givenUp`. */
@@ -42,11 +45,14 @@ export type Holder = {
   onError(error: unknown, job: Attempt): void
   /** Called when an extension is overdue. */
   onOverdue(): void
-  /** Called when the lease turns out to have ended while these jobs run. */
+  /** Called when these jobs turn out to have left the lease while they run. */
   onLost(refusal: unknown, jobs: readonly Attempt[]): void
   /** Called after `busy` or `held` has fallen. */
   onChange(): void
 }
+
+/** How often a worker asks whether jobs of a lease were dropped. */
+const CHECK_SECONDS = 2
 
 export class Lease {
   /** The number of jobs without an outcome. */
@@ -62,13 +68,26 @@ export class Lease {
   #isSending = false
   /** Set in a serial queue when an outcome was refused. What has run since must run again, after that job. */
   #isBroken = false
-  #isLost = false
+  /** The running jobs that have left the lease. */
+  #lost: Set<Attempt> | null = null
+  /** Null if the servers would take the question for an extension. */
+  readonly #check: (() => Promise<Data>) | null
+  #secondsUnchecked = 0
   readonly #extender: Extender
   #progress: Progress | null = null
   #timeLimit: NodeJS.Timeout | undefined
 
   constructor(
-    { lease, lease_ms: leaseMs, until, timestamp, jobs, serial = false, deadline = Number.POSITIVE_INFINITY }: Taken,
+    {
+      lease,
+      lease_ms: leaseMs,
+      until,
+      timestamp,
+      jobs,
+      level = 0,
+      serial = false,
+      deadline = Number.POSITIVE_INFINITY,
+    }: Taken,
     holder: Holder,
   ) {
     this.busy = jobs.length
@@ -79,8 +98,17 @@ export class Lease {
       isSerial: serial,
       onRefused: holder.onError,
     }
+    const [{ queue, call, warn }, isLinked] = [holder, level >= LEVELS.workflows]
+    this.#check = isLinked ? () => holder.ask('queue.extend', { lease, check: true }, holder.givenUp) : null
     const host: AttemptHost = {
-      step: holder.step,
+      isLinked,
+      createSteps: (job) => {
+        const { channel, n, inherit } = job
+        const onFailure = (error: unknown): void =>
+          (error as CallError).code === 'lease_lost' ? this.#lose(error, (one) => one === job) : job.abort(error)
+        return new Steps({ queue, channel, n, lease, inherit }, { call, warn, onFailure })
+      },
+      onLateStep: ({ message }) => warn('a step was not added', { queue, why: message }),
       report: (n: number, value: unknown): void => {
         this.#progress ??= new Progress((progress) => holder.ask('queue.extend', { lease, progress }, holder.givenUp))
         this.#progress.report(n, value)
@@ -92,7 +120,8 @@ export class Lease {
       return reply
     }
     this.#extender = new Extender(leaseMs, until - timestamp, {
-      extend: (signal) => holder.ask('queue.extend', { lease }, signal).then(endAtDeadline),
+      extend: (signal) =>
+        holder.ask('queue.extend', { lease }, signal).then((reply) => this.#keepOnly(endAtDeadline(reply))),
       onOverdue: holder.onOverdue,
       onRefused: (refusal) => this.#lose(refusal),
     })
@@ -136,9 +165,39 @@ export class Lease {
     while (this.#unstarted.length > 0) this.#add(this.#unstarted.pop()!.released())
   }
 
+  /** Call this once a second. */
+  tick(): void {
+    if (this.#check === null || this.busy === (this.#lost?.size ?? 0) || ++this.#secondsUnchecked !== CHECK_SECONDS)
+      return
+    // If the question is refused, so is the next extension, unless the whole queue is gone.
+    this.#check()
+      .then(
+        (reply) => this.#keepOnly(reply),
+        (refusal) => refusal?.code === 'not_found' && this.#lose(refusal),
+      )
+      .finally(() => {
+        this.#secondsUnchecked = 0
+      })
+  }
+
+  /** Gives back the jobs that wait for steps. Their next attempt finds the same steps. */
+  releaseParents(reason: unknown): void {
+    for (const job of this.#running) {
+      if (!job.steps?.isWaiting) continue
+      job.steps.suspend()
+      this.#running.delete(job)
+      this.#add(job.released())
+      job.abort(reason)
+    }
+  }
+
   /** Aborts the running jobs, and gives them back with the others. Whatever their handlers return is ignored. */
   cut(reason: unknown): void {
+    this.releaseParents(reason)
     const running = [...this.#running]
+    const about = { queue: this.#holder.queue, jobs: running.map(({ n }) => n).join(' ') }
+    if (running.length > 0) this.#holder.warn('the time for a stop is over, and running jobs are given back', about)
+    for (const job of running) job.steps?.suspend()
     this.#running.clear()
     for (const job of running) this.#add(job.released())
     this.release()
@@ -168,22 +227,31 @@ export class Lease {
     this.#running.add(job)
     try {
       const result = this.#holder.handler(job)
-      if (!isThenable(result)) return this.#succeed(job, result)
+      if (!isThenable(result) && job.steps === null) return this.#succeed(job, result)
       Promise.resolve(result).then(
-        (value) => {
-          this.#succeed(job, value)
-          if (this.#finishing.isSerial) this.#startNext()
-        },
-        (error) => this.#fail(job, error),
+        (value) => this.#end(job, value, null),
+        (error) => this.#end(job, undefined, { error }),
       )
     } catch (error) {
-      this.#fail(job, error)
+      this.#end(job, undefined, { error })
     }
+  }
+
+  /** A job keeps running until the steps that its handler has begun are stored. */
+  #end(job: Attempt, result: unknown, thrown: Failure | null): void {
+    const conclude = (failure: Failure | null): void => {
+      if (failure !== null) return this.#fail(job, failure.error)
+      this.#succeed(job, result)
+      if (this.#finishing.isSerial) this.#startNext()
+    }
+    if (job.steps === null) conclude(thrown)
+    else void job.steps.close(thrown).then(conclude)
   }
 
   #succeed(job: Attempt, result: unknown): void {
     try {
       const outcome = job.done(result)
+      this.#lost?.delete(job)
       if (this.#running.delete(job)) this.#add(outcome)
       betweenHandlers()
     } catch (error) {
@@ -193,11 +261,12 @@ export class Lease {
 
   #fail(job: Attempt, error: unknown): void {
     if (!this.#running.delete(job)) return
-    const outcome = job.failed(error)
+    const isLost = this.#lost?.delete(job) === true
+    const outcome = error === GIVE_BACK ? job.released() : job.failed(error)
     // The abort has probably caused the failure, and the job's history is to say that its lease ran out.
-    this.#add(this.#isLost && !(error instanceof JobError) ? null : outcome)
+    this.#add(isLost && !(error instanceof JobError) ? null : outcome)
     if (this.#finishing.isSerial) this.release()
-    this.#holder.onError(error, job)
+    if (error !== GIVE_BACK) this.#holder.onError(error, job)
     betweenHandlers()
   }
 
@@ -218,8 +287,8 @@ export class Lease {
     this.#isSending = true
     while (this.#outcomes.length > 0) {
       if (this.#isBroken) this.#outcomes = this.#outcomes.map(({ job }) => job.released())
-      const outcomes = this.#outcomes.splice(0, countFitting(this.#outcomes))
-      const isAccepted = await finishAll(outcomes, this.#finishing)
+      const outcomes = this.#outcomes.splice(0, countFitting(this.#outcomes, this.#finishing.isSerial))
+      const isAccepted = await finishByParent(outcomes, this.#finishing)
       if (!isAccepted && this.#finishing.isSerial) {
         this.#isBroken = true
         this.release()
@@ -234,12 +303,22 @@ export class Lease {
     handlers.openLeases.delete(this)
   }
 
-  /** A result is still offered: it counts if nobody else has taken the job meanwhile. */
-  #lose(refusal: unknown): void {
-    const running = [...this.#running]
-    this.#isLost = true
-    this.release()
-    if (running.length > 0) this.#holder.onLost(refusal, running)
+  /** @param reply to a `queue.extend`. Older servers do not list the jobs. */
+  #keepOnly(reply: Data): Data {
+    if (!Array.isArray(reply.jobs)) return reply
+    const held = new Set(reply.jobs)
+    const why = 'the job has left its lease: it was dropped, retried or erased, or the lease has ended'
+    this.#lose(new CallError('lease_lost', why, false), ({ n }) => !held.has(n))
+    return reply
+  }
+
+  /** A result is still offered: it counts if the job is open, and nobody else has taken it meanwhile. */
+  #lose(refusal: unknown, isGone = (_: Attempt): boolean => true): void {
+    const running = [...this.#running].filter((job) => isGone(job) && !this.#lost?.has(job))
+    if (running.length > 0 || this.#unstarted.some(isGone)) this.release()
+    if (running.length === 0) return
+    this.#lost = new Set([...(this.#lost ?? []), ...running])
+    this.#holder.onLost(refusal, running)
     for (const job of running) job.abort(refusal)
   }
 }

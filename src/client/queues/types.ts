@@ -53,8 +53,8 @@ export type Job<Payload = unknown> = {
   readonly message: string
   readonly user: string
   /**
-   * Aborted when the worker learns that it has lost the lease, at the queue's time limit, or when the time for its stop
-   * is over.
+   * Aborted when the worker learns that the job was dropped or has lost its lease, at the queue's time limit, after
+   * `step_changed` or `deadlock`, and when a stop gives the job back.
    */
   readonly signal: AbortSignal
   /**
@@ -70,8 +70,9 @@ export type Job<Payload = unknown> = {
   ) => void
   /**
    * Adds a job to another queue, and waits for its result. A later attempt that asks for a step of the same name gets
-   * the same job, so a finished step does not run again.
-   * @throws {CallError} `job_dead`, `job_dropped`, or `expired` if the step's result is gone
+   * the same job, so a finished step does not run again. Its queue and payload must then be the same too.
+   * @throws {CallError} `job_dead`, `job_dropped`, or `expired` if the step's result is gone; unless the handler catches
+   *   these, the job is dead at once. After `step_changed` or `deadlock`, the attempt fails even if it catches them.
    */
   readonly step: <Next, Result>(
     name: string,
@@ -98,6 +99,7 @@ export type Worker = {
   readonly done: Promise<void>
   /**
    * Takes no more jobs, gives back those that have not begun, and waits for the running handlers and their outcomes.
+   * A job that awaits a step is given back too, and that step's promise stays pending.
    * @param graceMs after this time, their signals are aborted and their jobs given back. Default: no limit.
    */
   stop(graceMs?: number): Promise<void>

@@ -8,6 +8,7 @@
  */
 
 import { hostname } from 'node:os'
+import { everySecond } from '../../platform/base/every-second.ts'
 import { onAbort, pause } from '../../platform/base/waiting.ts'
 import { quote } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -20,7 +21,6 @@ import type { Contact } from './contact.ts'
 import { type Holder, Lease, type Taken } from './lease.ts'
 import { BUSY_MS, insist, isEarly, isRetriable, nextId, pauseAfter } from './polling.ts'
 import { createFinish } from './stacks.ts'
-import { runStep } from './steps.ts'
 import { Suspects } from './suspects.ts'
 import type { Handler, Worker, WorkOptions } from './types.ts'
 
@@ -35,6 +35,8 @@ const LAST_RELEASES_MS = 1000
 const SUSPECT_MS = 1000
 /** The longest time for which a lease waits for the answer to a finish; with a time limit, a tenth of that at most. */
 const FINISH_MS = 100
+/** A parent has a second or two to end by itself after a stop. */
+const PARENT_TICKS = 2
 const STOPPED = new CallError('timeout', 'the worker has stopped waiting', true)
 
 export type WorkerContext = { requests: Requests; contact: Contact; warn: Warn; onEnd(): void }
@@ -67,6 +69,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   let early = 0
   let isScheduled = false
   let isLingering = false
+  let ticksSinceStop = 0
   let failure: { error: unknown } | null = null
   let end = (): void => {}
   const ended = new Promise<void>((resolve) => {
@@ -76,7 +79,9 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   const onRetry = ({ description }: CallError): void => contact.failed(description)
   const holder: Holder = {
     handler,
-    step: (parent, step) => runStep(requests.call, queue, parent, step),
+    queue,
+    call: requests.call,
+    warn,
     async ask(service, fields, signal) {
       const reply = await insist(requests.call, service, { queue, ...fields }, { signal, onRetry })
       contact.answered()
@@ -221,6 +226,13 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
     return ended
   }
 
+  function tick(): void {
+    for (const lease of leases) lease.tick()
+    // The workers of their steps may be stopping too.
+    if (stopping.signal.aborted && ++ticksSinceStop >= PARENT_TICKS)
+      for (const lease of leases) lease.releaseParents(STOPPED)
+  }
+
   function cut(): void {
     for (const lease of leases) lease.cut(STOPPED)
     giveUpAfter(LAST_RELEASES_MS)
@@ -236,6 +248,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
       givenUp.abort(STOPPED)
       forget()
       leave()
+      stopTicking()
       context.onEnd()
       end()
     } else if (busy === 0 && !isLingering) {
@@ -245,6 +258,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   }
 
   const leave = contact.addWorker(hurry)
+  const stopTicking = everySecond(tick)
   const forget = onAbort(options.signal, () => void stop())
   holder.onChange()
   const done = ended.then(() => {

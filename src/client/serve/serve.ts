@@ -32,7 +32,8 @@ export type ServeContext = {
 }
 
 const WAIT_MS = 20_000
-const GRACE_MS = 10_000
+/** How long a stop waits for brokers, and for handlers whose callers have gone. */
+const UNWANTED_SECONDS = 10
 /** The pause after a refusal. */
 const PAUSE_MS = 500
 /** It is retriable, so a caller that comes back gets another run. */
@@ -56,7 +57,7 @@ export function startServing(
   const accepted = new Set<Session>()
   const running = new Set<Promise<void>>()
   /** The calls without an outcome, by their tokens. */
-  const held = new Map<unknown, { session: Session; abort(reason: unknown): void }>()
+  const held = new Map<unknown, { session: Session; isWanted(): boolean; abort(reason: unknown): void }>()
   const refusing = new Set<string>()
   let isReady = false
   let settle: { resolve(): void; reject(error: unknown): void }
@@ -101,7 +102,7 @@ export function startServing(
         return requestJson(body, data)
       },
     }
-    const entry = { session, abort }
+    const entry = { session, isWanted: () => !isAborted, abort }
     held.set(data.call, entry)
     try {
       const reply = await inTurn(() => {
@@ -177,15 +178,22 @@ export function startServing(
   // While all brokers are away, nothing else would keep the process alive.
   const alive = setInterval(() => {}, LONGEST_TIMER_MS)
 
-  async function stop(graceMs = GRACE_MS): Promise<void> {
+  async function stop(graceMs?: number): Promise<void> {
     if (!stopping.signal.aborted) for (const session of accepted) void session.ask({ name, last: true })
     stopping.abort()
     let timer: NodeJS.Timeout | undefined
-    const over = new Promise((resolve) => {
-      timer = setTimeout(resolve, accepted.size === 0 ? 0 : Math.min(graceMs, LONGEST_TIMER_MS))
+    let watch: NodeJS.Timeout | undefined
+    let seconds = 0
+    const over = new Promise<void>((resolve) => {
+      watch = setInterval(() => {
+        seconds = [...held.values()].some(({ isWanted }) => isWanted()) ? 0 : seconds + 1
+        if (seconds >= UNWANTED_SECONDS && graceMs === undefined) resolve()
+      }, 1000)
+      timer = setTimeout(resolve, accepted.size === 0 ? 0 : Math.min(graceMs ?? LONGEST_TIMER_MS, LONGEST_TIMER_MS))
     })
     await Promise.race([Promise.all(running), over])
     clearTimeout(timer)
+    clearInterval(watch)
     clearInterval(alive)
     for (const line of lines.splice(0)) line.close()
     settle.resolve()

@@ -29,6 +29,6 @@ export type Serving = {
    * `unauthorised`, `reserved_name`, `key_refused` and the like.
    */
   ready: Promise<void>
-  /** Takes no more calls, waits for the running ones (at most `graceMs`, default 10,000), and disconnects. */
+  /** Takes no more calls, waits for the running ones (at most `graceMs`, or while callers wait), and disconnects. */
   stop(graceMs?: number): Promise<void>
 }

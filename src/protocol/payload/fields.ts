@@ -23,6 +23,7 @@ export const RESULTS = each('done', RESULT)
 export const IN_REQUESTS: PayloadFields = {
   enqueue: [PAYLOAD, each('jobs', PAYLOAD)],
   publish: [PAYLOAD],
+  'step:add': [each('jobs', PAYLOAD)],
   'schedule.set': [PAYLOAD],
   'queue.finish': [RESULTS, each('send', PAYLOAD)],
 }
@@ -30,6 +31,7 @@ export const IN_REQUESTS: PayloadFields = {
 export const IN_REPLIES: PayloadFields = {
   'queue.take': [each('jobs', PAYLOAD)],
   'queue.job': [RESULT],
+  'step:wait': [each('ended', RESULT)],
   schedules: [each('schedules', PAYLOAD)],
   history: [each('items', PAYLOAD)],
   publications: [each('items', PAYLOAD)],

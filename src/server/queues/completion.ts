@@ -10,17 +10,25 @@ import { allows, type Rights } from '../../protocol/rights.ts'
 import type { JobQuery, Query } from '../../protocol/service.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
-import { judgeLines, type OwnSnapshot } from '../../services/queues/erased.ts'
+import { hasErased, judgeLines, type OwnSnapshot } from '../../services/queues/erased.ts'
 import { closedIn } from '../../services/queues/finished.ts'
 import { QUEUES_LOG } from '../../services/queues/logs.ts'
 import { priorityOf } from '../../services/queues/message.ts'
 import type { JobPage, QueuePage } from '../../services/queues/reads.ts'
-import { LeasedSpans, type Span, stepIn } from '../../services/queues/steps.ts'
 import type { FoundStep, Steps } from '../../services/queues/story.ts'
-import { endStory, errorIn, isClosedIn, type JobStory, progressIn, tell } from '../../services/queues/story.ts'
+import {
+  endStory,
+  errorIn,
+  isClosedIn,
+  type JobStory,
+  progressIn,
+  tell,
+  tellOrphaned,
+} from '../../services/queues/story.ts'
 import type { Taken, TakenJob } from '../../services/queues/take.ts'
 import type { Job, Lease, Queue, QueueState } from '../../services/queues/types.ts'
 import type { FinishedJob } from '../../services/queues/view.ts'
+import { LeasedSpans, type Span, stepIn } from '../../services/queues/workflows/search.ts'
 import { floorsOf } from '../../store/files/floors.ts'
 import { readItemBytes } from '../../store/files/item.ts'
 import type { Readable } from '../../store/files/lines.ts'
@@ -53,6 +61,10 @@ export type Completion = {
   take(taken: Taken, position: number, onErased: (jobs: number[]) => void): Promise<Data>
   /** Those of some open jobs whose lines are erased. @param jobs in rising order */
   erasedAmong(jobs: readonly number[], position: number): Promise<number[]>
+  /** Those jobs, open or not, whose results and errors are still in the files although they are erased. */
+  hiddenAmong(jobs: readonly number[], position: number): Promise<number[]>
+  /** A line of `finish` that no policy may remove. @returns null if an erasure has removed it */
+  outcomesAt(line: number, position: number): Promise<Data | null>
   /** Adds the age of each queue's oldest lease. */
   queues(page: QueuePage, now: number, position: number): Promise<QueuePage>
   /** @param lines for each job, the positions of the lines with its error, `take` and progress, if they are above 0 */
@@ -133,7 +145,6 @@ export function createCompletion(files: Files, state: QueueState): Completion {
     const isErased = judged()
     return new Map(jobs.map((n, index) => [n, isErased(n, items[index]!) ? 'hidden' : items[index]!]))
   }
-  /** Those jobs, open or not, whose results and errors are still in the files although they are erased. */
   const hiddenAmong = async (jobs: readonly number[], position: number): Promise<number[]> => {
     if (hiddenBy(CATALOG, state.storage) === null) return []
     const messages = await messagesOf(jobs, position)
@@ -152,7 +163,9 @@ export function createCompletion(files: Files, state: QueueState): Completion {
     const stepOf = (item: Data): FoundStep | null => {
       const step = stepIn(item, queue.name, parent)
       if (step === null || (rights !== null && !allows(rights, 'read', step.queue))) return null
-      const isKept = step.n > floorOf(files, step.queue) || state.queues.byName.get(step.queue)?.jobs.has(step.n)
+      const { byName, workflows } = state.queues
+      const isKept =
+        step.n > floorOf(files, step.queue) || byName.get(step.queue)?.jobs.has(step.n) || workflows.steps.has(step.n)
       return isKept && !judged()(step.n, item) ? step : null
     }
     return findSteps(file, { parent, spans, after, upTo, stepOf })
@@ -164,7 +177,15 @@ export function createCompletion(files: Files, state: QueueState): Completion {
     n <= floorIn(files.manifest(), QUEUES_LOG, channel.name) ||
     [...state.storage.open, ...state.storage.receipts].some((erasure) => erasure.n > n)
   const numbersOf = (jobs: readonly { n: number }[]): number[] => jobs.map(({ n }) => n)
+  const outcomesAt = async (at: number, position: number): Promise<Data | null> => {
+    const snapshot = snapshotOf(files)
+    const [line = null] = await itemsAt(QUEUES_LOG, [at], position)
+    if (line === null && !(at <= snapshot.position && hasErased(state.storage))) throw new MissingLines()
+    return line
+  }
   return {
+    hiddenAmong,
+    outcomesAt,
     async take(taken, position, onErased) {
       const numbers = numbersOf(taken.jobs)
       const items = await linesOf(numbers, position)
@@ -272,14 +293,20 @@ export function createCompletion(files: Files, state: QueueState): Completion {
         after = story.history.at(-1)?.event === 'done' ? null : next
       }
       const isOpen = is === 'new' || is === 'named'
-      // The line of a purge names no jobs.
-      if (!isOpen && !isClosedIn(story) && !mayLackLines(queue, n) && (await findMessage()) !== undefined) {
+      // Queries leave out the result of a step that only its open parent keeps from expiring.
+      const link = isOpen || isClosedIn(story) ? undefined : state.queues.workflows.steps.get(n)
+      const kept = link?.queue === queue.name && link.line > queue.since && (await outcomesAt(link.line, position))
+      if (kept) tell(story, kept)
+      // The line of a purge names no jobs, and that of a drop does not name their steps.
+      const message = isOpen || isClosedIn(story) || mayLackLines(queue, n) ? undefined : await findMessage()
+      if (message !== undefined) {
         const anyOf = [{ op: 'purge', queue: queue.name }]
         const { items } = await pageOf({ log: QUEUES_LOG, anyOf, limit: 1, after: lastLine, before: null }, position)
         for (const line of items.filter(({ after }) => n > (after as number))) {
           tell(story, line)
           spans?.add(line)
         }
+        if (!isClosedIn(story) && n > queue.since && typeof message.dedupe === 'string') tellOrphaned(story)
       }
       if (!endStory(story, isOpen)) return null
       if (steps === null) return story

@@ -8,8 +8,10 @@ import type { ClientRequest, Outcome } from '../../core/types.ts'
 import { keepHeapSmall } from '../../platform/process/v8.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
 import type { Park, Wakes } from '../../protocol/park.ts'
 import type { Application } from '../../protocol/service.ts'
+import type { EndedSteps } from '../../protocol/steps.ts'
 import type { Keeps } from '../../protocol/storage.ts'
 import { hasErased } from '../../services/queues/erased.ts'
 import { findQueue, lacksQueue } from '../../services/queues/fields.ts'
@@ -30,6 +32,7 @@ import { isClosedIn, type JobStory } from '../../services/queues/story.ts'
 import { nextChange, type Taken, take, unusedId } from '../../services/queues/take.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
 import { createWaking } from '../../services/queues/waking.ts'
+import { loseSteps, waitForSteps } from '../../services/queues/workflows/wait.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
 import type { Intake } from '../clients/intake.ts'
 import { createLookups } from '../clients/lookups.ts'
@@ -43,10 +46,15 @@ import { startFiring } from './firing.ts'
 import { createLoader, type QueueHost } from './loader.ts'
 import { measureQueues } from './metrics.ts'
 import { probe } from './probe.ts'
+import { completeSteps } from './step-results.ts'
 import { createSweeper } from './sweeper.ts'
 
 /** How long a `take` that finds no job waits for the loads of its queue, ms. The broker repeats a slower one. */
 const LOADING_MS = 300
+/** How often a parent is told of a deadlock, or of a step whose last lease has run out, ms. */
+const REPEAT_MS = 1000
+
+const OF_ONE_QUEUE: readonly unknown[] = [take.name, readJob.name, listJobs.name, waitForSteps.name]
 
 const BUSY = refuse('unavailable', 'too many requests wait for the files; try again', 'overloaded')
 const NO_ROOM = refuse('unavailable', 'the reply to this batch has no room for the jobs; try again')
@@ -230,6 +238,25 @@ export function createQueueReplies(
     )
   }
 
+  const replyToParent = (replyTo: ReplyTo, queue: Queue, data: EndedSteps, stale: boolean): void => {
+    const { n, lease, after } = fieldsOf(replyTo)
+    if (data.after === Number(after ?? 0)) {
+      // What `after` does not count is in every answer, so it must not end the wait at once.
+      const waitMs = Math.min(waitOf(replyTo), data.ended.length > 0 || data.deadlock ? REPEAT_MS : LIMITS.waitMs)
+      const parent = { queue, n: Number(n), lease: Number(lease), after: data.after }
+      return answer(replyTo, {
+        data,
+        stale,
+        ...(waitMs > 0 && { park: waking.parkParent(parent, waitMs, time.agreed()) }),
+      })
+    }
+    complete(replyTo, stale, async (upTo) => {
+      const { reply, lost } = await completeSteps(completion, state, data, upTo)
+      if (lost.length > 0) await host.ask(loseSteps.name, { queue: queue.name, steps: lost })
+      return reply
+    })
+  }
+
   return {
     reply(replyTo, outcome) {
       if ('later' in outcome) {
@@ -246,8 +273,7 @@ export function createQueueReplies(
         complete(replyTo, outcome.stale ?? false, (upTo) => completion.queues(page, time.agreed(), upTo))
         return true
       }
-      if (!('data' in outcome) || (service !== take.name && service !== readJob.name && service !== listJobs.name))
-        return false
+      if (!('data' in outcome) || !OF_ONE_QUEUE.includes(service)) return false
       const { data, stale = false } = outcome
       // A write that reuses the id of another request gets that one's answer.
       if (service === take.name && !Array.isArray(data.jobs)) return false
@@ -256,6 +282,7 @@ export function createQueueReplies(
       if (service === take.name) replyToTake(replyTo, queue, data as Taken)
       else if (queue === undefined) answer(replyTo, lacksQueue(name))
       else if (service === readJob.name) replyToJob(replyTo, queue, data as JobStory, stale)
+      else if (service === waitForSteps.name) replyToParent(replyTo, queue, data as EndedSteps, stale)
       else replyToJobs(replyTo, queue, data as JobPage, stale)
       return true
     },

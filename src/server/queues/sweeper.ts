@@ -54,7 +54,7 @@ export function createSweeper({ state, position, canWrite, erasedAmong, ask, onE
   }
 
   const sweep = async (): Promise<void> => {
-    const [all, due] = [state.queues, sweepOf(state.storage)!]
+    const [all, due] = [state.queues, sweepOf(state)!]
     const upTo = Math.min(due.upTo, position())
     const pass = async (isWanted: (job: Job) => boolean, goesOn: () => boolean): Promise<boolean> => {
       for (const queue of [...all.byName.values()])
@@ -69,14 +69,14 @@ export function createSweeper({ state, position, canWrite, erasedAmong, ask, onE
     const isLeased = ({ lease }: Job): boolean => lease !== 0
     if (all.swept < due.erasure && !(await pass(isLeased, () => true))) return
     all.swept = due.erasure
-    const isCurrent = (): boolean => sweepOf(state.storage)?.mark === due.mark
+    const isCurrent = (): boolean => sweepOf(state)?.mark === due.mark
     if (await pass(() => true, isCurrent)) swept = { all, mark: due.mark }
   }
   const isSweepDue = (): boolean => {
     const { queues: all, storage } = state
     const newest = storage.open.at(-1)
     if (quiet?.all === all && quiet.cuts === storage.cuts && quiet.newest === newest) return false
-    const due = sweepOf(storage)
+    const due = sweepOf(state)
     if (due !== null && (swept?.all !== all || swept.mark !== due.mark)) return true
     quiet = { all, cuts: storage.cuts, newest }
     return false

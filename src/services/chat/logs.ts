@@ -12,6 +12,7 @@ export const CHAT_LOGS: Record<string, LogDeclaration> = {
     channel: 'channel',
     key: 'key',
     schedule: 'schedule',
+    lineage: 'lineage',
     messages: 'of channels',
     indexed: ['channel'],
     payloads: PAYLOAD,

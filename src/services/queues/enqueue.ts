@@ -73,7 +73,7 @@ function describe(code: ErrorCode, request: Request): string {
     : code
 }
 
-function noQueueOn(channel: string, queues: Queues): Refusal {
+export function noQueueOn(channel: string, queues: Queues): Refusal {
   const other = queues.byName.get(channel)?.channel.name
   const advice = other === undefined ? 'queue.set makes one' : `the queue with this name reads channel ${quote(other)}`
   const reason = other === undefined ? 'unknown_queue' : 'other_channel'
@@ -154,7 +154,7 @@ const lacksRoomFor = ({ queues }: Channel, count: number): boolean =>
  * Q16: the jobs are the follow-ups of an event that decides for all of them. Each is in the chain even if its `dedupe`
  * is in use, so that the chains of two servers for one request have the same indexes.
  */
-function prepareMany(request: z.output<typeof many>, state: QueueState, { id, now }: Occasion): Prepared {
+export function prepareMany(request: z.output<typeof many>, state: QueueState, { id, now }: Occasion): Prepared {
   const early = untilLevel(state, LEVELS.fullJobs, 'jobs')
   if (early !== null) return early
   const channel = findChannel(state, request.channel)

@@ -5,7 +5,8 @@
 
 import type { Data } from '../../protocol/envelope.ts'
 import { hiddenBy } from '../../protocol/erasure.ts'
-import type { Storage, Subject } from '../../protocol/storage.ts'
+import { refuse } from '../../protocol/errors.ts'
+import type { Erasure, Receipt, Storage } from '../../protocol/storage.ts'
 import { mayExpire } from '../../protocol/storage.ts'
 import { CATALOG } from '../logs.ts'
 import { PUBLICATIONS } from '../publication.ts'
@@ -35,39 +36,45 @@ export function judgeLines(state: QueueState, snapshot: OwnSnapshot): () => Eras
   }
 }
 
-/** The state knows neither the user nor the schedule of a job. */
-const needsSweep = (kind: Subject['kind']): boolean => kind === 'user' || kind === 'schedule'
+/** The state knows neither the user or schedule of a job, nor the ancestors of a step whose parent is done. */
+function needsSweep({ queues }: QueueState, { kind, n, byUser }: Erasure | Receipt): boolean {
+  const { detachedAt } = queues.workflows
+  return kind === 'user' || kind === 'schedule' || (detachedAt > 0 && n > detachedAt && !byUser)
+}
 
-/** The position of the last such erasure; 0 if there is none. */
-export function lastSweptErasure({ open, receipts }: Storage): number {
+/** The position of the last erasure that needs a sweep; 0 if there is none. */
+export function lastSweptErasure(state: QueueState): number {
   let last = 0
-  for (const list of [open, receipts]) for (const { kind, n } of list) if (needsSweep(kind) && n > last) last = n
+  for (const list of [state.storage.open, state.storage.receipts])
+    for (const erasure of list) if (erasure.n > last && needsSweep(state, erasure)) last = erasure.n
   return last
 }
 
 /**
  * A sweep is due whenever `mark` changes: at such an erasure, and when a compaction has taken that up, because
  * messages may have been under way. Jobs after `upTo` cannot be erased.
- * @returns null if there has never been such an erasure
+ * @returns null if there has been no such erasure
  */
-export function sweepOf(storage: Storage): { mark: string; erasure: number; upTo: number } | null {
-  const erasure = lastSweptErasure(storage)
+export function sweepOf(state: QueueState): { mark: string; erasure: number; upTo: number } | null {
+  const [{ storage }, erasure] = [state, lastSweptErasure(state)]
   if (erasure === 0) return null
-  const open = storage.open.filter(({ kind }) => needsSweep(kind))
+  const open = storage.open.filter((one) => needsSweep(state, one))
   const closed = open.filter(({ upTo }) => upTo === 0).length
-  const cut = Math.max(0, ...storage.receipts.map((receipt) => (needsSweep(receipt.kind) ? receipt.cut : 0)))
+  const cut = Math.max(0, ...storage.receipts.map((receipt) => (needsSweep(state, receipt) ? receipt.cut : 0)))
   const ends = open.map(({ upTo }) => upTo || Number.POSITIVE_INFINITY)
   if (cut > 0) ends.push(storage.bases.find((snapshot) => snapshot.cut >= cut)?.n ?? Number.POSITIVE_INFINITY)
   return { mark: `${erasure} ${closed}`, erasure, upTo: Math.max(...ends) }
 }
 
 /**
- * Whether a lease may hold a job of an erased user that this server has not dropped yet. Its result or error may quote
+ * Whether a lease may hold an erased job that this server has not dropped yet. Its result or error may quote
  * the job, and would stay in the files. A later lease is safe, because its worker did not get such jobs.
  */
-export function awaitsSweep({ storage, queues }: QueueState, lease: number): boolean {
-  return hasErased(storage) && lastSweptErasure(storage) > Math.max(lease, queues.swept)
+export function awaitsSweep(state: QueueState, lease: number): boolean {
+  return hasErased(state.storage) && lastSweptErasure(state) > Math.max(lease, state.queues.swept)
 }
+
+export const SWEEPING = refuse('unavailable', 'this server is looking for the jobs of an erasure; try again')
 
 /** K6: a queue that was made after a compaction must not get the messages that this compaction removes. */
 export function mayLoad(storage: Storage, { since, channel, loaded }: Queue, own: OwnSnapshot): boolean {

@@ -7,8 +7,8 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { orderedService } from '../define.ts'
 import { ANY_TYPE, omissible, refusing } from '../schema.ts'
 import { awaitsSweep } from './erased.ts'
-import { findQueue, jobField, lacksQueue, leaseField, listOf, mapOf, noQueue, queueField } from './fields.ts'
-import { noteWorker } from './jobs.ts'
+import { findQueue, flag, jobField, lacksQueue, leaseField, listOf, mapOf, noQueue, queueField } from './fields.ts'
+import { heldBy, noteWorker } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
 import type { Lease, Queue, QueueEvent, QueueState } from './types.ts'
 
@@ -22,16 +22,31 @@ const progress = listOf(mapOf({ n: jobField, value }), 'how far some jobs of the
 const lost = ({ queue, lease }: { queue: string; lease: number }): string =>
   `lease ${lease} of queue ${quote(queue)} has ended`
 
+/** A job that is missing from `jobs` was finished, dropped, retried or erased, or the lease has ended. */
+type LeaseView = { status: 'OK'; until: number | null; lease_ms: number | null; jobs: number[] }
+
+function viewLease(queue: Queue | undefined, n: number): LeaseView {
+  const lease = queue?.leases.get(n)
+  const jobs = lease === undefined ? [] : heldBy(lease).map((job) => job.n)
+  return { status: 'OK', until: lease?.until ?? null, lease_ms: queue?.settings.lease_ms ?? null, jobs }
+}
+
 export const extend = orderedService({
   name: 'queue.extend',
   summary: 'Lets a lease begin anew, for a worker that needs more time.',
-  schema: z.object({ queue: queueField, lease: leaseField, progress: omissible(progress) }),
+  schema: z.object({
+    queue: queueField,
+    lease: leaseField,
+    progress: omissible(progress),
+    check: flag('whether only to ask which jobs the lease holds, without extending it'),
+  }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ work: [queue] }),
   prepare(request, state: QueueState, { now }) {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
     const { lease } = request
+    if (request.check) return { data: viewLease(queue, lease) }
     if (!queue.leases.has(lease)) return { refusal: refuse('lease_lost', lost(request)) }
     // Progress is left out where it cannot be stored, because a refusal would cost the lease.
     const mayReport = state.level >= LEVELS.fullJobs && !awaitsSweep(state, lease)
@@ -40,11 +55,7 @@ export const extend = orderedService({
   },
   reasons: { not_found: 'unknown_queue' },
   describe: (code, request) => (code === 'not_found' ? noQueue(request.queue) : lost(request)),
-  successAt(_, request, state) {
-    const queue = findQueue(state, request.queue)
-    const until = queue?.leases.get(request.lease)?.until ?? null
-    return { status: 'OK' as const, until, lease_ms: queue?.settings.lease_ms ?? null }
-  },
+  successAt: (_, { queue, lease }, state) => viewLease(findQueue(state, queue), lease),
 })
 
 export function prolong(queue: Queue, lease: Lease, now: number): void {

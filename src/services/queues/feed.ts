@@ -6,6 +6,7 @@
 
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { hashOf } from '../../protocol/hash.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Watch, WatchedLine } from '../../protocol/service.ts'
 import { PUBLICATIONS } from '../publication.ts'
@@ -15,6 +16,8 @@ import { type Message, messageOfLine } from './message.ts'
 import { hasRoom, lowerLimit, type MemoryState, mostTail, raiseLimit } from './room.ts'
 import { noteRun } from './schedules/runs.ts'
 import type { Channel, Queue, QueueState, Queues } from './types.ts'
+import { linkLine } from './workflows/line.ts'
+import { closeSkippedSteps, closeStep } from './workflows/links.ts'
 
 /** @returns the message of a channel that has this `dedupe`, or 0 */
 export function findDedupe({ dedupe }: Queues, channel: string, name: string): number {
@@ -45,10 +48,14 @@ export const watch: Watch<QueueState> = {
 function takeMessage(state: MemoryState, { n, rank, time, bytes, fields }: WatchedLine): ErrorCode | null {
   const all = state.queues
   const channel = all.channels.get(fields.channel as string)
-  if (channel === undefined) return null
+  const isStep = fields.parent !== undefined && state.level >= LEVELS.workflows
+  if (channel === undefined) return isStep ? 'not_found' : null
   const { dedupe, due } = fields
-  if (typeof dedupe === 'string' && findDedupe(all, channel.name, dedupe) !== 0) return 'already_exists'
+  const isNameUsed = typeof dedupe === 'string' && findDedupe(all, channel.name, dedupe) !== 0
+  if (isNameUsed && !isStep) return 'already_exists'
   if (fields.limited === true && channel.queues.some(isAtLimit)) return 'full'
+  const refused = isStep ? linkLine(all, n, fields, isNameUsed) : null
+  if (refused !== null) return refused
   if (typeof dedupe === 'string') {
     all.dedupe ??= new Dedupe(all.sizes.dedupe)
     all.dedupe.add(hashOf(`${channel.name}\n${dedupe}`), n)
@@ -87,7 +94,10 @@ export function setLoaded(queue: Queue, position: number): void {
 export function admit(all: Queues, queue: Queue, message: Message, now: number): void {
   setLoaded(queue, message.n)
   if (isUrgent(queue, message)) return
-  letWait(queue, addJob(all, queue, message), message.due, now)
+  if (queue.cancelled.size > 0 && queue.cancelled.has(message.n)) {
+    closeStep(queue, message.n, 'dropped')
+    queue.dropped++
+  } else letWait(queue, addJob(all, queue, message), message.due, now)
   if (message.n > queue.since) queue.unloaded--
 }
 
@@ -97,6 +107,7 @@ export function refill(state: MemoryState, queue: Queue, now: number): void {
   takeFromTail(state, queue, now)
   // Only urgent messages are left, and nothing would load them.
   if ((queue.urgentAt ?? 0) > queue.loaded && !isBehind(queue)) setLoaded(queue, queue.urgentAt!)
+  if (queue.unloadedSteps.size > 0) closeSkippedSteps(queue, isBehind(queue) ? queue.loaded : Number.POSITIVE_INFINITY)
 }
 
 /** Does nothing if messages before the tail are missing. */

@@ -11,7 +11,7 @@ import { omissible, payloadField, shown } from '../schema.ts'
 import { termField } from '../terms.ts'
 import { checkChain, describeLongChain } from './chain.ts'
 import { followUpsOf } from './enqueue.ts'
-import { awaitsSweep } from './erased.ts'
+import { awaitsSweep, SWEEPING } from './erased.ts'
 import { findQueue, flag, jobField, lacksQueue, leaseField, listOf, mapOf, noQueue, queueField } from './fields.ts'
 import { backoffOf, closeJob, hasAttempts, letWait, move, noteWorker } from './jobs.ts'
 import { madeField } from './listeners/fences.ts'
@@ -86,8 +86,6 @@ function mayFinish(queue: Queue, job: Job | undefined, lease: unknown): job is J
   if (job === undefined) return false
   return lease == null ? job.place === LEASED && queue.leases.get(job.lease)!.isOfTerm : job.lease === lease
 }
-
-const SWEEPING = refuse('unavailable', 'a user was erased, and this server is looking for their jobs; try again')
 
 export const finish = orderedService({
   name: 'queue.finish',
@@ -172,7 +170,7 @@ export function applyFinish({ n, now, body }: QueueEvent, queue: Queue, all: Que
   queue.done += done.length
   for (let index = 0; index < jobs.length; index++) {
     const job = jobs[index]!
-    if (index < done.length) closeJob(all, queue, job, now)
+    if (index < done.length) closeJob(all, queue, job, now, n)
     else if (index < done.length + failed.length) fail(queue, job, failed[index - done.length]!, n, now, isOfTerm)
     else release(queue, job, now)
     job.lease = 0

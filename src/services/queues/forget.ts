@@ -7,6 +7,7 @@ import { applyDelete } from './manage.ts'
 import type { Message } from './message.ts'
 import { forgetSchedules } from './schedules/state.ts'
 import type { Channel, Job, Queue, QueueState } from './types.ts'
+import { forgetStepsIn } from './workflows/links.ts'
 
 export function forgetMessage(state: QueueState, n: number, now: number): void {
   const jobsIn = ({ jobs }: Queue): Job[] => (jobs.has(n) ? [jobs.get(n)!] : [])
@@ -31,6 +32,7 @@ export function forgetChannel({ queues: all, channels }: QueueState, name: strin
   const queues = [...(all.channels.get(name)?.queues ?? [])]
   if (queues.length > 0 || channels.has(name)) forgetDedupes(all, name)
   for (const queue of queues) applyDelete(queue, all)
+  forgetStepsIn(all, name)
   forgetSchedules(all.schedules, name)
 }
 

@@ -7,7 +7,11 @@ import type { QueueState } from './types.ts'
 
 export function holdsOf({ queues }: QueueState): Holds {
   const loaded = new Map<string, number>()
-  const [messages, stories] = [new Float64Array(queues.entries), new Float64Array(2 * queues.entries)]
+  const {
+    entries,
+    workflows: { steps },
+  } = queues
+  const [messages, stories] = [new Float64Array(entries + steps.size), new Float64Array(2 * entries + steps.size)]
   let [jobs, lines] = [0, 0]
   for (const queue of queues.byName.values()) {
     const { name } = queue.channel
@@ -17,6 +21,11 @@ export function holdsOf({ queues }: QueueState): Holds {
       if (failedAt > 0) stories[lines++] = failedAt
       if (namedAt > 0 && namedAt !== failedAt) stories[lines++] = namedAt
     }
+  }
+  // Q32: the next attempt of their parent needs the results.
+  for (const { n, line } of steps.values()) {
+    messages[jobs++] = n
+    if (line > 0) stories[lines++] = line
   }
   return {
     loaded,

@@ -5,7 +5,7 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { isCount, readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
 import { isOfOldTerm, withTerm } from '../terms.ts'
-import { applyAdd, enqueue } from './enqueue.ts'
+import { enqueue } from './enqueue.ts'
 import { hasErased } from './erased.ts'
 import { applyExtend, extend } from './extend.ts'
 import { recount, refill, watch } from './feed.ts'
@@ -23,6 +23,9 @@ import { applySet, setQueue } from './set.ts'
 import { strict } from './strict.ts'
 import { applyTake, take } from './take.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
+import { addSteps, applyAddOrAdopt } from './workflows/add.ts'
+import { dropOrphans } from './workflows/cascade.ts'
+import { applyLose, loseSteps, waitForSteps } from './workflows/wait.ts'
 
 export const QUEUE_SERVICES = [
   strict(withTerm(setQueue)),
@@ -40,12 +43,14 @@ export const QUEUE_SERVICES = [
   strict(setSchedule),
   deleteSchedule,
   listSchedules,
+  strict(addSteps),
+  waitForSteps,
 ] as const
 
 /** @internal */
 export const QUEUES = {
   name: 'queues',
-  services: [...QUEUE_SERVICES, readClock, fire, rewind, { ...load, apply }],
+  services: [...QUEUE_SERVICES, readClock, fire, rewind, loseSteps, { ...load, apply }],
   watch,
 }
 
@@ -57,13 +62,14 @@ const CHANGES = new Map<unknown, (event: QueueEvent, queue: Queue, all: Queues, 
   ['retry', applyRetry],
   ['drop', applyDrop],
   ['purge', applyPurge],
+  ['lose', applyLose],
 ])
 
 const OF_WORKERS: readonly unknown[] = ['take', 'finish', 'extend']
 
 /** These events name no queue. */
 const OF_CHANNELS = new Map<unknown, (event: QueueEvent, state: QueueState) => ErrorCode | null>([
-  ['add', applyAdd],
+  ['add', applyAddOrAdopt],
   ['schedule', applySchedule],
   ['unschedule', applyUnschedule],
   ['clock', applyClock],
@@ -83,7 +89,12 @@ function apply({ n, origin, body }: AppliedEvent, state: QueueState): ErrorCode 
   if (typeof queue === 'string') return queue
   const hasFences = state.level >= LEVELS.fences
   if (hasFences && isOtherQueue(body, queue)) return 'not_found'
-  if (op === 'delete') return hasFences && mustStay(queue, body, now) ? 'already_exists' : applyDelete(queue, all)
+  if (op === 'delete') {
+    if (hasFences && mustStay(queue, body, now)) return 'already_exists'
+    applyDelete(queue, all)
+    dropOrphans(state, now)
+    return null
+  }
   const change = CHANGES.get(op)
   const code = op === 'set' ? null : change === undefined ? 'bad_request' : change(event, queue, all, state.level)
   if (code !== null) return code
@@ -91,6 +102,7 @@ function apply({ n, origin, body }: AppliedEvent, state: QueueState): ErrorCode 
   if (queue.watch !== undefined && body.term === undefined && OF_WORKERS.includes(op)) queue.watch.isUsed = true
   queue.stirredAt = n
   queue.stirredBy = event.rank
+  dropOrphans(state, now)
   refill(state, queue, now)
   return null
 }

@@ -13,11 +13,13 @@ import {
   LEASED,
   type Lease,
   type Queue,
+  type QueueEvent,
   type Queues,
   READY,
   type Settings,
   TIMED,
 } from './types.ts'
+import { noteClosed, noteDeath } from './workflows/links.ts'
 
 const LONGEST_BACKOFF_MS = 3_600_000
 const MAX_WORKERS = 32
@@ -45,6 +47,10 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
     workers: new Map(),
     lastTake: undefined,
     watch: undefined,
+    workflows: new Map(),
+    steps: new Map(),
+    unloadedSteps: new Set(),
+    cancelled: new Set(),
     ...counts,
   }
   all.byName.set(name, queue)
@@ -82,6 +88,7 @@ export function addJob(all: Queues, queue: Queue, { n, bytes, time, key, due, pr
 /** Takes a job from where it is, and puts it somewhere else. To become LEASED, it must have its lease's number. */
 export function move(queue: Queue, job: Job, place: number): void {
   if (job.priority > 0) queue.urgentTimers += Number(place === TIMED) - Number(job.place === TIMED)
+  if (job.place === DEAD || place === DEAD) noteDeath(queue, job, place === DEAD)
   if (job.place === READY) queue.ready.remove(job)
   else if (job.place === TIMED) queue.timers.remove(job)
   else if (job.place === DEAD) queue.dead--
@@ -130,11 +137,19 @@ export function letWait(queue: Queue, job: Job, due: number, now: number): void 
   move(queue, job, job.before !== null && !queue.settings.serial ? BLOCKED : due > now ? TIMED : READY)
 }
 
-export function closeJob(all: Queues, queue: Queue, job: Job, now: number): void {
+/** Makes a job due at once, with all its attempts. */
+export function restartJob(queue: Queue, job: Job, { n, now }: QueueEvent): void {
+  letWait(queue, job, 0, now)
+  Object.assign(job, { attempt: 0, lease: 0, failedAt: 0, namedAt: n })
+}
+
+/** @param doneAt the position of the line with its result. Without one, the job is dropped. */
+export function closeJob(all: Queues, queue: Queue, job: Job, now: number, doneAt = 0): void {
   const { before, after, key } = job
   move(queue, job, CLOSED)
   queue.jobs.delete(job.n)
   all.entries--
+  noteClosed(all, queue, job.n, doneAt)
   if (key === 0) return
   job.before = null
   job.after = null

@@ -48,6 +48,7 @@ export function loadOf({ name, since }: Queue, query: Query, items: readonly Dat
     const bytes =
       FIELDS_BYTES +
       Buffer.byteLength(`${channel}${user}${key}${dedupe}${item.with}`) +
+      (item.lineage === undefined ? 0 : FIELDS_BYTES + Buffer.byteLength(`${item.parent_queue}${item.lineage}`)) +
       Buffer.byteLength(last) +
       (meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(meta)))
     const row: Row = [(n as number) - position, bytes, Math.floor(timestamp as number) - time, ...rowTailOf(item)]

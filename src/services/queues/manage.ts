@@ -5,10 +5,12 @@ import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { orderedService } from '../define.ts'
 import { termField } from '../terms.ts'
 import { findQueue, jobField, lacksQueue, listOf, noQueue, queueField } from './fields.ts'
-import { closeJob, letWait } from './jobs.ts'
+import { closeJob, restartJob } from './jobs.ts'
 import { DELETE_FENCES } from './listeners/fences.ts'
 import { QUEUES_LOG } from './logs.ts'
 import type { Job, Queue, QueueEvent, QueueState, Queues } from './types.ts'
+import { retrySteps } from './workflows/cascade.ts'
+import { noteDeleted } from './workflows/links.ts'
 
 const schema = z.object({
   queue: queueField,
@@ -48,12 +50,12 @@ function jobsOf({ body: { jobs: numbers } }: QueueEvent, queue: Queue): Job[] | 
   return jobs.every((job) => job !== undefined) ? jobs : null
 }
 
-export function applyRetry(event: QueueEvent, queue: Queue): ErrorCode | null {
+export function applyRetry(event: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
   const jobs = jobsOf(event, queue)
   if (jobs === null) return 'not_found'
   for (const job of jobs) {
-    letWait(queue, job, 0, event.now)
-    Object.assign(job, { attempt: 0, lease: 0, failedAt: 0, namedAt: event.n })
+    restartJob(queue, job, event)
+    retrySteps(all, queue, job, event)
   }
   return null
 }
@@ -83,6 +85,7 @@ export const deleteQueue = orderedService({
 
 export function applyDelete(queue: Queue, all: Queues): null {
   const { channel } = queue
+  noteDeleted(all, queue)
   all.byName.delete(queue.name)
   all.entries -= queue.jobs.size
   channel.queues.splice(channel.queues.indexOf(queue), 1)

@@ -160,7 +160,14 @@ export const readJob = readService({
     const channel = queue.channel.name
     // For a job that is not in memory, only the files can tell whether there is such a job, and how it was closed.
     if (job === undefined)
-      return { data: { n, channel, state: n > queue.loaded ? 'waiting' : 'done', attempt: 0 } as JobStory }
+      return {
+        data: {
+          n,
+          channel,
+          state: n > queue.loaded && !queue.cancelled.has(n) ? 'waiting' : 'done',
+          attempt: 0,
+        } as JobStory,
+      }
     // A reply has a timestamp of its own.
     const { timestamp: _, ...seen } = viewJob(queue, job, now)
     return { data: { ...seen, channel, history: [] } as JobStory }

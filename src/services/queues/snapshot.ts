@@ -10,10 +10,12 @@ import { MESSAGE_NUMBERS, putMessage, readMessage } from './message.ts'
 import { createUptime } from './outages.ts'
 import { createSchedules, restoreSchedules, type StoredSchedules, storeSchedules } from './schedules/state.ts'
 import type { Channel, Counts, Job, Queue, Queues, Settings, Sizes } from './types.ts'
+import { createWorkflows } from './workflows/links.ts'
+import { restoreWorkflows, type StoredWorkflows, storeWorkflows } from './workflows/stored.ts'
 
 export const SIZES: Sizes = { ready: 10_000, tail: 2000, load: 1000, entries: 2_000_000, dedupe: 1_000_000 }
 
-/** The first part is JSON. The numbers of all jobs and then of all dedupe names follow, as 64-bit floats. */
+/** The first part is JSON. The numbers of all jobs, links and dedupe names follow, as 64-bit floats. */
 type Head = {
   sizes: Sizes
   channels: Pick<Channel, 'name' | 'tail' | 'tailAfter'>[]
@@ -32,6 +34,7 @@ type Head = {
     watch?: Queue['watch']
   }[]
   schedules?: StoredSchedules | undefined
+  workflows?: StoredWorkflows | undefined
 }
 
 const JOB_NUMBERS = MESSAGE_NUMBERS + 5
@@ -44,6 +47,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     byName: new Map(),
     channels: new Map(),
     entries: 0,
+    workflows: createWorkflows(),
     schedules: createSchedules(),
     dedupe: null,
     swept: 0,
@@ -51,11 +55,14 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     uptime: createUptime(),
   }
   // Jobs refer to each other, so states are compared by this.
-  const toJSON = (): unknown => [headOf(all), [...jobsOf(all)], [...(all.dedupe?.show() ?? [])]]
+  const toJSON = (): unknown => {
+    const { head, numbers } = storeWorkflows(all)
+    return [headOf(all, head), [...jobsOf(all), ...numbers], [...(all.dedupe?.show() ?? [])]]
+  }
   return Object.defineProperty(all, 'toJSON', { value: toJSON })
 }
 
-function headOf({ sizes, channels, byName, schedules }: Queues): Head {
+function headOf({ sizes, channels, byName, schedules }: Queues, workflows: StoredWorkflows | undefined): Head {
   return {
     sizes,
     channels: [...channels.values()]
@@ -77,6 +84,7 @@ function headOf({ sizes, channels, byName, schedules }: Queues): Head {
       watch: queue.watch,
     })),
     schedules: storeSchedules(schedules),
+    workflows,
   }
 }
 
@@ -109,8 +117,12 @@ function jobsOf({ byName, entries }: Queues): Float64Array {
 
 /** @returns a copy, in parts that are to be joined */
 export function showQueues(all: Queues): Uint8Array[] {
-  const numbers = [jobsOf(all), all.dedupe?.show() ?? new Float64Array()]
-  return [Buffer.from(`${JSON.stringify(headOf(all))}\n`), ...numbers.map(({ buffer }) => new Uint8Array(buffer))]
+  const links = storeWorkflows(all)
+  const numbers = [jobsOf(all), links.numbers, all.dedupe?.show() ?? new Float64Array()]
+  return [
+    Buffer.from(`${JSON.stringify(headOf(all, links.head))}\n`),
+    ...numbers.map(({ buffer }) => new Uint8Array(buffer)),
+  ]
 }
 
 /** @param pieces the parts of `showQueues`, joined or split anywhere but inside a number */
@@ -140,6 +152,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     for (const n of ofTerm) queue.leases.get(n)!.isOfTerm = true
     for (let left = jobs; left > 0; left--) readJob(all, queue, next)
   }
+  if (head.workflows !== undefined) restoreWorkflows(all, head.workflows, next)
   if (hasMore()) all.dedupe = new Dedupe(head.sizes.dedupe)
   while (hasMore()) all.dedupe!.add(next(), next())
   return all

@@ -54,6 +54,8 @@ export function tell(story: JobStory, line: Data): void {
   const entry = done ?? entryOf(line.failed, story.n)
   if (entry !== undefined) {
     const attempt = (entry.attempt as number | undefined) ?? 1
+    // The line that retries a step's parent does not name the step.
+    if (line.term === undefined && attempt <= attemptsIn(story)) add(story, { event: 'retried' })
     tellExpired(story, attempt - 1)
     if (done === undefined)
       add(story, { event: 'failed', attempt, timestamp, worker, ...splitError(String(entry.error)) })
@@ -64,6 +66,12 @@ export function tell(story: JobStory, line: Data): void {
   } else if (line.op === 'finish') add(story, { event: 'released', timestamp, worker })
   else add(story, { event: isDropped ? 'dropped' : 'retried', timestamp })
   if (isDropped) Object.assign(story, { state: 'dropped', attempt: attemptsIn(story) })
+}
+
+/** For a step that has gone with its parent. No line names it. */
+export function tellOrphaned(story: JobStory): void {
+  add(story, { event: 'dropped' })
+  Object.assign(story, { state: 'dropped', attempt: attemptsIn(story) })
 }
 
 export const isClosedIn = ({ history }: JobStory): boolean =>

@@ -46,6 +46,10 @@ export type TakenJob = Item & {
   key?: string
   priority?: number
   meta?: Data
+  /** Only a step has these. */
+  parent?: number
+  parent_queue?: string
+  lineage?: string
   payload?: unknown
 }
 export type Taken = {
@@ -60,6 +64,8 @@ export type Taken = {
   deadline?: number
   /** Whether the next ready job was left out because the lease has no room for its bytes. */
   full?: true
+  /** With jobs, from level 12 on: the level of rules in force. */
+  level?: number
   jobs: TakenJob[]
 }
 
@@ -150,6 +156,7 @@ export const take = orderedService({
     const taken: Taken = { ...nothingFrom(queue, state, isSuspect(queue, held[0]!)), lease: n, until, jobs }
     if (Number.isFinite(deadline)) taken.deadline = deadline
     if (isFull(held, queue.ready.first)) taken.full = true
+    if (state.level >= LEVELS.workflows) taken.level = state.level
     return taken
   },
 })

@@ -128,6 +128,47 @@ export type Queue = Counts & {
   lastTake: { n: number; turn: number; isPeek: boolean; earlierPeeks?: number[] } | undefined
   /** The position from which a listener watches the queue, and whether a native worker has used it since. */
   watch: { n: number; isUsed: boolean } | undefined
+  /** The steps of each of its open jobs that has any. */
+  workflows: Map<number, Workflow>
+  /** Its own open jobs that are steps of an open parent, also those that it has not loaded. */
+  steps: Map<number, Step>
+  /** The steps that it has not passed yet, in rising order; and those of them whose parent has been dropped. */
+  unloadedSteps: Set<number>
+  cancelled: Set<number>
+}
+
+/** The link from an open job to one of its steps (workflows/links.ts). */
+export type Step = {
+  n: number
+  /** The hashes of its `dedupe` and of its payload. `digest` is 0 for a step that was added without a link. */
+  name: number
+  digest: number
+  queue: string
+  workflow: Workflow
+  /** A dropped or erased step is `void` after a retry of its parent, which may then add it again. */
+  state: 'open' | 'done' | 'dead' | 'dropped' | 'erased' | 'void'
+  /** The position of the line with its result; 0 if it has none, or was closed before it had a link. */
+  line: number
+  /** Its place in `ends`, from 1; or 0. */
+  end: number
+}
+
+export type Workflow = {
+  /** By `name`. */
+  steps: Map<number, Step>
+  /** Those that have not ended, by their queue. No event may depend on their order. */
+  open: Map<string, Set<Step>>
+  /** The steps in the order in which they have ended. One that is retried leaves a gap. */
+  ends: (Step | undefined)[]
+}
+
+export type Workflows = {
+  /** The steps of all open jobs, by their numbers. */
+  steps: Map<number, Step>
+  /** Those of the jobs that the current event has dropped. */
+  dropped: Workflow[]
+  /** The position at which a job was first done before one of its steps was closed, or 0 (erased.ts). */
+  detachedAt: number
 }
 
 /** A channel that has queues. */
@@ -158,6 +199,7 @@ export type Queues = {
   byName: Map<string, Queue>
   channels: Map<string, Channel>
   entries: number
+  workflows: Workflows
   /** @internal */
   schedules: Schedules
   /** @internal */

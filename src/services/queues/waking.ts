@@ -8,6 +8,7 @@ import { isOpen } from './shared-commit.ts'
 import { nextChange } from './take.ts'
 import type { Queue, Queues } from './types.ts'
 import { isDead } from './view.ts'
+import { holdsParent } from './workflows/line.ts'
 
 const MAX_AWAITED = 20_000
 /** A count that wakes all requests of a key: no broker parks so many. */
@@ -17,12 +18,17 @@ const REVIEW_MS = 400
 
 const keyOfTake = ({ name }: Queue): string => `take ${name}`
 const keyOfJob = ({ name }: Queue, n: number): string => `job ${n} ${name}`
+const keyOfSteps = (n: number, lease: number): string => `steps ${n} ${lease}`
+
+/** A parent whose `step:wait` has seen `after` of its steps end. */
+export type WaitingParent = { queue: Queue; n: number; lease: number; after: number }
 
 export type Waking = {
   /** Whether no request that this server has parked can still be waiting. */
   readonly isIdle: boolean
   parkTake(queue: Queue, waitMs: number, now: number): Park
   parkJob(queue: Queue, n: number, waitMs: number, now: number): Park
+  parkParent(parent: WaitingParent, waitMs: number, now: number): Park
   /** Call this after a step of the core that has applied events. @returns null if there is nobody to wake */
   wakes(all: Queues, now: number): Wakes | null
   /**
@@ -46,6 +52,9 @@ function hasEnded(queue: Queue, n: number, wasOpen: boolean, now: number): boole
 /** @param sharesCommits whether the engine tells a `take` of the event before it (shared-commit.ts) */
 export function createWaking(rank: number, sharesCommits = false): Waking {
   const parked = new Map<Queue, Parked>()
+  const parents = new Map<string, WaitingParent & { at: number }>()
+  /** How many jobs of all queues had ended at the last look at the parents. */
+  let ended = 0
   let stirredAt = 0
   let reviewedAt = 0
   let wakes: Wakes | null = null
@@ -63,9 +72,23 @@ export function createWaking(rank: number, sharesCommits = false): Waking {
       else if (now - at < LIMITS.waitMs) return
       jobs.delete(n)
     })
+  const wakeParents = ({ byName }: Queues, now: number): void =>
+    parents.forEach(({ queue, n, lease, after, at }, key) => {
+      const isHeld = byName.get(queue.name) === queue && holdsParent(queue, n, lease)
+      if (!isHeld || (queue.workflows.get(n)?.ends.length ?? 0) > after) wake(key, ALL)
+      else if (now - at < LIMITS.waitMs) return
+      parents.delete(key)
+    })
   return {
     get isIdle() {
-      return parked.size === 0
+      return parked.size + parents.size === 0
+    },
+    parkParent(parent, waitMs, now) {
+      const key = keyOfSteps(parent.n, parent.lease)
+      const after = Math.min(parent.after, parents.get(key)?.after ?? parent.after)
+      if (parents.set(key, { ...parent, after, at: now }).size > MAX_AWAITED)
+        parents.delete(parents.keys().next().value!)
+      return { key, waitMs, againMs: null }
     },
     parkTake(queue, waitMs, now) {
       if (waitMs > 0) parkedOn(queue).takeAt = now
@@ -95,12 +118,18 @@ export function createWaking(rank: number, sharesCommits = false): Waking {
         waiting.ended = endedIn(queue)
         wakeReaders(queue, waiting, now)
       }
+      if (parents.size === 0) return wakes
+      const endedBefore = ended
+      ended = 0
+      for (const queue of all.byName.values()) ended += endedIn(queue)
+      if (ended !== endedBefore) wakeParents(all, now)
       return wakes
     },
     review(all, now) {
       if (Math.abs(now - reviewedAt) < REVIEW_MS) return null
       reviewedAt = now
       wakes = null
+      wakeParents(all, now)
       parked.forEach((waiting, queue) => {
         const isGone = all.byName.get(queue.name) !== queue
         const hasTakes = now - waiting.takeAt < LIMITS.waitMs

@@ -24,6 +24,8 @@ const REQUESTS: Record<string, Data> = {
   'queue.take': { queue: 'mine' },
   'queue.extend': { queue: 'mine', lease: 1 },
   'queue.finish': { queue: 'mine', lease: 1, released: [1] },
+  'step:add': { queue: 'mine', n: 1, lease: 1, to: 'mine-too', jobs: [{ name: 'a', payload: 1 }] },
+  'step:wait': { queue: 'mine', n: 1, lease: 1 },
   history: { channel: 'mine', limit: 1 },
   get_history: { name: 'mine', limit: 1 },
   'queue.jobs': { queue: 'mine', limit: 1 },
@@ -130,7 +132,8 @@ onEachEngine({ prepare, env: { ACCESS: 'keys' }, skipsLogs: leftToSoak }, () => 
     test(`the key ${key} is allowed exactly what the manual says`, async () => {
       for (const [way, ask] of Object.entries(waysOf(key, rights))) {
         for (const { called, name } of services) {
-          const right = rightOf(name)
+          // A step needs two rights, and the refusal names the first that is missing.
+          const right = name === 'step:add' && !covering.includes('send') ? 'send' : rightOf(name)
           const isAllowed = rights === null || FOR_ALL.includes(name) || covering.includes(right!)
           for (const { code, reason, description } of await ask(called, REQUESTS[name] ?? {})) {
             const what = `${called} as ${way}: ${description}`

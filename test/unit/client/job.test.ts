@@ -5,14 +5,14 @@ import { Attempt } from '../../../src/client/queues/job.ts'
 
 test('a follow-up whose time would be ignored is refused', () => {
   for (const options of [{ dueAt: new Date() }, new Date()]) {
-    const job = new Attempt({ n: 1 }, 2, { report() {}, step: assert.fail as never })
+    const job = new Attempt({ n: 1 }, 2, { report() {} } as never)
     job.send('later', 1, options as object)
     assert.throws(() => job.done(1), { final: true, message: /delayMs, due or key/ })
   }
 })
 
 test('send ignores a priority or meta that a program has in its options for other reasons', () => {
-  const job = new Attempt({ n: 1 }, 2, { report() {}, step: assert.fail as never })
+  const job = new Attempt({ n: 1 }, 2, { report() {} } as never)
   for (const options of [{ key: 'k', priority: 3 }, { priority: 'high', meta: 'text' }, job])
     job.send('next', 1, options as object)
   assert.doesNotMatch(JSON.stringify((job.done(1) as { send: unknown }).send), /priority|meta/)

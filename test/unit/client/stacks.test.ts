@@ -8,7 +8,7 @@ import { STACK_MARK, splitError } from '../../../src/protocol/job-error.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 
 const sentFor = (thrown: unknown): string =>
-  (new Attempt({ n: 1 }, 2, { report() {}, step: assert.fail as never }).failed(thrown) as { error: string }).error
+  (new Attempt({ n: 1 }, 2, { report() {} } as never).failed(thrown) as { error: string }).error
 
 test('a stack takes only the room that the message leaves, in whole frames', () => {
   const frames = Array.from({ length: 100 }, (_, line) => `at send (mail.js:${line}:1)`)

@@ -17,6 +17,7 @@ import { SIZES } from '../../../src/services/queues/snapshot.ts'
 import { stateBytes } from '../../../src/services/snapshot.ts'
 import { PLACED } from '../../support/occasion.ts'
 import { createBench } from '../queues/harness.ts'
+import { createLinkedBench } from '../queues/linked-state.ts'
 
 const app = createApplication()
 
@@ -115,6 +116,7 @@ function effects(level: number): unknown {
   if (level >= LEVELS.workflows) outcomes.push(ownedSchedules(level))
   if (level >= LEVELS.terms) outcomes.push(terms(level))
   if (level >= LEVELS.fences) outcomes.push(fences(level))
+  if (level >= LEVELS.workflows) outcomes.push(links(level))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
@@ -252,6 +254,15 @@ function ownedSchedules(level: number): unknown {
     if (i % 6 === 0) call('queue.purge', { queue: 'a' })
     bench.now += i % 9 ? 1000 : i % 2 ? -1e6 : 1e6
     return [code, stateBytes(state).toString('hex')]
+  })
+}
+
+/** The lines of steps, and what a retry and a drop of their parent do to them. */
+function links(level: number): unknown {
+  const { call, lines, parent, state } = createLinkedBench(level)
+  return ['queue.retry', 'queue.drop'].map((service) => {
+    call(service, { queue: 'parents', jobs: [parent.n] })
+    return [lines, stateBytes(state).toString('hex')]
   })
 }
 

@@ -1,13 +1,21 @@
 /** `compasso progress` and `compasso step`, for a command that `compasso work` runs. Its environment names the job. */
+
 import type { Command } from 'commander'
-import type { Job } from '../../../client/client.ts'
+import type { Client, Job } from '../../../client/client.ts'
+import type { CallError } from '../../../client/error.ts'
+import type { Attempt } from '../../../client/queues/job.ts'
+import type { Parent } from '../../../client/queues/steps/step.ts'
 import type { Requests } from '../../../client/requests.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
+import { STEP_TITLES } from '../../child/step-processes.ts'
 import { withClient } from '../../cluster/session.ts'
-import { misuse } from '../../failure.ts'
-import { printJsonLine } from '../../terminal/output.ts'
+import { Failure, misuse } from '../../failure.ts'
+import { printJsonLine, say } from '../../terminal/output.ts'
 import { onlyPayloadOfInput, readPayload } from '../../terminal/payloads.ts'
+
+/** EX_DATAERR of sysexits.h: the input is wrong, so another attempt would not help. */
+export const FINAL = 65
 
 export const environmentOf = (queue: string, job: Job): Record<string, string> => ({
   COMPASSO_QUEUE: queue,
@@ -18,6 +26,7 @@ export const environmentOf = (queue: string, job: Job): Record<string, string> =
   COMPASSO_KEY: job.key ?? '',
   COMPASSO_LEASE: String(job.lease),
   COMPASSO_META: stringify(job.meta ?? {}),
+  COMPASSO_INHERIT: JSON.stringify((job as Attempt).inherit),
 })
 
 function ownJob(): Pick<Job, 'channel' | 'n' | 'lease'> & { queue: string } {
@@ -37,7 +46,8 @@ Examples:
 const STEP_HELP = `
 It works in a command that "work" runs. It adds a job to the queue, waits for it, and prints its result as JSON.
 The next attempt of the same job finds the step by its name, so a finished step never runs again.
-A name that the job has used gives that step's result, whatever the payload is now.
+If the job has used the name for another payload or queue, the job is dead at once.
+If the step is dead or dropped, the exit code is ${FINAL}; pass it on, as "set -e" does, and the job is dead at once too.
 
 Examples:
   ./compasso step charge payments '{"cents": 990}'
@@ -68,14 +78,42 @@ async function progress(typed: string): Promise<void> {
 }
 
 async function step(name: string, queue: string, typed: string): Promise<void> {
-  const parent = ownJob()
+  const parent: Parent = { ...ownJob(), inherit: JSON.parse(process.env.COMPASSO_INHERIT || 'null') }
   const payload = typed === '-' ? await onlyPayloadOfInput() : readPayload(typed)
-  const { runStep } = await import('../../../client/queues/steps.ts')
-  // The worker ends this process if it loses the job.
-  const asked = { name, queue, payload, options: {}, signal: new AbortController().signal }
-  const result = await withClient((client) => runStep(client.call as Requests['call'], parent.queue, parent, asked), {
-    quiet: true,
-    anonymous: true,
-  })
-  printJsonLine(result ?? null)
+  process.title = STEP_TITLES.adding
+  const { Steps } = await import('../../../client/queues/steps/steps.ts')
+  const run = async (client: Client): Promise<unknown> => {
+    let failing: Promise<void> | undefined
+    const steps = new Steps(parent, {
+      call: client.call as Requests['call'],
+      warn: (text, fields) => say(`${text}: ${fields?.why}`),
+      onFailure(error) {
+        failing = failParent(client, parent, error as StepFailure)
+      },
+    })
+    try {
+      const result = steps.begin(name, queue, payload, {})
+      await steps.stored()
+      process.title = STEP_TITLES.waiting
+      return await result
+    } catch (error) {
+      await failing
+      throw (error as StepFailure).final ? new Failure((error as Error).message, FINAL) : error
+    }
+  }
+  printJsonLine((await withClient(run, { quiet: true, anonymous: true })) ?? null)
+}
+
+type StepFailure = CallError & { final?: true }
+
+/** A script may ignore an exit code, and its job must not be done then. Its worker ends it when it has lost the job. */
+async function failParent(
+  client: Client,
+  { queue, n, lease }: Parent,
+  { code, message, final }: StepFailure,
+): Promise<void> {
+  if (code !== 'step_changed' && code !== 'deadlock') return
+  const failed = [{ n, error: message, final }]
+  // A refusal means that the attempt has ended in another way.
+  await client.call('queue.finish', { queue, lease, failed }, { deadlineMs: Number.POSITIVE_INFINITY }).catch(() => {})
 }

@@ -15,12 +15,9 @@ import { wholeBetween } from '../../cluster/numbers.ts'
 import { mayRead, ownRights } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { say } from '../../terminal/output.ts'
-import { environmentOf } from './in-job.ts'
+import { environmentOf, FINAL } from './in-job.ts'
 
 type Options = { concurrency: number; name?: string; send?: string }
-
-/** EX_DATAERR of sysexits.h: the input is wrong, so another attempt would not help. */
-const FINAL = 65
 
 const HELP = `
 The command gets the job's payload as one line of JSON on its standard input, and COMPASSO_QUEUE, COMPASSO_CHANNEL,
@@ -28,7 +25,7 @@ COMPASSO_JOB, COMPASSO_ATTEMPT, COMPASSO_ID, COMPASSO_KEY, COMPASSO_LEASE and CO
 Its standard output is stored as the result. It may use the commands "progress" and "step".
 If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once.
 It is ended at the queue's time limit, and if the worker dies or loses the job.
-After Ctrl-C, running jobs are finished; a second Ctrl-C gives them back.
+After Ctrl-C, running jobs are finished; a second Ctrl-C gives them back. One that waits for a step is given back.
 Start it several times, on any machine, to share the load. See docs/queues.md.
 
 Examples:

@@ -1,16 +1,17 @@
 /**
- * The steps of a workflow, as readers find them. The state knows nothing of steps: they are the messages whose `dedupe`
- * names the job (client/queues/steps.ts), and they were added while the job had a lease.
+ * The steps of a job, as readers find them in the files, also after its links have ended. They are the messages whose
+ * `dedupe` names the job, and they were added while the job had a lease.
  */
 
-import type { Data } from '../../protocol/envelope.ts'
-import type { FoundStep } from './story.ts'
+import type { Data } from '../../../protocol/envelope.ts'
+import { stepPrefix } from '../../../protocol/steps.ts'
+import type { FoundStep } from '../story.ts'
 
 /** @returns null unless the message is a step of that job */
 export function stepIn({ n, channel, dedupe }: Data, queue: string, parent: number): FoundStep | null {
   if (typeof dedupe !== 'string') return null
   const step = { queue: channel as string, n: n as number }
-  const lead = `${parent}/${encodeURIComponent(queue)}/`
+  const lead = stepPrefix(parent, queue)
   if (dedupe.startsWith(lead)) return { ...step, name: dedupe.slice(lead.length) }
   return new RegExp(`^${parent}#[0-9a-f]{64}$`).test(dedupe) ? step : null
 }

@@ -1,0 +1,90 @@
+/** One call of `job.step`, from its start until its promise is settled. */
+import type { Inherited } from '../../../protocol/lineage.ts'
+import type { Data } from '../../../protocol/envelope.ts'
+import { quote } from '../../../protocol/errors.ts'
+import type { EndedStep } from '../../../protocol/steps.ts'
+import { CallError } from '../../error.ts'
+import type { Packed } from '../parts.ts'
+
+/** A running job, as its steps name it. `inherit` is null if the cluster knows steps only by their `dedupe`. */
+export type Parent = {
+  queue: string
+  channel: string
+  n: number
+  lease: number
+  inherit: Inherited | null
+}
+
+/** Makes a request, and repeats it until it is answered, the attempt has ended, or the signal is aborted. */
+export type Ask = (service: string, fields: Data, signal?: AbortSignal) => Promise<Data>
+
+/** Another attempt would get this error again, so the parent is dead at once if its handler ends with it. */
+export class FinalStepError extends CallError {
+  readonly final = true
+
+  constructor(code: string, description: string) {
+    super(code, description, false)
+  }
+}
+
+/** `Promise.any` throws the errors of all its steps as one. */
+export const isFinalStepError = (thrown: unknown): boolean =>
+  thrown instanceof FinalStepError ||
+  (thrown instanceof AggregateError && thrown.errors.length > 0 && thrown.errors.every(isFinalStepError))
+
+/** Tells its step how the handler uses it, and so do the promises that are derived from it. */
+class StepPromise<Value> extends Promise<Value> {
+  #step: Step | undefined
+
+  static of(step: Step): Promise<unknown> {
+    const promise = new StepPromise((resolve, reject) => Object.assign(step, { resolve, reject }))
+    // The end of an attempt rejects all steps at once, also those that the handler does not await yet.
+    promise.catch(() => {})
+    promise.#step = step
+    return promise
+  }
+
+  // biome-ignore lint/suspicious/noThenProperty: it is a promise
+  override then<Done = Value, Failed = never>(
+    onValue?: ((value: Value) => Done | PromiseLike<Done>) | null,
+    onError?: ((reason: unknown) => Failed | PromiseLike<Failed>) | null,
+  ): Promise<Done | Failed> {
+    const derived = super.then(onValue, onError) as StepPromise<Done | Failed>
+    derived.#step = this.#step
+    if (this.#step === undefined) return derived
+    this.#step.isHandled ||= onError != null
+    // `await` and `Promise.all` pass both functions.
+    this.#step.isAwaited ||= onValue != null && onError != null
+    return derived
+  }
+}
+
+export class Step implements Packed {
+  readonly name: string
+  readonly queue: string
+  fields: Data = {}
+  bytes = 0
+  /** 0 until it is stored. */
+  n = 0
+  /** Whether the handler would see its error, and whether the handler waits for it. */
+  isHandled = false
+  isAwaited = false
+  resolve!: (result: unknown) => void
+  reject!: (reason: unknown) => void
+  readonly promise: Promise<unknown>
+
+  constructor(name: string, queue: string) {
+    this.name = name
+    this.queue = queue
+    this.promise = StepPromise.of(this)
+  }
+
+  errorOf({ state, error }: Omit<EndedStep, 'n'>): CallError {
+    const job = `step ${quote(this.name)}: job ${this.n} of queue ${quote(this.queue)}`
+    if (state === 'dead') return new FinalStepError('job_dead', `${job} is dead: ${error ?? 'its last lease ran out'}`)
+    if (state === 'dropped') return new FinalStepError('job_dropped', `${job} was dropped`)
+    if (state === 'erased')
+      return new FinalStepError('expired', `${job} has no result: that was erased, or has expired`)
+    return new CallError('unauthorised', `${job} has ended, but the key lacks --read for its queue`, false, 'no_right')
+  }
+}

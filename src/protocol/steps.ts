@@ -1,0 +1,32 @@
+/** What libraries and servers share about the steps of workflows. docs/protocol.md specifies it. */
+import { createHash } from 'node:crypto'
+import { LIMITS } from './limits.ts'
+
+/** The start of a step's `dedupe`, which its name follows. */
+export const stepPrefix = (parent: number, queue: string): string =>
+  `${parent}/${encodeURIComponent(queue.normalize())}/`
+
+/** Libraries of all releases find a step by this name, so they can take turns on one parent. */
+export function stepDedupe(parent: number, queue: string, name: string): string {
+  const whole = stepPrefix(parent, queue) + name
+  return whole.length <= LIMITS.keyLength ? whole : `${parent}#${createHash('sha256').update(whole).digest('hex')}`
+}
+
+/** `ns` has 0 for a step that must be sent again. A `step:wait` from `after` reports the ends of all others. */
+export type AddedSteps = { status: 'OK'; ns: number[]; after: number }
+
+/** A step is `hidden` from a key that may not read its queue. */
+export type EndedStep = {
+  n: number
+  state: 'done' | 'dead' | 'dropped' | 'erased' | 'hidden'
+  result?: unknown
+  error?: string
+}
+
+/**
+ * The job `step` waits for what the parent holds, and the parent waits for it through `queues`. `lease` is the newest
+ * lease among the jobs that wait, so it changes when one of them has moved.
+ */
+export type Deadlock = { step: number; needs: 'place' | 'key' | 'order'; queues: string[]; lease: number }
+
+export type EndedSteps = { ended: EndedStep[]; after: number; deadlock?: Deadlock }

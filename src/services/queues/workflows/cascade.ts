@@ -1,0 +1,43 @@
+/** Q30, Q31: what the drop or the retry of a parent does to its steps, and to theirs. */
+import { refill } from '../feed.ts'
+import { closeJob, hasAttempts, restartJob } from '../jobs.ts'
+import type { MemoryState } from '../room.ts'
+import { DEAD, type Job, LEASED, type Queue, type QueueEvent, type Queues } from '../types.ts'
+import { setState, unlink } from './links.ts'
+
+/** Drops the steps of the parents that an event has dropped. Call this at the end of each event that can drop jobs. */
+export function dropOrphans(state: MemoryState, now: number): void {
+  const { workflows, byName } = state.queues
+  if (workflows.dropped.length === 0) return
+  const changed = new Set<Queue>()
+  while (workflows.dropped.length > 0)
+    for (const step of unlink(state.queues, workflows.dropped.pop()!)) {
+      const queue = byName.get(step.queue)!
+      const job = queue.jobs.get(step.n)
+      changed.add(queue)
+      if (job !== undefined) {
+        closeJob(state.queues, queue, job, now)
+        queue.dropped++
+      } else queue.cancelled.add(step.n)
+    }
+  for (const queue of changed) refill(state, queue, now)
+}
+
+/** Reads show a job as dead when its last lease has run out, although no `take` has ended that yet. */
+const hasDied = (queue: Queue, job: Job, now: number): boolean =>
+  job.place === DEAD || (job.place === LEASED && !hasAttempts(queue, job) && queue.leases.get(job.lease)!.until <= now)
+
+/** Gives the dead steps of a job new attempts, and lets the job add its dropped and erased ones again. */
+export function retrySteps(all: Queues, own: Queue, parent: Job, event: QueueEvent): void {
+  const retried = [own.workflows.get(parent.n)]
+  for (const workflow of retried)
+    for (const step of workflow?.steps.values() ?? []) {
+      if (step.state === 'dropped' || step.state === 'erased') setState(step, 'void')
+      const queue = all.byName.get(step.queue)
+      const job = queue?.steps.has(step.n) ? queue.jobs.get(step.n) : undefined
+      if (queue === undefined || job === undefined || !hasDied(queue, job, event.now)) continue
+      restartJob(queue, job, event)
+      Object.assign(queue, { stirredAt: event.n, stirredBy: event.rank })
+      retried.push(queue.workflows.get(job.n))
+    }
+}

@@ -1,0 +1,74 @@
+/**
+ * Q33: finds a parent that holds what one of the jobs for which it waits needs.
+ *
+ * A leased job waits for its open steps. A job behind a key, or in a serial queue, waits for the one before it. Any
+ * other waits for a place, and so for the leased jobs of its queue. There is a deadlock if these waits lead back to the
+ * parent, and to no job that can move. Servers do not know how many places workers have, so a finding counts only when
+ * it has lasted; the parent's worker decides that.
+ */
+import type { Deadlock } from '../../../protocol/steps.ts'
+import { heldBy } from '../jobs.ts'
+import { nextAllowed } from '../pace.ts'
+import { BLOCKED, DEAD, type Job, LEASED, type Queue, type Queues } from '../types.ts'
+
+/** A job, and the one from which the search has reached it. */
+type Node = { queue: Queue; n: number; from: Node | null }
+type Wait = { needs: Deadlock['needs'] | 'steps'; nodes: Iterator<Node> }
+
+export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number): Deadlock | null {
+  const seen = new Set<Job | Queue>()
+  const root: Node = { queue: own, n: parent.n, from: null }
+  const stack: Wait[] = [{ needs: 'steps', nodes: [root].values() }]
+  let found: Omit<Deadlock, 'lease'> | null = null
+  let lease = 0
+
+  function* stepsOf(from: Node): Generator<Node> {
+    for (const [name, steps] of from.queue.workflows.get(from.n)!.open)
+      for (const { n } of steps) yield { queue: all.byName.get(name)!, n, from }
+  }
+  function* leasedBeside(from: Node): Generator<Node> {
+    const { queue } = from
+    if (seen.has(queue)) return
+    seen.add(queue)
+    for (const one of queue.leases.values()) for (const { n } of heldBy(one)) yield { queue, n, from }
+  }
+  /** @param job missing if it is in the backlog  @returns null if the job can move without any other one */
+  const waitOf = (node: Node, job: Job | undefined): Wait | null => {
+    const { queue } = node
+    const first = queue.settings.serial ? queue.jobs.first : job?.place === BLOCKED ? job.before : null
+    if (first != null && first !== job)
+      return { needs: queue.settings.serial ? 'order' : 'key', nodes: [{ queue, n: first.n, from: node }].values() }
+    if (job?.place === LEASED) {
+      lease = Math.max(lease, job.lease)
+      return queue.workflows.get(job.n)?.open.size ? { needs: 'steps', nodes: stepsOf(node) } : null
+    }
+    const allowedAt = nextAllowed(queue, now)
+    const waitsForTime = (job?.due ?? 0) > now || (allowedAt > now && Number.isFinite(allowedAt))
+    if (job?.place === DEAD || waitsForTime || queue.settings.paused || queue.leased === 0) return null
+    return { needs: 'place', nodes: leasedBeside(node) }
+  }
+
+  while (stack.length > 0) {
+    const { needs, nodes } = stack.at(-1)!
+    const next = nodes.next()
+    if (next.done) {
+      stack.pop()
+      continue
+    }
+    const node = next.value
+    const job = node.queue.jobs.get(node.n)
+    if (job === parent && needs !== 'steps') found ??= { step: node.from!.n, needs, queues: queuesUpTo(node) }
+    if (job !== undefined && seen.has(job)) continue
+    if (job !== undefined) seen.add(job)
+    const wait = waitOf(node, job)
+    if (wait === null) return null
+    stack.push(wait)
+  }
+  return found && { ...found, lease }
+}
+
+function queuesUpTo(last: Node): string[] {
+  const names: string[] = []
+  for (let node: Node | null = last; node !== null; node = node.from) names.push(node.queue.name)
+  return [...new Set(names.reverse())]
+}

@@ -1,0 +1,107 @@
+/** Q27: the links between open jobs and their steps. They follow what happens to jobs, and change no job themselves. */
+import type { Job, Queue, Queues, Step, Workflow, Workflows } from '../types.ts'
+
+/** A parent's record takes as much memory as so many links. */
+const LINKS_PER_PARENT = 4
+
+export const createWorkflows = (): Workflows => ({ steps: new Map(), dropped: [], detachedAt: 0 })
+
+export function countLinks({ workflows, byName }: Queues): number {
+  let count = workflows.steps.size
+  for (const queue of byName.values()) count += LINKS_PER_PARENT * queue.workflows.size + queue.cancelled.size
+  return count
+}
+
+export function workflowOf({ workflows }: Queue, parent: number): Workflow {
+  if (!workflows.has(parent)) workflows.set(parent, { steps: new Map(), open: new Map(), ends: [] })
+  return workflows.get(parent)!
+}
+
+export const isClosed = ({ state }: Step): boolean => state !== 'open' && state !== 'dead'
+
+/** Enters a step in all indexes, in place of an earlier one with its name. Its queue must exist unless it is closed. */
+export function link(all: Queues, step: Step): void {
+  const { n, name, workflow } = step
+  all.workflows.steps.delete(workflow.steps.get(name)?.n ?? 0)
+  all.workflows.steps.set(n, step)
+  workflow.steps.set(name, step)
+  if (step.end > 0) workflow.ends[step.end - 1] = step
+  if (step.state === 'open') openIn(step).add(step)
+  if (!isClosed(step)) all.byName.get(step.queue)!.steps.set(n, step)
+}
+
+function openIn({ workflow: { open }, queue }: Step): Set<Step> {
+  return open.get(queue) ?? open.set(queue, new Set()).get(queue)!
+}
+
+/** A step that ends gets the next place in its parent's `ends`, and gives up any earlier one. */
+export function setState(step: Step, state: Step['state']): void {
+  const { ends, open } = step.workflow
+  if (step.end > 0) ends[step.end - 1] = undefined
+  step.state = state
+  step.end = state === 'open' || state === 'void' ? 0 : ends.push(step)
+  const siblings = openIn(step)
+  if (state === 'open') siblings.add(step)
+  else siblings.delete(step)
+  if (siblings.size === 0) open.delete(step.queue)
+}
+
+/** Call this when a job dies, and when it leaves the dead. */
+export function noteDeath(queue: Queue, { n }: Job, isDead: boolean): void {
+  const step = queue.steps.get(n)
+  if (step !== undefined) setState(step, isDead ? 'dead' : 'open')
+}
+
+export function closeStep(queue: Queue, n: number, state: 'done' | 'dropped', line = 0): void {
+  const step = queue.steps.get(n)
+  if (step === undefined) return
+  queue.steps.delete(n)
+  step.line = line
+  setState(step, state)
+}
+
+/** Call this for each job that is closed. @param doneAt the position of its result, or 0 if it is dropped */
+export function noteClosed(all: Queues, queue: Queue, n: number, doneAt: number): void {
+  if (all.workflows.steps.size === 0) return
+  closeStep(queue, n, doneAt > 0 ? 'done' : 'dropped', doneAt)
+  const workflow = queue.workflows.get(n)
+  if (workflow === undefined) return
+  queue.workflows.delete(n)
+  if (doneAt === 0) all.workflows.dropped.push(workflow)
+  else if (unlink(all, workflow).length > 0) all.workflows.detachedAt ||= doneAt
+}
+
+/** Forgets the steps of a closed parent. @returns those that are not closed */
+export function unlink(all: Queues, { steps }: Workflow): Step[] {
+  for (const { n } of steps.values()) all.workflows.steps.delete(n)
+  const left = [...steps.values()].filter((step) => !isClosed(step))
+  for (const { queue, n } of left) all.byName.get(queue)!.steps.delete(n)
+  return left
+}
+
+/** Call this before a queue is deleted. */
+export function noteDeleted(all: Queues, queue: Queue): void {
+  for (const n of [...queue.steps.keys(), ...queue.workflows.keys()].sort((a, b) => a - b)) noteClosed(all, queue, n, 0)
+}
+
+/** Closes the steps up to a position that have not become jobs, because they were purged or erased in the backlog. */
+export function closeSkippedSteps(queue: Queue, upTo: number): void {
+  for (const n of queue.unloadedSteps) {
+    if (n > upTo) return
+    queue.unloadedSteps.delete(n)
+    queue.cancelled.delete(n)
+    // An adopted step may have had a priority, and have been done ahead of the backlog.
+    if (!queue.jobs.has(n)) closeStep(queue, n, queue.steps.get(n)?.digest === 0 ? 'done' : 'dropped')
+  }
+}
+
+/** Call this after the queues of an erased channel have been deleted. The state must not keep the channel's name. */
+export function forgetStepsIn({ byName }: Queues, channel: string): void {
+  for (const { workflows } of byName.values())
+    for (const { steps } of workflows.values())
+      for (const step of steps.values()) {
+        if (step.queue !== channel) continue
+        if (step.state !== 'void') setState(step, 'erased')
+        step.queue = ''
+      }
+}

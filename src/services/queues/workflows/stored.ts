@@ -1,0 +1,45 @@
+/** The links as part of a state file. A cluster without them has the bytes of earlier levels (Q17). */
+import type { Queues, Step } from '../types.ts'
+import { link, workflowOf } from './links.ts'
+
+const STATES: readonly Step['state'][] = ['open', 'done', 'dead', 'dropped', 'erased', 'void']
+
+/** Each queue that has any links, with the counts of what follows for it among the numbers. */
+type StoredQueue = [name: string, parents: number, unloaded: number, cancelled: number]
+export type StoredWorkflows = { detachedAt: number; targets: string[]; queues: StoredQueue[] }
+
+export function storeWorkflows({ workflows, byName }: Queues): { head?: StoredWorkflows; numbers: Float64Array } {
+  const [queues, targets, numbers] = [[] as StoredQueue[], new Map<string, number>(), [] as number[]]
+  for (const { name, workflows: parents, unloadedSteps, cancelled } of byName.values()) {
+    if (parents.size + unloadedSteps.size + cancelled.size === 0) continue
+    queues.push([name, parents.size, unloadedSteps.size, cancelled.size])
+    for (const [parent, { steps, ends }] of parents) {
+      numbers.push(parent, ends.length, steps.size)
+      for (const { n, name, digest, queue, state, line, end } of steps.values()) {
+        if (!targets.has(queue)) targets.set(queue, targets.size)
+        numbers.push(n, name, digest, targets.get(queue)!, STATES.indexOf(state), line, end)
+      }
+    }
+    for (const n of [...unloadedSteps, ...cancelled]) numbers.push(n)
+  }
+  const head = { detachedAt: workflows.detachedAt, targets: [...targets.keys()], queues }
+  return { ...(queues.length + head.detachedAt > 0 && { head }), numbers: new Float64Array(numbers) }
+}
+
+/** Call this when all queues and jobs have been restored. */
+export function restoreWorkflows(all: Queues, stored: StoredWorkflows, next: () => number): void {
+  all.workflows.detachedAt = stored.detachedAt
+  for (const [name, parents, unloaded, cancelled] of stored.queues) {
+    const own = all.byName.get(name)!
+    for (let parent = 0; parent < parents; parent++) {
+      const workflow = workflowOf(own, next())
+      workflow.ends = Array.from({ length: next() })
+      for (let left = next(); left > 0; left--) {
+        const [n, name, digest, queue] = [next(), next(), next(), stored.targets[next()]!]
+        link(all, { n, name, digest, queue, workflow, state: STATES[next()]!, line: next(), end: next() })
+      }
+    }
+    own.unloadedSteps = new Set(Array.from({ length: unloaded }, next))
+    own.cancelled = new Set(Array.from({ length: cancelled }, next))
+  }
+}

@@ -1,0 +1,102 @@
+/** One long poll for all steps of a job. The server adds their results and errors from its files. */
+import { z } from 'zod'
+import { type ErrorCode, refuse } from '../../../protocol/errors.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { allows } from '../../../protocol/rights.ts'
+import type { Refused } from '../../../protocol/service.ts'
+import type { EndedStep, EndedSteps } from '../../../protocol/steps.ts'
+import { orderedService, readService } from '../../define.ts'
+import { optional } from '../../schema.ts'
+import { findQueue, lacksQueue, waitField } from '../fields.ts'
+import { heldBy } from '../jobs.ts'
+import { QUEUES_LOG } from '../logs.ts'
+import type { Queue, QueueEvent, QueueState, Queues, Step, Workflow } from '../types.ts'
+import { isDead, LEASE_RAN_OUT } from '../view.ts'
+import { describeLostParent, PARENT_FIELDS } from './add.ts'
+import { findDeadlock } from './deadlock.ts'
+import { holdsParent } from './line.ts'
+import { setState } from './links.ts'
+
+/** What the server needs to complete an entry: the step's queue, its `end`, and the position of its result or error. */
+export type Source = Pick<Step, 'queue' | 'end' | 'line'>
+
+const sources = new WeakMap<EndedStep, Source>()
+
+/** @internal */
+export const sourceOf = (ended: EndedStep): Source => sources.get(ended)!
+
+/** The steps whose last lease has run out. They have no place in `ends` until a `take` has ended that lease. */
+function expiredSteps({ byName }: Queues, workflow: Workflow, now: number): Step[] {
+  const steps: Step[] = []
+  for (const name of workflow.open.keys()) {
+    const queue = byName.get(name)!
+    queue.deadlines.upTo(now, (lease) => {
+      for (const job of heldBy(lease)) {
+        const step = queue.steps.get(job.n)
+        if (step?.workflow === workflow && isDead(queue, job, now)) steps.push(step)
+      }
+    })
+  }
+  return steps.slice(0, LIMITS.leaseJobs)
+}
+
+function entryOf({ byName }: Queues, { n, state, queue, end, line }: Step, isShown: boolean): EndedStep {
+  const failedAt = state === 'dead' ? byName.get(queue)!.jobs.get(n)!.failedAt : 0
+  const entry = { n, state: isShown ? (state === 'open' ? 'dead' : state) : 'hidden' } as EndedStep
+  if (entry.state === 'dead' && failedAt <= 0) entry.error = LEASE_RAN_OUT
+  sources.set(entry, { queue, end, line: entry.state === 'done' ? line : isShown ? Math.max(0, failedAt) : 0 })
+  return entry
+}
+
+export const waitForSteps = readService({
+  name: 'step:wait',
+  summary: 'The steps of a running job that have ended, with their results, in the order in which they have ended.',
+  since: LEVELS.workflows,
+  largeReplies: true,
+  schema: z.object({
+    ...PARENT_FIELDS,
+    after: optional(0, Number.MAX_SAFE_INTEGER, 'the value of `after` in an earlier reply; 0 by default'),
+    max: optional(1, LIMITS.leaseJobs, `the maximum number of steps; ${LIMITS.leaseJobs} by default`),
+    wait_ms: waitField('until a step has ended'),
+  }),
+  needs: ({ queue }) => ({ work: [queue] }),
+  read(request, state: QueueState, now, rights): { data: EndedSteps } | Refused {
+    const [{ n, lease, max }, all, own] = [request, state.queues, findQueue(state, request.queue)]
+    if (own === undefined) return lacksQueue(request.queue)
+    if (!holdsParent(own, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
+    const workflow = own.workflows.get(n)
+    let after = request.after ?? 0
+    if (workflow === undefined) return { data: { ended: [], after } }
+    const steps: Step[] = []
+    for (; after < workflow.ends.length && steps.length < (max ?? LIMITS.leaseJobs); after++)
+      if (workflow.ends[after] !== undefined) steps.push(workflow.ends[after]!)
+    const mayRead = (queue: string): boolean => rights === undefined || allows(rights, 'read', queue)
+    const ended = [...expiredSteps(all, workflow, now), ...steps].map((step) =>
+      entryOf(all, step, step.state === 'erased' || mayRead(step.queue)),
+    )
+    const deadlock = steps.length === 0 ? findDeadlock(all, own, own.jobs.get(n)!, now) : null
+    if (deadlock === null) return { data: { ended, after } }
+    const queues = deadlock.queues.filter((queue) => queue === own.name || mayRead(queue))
+    return { data: { ended, after, deadlock: { ...deadlock, queues } } }
+  },
+})
+
+/** Only a server's files show that a result is gone. After this event, a retry of the parent runs such a step again. */
+export const loseSteps = orderedService({
+  name: '(lose steps)',
+  summary: 'Tells all servers that closed steps have no results.',
+  since: LEVELS.workflows,
+  schema: z.custom<{ queue: string; steps: number[] }>(),
+  log: QUEUES_LOG,
+  prepare: ({ queue, steps }, _: QueueState, { now }) => ({ body: { op: 'lose', queue, now, steps } }),
+})
+
+export function applyLose({ body: { steps } }: QueueEvent, _: Queue, all: Queues, level: number): ErrorCode | null {
+  if (level < LEVELS.workflows || !Array.isArray(steps)) return 'bad_request'
+  for (const n of steps) {
+    const step = all.workflows.steps.get(n)
+    if (step?.state === 'done') setState(step, 'erased')
+  }
+  return null
+}
