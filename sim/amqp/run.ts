@@ -13,7 +13,7 @@ import { fail, NEVER, type QueueRecord, REASONS } from './ledger/records.ts'
 import { PROGRAMS } from './programs/index.ts'
 import { Stage } from './stage.ts'
 
-/** Such a run begins at the level of rules before the newest. */
+/** Such a run begins at level 10 of the rules. */
 const MIXED = ', mixed'
 const MIXED_EVERY = 5
 const BUSY_MS = 8000
@@ -37,6 +37,7 @@ export const AMQP_CASES: readonly string[] = [
   ...Object.keys(REASONS).map((reason) => `message dropped: ${reason}`),
   ...['clock is wrong', 'message refused', 'message erased', 'channel erased', 'queue expired', 'queue purged'],
   ...['queue deleted by a client', 'queue deleted with its last consumer', 'step done', 'level has risen'],
+  ...['workers stopped', 'attempt failed: job_dead', 'attempt failed: step_changed'],
 ]
 
 export type AmqpOutcome = {

@@ -91,7 +91,6 @@ const ROWS: readonly Row[] = [
   ['the deaths before a publish make a cycle', 'delays', `${QUEUES}/dead-letters.js`, '!old.has(one)', 'true'],
   ['a new term looks for no spent messages', 'poison', `${QUEUES}/queue.js`, 'await this.#dropSpent(', 'void ('],
   ['drops are not counted', 'delays', `${QUEUES}/queue.js`, 'counts.dropped[reason]++', ''],
-  ['a step has no dedupe', 'workflow', 'client/queues/steps.js', 'dedupeOf(parent.n, ownQueue, name)', 'undefined'],
 ]
 
 export const LISTENER_MUTANTS: readonly Mutant[] = ROWS.map(([name, program, file, find, replace]) => ({

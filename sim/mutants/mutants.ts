@@ -2,6 +2,7 @@
  * Mutants: deliberate errors in the core, each a rule that is removed or bent. If the simulator did not find a mutant, it would
  * not find a similar mistake either. `find` must occur exactly once in the compiled file.
  */
+
 import { CUT_MUTANTS } from './cuts.ts'
 import { DISK_MUTANTS } from './disk.ts'
 import { ISSUER_MUTANTS } from './issuers.ts'
@@ -12,6 +13,7 @@ import { QUEUE_MUTANTS } from './queues.ts'
 import { RAW_MUTANTS } from './raw.ts'
 import { REFUSAL_MUTANTS } from './refusals.ts'
 import { TIME_MUTANTS } from './time.ts'
+import { WORKFLOW_MUTANTS } from './workflows.ts'
 
 export const MUTANTS: readonly Mutant[] = [
   {
@@ -327,6 +329,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TIME_MUTANTS,
   ...QUEUE_MUTANTS,
   ...LISTENER_MUTANTS,
+  ...WORKFLOW_MUTANTS,
 ]
 
 /**

@@ -19,7 +19,13 @@ type Ancestor = Inherited & { n: number; channel: string; key: number }
 
 /** The lineage of a job's steps. */
 export function lineageBelow({ n, channel, key, user, schedule, lineage }: Ancestor): string {
-  const own = [`m${n}`, wordOf('c', channel), key && wordOfKey(channel, key), user && wordOf('u', user), schedule && wordOf('s', schedule)]
+  const own = [
+    `m${n}`,
+    wordOf('c', channel),
+    key && wordOfKey(channel, key),
+    user && wordOf('u', user),
+    schedule && wordOf('s', schedule),
+  ]
   return [...new Set([...wordsIn(lineage), ...own])].filter(Boolean).join(' ')
 }
 

@@ -1,10 +1,12 @@
 /** Every function that these files export is a program. Programs run side by side, so their queues' names differ. */
+
 import type { Program } from '../stage.ts'
 import * as frameworks from './frameworks.ts'
 import * as native from './native.ts'
 import * as overload from './overload.ts'
 import * as schedules from './schedules.ts'
 import * as topology from './topology.ts'
+import * as workflows from './workflows.ts'
 
 export const PROGRAMS: Readonly<Record<string, Program>> = {
   ...topology,
@@ -12,4 +14,5 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
   ...overload,
   ...native,
   ...schedules,
+  ...workflows,
 }

@@ -1,11 +1,11 @@
 /** One attempt at a job: what its handler sees, and what comes of it. */
 
-import type { Inherited } from '../../protocol/lineage.ts'
 import { types } from 'node:util'
 import { capture } from '../../protocol/capture.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import type { Inherited } from '../../protocol/lineage.ts'
 import { encodeExactly } from '../../protocol/msgpack/codec.ts'
 import { CallError } from '../error.ts'
 import { textOf } from '../error-text.ts'

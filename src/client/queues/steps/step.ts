@@ -1,7 +1,8 @@
 /** One call of `job.step`, from its start until its promise is settled. */
-import type { Inherited } from '../../../protocol/lineage.ts'
+
 import type { Data } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
+import type { Inherited } from '../../../protocol/lineage.ts'
 import type { EndedStep } from '../../../protocol/steps.ts'
 import { CallError } from '../../error.ts'
 import type { Packed } from '../parts.ts'

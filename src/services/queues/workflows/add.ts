@@ -44,11 +44,16 @@ const schema = z.object({
   jobs: listOf(mapOf({ name: stepName, ...jobFields }), 'the steps')
     .refine(({ length }) => length > 0, 'must not be empty')
     .refine((jobs) => new Set(jobs.map((one) => one.name)).size === jobs.length, 'each step needs its own name'),
-  inherit: omissible(mapOf({
-    user: optionalText(LIMITS.keyLength, "the parent's user"),
-    schedule: optionalText(LIMITS.keyLength, "the parent's schedule"),
-    lineage: optionalText(LIMITS.lineageLength, "the parent's lineage").refine((text) => !text || LINEAGE.test(text), 'must be as queue.take returned it'),
-  }).describe('these fields of the parent, as `queue.take` returned them; erasures find the steps by them')),
+  inherit: omissible(
+    mapOf({
+      user: optionalText(LIMITS.keyLength, "the parent's user"),
+      schedule: optionalText(LIMITS.keyLength, "the parent's schedule"),
+      lineage: optionalText(LIMITS.lineageLength, "the parent's lineage").refine(
+        (text) => !text || LINEAGE.test(text),
+        'must be as queue.take returned it',
+      ),
+    }).describe('these fields of the parent, as `queue.take` returned them; erasures find the steps by them'),
+  ),
 })
 
 type Request = z.output<typeof schema>

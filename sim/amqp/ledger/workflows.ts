@@ -1,0 +1,117 @@
+/** Follows the jobs of workflows by the lines of the log and by what their handlers do. It imports nothing of queues. */
+import type { Data } from '../../../src/protocol/envelope.ts'
+import type { Line } from '../cluster/log.ts'
+import { fail } from './records.ts'
+
+/** The payload of every job. A step repeats who has asked for it, so that the ledger need not trust its link. */
+export type Task = { kind: string; parent?: number; name?: string; lease?: number }
+
+/** What a handler has done under one lease. `isWorking` is false while it awaits steps. */
+export type Run = { begun: Set<string>; isWorking: boolean; hasLinks: boolean }
+
+export type JobRecord = {
+  n: number
+  queue: string
+  kind: string
+  fate: 'open' | 'done' | 'dropped'
+  /** A purge or an erasure may have closed it without a line that names it. */
+  mayBeGone: boolean
+  isLinked: boolean
+  steps: Map<string, JobRecord>
+  /** By lease; the last one is the newest. */
+  runs: Map<number, Run>
+}
+
+const nameOf = ({ n, queue }: JobRecord): string => `job ${n} of ${queue}`
+
+export class WorkflowLedger {
+  readonly jobs = new Map<number, JobRecord>()
+  readonly #queues: readonly string[]
+  readonly #hasLinks: () => boolean
+
+  /** @param hasLinks whether the level of rules has certainly risen */
+  constructor(queues: readonly string[], hasLinks: () => boolean) {
+    this.#queues = queues
+    this.#hasLinks = hasLinks
+  }
+
+  get open(): JobRecord[] {
+    return [...this.jobs.values()].filter(({ fate }) => fate === 'open')
+  }
+
+  take(line: Line): void {
+    if (line.op === 'erase') return this.#erase(this.jobs.get(line.message as number))
+    if (!this.#queues.includes((line.queue ?? line.channel) as string)) return
+    if (line.log === 'publications') this.#enter(line)
+    else if (line.op === 'take') this.#lease(line)
+    else if (line.op === 'finish') this.#finish(line)
+    else if (line.op === 'drop') for (const n of line.jobs as number[]) this.#drop(this.jobs.get(n)!)
+    else if (line.op === 'purge') for (const job of this.open) job.mayBeGone ||= job.queue === line.queue
+    else if (line.adopts !== undefined) {
+      const { parent, steps } = line.adopts as { parent: number; steps: [number][] }
+      if (this.jobs.get(parent)!.fate === 'open') for (const [n] of steps) this.jobs.get(n)!.isLinked = true
+    }
+  }
+
+  #enter({ n, channel, payload, parent_lease: lease }: Line): void {
+    const { kind, parent: number = 0, name = '' } = payload as Task
+    const [queue, isLinked] = [channel as string, lease !== undefined]
+    const job: JobRecord = {
+      n,
+      queue,
+      kind,
+      fate: 'open',
+      mayBeGone: false,
+      isLinked,
+      steps: new Map(),
+      runs: new Map(),
+    }
+    this.jobs.set(n, job)
+    const parent = this.jobs.get(number)
+    if (parent === undefined) return
+    if (!isLinked && [...parent.runs.values()].every(({ hasLinks }) => hasLinks))
+      fail('wrong', `${nameOf(job)} has no link to its parent`)
+    if (isLinked && (parent.fate !== 'open' || [...parent.runs.keys()].at(-1) !== lease))
+      fail('wrong', `${nameOf(parent)} is ${parent.fate}, and its former lease ${lease} adds the step ${name}`)
+    const earlier = parent.steps.get(name)
+    if (earlier?.fate === 'done' || (earlier?.fate === 'open' && !earlier.mayBeGone))
+      fail('doubled', `the step ${name} of ${nameOf(parent)} is ${earlier.fate}, and is stored again as job ${n}`)
+    if (earlier !== undefined) earlier.fate = 'dropped'
+    job.mayBeGone = parent.mayBeGone
+    parent.steps.set(name, job)
+  }
+
+  #lease({ n: lease, leased = [] }: Line): void {
+    for (const job of leased.map((n) => this.jobs.get(n)!)) {
+      if (job.fate !== 'open') fail('doubled', `${nameOf(job)} is ${job.fate}, and is handed out`)
+      job.runs.set(lease, { begun: new Set(), isWorking: false, hasLinks: this.#hasLinks() })
+    }
+  }
+
+  #finish({ lease, done = [], released = [] }: Line): void {
+    for (const job of (released as number[]).map((n) => this.jobs.get(n)!))
+      if (job.runs.get(lease as number)!.isWorking) fail('doubled', `${nameOf(job)} is given back while it runs`)
+    for (const job of (done as Data[]).map(({ n }) => this.jobs.get(n as number)!)) {
+      if (job.fate !== 'open') fail('doubled', `${nameOf(job)} is ${job.fate}, and is then done`)
+      for (const name of job.runs.get(lease as number)!.begun)
+        if (!job.steps.has(name)) fail('lost', `${nameOf(job)} is done, and its step ${name} is not stored`)
+      job.fate = 'done'
+    }
+  }
+
+  #drop(job: JobRecord): void {
+    if (job.fate !== 'open') return
+    job.fate = 'dropped'
+    for (const step of job.steps.values()) if (step.isLinked) this.#drop(step)
+  }
+
+  #erase(root: JobRecord | undefined): void {
+    if (root === undefined) return
+    this.#drop(root)
+    const erased = [root]
+    for (const job of erased) {
+      job.mayBeGone = true
+      erased.push(...job.steps.values())
+    }
+  }
+}

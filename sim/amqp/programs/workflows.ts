@@ -1,0 +1,169 @@
+/** Workflows of many shapes, while their workers are deployed again and an operator drops, retries and erases jobs. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
+import { CallError, type Client, type Job, JobError } from '../../../src/client/client.ts'
+import { aborted } from '../../../src/platform/base/waiting.ts'
+import { countLinks } from '../../../src/services/queues/workflows/links.ts'
+import { type Process, running } from '../../virtual/scheduler.ts'
+import { askServer } from '../cluster/compaction.ts'
+import { skipAnHour } from '../faults.ts'
+import { fail } from '../ledger/records.ts'
+import { type Task, WorkflowLedger } from '../ledger/workflows.ts'
+import type { Program, Stage } from '../stage.ts'
+
+const QUEUES = ['trips', 'legs', 'seats']
+const ROOTS = ['chain', 'fan', 'nested', 'unawaited', 'changing', 'cycle', 'long', 'endless']
+/** Longer than the time for which `close` waits for calls. */
+const LONG_MS = 6500
+const SETTLE_SECONDS = 150
+
+type Scene = {
+  stage: Stage
+  ledger: WorkflowLedger
+  /** What must end by itself, with the process that waits for it. */
+  waits: Map<string, Process>
+}
+
+async function awaiting({ waits }: Scene, what: string, promise: Promise<unknown>): Promise<void> {
+  waits.set(what, running!)
+  await promise
+  waits.delete(what)
+}
+
+async function handle(scene: Scene, client: Client, job: Job<Task>): Promise<Task> {
+  const [{ stage, ledger }, { kind }] = [scene, job.payload]
+  const [{ random }, run] = [stage, ledger.jobs.get(job.n)!.runs.get(job.lease)!]
+  const work = async (ms: number): Promise<void> => {
+    run.isWorking = true
+    await sleep(stage.isBusy ? ms : 1)
+    run.isWorking = false
+  }
+  const begin = (name: string, queue: string, more: Partial<Task> = {}): [Task, Promise<Task>] => {
+    const task = { kind: 'leaf', parent: job.n, name, ...more }
+    run.begun.add(name)
+    return [task, job.step(name, client.queue<Task, Task>(queue), task, { priority: stage.maybe(0.1, 1) })]
+  }
+  const step = async (name: string, queue: string, more?: Partial<Task>): Promise<void> => {
+    const [task, promise] = begin(name, queue, more)
+    const result = await promise
+    if (!isDeepStrictEqual(result, task)) fail('wrong', `${JSON.stringify(task)} got ${JSON.stringify(result)}`)
+    stage.ledger.count('step done')
+  }
+  if (kind === 'chain') for (const name of ['a', 'b', 'c']) await step(name, 'seats').then(() => work(50))
+  else if (kind === 'fan') await Promise.all(Array.from({ length: 1 + (job.n % 50) }, (_, i) => step(`${i}`, 'seats')))
+  else if (kind === 'nested') await Promise.all(['chain', 'unawaited'].map((one) => step(one, 'legs', { kind: one })))
+  else if (kind === 'changing') await step('a', 'seats', { lease: job.lease })
+  else if (kind === 'cycle') await step('out', 'legs', { kind: 'back' })
+  else if (kind === 'back') await step('back', 'trips')
+  else if (kind === 'unawaited') for (const name of ['a', 'b']) begin(name, 'seats')
+  else if (kind === 'endless') await awaiting(scene, `the signal of job ${job.n} in ${job.lease}`, aborted(job.signal))
+  else if (kind === 'long') await Promise.resolve(begin('a', 'seats')).then(() => work(LONG_MS))
+  else await work(random.pick([1, 1, 30, 400]))
+  if (stage.isBusy && random.chance(kind === 'leaf' ? 0.05 : 0.3))
+    throw new JobError('by chance', { final: random.chance(0.3) })
+  return job.payload
+}
+
+/** Its successor starts only when it has stopped, so it cannot count on that one to run its steps. */
+function deploy(scene: Scene, name: string, queues: readonly string[]): void {
+  const { stage } = scene
+  const onError = (error: unknown): void => {
+    if (error instanceof CallError) stage.ledger.count(`attempt failed: ${error.code}`)
+    else if (!(error instanceof JobError)) stage.cluster.scheduler.fail(error)
+  }
+  stage.native(name, async (first) => {
+    for (let client = first; ; client = stage.cluster.connect()) {
+      for (const queue of queues) {
+        const options = { name: 'w', concurrency: stage.random.pick([1, 4, 16]), onError }
+        client.work<Task>(queue, options, (job) => handle(scene, client, job))
+      }
+      await sleep(stage.random.between(500, 10_000))
+      if (!stage.isBusy) return
+      await awaiting(scene, `the stop of ${name}`, client.close())
+      stage.ledger.count('workers stopped')
+    }
+  })
+}
+
+const unlessClosed = (error: unknown): void => {
+  if (!(error instanceof CallError && (error.code === 'not_found' || error.retriable))) throw error
+}
+
+async function operate({ stage, ledger }: Scene, client: Client): Promise<void> {
+  const { random, cluster } = stage
+  const action = random.pick(['queue.drop', 'queue.drop', 'queue.retry', 'queue.retry', 'purge', 'erase'] as const)
+  const queue = action === 'erase' ? 'trips' : random.pick(QUEUES)
+  const isErasable = (one: { kind: string; runs: Map<number, unknown> }): boolean =>
+    one.kind !== 'leaf' && one.runs.size > 0
+  const jobs = action === 'erase' ? [...ledger.jobs.values()].filter(isErasable) : ledger.open
+  const job = random.pick(jobs.filter((one) => one.queue === queue))
+  if (job === undefined || stage.isUpgrading) return
+  if (action === 'erase') await askServer(cluster.servers[0]!, '(erase)', { kind: 'message', message: job.n })
+  else if (action === 'purge') await client.queue('seats').purge()
+  else await client.call(action, { queue, jobs: [job.n] }).catch(unlessClosed)
+}
+
+/** Retries dead jobs whose parents are closed, and drops those that can never be done, until nothing is left. */
+async function settle({ stage, ledger, waits }: Scene, client: Client): Promise<void> {
+  for (let second = 0; ; second++, await sleep(1000)) {
+    const stored = stage.cluster.servers[0]!.state.queues
+    const steps = new Set(ledger.open.flatMap((job) => [...job.steps.values()].filter(({ isLinked }) => isLinked)))
+    for (const queue of QUEUES)
+      for (const { n, state } of (await client.call('queue.jobs', { queue })).jobs) {
+        const job = ledger.jobs.get(n)!
+        if (job.kind === 'endless' || (job.kind === 'changing' && state === 'dead'))
+          await client.call('queue.drop', { queue, jobs: [n] }).catch(unlessClosed)
+        // A dead step that nobody awaits may fill its queue, and no retry of a parent would come for it.
+        else if (state === 'dead' && (!steps.has(job) || stored.byName.get('seats')!.settings.limit > 0))
+          await client.call('queue.retry', { queue, jobs: [n] }).catch(unlessClosed)
+      }
+    const [left] = [
+      ...[...waits].flatMap(([what, { isDead }]) => (isDead ? [] : what)),
+      ...ledger.open.flatMap(({ n, queue, mayBeGone }) =>
+        mayBeGone && !stored.byName.get(queue)!.jobs.has(n) ? [] : `job ${n} of ${queue}`,
+      ),
+      ...(countLinks(stored) > 0 ? ['a link'] : []),
+    ]
+    if (left === undefined) return
+    if (second === SETTLE_SECONDS) fail('stuck', `${left} never ends`)
+    if (second === SETTLE_SECONDS / 3 && stage.ledger.cases.has('clock is wrong')) skipAnHour(stage)
+  }
+}
+
+export const workflows: Program = async (stage) => {
+  const { cluster, random } = stage
+  const scene: Scene = { stage, ledger: new WorkflowLedger(QUEUES, () => !stage.isUpgrading), waits: new Map() }
+  const [own, { onLine }] = [cluster.connect(), cluster.log]
+  cluster.log.onLine = (line) => {
+    if (!QUEUES.includes(line.channel as string)) onLine(line)
+    scene.ledger.take(line)
+  }
+  for (const queue of QUEUES) {
+    const limit = queue === 'seats' ? stage.maybe(0.3, 5) : undefined
+    await own
+      .queue(queue)
+      .set({ attempts: random.pick([0, 2]), leaseMs: random.pick([1000, 9000]), backoffMs: 300, limit })
+  }
+  for (const [index, queues] of random.pick([[QUEUES], [QUEUES, QUEUES], QUEUES.map((one) => [one])]).entries())
+    deploy(scene, `workers-${index + 1}`, queues)
+  stage.favoured.push('native program is killed', 'native program is paused', 'server installs a snapshot')
+  const kinds = Array.from({ length: 4 }, () => random.pick(ROOTS))
+  stage.native('travellers', async (client) => {
+    for (; stage.isBusy; await sleep(random.between(1, 1200))) {
+      const drawn = random.pick(kinds)
+      // Only links find a changed step or a deadlock. Many cycles at once would deadlock each other again and again.
+      const isLeftOut = stage.isUpgrading || (drawn === 'cycle' && scene.ledger.open.some(({ kind }) => kind === drawn))
+      const kind = isLeftOut && (drawn === 'changing' || drawn === 'cycle') ? 'chain' : drawn
+      const { n } = await client
+        .queue<Task>('trips')
+        .add({ kind })
+        .catch((error) => (error.code === 'full' ? { n: 0 } : Promise.reject(error)))
+      if (n > 0 && !scene.ledger.jobs.has(n)) fail('lost', `job ${n} of trips is accepted and not stored`)
+    }
+  })
+  if (random.chance(0.7))
+    stage.native('operator', async (client) => {
+      for (; stage.isBusy; await sleep(random.between(1, 2000))) await operate(scene, client)
+    })
+  stage.epilogues.push(() => settle(scene, own))
+}

@@ -1,0 +1,42 @@
+/** Errors in steps and stops, in the servers and the library, which sim/amqp/ledger/workflows.ts must find. */
+import type { Mutant } from './mutant.ts'
+
+type Row = [name: string, file: string, find: string, replace: string]
+
+const SERVER = 'services/queues/workflows'
+const CLIENT = 'client/queues'
+
+const ROWS: readonly Row[] = [
+  ['a replay may change a payload', `${SERVER}/add.js`, 'known.digest === digestOf(payload)', 'true'],
+  ['a step has another name in each attempt', `${CLIENT}/steps/sender.js`, '{ name, ...', '{ name: name + lease, ...'],
+  [
+    'a parent is done before its steps are stored',
+    `${CLIENT}/steps/steps.js`,
+    'await this.stored(thrown === null)',
+    '',
+  ],
+  ['a parent that has lost its lease adds steps', `${SERVER}/line.js`, 'jobs.get(parent)?.lease === lease', 'true'],
+  ['the steps of a dropped parent run on', `${SERVER}/links.js`, 'if (doneAt === 0)', 'if (false)'],
+  ['a dropped step in the backlog runs', `${SERVER}/cascade.js`, 'queue.cancelled.add(step.n)', 'void 0'],
+  ['a dropped job gets no signal', `${CLIENT}/lease.js`, 'job.abort(refusal)', 'void 0'],
+  ['a stop waits for a parent that waits', `${CLIENT}/worker.js`, 'lease.releaseParents(STOPPED)', 'void 0'],
+  ['a stop gives back a parent that works', `${CLIENT}/lease.js`, '!job.steps?.isWaiting', '!job.steps'],
+  [
+    'close waits only 5 s for handlers',
+    'client/client.js',
+    'await stopWorkers(graceMs)',
+    'await stopWorkers(CLOSE_MS)',
+  ],
+  ['a retry leaves the steps dead', `${SERVER}/cascade.js`, '!hasDied(queue, job, event.now)', 'true'],
+  ['a retry leaves the steps dropped', `${SERVER}/cascade.js`, "setState(step, 'void')", 'void 0'],
+  ['nobody looks for deadlocks', `${SERVER}/wait.js`, 'steps.length === 0 ?', 'false ?'],
+]
+
+export const WORKFLOW_MUTANTS: readonly Mutant[] = ROWS.map(([name, file, find, replace]) => ({
+  name: `workflows: ${name}`,
+  profile: 'amqp workflows',
+  seeds: 400,
+  file,
+  find,
+  replace,
+}))

@@ -1,0 +1,155 @@
+import '../../../sim/virtual/seam.ts'
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { askServer } from '../../../sim/amqp/cluster/compaction.ts'
+import { type Job, JobError } from '../../../src/client/client.ts'
+import { aborted } from '../../../src/platform/base/waiting.ts'
+import { numbers, workflowTest } from './scene.ts'
+
+const SMALL = { sizes: { ready: 3, tail: 2, load: 2 } }
+
+workflowTest(
+  'a dead step ends its ancestors at once, and one retry of the first revives all',
+  async ({ queue, fate, retry, story, messages }) => {
+    const [top, middle, cards] = [await queue('top'), await queue('middle'), await queue('cards')]
+    const ran: unknown[] = []
+    cards.work(({ payload }) =>
+      ran.push(payload) === 2 ? Promise.reject(new JobError('declined', { final: true })) : payload,
+    )
+    middle.work(async (job) => [await job.step('a', cards, 'a'), await job.step('b', cards, 'b')])
+    top.work((job) => job.step('pay', middle, null))
+    const parent = await top.add(null)
+    await sleep(1000)
+    assert.equal(await fate('top', parent.n), 'dead 1')
+    await assert.rejects(parent.result(), /step "pay".*step "b".*declined/)
+    await retry('top', parent.n)
+    assert.deepEqual(
+      [await parent.result(), ran],
+      [
+        ['a', 'b'],
+        ['a', 'b', 'b'],
+      ],
+    )
+    const { history } = await story('cards', (await messages('cards'))[1]!.n)
+    assert.deepEqual(
+      history.map(({ event }) => event),
+      ['failed', 'retried', 'done'],
+    )
+  },
+)
+
+workflowTest(
+  'a step whose only worker has died in the last attempt ends its parent, and is retried with it',
+  async ({ client, queue, retry }) => {
+    const [parents, steps] = [await queue('parents'), await queue('steps', { attempts: 1, leaseMs: 1000 })]
+    parents.work((job) => job.step('a', steps, null))
+    const parent = await parents.add(null)
+    await client.call('queue.take', { queue: 'steps', wait_ms: 5000 })
+    await assert.rejects(parent.result(), /the lease ran out/)
+    await retry('parents', parent.n)
+    steps.work(() => 'done')
+    assert.equal(await parent.result(), 'done')
+  },
+)
+
+for (const how of ['purged', 'erased', 'deleted with its queue'])
+  for (const backlog of [0, 10])
+    workflowTest(
+      `a step behind ${backlog} jobs that is ${how} ends its parent, whose retry adds it again`,
+      async (scene) => {
+        const { cluster, client, queue, fate, retry, messages } = scene
+        const [parents, steps] = [await queue('parents'), await queue('steps')]
+        for (const i of numbers(backlog)) await steps.add(i)
+        parents.work((job) => job.step('a', steps, 'step'))
+        const parent = await parents.add(null)
+        await sleep(500)
+        const message = (await messages('steps')).at(-1)!.n
+        if (how === 'purged') await steps.purge()
+        else if (how === 'erased') await askServer(cluster.servers[0]!, '(erase)', { kind: 'message', message })
+        else await client.call('queue.delete', { queue: 'steps' }).then(() => steps.set({ from: 'last' }))
+        steps.work(({ payload }) => payload)
+        await sleep(5000)
+        assert.equal(await fate('parents', parent.n), 'dead 1')
+        await retry('parents', parent.n)
+        assert.equal(await parent.result(), 'step')
+      },
+      SMALL,
+    )
+
+workflowTest(
+  'a step whose result is erased runs again only after a retry of its parent',
+  async ({ cluster, queue, retry }) => {
+    const [parents, steps] = [await queue('parents'), await queue('steps')]
+    let runs = 0
+    steps.work(() => ++runs)
+    parents.work(async (job) => {
+      if ((await job.step('a', steps, null, { key: 'k' })) === 2) return 'done'
+      throw await askServer(cluster.servers[0]!, '(erase)', { kind: 'key', channel: 'steps', key: 'k' })
+    })
+    const parent = await parents.add(null)
+    await assert.rejects(parent.result(), /expired: step "a"/)
+    assert.equal(runs, 1)
+    await retry('parents', parent.n)
+    assert.equal(await parent.result(), 'done')
+  },
+)
+
+for (const action of ['drop', 'retry'] as const)
+  workflowTest(`a ${action} signals only its own job in a long, shared lease`, async (scene) => {
+    const [shared, jobs] = [await scene.queue('shared', { leaseMs: 3_600_000 }), [] as Job[]]
+    const [first] = await shared.addMany([{ payload: 1 }, { payload: 2 }])
+    shared.work({ concurrency: 2 }, (job) => new Promise(() => jobs.push(job)))
+    await sleep(5000)
+    await scene[action]('shared', first!.n)
+    await sleep(2100)
+    assert.deepEqual(
+      jobs.map(({ signal }) => signal.aborted),
+      [true, false],
+    )
+    assert.ok(scene.cluster.log.lines.every(({ op }) => op !== 'extend'))
+  })
+
+for (const how of ['drop', 'purge', 'deletion'])
+  workflowTest(
+    `the ${how} of a parent ends its steps at any depth, running or in the backlog`,
+    async (scene) => {
+      const { client, queue, drop, counts, messages, story } = scene
+      const [top, middle, leaves] = [await queue('top'), await queue('middle'), await queue('leaves')]
+      const ran: Job[] = []
+      leaves.work((job) => ran.push(job) && aborted(job.signal))
+      middle.work(async (job) => {
+        await Promise.allSettled(numbers(20).map((i) => job.step(`${i}`, leaves, i)))
+        await job.step('later', leaves, 'later')
+      })
+      const worker = top.work((job) => job.step('a', middle, null))
+      const { n } = await top.add(null)
+      await sleep(500)
+      if (how === 'drop') await drop('top', n)
+      else
+        await worker.stop(0).then(() => client.call(how === 'purge' ? 'queue.purge' : 'queue.delete', { queue: 'top' }))
+      await sleep(5000)
+      const [{ dropped, done, waiting }, steps] = [await counts('leaves'), await messages('leaves')]
+      assert.deepEqual([dropped, done, waiting, steps.length], [20, 0, 0, 20])
+      assert.deepEqual(
+        ran.map(({ signal }) => signal.aborted),
+        [true],
+      )
+      for (const step of [steps[0]!, steps[19]!]) assert.equal((await story('leaves', step.n)).state, 'dropped')
+    },
+    SMALL,
+  )
+
+workflowTest(
+  'the erasure of a finished parent ends a running step that it has not awaited',
+  async ({ cluster, queue, counts }) => {
+    const [parents, steps] = [await queue('parents'), await queue('steps')]
+    steps.work(() => sleep(1000, 'secret'))
+    parents.work((job) => void job.step('a', steps, null))
+    await (await parents.add(null, { key: 'ana' })).result()
+    await sleep(500)
+    await askServer(cluster.servers[0]!, '(erase)', { kind: 'key', channel: 'parents', key: 'ana' })
+    await sleep(5000)
+    assert.equal((await counts('steps')).dropped, 1)
+    assert.doesNotMatch(JSON.stringify(cluster.log.lines), /secret/)
+  },
+)
