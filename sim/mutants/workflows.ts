@@ -8,7 +8,12 @@ const CLIENT = 'client/queues'
 
 const ROWS: readonly Row[] = [
   ['a replay may change a payload', `${SERVER}/add.js`, 'known.digest === digestOf(payload)', 'true'],
-  ['a step has another name in each attempt', `${CLIENT}/steps/sender.js`, '{ name, ...', '{ name: name + lease, ...'],
+  [
+    'a step has another name in each attempt',
+    `${CLIENT}/steps/steps.js`,
+    'dedupeOf(parent, name)',
+    'dedupeOf(parent, name + parent.lease)',
+  ],
   [
     'a parent is done before its steps are stored',
     `${CLIENT}/steps/steps.js`,

@@ -1,15 +1,15 @@
 /** What libraries and servers share about the steps of workflows. docs/protocol.md specifies it. */
-import { createHash } from 'node:crypto'
-import { LIMITS } from './limits.ts'
 
 /** The start of a step's `dedupe`, which its name follows. */
 export const stepPrefix = (parent: number, queue: string): string =>
   `${parent}/${encodeURIComponent(queue.normalize())}/`
 
-/** Libraries of all releases find a step by this name, so they can take turns on one parent. */
-export function stepDedupe(parent: number, queue: string, name: string): string {
-  const whole = stepPrefix(parent, queue) + name
-  return whole.length <= LIMITS.keyLength ? whole : `${parent}#${createHash('sha256').update(whole).digest('hex')}`
+/** @returns null unless it is the `dedupe` of a step of that job. A name that was too long for it is missing. */
+export function readStepDedupe(dedupe: unknown, parent: number, queue: string): { name?: string } | null {
+  if (typeof dedupe !== 'string') return null
+  const prefix = stepPrefix(parent, queue)
+  if (dedupe.startsWith(prefix)) return { name: dedupe.slice(prefix.length) }
+  return new RegExp(`^${parent}#[0-9a-f]{64}$`).test(dedupe) ? {} : null
 }
 
 /** `ns` has 0 for a step that must be sent again. A `step:wait` from `after` reports the ends of all others. */

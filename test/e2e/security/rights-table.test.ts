@@ -24,7 +24,7 @@ const REQUESTS: Record<string, Data> = {
   'queue.take': { queue: 'mine' },
   'queue.extend': { queue: 'mine', lease: 1 },
   'queue.finish': { queue: 'mine', lease: 1, released: [1] },
-  'step:add': { queue: 'mine', n: 1, lease: 1, to: 'mine-too', jobs: [{ name: 'a', payload: 1 }] },
+  'step:add': { queue: 'mine', n: 1, lease: 1, to: 'mine-too', jobs: [{ dedupe: '1/mine/a', payload: 1 }] },
   'step:wait': { queue: 'mine', n: 1, lease: 1 },
   history: { channel: 'mine', limit: 1 },
   get_history: { name: 'mine', limit: 1 },

@@ -9,12 +9,12 @@ export function createLinkedBench(level: number = LEVELS.workflows) {
   const [n, done, dropped] = ['a', 'b', 'c'].map((key) => call('enqueue', { channel: 'parents', payload: 0, key }).n)
   const take = (queue: string, max: number) => ({ queue, ...call('queue.take', { queue, max }) })
   const first = { queue: 'parents', lease: take('parents', 3).lease }
-  const add = (parent: object, ...names: string[]) =>
+  const add = (parent: { n: number }, ...names: string[]) =>
     call('step:add', {
       ...parent,
       to: 'steps',
       inherit: { user: 'ana' },
-      jobs: names.map((name) => ({ name, payload: { name } })),
+      jobs: names.map((name) => ({ dedupe: `${parent.n}/parents/${name}`, payload: { name } })),
     })
   call('enqueue', { channel: 'steps', payload: 0, dedupe: `${n}/parents/adopted` })
   add({ ...first, n }, 'adopted', 'done', 'dead', 'dropped', 'erased', 'void')

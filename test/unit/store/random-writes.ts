@@ -93,11 +93,11 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
     return { queue, lease, ...outcome, send: random.chance(0.5) ? [job(random)] : [] }
   },
   'queue.extend': (random, state) => openJob(random, state),
-  'step:add': (random, state) => ({
-    ...openJob(random, state),
-    to: random.pick(NAMES.slice(0, 2)),
-    jobs: [{ name: name(random), payload: 1 }],
-  }),
+  'step:add'(random, state) {
+    const parent = openJob(random, state)
+    const dedupe = `${parent.n}/${encodeURIComponent(parent.queue)}/${random.between(1, 5)}`
+    return { ...parent, to: random.pick(NAMES.slice(0, 2)), jobs: [{ dedupe, payload: 1 }] }
+  },
   '(lose steps)': (random, { queues }) => ({ queue: queue(random), steps: [...queues.workflows.steps.keys()] }),
   'queue.retry': someJobs,
   'queue.drop': someJobs,

@@ -4,7 +4,6 @@
  */
 import { type Bell, createBell, pause } from '../../../platform/base/waiting.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { stepDedupe } from '../../../protocol/steps.ts'
 import { CallError } from '../../error.ts'
 import type { Warn } from '../../warnings.ts'
 import { partsOf } from '../parts.ts'
@@ -74,9 +73,7 @@ export class StepSender {
   async #send(part: readonly Step[]): Promise<void> {
     const [{ ask, parent, signal }, to] = [this.#host, this.#queue]
     const { queue, n, lease, inherit } = parent
-    const jobs = part.map(({ name, fields }) =>
-      this.#isLinked ? { name, ...fields } : { ...fields, dedupe: stepDedupe(n, queue, name) },
-    )
+    const jobs = part.map(({ fields }) => fields)
     const reply = await (this.#isLinked
       ? ask('step:add', { queue, n, lease, inherit, to, jobs })
       : ask('enqueue', { channel: to, jobs }))

@@ -5,7 +5,10 @@
  * - An attempt whose steps were interrupted has failed, even if its handler catches that.
  * - A stop is no failure of a step. So the promises of a job that is given back stay pending, and no `catch` runs.
  */
+import { createHash } from 'node:crypto'
 import { quote } from '../../../protocol/errors.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { stepPrefix } from '../../../protocol/steps.ts'
 import { CallError } from '../../error.ts'
 import { asRefusal } from '../../fields.ts'
 import type { Requests } from '../../requests.ts'
@@ -30,6 +33,12 @@ export type StepsHost = {
 }
 
 export type Failure = { error: unknown }
+
+/** Libraries of all releases find a step by this name, so they can take turns on one parent. */
+function dedupeOf({ n, queue }: Parent, name: string): string {
+  const whole = stepPrefix(n, queue) + name
+  return whole.length <= LIMITS.keyLength ? whole : `${n}#${createHash('sha256').update(whole).digest('hex')}`
+}
 
 export class Steps {
   readonly #host: StepsHost
@@ -159,10 +168,9 @@ export class Steps {
       throw new TypeError(
         `step ${quote(name)} needs another queue: parents that wait could take all places of their own`,
       )
-    if (!name.isWellFormed()) throw new CallError('bad_request', 'its name is not well-formed Unicode', false)
     checkOptions(options, STEP_OPTIONS)
     try {
-      Object.assign(step, pack(payload, options))
+      Object.assign(step, pack(payload, { ...options, dedupe: dedupeOf(parent, name) }))
     } catch (error) {
       throw asRefusal(error)
     }

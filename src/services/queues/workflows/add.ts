@@ -8,9 +8,9 @@ import { LIMITS } from '../../../protocol/limits.ts'
 import { LINEAGE, lineageBelow } from '../../../protocol/lineage.ts'
 import { isCount } from '../../../protocol/replica.ts'
 import type { Occasion, Prepared } from '../../../protocol/service.ts'
-import { type AddedSteps, stepDedupe } from '../../../protocol/steps.ts'
+import { type AddedSteps, readStepDedupe, stepPrefix } from '../../../protocol/steps.ts'
 import { orderedService } from '../../define.ts'
-import { name, omissible, optionalText, shown } from '../../schema.ts'
+import { name, omissible, optionalText } from '../../schema.ts'
 import { checkChain, describeLongChain } from '../chain.ts'
 import { applyAdd, noQueueOn, prepareMany } from '../enqueue.ts'
 import { awaitsSweep, SWEEPING } from '../erased.ts'
@@ -32,18 +32,12 @@ export const PARENT_FIELDS = {
 export const describeLostParent = ({ queue, n, lease }: { queue: string; n: number; lease: number }): string =>
   `job ${n} of queue ${quote(queue)} is not in lease ${lease}: it was finished, taken again, dropped or retried`
 
-const { dedupe: _, ...jobFields } = job
-const stepName = z
-  .string({ error: ({ input }) => `must be text, got ${shown(input)}` })
-  .refine((text) => text.isWellFormed(), 'is not well-formed Unicode')
-  .describe('the same in every attempt of the parent, and another for each step')
-
 const schema = z.object({
   ...PARENT_FIELDS,
   to: name('to', 'the queue that runs the steps'),
-  jobs: listOf(mapOf({ name: stepName, ...jobFields }), 'the steps')
+  jobs: listOf(mapOf(job), 'the steps; the dedupe of each names the parent and the step')
     .refine(({ length }) => length > 0, 'must not be empty')
-    .refine((jobs) => new Set(jobs.map((one) => one.name)).size === jobs.length, 'each step needs its own name'),
+    .refine((jobs) => new Set(jobs.map((one) => one.dedupe)).size === jobs.length, 'each step needs its own dedupe'),
   inherit: omissible(
     mapOf({
       user: optionalText(LIMITS.keyLength, "the parent's user"),
@@ -63,7 +57,7 @@ type Asked = Request['jobs'][number] & { dedupe: string; known: Step | undefined
 function findSteps({ n, jobs }: Request, own: Queue): Asked[] {
   const steps = own.workflows.get(n)?.steps
   return jobs.map((one) => {
-    const dedupe = stepDedupe(n, own.name, one.name)
+    const dedupe = one.dedupe ?? ''
     return { ...one, dedupe, known: steps?.get(hashOf(dedupe)) }
   })
 }
@@ -76,6 +70,9 @@ function differenceOf({ known, payload }: Asked, queue: string): string | null {
   if (known.queue !== queue) return 'in another queue'
   return known.digest === 0 || known.digest === digestOf(payload) ? null : 'with another payload'
 }
+
+const nameOf = ({ n, queue }: Request, dedupe: unknown): string =>
+  quote(readStepDedupe(dedupe, n, queue)?.name ?? dedupe)
 
 const SAME_STEPS = 'a name must stand for the same queue and payload in every attempt'
 
@@ -96,9 +93,11 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
     return { refusal: refuse('bad_request', 'to: a step needs another queue than its parent') }
   const asked = findSteps(request, own)
   for (const step of asked) {
+    if (readStepDedupe(step.dedupe, n, own.name) === null)
+      return { refusal: refuse('bad_request', `dedupe: that of a step must begin with ${stepPrefix(n, own.name)}`) }
     const difference = differenceOf(step, to)
     if (difference === null) continue
-    const what = `job ${n} has its step ${quote(step.name)} already ${difference}, as job ${step.known!.n}`
+    const what = `job ${n} has its step ${nameOf(request, step.dedupe)} already ${difference}, as job ${step.known!.n}`
     return { refusal: refuse('already_exists', `${what}; ${SAME_STEPS}`) }
   }
   if (asked.every(({ known }) => isStored(known))) return { data: replyOf(asked, () => true) }
@@ -136,7 +135,8 @@ function describe(code: ErrorCode, request: Request): string {
   if (code === 'full') return `queue ${quote(request.to)} has no room for ${request.jobs.length} more`
   if (code === 'not_found') return `there is no queue ${quote(request.to)} or ${quote(request.queue)}`
   if (code !== 'already_exists') return `this request was refused with ${code}`
-  const which = request.jobs.length === 1 ? `its step ${quote(request.jobs[0]!.name)}` : 'one of these steps'
+  const which =
+    request.jobs.length === 1 ? `its step ${nameOf(request, request.jobs[0]!.dedupe)}` : 'one of these steps'
   return `job ${request.n} has ${which} already with another payload or queue; ${SAME_STEPS}`
 }
 

@@ -4,16 +4,13 @@
  */
 
 import type { Data } from '../../../protocol/envelope.ts'
-import { stepPrefix } from '../../../protocol/steps.ts'
+import { readStepDedupe } from '../../../protocol/steps.ts'
 import type { FoundStep } from '../story.ts'
 
 /** @returns null unless the message is a step of that job */
 export function stepIn({ n, channel, dedupe }: Data, queue: string, parent: number): FoundStep | null {
-  if (typeof dedupe !== 'string') return null
-  const step = { queue: channel as string, n: n as number }
-  const lead = stepPrefix(parent, queue)
-  if (dedupe.startsWith(lead)) return { ...step, name: dedupe.slice(lead.length) }
-  return new RegExp(`^${parent}#[0-9a-f]{64}$`).test(dedupe) ? step : null
+  const named = readStepDedupe(dedupe, parent, queue)
+  return named && { queue: channel as string, n: n as number, ...named }
 }
 
 export type Span = [after: number, upTo: number]
