@@ -22,7 +22,8 @@ process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
 
 const imports = [...copyLibrary(join(root, 'dist'), join(folder, 'dist'), '.js'), ...writeDeclarations(folder)]
 writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifestFor(imports), null, 2)}\n`)
-for (const path of ['LICENSE', 'scripts/require.cjs']) cpSync(join(root, path), join(folder, path))
+for (const path of ['LICENSE', 'scripts/require.cjs', 'scripts/require-module.cjs'])
+  cpSync(join(root, path), join(folder, path))
 cpSync(join(root, 'clients', 'node', 'README.md'), join(folder, 'README.md'))
 
 // npm runs a script in the checkout, but the paths in the arguments are relative to the caller's folder.
