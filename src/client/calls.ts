@@ -25,6 +25,7 @@ import { encodeBatches } from './batches.ts'
 import { type Batch, type Call, firstDeadline } from './call.ts'
 import { CallError, errorIn } from './error.ts'
 import { createHearing, type Hearing, hearReply, isOverdue, isSilent, SILENT_MS } from './hearing.ts'
+import { withNeededLevel } from './older-server.ts'
 
 export type CallTableOptions = {
   /** Gets the reply to another copy of a take that was answered without jobs. */
@@ -259,7 +260,7 @@ export class CallTable {
       // Perhaps only the reply to the whole batch was too large.
       call.hadNoRoom = true
       if (call.batch === number) this.#askAlone(call)
-    } else if (!error.retriable) this.#reject(call, error)
+    } else if (!error.retriable) this.#reject(call, withNeededLevel(call.envelope.service, error))
     else {
       call.refusal = error
       // If the call has been sent again since, only the later attempt counts.

@@ -15,6 +15,7 @@ from ._errors import CallError
 from ._flag import Flag
 from ._loop import Timer
 from ._outage import Outage
+from ._released import with_needed_level
 from ._threads import wait_for
 from ._wire import Wire, envelope, error_in
 
@@ -246,7 +247,7 @@ class Call:
         else:
             if len(self._copies) > 1:
                 self._brokers.current = broker
-            self._end(error or reply, is_answered=True)
+            self._end(with_needed_level(self._service, error) if error else reply, is_answered=True)
 
     def _lose(self, broker: str, reason: CallError) -> None:
         if reason.code == "key_refused":

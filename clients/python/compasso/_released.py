@@ -1,6 +1,8 @@
-"""Gives reasons to the refusals of releases that send none. No other file may look at the words of a description."""
+"""Adds reasons and levels to the refusals of older releases. No other file may look at the words of a description."""
 
 import re
+
+from ._errors import CallError
 
 # This is frozen: a new refusal gets its reason where it is made. It has the rows of src/protocol/read-reason.ts that
 # can come through a broker.
@@ -15,6 +17,26 @@ SENTENCES = (
     ("unauthorised", r"^wrong password for ", "wrong_password"),
     ("unauthorised", r", so only an operator can erase ", "operator_only"),
 )
+
+# Services, and fields after their service, with their level of rules, as in src/client/older-server.ts.
+LATER = (
+    (9, r"schedules|schedule\.(set|delete)|queue\.purge|queue\.extend progress"),
+    (9, r"(enqueue|send) (priority|meta)|enqueue jobs|send dedupe|queue\.set (timeout_ms|rate|concurrency)"),
+    (10, r"channel\.delete|routes(\.set)?|listener(\.hold)?|queue\.take upto|queue\.set (keep_bytes|deletable)"),
+    (12, r"schedule\.set overlap"),
+)
+
+
+def with_needed_level(service: str, error: CallError) -> CallError:
+    """Adds the level to the refusal of a server that does not know a service or field yet."""
+    found = re.match(r'(?:data|(send)\.\d+): unknown field "(\w+)"', error.description)
+    send, field = found.groups() if found else (None, None)
+    name = service if error.code == "unknown_service" else f"{send or service} {field}"
+    level = next((level for level, names in LATER if re.fullmatch(names, name)), None)
+    if level is None:
+        return error
+    why = f"{field or service} needs level {level} of the rules; compasso status says whether a server is too old"
+    return CallError(error.code, f"{error.description}; {why}", error.retriable, error.reason)
 
 
 def released_reason(code: str, description: str) -> str | None:

@@ -2,6 +2,7 @@
 
 import json
 import pickle
+import re
 import threading
 import time
 from collections.abc import Callable
@@ -14,7 +15,8 @@ from typing import Any
 from msgpack import Timestamp
 from support import BROKER, LIMIT_SECONDS, Case, worker_key
 
-from compasso import Data, Job, JobError, NewJob
+from compasso import CallError, Data, Job, JobError, NewJob
+from compasso._released import with_needed_level
 from compasso._wire import error_in
 
 HOUR_MS = 3_600_000
@@ -176,6 +178,12 @@ class Cases(Case):
 
 
 class Reasons(Case):
+    def test_the_refusal_of_an_older_server_names_the_level(self) -> None:
+        for service, code, description, needs in CASES["refusals_of_older_servers"]:
+            error = with_needed_level(service, CallError(code, description))
+            found = re.search(r"\S+ needs level \d+", error.description)
+            self.assertEqual([error.code, found and found[0]], [code, needs])
+
     def test_the_sentences_of_releases_that_send_no_reason_get_one(self) -> None:
         for code, description, reason in CASES["released_refusals"]:
             reply = {"status": "erro", "code": code, "description": description}

@@ -3,13 +3,15 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { errorIn } from '../../../src/client/error.ts'
+import { CallError, errorIn } from '../../../src/client/error.ts'
+import { withNeededLevel } from '../../../src/client/older-server.ts'
 import { readReason } from '../../../src/protocol/read-reason.ts'
 import { CHECKOUT } from '../../support/python-package.ts'
 
 type Row = [code: string, description: string, reason: string | null]
 
-const OF_BROKERS: Row[] = JSON.parse(readFileSync(join(CHECKOUT, 'clients/cases.json'), 'utf8')).released_refusals
+const CASES = JSON.parse(readFileSync(join(CHECKOUT, 'clients/cases.json'), 'utf8'))
+const OF_BROKERS: Row[] = CASES.released_refusals
 const OF_OTHER_PORTS: Row[] = [
   ['not_found', 'there is no channel "a"', 'unknown_channel'],
   ['not_found', 'there is no user "ana", and no line has that name', 'unknown_user'],
@@ -36,4 +38,11 @@ test('a reason in the reply counts, whatever the sentence says, and also if it i
   const reply = { status: 'erro', code: 'unavailable', description: 'no worker for mean' }
   assert.equal(errorIn(reply)?.reason, 'no_worker')
   assert.equal(errorIn({ ...reply, reason: 'of_a_later_release' })?.reason, 'of_a_later_release')
+})
+
+test('the refusal of an older server names the level', () => {
+  for (const [service, code, description, needs] of CASES.refusals_of_older_servers) {
+    const error = withNeededLevel(service, new CallError(code, description, false))
+    assert.deepEqual([error.code, /\S+ needs level \d+/.exec(error.description)?.[0] ?? null], [code, needs])
+  }
 })
