@@ -34,11 +34,21 @@ export function makeToken({ keysDir }: Addresses, name: string, rights: Partial<
 }
 
 /** Asks again while the cluster is unavailable. @returns the result, the error's data, or the refusal with its status */
-export async function callOverHttp(gateway: string, token: string, method: string, params: Data): Promise<Data> {
+export async function callOverHttp(
+  gateway: string,
+  token: string,
+  method: string,
+  params: Data,
+  id?: string,
+): Promise<Data> {
   for (;;) {
     const response = await fetch(`${gateway}/rpc`, {
       method: 'POST',
-      headers: { 'content-type': 'application/json', authorization: `Bearer ${token}` },
+      headers: {
+        'content-type': 'application/json',
+        authorization: `Bearer ${token}`,
+        ...(id && { 'idempotency-key': id }),
+      },
       body: JSON.stringify({ jsonrpc: '2.0', id: 1, method, params }),
     })
     const body = (await response.json()) as { result?: Data; error: { data: Data } }

@@ -25,10 +25,16 @@ export const KEY_FILE = 'ana.key'
 /** The folder with etcd's data, in a directory whose servers followed a log. */
 export const ETCD_FOLDER = 'etcd'
 
+/** The key file in a directory that has further keys. */
+const PROGRAM_KEY_FILE = 'program.key'
+
+export const keyFileIn = (dataDir: string): string | undefined =>
+  [KEY_FILE, PROGRAM_KEY_FILE].map((name) => join(dataDir, name)).find(existsSync)
+
 /** Connects to a cluster, with the key file of its directory if there is one. */
 export function connectTo({ config, dataDir }: Cluster): Client {
-  const key = join(dataDir, KEY_FILE)
-  return connect({ broker: config.brokerUrls, ...(existsSync(key) && { key }) })
+  const key = keyFileIn(dataDir)
+  return connect({ broker: config.brokerUrls, ...(key !== undefined && { key }) })
 }
 
 /** Starts etcd on the data in a restored directory. */

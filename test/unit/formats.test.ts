@@ -95,7 +95,8 @@ test('every format of server.json has a fixture', () => {
 
 test('the marker has a fixture with a level of rules, and one without', () => {
   const levels = [...fixtures.values()].map((folder) => pledgeOf(join(folder, 'server-1')))
-  assert.ok(levels.includes(6) && levels.includes(7))
+  for (const level of [6, 7, 8, 9, 10]) assert.ok(levels.includes(level), `level ${level} has no fixture`)
+  assert.ok(filesNamed('_rules.jsonl').length > 0, 'no fixture has a level that rose')
 })
 
 test('every format of the manifest has a fixture', () => {

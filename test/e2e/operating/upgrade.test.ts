@@ -13,7 +13,7 @@ import { type Cluster, linesOf, startCluster, waitFor } from '../../support/clus
 import { contentsIn, publicFilesIn } from '../../support/files.ts'
 import { assertHistory, assertSettled } from '../../support/history.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { type Answered, answer, connectTo, KEY_FILE, oldData, resumeEtcd, unpackData } from '../../support/old-data.ts'
+import { type Answered, answer, connectTo, keyFileIn, oldData, resumeEtcd, unpackData } from '../../support/old-data.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { untilSame } from '../../support/storage.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
@@ -63,7 +63,7 @@ async function continueWith(
   const archive = join(dataDir, 'server-1', 'archive')
   const archived = existsSync(archive) ? contentsIn(archive) : null
   const etcd = hasLog ? await resumeEtcd(dataDir) : null
-  const env = { LOG_URL: etcd?.url ?? '', ACCESS: existsSync(join(dataDir, KEY_FILE)) ? 'keys' : 'open' }
+  const env = { LOG_URL: etcd?.url ?? '', ACCESS: keyFileIn(dataDir) === undefined ? 'open' : 'keys' }
   const cluster = await startCluster({ dataDir, env })
   t.after(() => cluster.stop().finally(() => etcd?.stop()))
   await untilReady(cluster)

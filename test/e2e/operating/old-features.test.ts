@@ -1,0 +1,78 @@
+/** Goes on with the tokens, workflow, schedule and AMQP messages of fixtures. upgrade.test.ts compares their files. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import amqplib from 'amqplib'
+import { connect } from '../../../src/client/client.ts'
+import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { oldData, unpackData } from '../../support/old-data.ts'
+import {
+  AMQP_BODY,
+  AMQP_PROPERTIES,
+  amqpUrl,
+  orderOverHttp,
+  WITH_FEATURES,
+  workflowOf,
+} from '../../support/old-features.ts'
+import { withFreshReads } from '../../support/patient-client.ts'
+import { leftToSoak } from '../../support/soak.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
+
+for (const name of oldData().filter((one) => one.startsWith('level-')))
+  test(`${name}: its work goes on, and nothing is done twice`, {
+    skip: name.endsWith('-stopped') && leftToSoak,
+  }, async (t) => {
+    const dataDir = temporaryFolder(t)
+    const { reads } = unpackData(name, dataDir)
+    const cluster = await startCluster({ dataDir, env: WITH_FEATURES })
+    t.after(() => cluster.stop())
+    await cluster.ready
+    const client = connect({ broker: cluster.config.brokerUrls, key: join(dataDir, 'program.key') })
+    t.after(() => client.close(0))
+    await waitFor(async () => (await client.call('listener', {})).level === NEWEST_LEVEL, 'the newest level')
+    const count = async (channel: string) => (await withFreshReads(client).call('history', { channel })).items.length
+
+    const order = Number(reads.find(({ data }) => data.queue === 'orders')!.data.n)
+    assert.equal((await orderOverHttp(cluster, 'shop')).n, order)
+    assert.equal((await orderOverHttp(cluster, 'shop', 'payments')).reason, 'no_right')
+    assert.equal((await orderOverHttp(cluster, 'gone')).status, 401)
+
+    const { steps } = await client.call('queue.job', { queue: 'orders', n: order, steps_after: 0 })
+    assert.deepEqual(
+      steps?.found.map(({ name }) => name),
+      ['charge', 'ship to São Paulo'],
+    )
+    client.work('orders', workflowOf(client))
+    for (const queue of ['payments', 'parcels']) client.work(queue, () => 'done now')
+    const signal = AbortSignal.timeout(60_000)
+    assert.deepEqual(await client.result('orders', order, { signal }), ['charged earlier', 'done now'])
+    assert.deepEqual(await Promise.all(['orders', 'payments', 'parcels'].map(count)), [1, 1, 1])
+
+    const ticks = await count('ticks')
+    await client.queue('ticks').schedule('tick', { everyMs: 1000 }, 'tick', { paused: false })
+    await waitFor(async () => (await count('ticks')) > ticks, 'the schedule to fire')
+
+    if (reads.some(({ service }) => service === 'routes')) await assertLetters(cluster)
+    await client.close(0)
+    // The folder is removed by the first hook, so no server may be writing to it by then.
+    await cluster.stop()
+  })
+
+/** The stored message has all its properties, and the stored binding routes a second one. */
+async function assertLetters(cluster: Cluster): Promise<void> {
+  const connection = await amqplib.connect(amqpUrl(cluster))
+  try {
+    const channel = await connection.createConfirmChannel()
+    channel.publish('post', 'letter.later', AMQP_BODY, AMQP_PROPERTIES)
+    await channel.waitForConfirms()
+    for (const key of ['letter.new', 'letter.later']) {
+      const message = await channel.get('letters', { noAck: true })
+      assert.ok(message, key)
+      const properties = { ...AMQP_PROPERTIES, expiration: undefined, clusterId: undefined }
+      assert.deepEqual([message.fields.routingKey, message.content, message.properties], [key, AMQP_BODY, properties])
+    }
+  } finally {
+    await connection.close()
+  }
+}
