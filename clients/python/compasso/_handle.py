@@ -22,6 +22,8 @@ PART_JOBS = 1000
 PART_BYTES = 300 * 1024
 # What a job's line has besides its fields.
 LINE_BYTES = 200
+# An RPC worker may have one of these names.
+SHARED = ("queue.purge", "schedule.delete", "schedule.set")
 
 
 class NewJob(Generic[Payload]):
@@ -42,7 +44,7 @@ class BaseQueue(Generic[Payload, Result]):
         return f"<Queue {self.name!r}>"
 
     def _call(self, service: str, data: Data, encoded: Fields | None = None) -> Plan[Data]:
-        call = Call(self._brokers(), service, {**encode_fields(data), **(encoded or {})}, builtin=True)
+        call = Call(self._brokers(), service, {**encode_fields(data), **(encoded or {})}, builtin=service in SHARED)
         reply: Data = yield Ask(call, DEADLINE_MS / 1000)
         return reply
 
