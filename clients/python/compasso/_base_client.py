@@ -4,6 +4,7 @@ import json
 import os
 import re
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from typing import Literal, TypeVar
 
@@ -21,6 +22,8 @@ from ._wire import Wire
 Kind = TypeVar("Kind", bound=BaseSubscription)
 Endpoints = str | Sequence[str]
 
+# A `close` without a limit says what it waits for after this time.
+NOTICE_SECONDS = 5
 ENDPOINT = re.compile(r"tcp://[A-Za-z0-9\[:][\w.:%;*\[\]-]*:\d+|ipc://.+", re.ASCII)
 CURVE = {"serverkey": zmq.CURVE_SERVERKEY, "publickey": zmq.CURVE_PUBLICKEY, "secretkey": zmq.CURVE_SECRETKEY}
 
@@ -99,6 +102,12 @@ class BaseClient:
             else:
                 brokers.close()
 
+        def announce() -> None:
+            if titles := ", ".join(worker._title for worker in workers if not worker._is_over):
+                brokers.loop.warn("close() is waiting for %s; close(grace_ms) limits that wait", titles)
+
+        if workers and grace_ms is None:
+            brokers.loop.soon(partial(brokers.loop.after, NOTICE_SECONDS, announce))
         for worker in workers:
             worker._begin_stop(grace_ms)
         # This also ends the work of a caller that is interrupted, or cannot wait.

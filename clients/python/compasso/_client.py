@@ -111,8 +111,8 @@ class Client(BaseClient):
         """Like `Worker.wait`, for all workers of this client. If one cannot go on, the others are stopped too."""
         follow(self._wait())
 
-    def close(self, grace_ms: float | None = 5000) -> None:
-        """Stops the workers, within `grace_ms`. Then it ends all calls and subscriptions."""
+    def close(self, grace_ms: float | None = None) -> None:
+        """Stops the workers, as `Worker.stop` does. Then it ends all calls and subscriptions."""
         follow(self._close(grace_ms))
 
     def __enter__(self) -> "Client":

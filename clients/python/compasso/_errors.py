@@ -35,6 +35,10 @@ class CallError(Exception):
         return f"{self.code}: {self.description}"
 
 
+class FinalStepError(CallError):
+    """Another attempt would get this error again, so the parent is dead at once if its handler ends with it."""
+
+
 class JobError(Exception):
     """A handler raises this to say what happens after the failure.
 
@@ -100,7 +104,8 @@ def _parts(error: object, lead: str, seen: set[int]) -> Iterator[str]:
         said = error.stderr[-ERROR_LENGTH // 2 :]
         text = f"{text} {said if isinstance(said, str) else said.decode(errors='replace')}".strip()
     is_worded = isinstance(error, JobError)
-    yield lead + (text if text and is_worded else f"{type(error).__name__}: {text}".removesuffix(": "))
+    kind = CallError if isinstance(error, FinalStepError) else type(error)
+    yield lead + (text if text and is_worded else f"{kind.__name__}: {text}".removesuffix(": "))
     for member in _members(error):
         yield from _parts(member, "; with ", seen)
     yield from _parts(error.__cause__, "; caused by ", seen)

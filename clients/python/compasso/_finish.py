@@ -4,6 +4,7 @@ A `queue.finish` is all or nothing, so a refused one is halved until the jobs at
 """
 
 from collections.abc import Generator
+from itertools import groupby
 
 from ._codec import Fields, join_list
 from ._errors import CallError
@@ -17,13 +18,43 @@ Refusals = list[tuple[CallError, BaseJob]]
 OF_ALL = ("not_found", "key_refused", "unauthorised", "closed")
 
 
+def finish_by_parent(outcomes: list[Outcome], is_serial: bool, refusals: Refusals) -> Finishing:
+    """An erasure removes the whole line with a result, so the steps of each parent get a request of their own."""
+    ended = [outcome for outcome in outcomes if outcome.kind != "released"]
+    if len(set(map(_parent_of, ended))) <= 1:
+        return (yield from finish(outcomes, is_serial, refusals))
+    groups = [list(group) for _, group in groupby(ended if is_serial else sorted(ended, key=_parent_of), _parent_of)]
+    groups[-1] += [outcome for outcome in outcomes if outcome.kind == "released"]
+    is_accepted = True
+    for index, group in enumerate(groups):
+        if (yield from finish(group, is_serial, refusals)):
+            continue
+        is_accepted = False
+        rest = [outcome for later in groups[index + 1 :] for outcome in later]
+        if rest and _is_of_all(refusal := refusals[-1][0]):
+            refusals.extend((refusal, outcome.job) for outcome in rest if outcome.kind != "released")
+            break
+        if rest and is_serial:
+            yield from finish([released(outcome.job) for outcome in rest], is_serial, refusals)
+            break
+    return is_accepted
+
+
+def _parent_of(outcome: Outcome) -> int:
+    return outcome.job._item.get("parent") or 0
+
+
+def _is_of_all(refusal: CallError) -> bool:
+    # The key may lack only the right for one job's follow-up.
+    return refusal.retriable or (refusal.code in OF_ALL and refusal.reason != "no_right")
+
+
 def finish(outcomes: list[Outcome], is_serial: bool, refusals: Refusals) -> Finishing:
     """Adds each outcome that does not count to `refusals`."""
     refusal = yield _fields(outcomes)
     if refusal is None:
         return True
-    # The key may lack only the right for one job's follow-up.
-    is_of_all = refusal.retriable or (refusal.code in OF_ALL and refusal.reason != "no_right")
+    is_of_all = _is_of_all(refusal)
     if len(outcomes) > 1 and not is_of_all:
         half = len(outcomes) // 2
         is_accepted = yield from finish(outcomes[:half], is_serial, refusals)

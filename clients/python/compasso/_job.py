@@ -10,20 +10,23 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, cast
 
 from ._calls import Brokers
 from ._codec import Data, encode
-from ._errors import CallError, JobError, forked, text_of, ungrouped
+from ._errors import CallError, FinalStepError, JobError, forked, log, text_of, ungrouped
 from ._flag import Flag
 from ._generics import Next, NextResult, Payload, PayloadOf
 from ._handle import BaseQueue
 from ._options import JobOptions, StepOptions, job_fields
-from ._plans import Invoke, Plan, follow
+from ._plans import Invoke, Plan, Until, block
 from ._progress import Progress, plain_progress
 from ._stacks import with_stack
-from ._steps import dedupe_of, run_step
+from ._steps.step import Parent, Step, dedupe_of
+from ._steps.steps import Steps
+from ._threads import Task
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 LONGEST_DELAY_MS = 400 * 86_400_000
+INHERITED = ("user", "schedule", "lineage")
 
 
 class Origin(NamedTuple):
@@ -32,6 +35,10 @@ class Origin(NamedTuple):
     brokers: Brokers
     queue: str
     progress: Progress
+    is_linked: bool
+    """Whether the cluster links steps to their parents."""
+    on_step_wait: Task
+    on_step_failure: Callable[[CallError], None]
 
 
 class BaseJob(Generic[Payload]):
@@ -53,10 +60,12 @@ class BaseJob(Generic[Payload]):
         self.payload: Payload = cast(Any, item.get("payload"))
         self.message: str = item.get("message", "")
         self.user: str = item.get("user", "")
+        self._item = item
         self._origin = origin
         self._over = Flag()
         """Set when the attempt ends or is aborted."""
-        self._steps: dict[str, object] = {}
+        self._steps: Steps | None = None
+        self._lock = threading.Lock()
         self._send: list[bytes] = []
         self._unsendable: CallError | None = None
         self._has_ended = False
@@ -92,20 +101,40 @@ class BaseJob(Generic[Payload]):
             if self._origin is not None:
                 self._origin.progress.report(self.n, plain)
 
-    def _step(self, name: str, queue: BaseQueue[Any, Any], payload: Any, options: StepOptions) -> Plan[Any]:
-        self._check_running("begin a step")
+    def _origin_of_steps(self) -> Origin:
         if self._origin is None:
             raise RuntimeError(f"job {self.n} cannot begin a step, because no worker has taken it")
+        return self._origin
+
+    def _prepare(self, step: Step, queue: BaseQueue[Any, Any], payload: Any, options: StepOptions) -> None:
+        name, own_queue = step.name, self._origin_of_steps().queue
         if not (isinstance(name, str) and isinstance(queue, BaseQueue)):
             raise TypeError('step needs a name and a queue, as in job.step("resize", client.queue("photos"), payload)')
-        own = [unicodedata.normalize("NFC", one) for one in (self._origin.queue, self.channel)]
+        own = [unicodedata.normalize("NFC", one) for one in (own_queue, self.channel)]
         if unicodedata.normalize("NFC", queue.name) in own:
             raise ValueError(f"step {name!r} needs another queue: parents that wait could take all places of their own")
-        job = {"dedupe": dedupe_of(self.n, self._origin.queue, name), **job_fields(payload, options, StepOptions)}
-        # One operation, because several threads may begin steps at once.
-        if self._steps.setdefault(name, claim := object()) is not claim:
-            raise ValueError(f"job {self.n} has two steps {name!r}; each needs its own name")
-        return run_step(self._origin.brokers, name, queue.name, job, self._over)
+        job = {"dedupe": dedupe_of(self.n, own_queue, name), **job_fields(payload, options, StepOptions)}
+        encode(queue.name, f"the queue of step {name!r}")
+        step.queue, step.encoded = queue.name, encode(job, f"step {name!r}")
+
+    def _open_steps(self) -> Steps:
+        origin = self._origin_of_steps()
+        # The error may end in a thread or task that nobody looks at.
+        if self._has_ended:
+            log.warning("job %d of queue %r: a step was not added, because its handler had ended", self.n, origin.queue)
+        with self._lock:
+            self._check_running("begin a step")
+            if self._steps is None:
+                inherit = _given(**{name: self._item.get(name) for name in INHERITED}) if origin.is_linked else None
+                parent = Parent(origin.brokers, origin.queue, self.n, self.lease, inherit, Flag())
+                self._steps = Steps(parent, self._over, origin.on_step_wait, origin.on_step_failure)
+            return self._steps
+
+    def _end_handler(self, raised: BaseException | None) -> Plan[BaseException | None]:
+        """Waits until the steps that have begun are stored. Returns why the attempt has failed, or None."""
+        with self._lock:
+            self._has_ended = True
+        return raised if self._steps is None else (yield from self._steps.close(raised))
 
     def _check_running(self, action: str) -> None:
         if self._has_ended:
@@ -120,7 +149,7 @@ class Job(BaseJob[Payload]):
     def __init__(self, item: Data, lease: int, signal: threading.Event, origin: Origin | None = None) -> None:
         super().__init__(item, lease, origin)
         self.signal = signal
-        """Set at the queue's time limit, when the lease turns out to be lost, or when the time for a stop is over."""
+        """Set when the attempt ends early: by the time limit, a drop, a lost lease, or a stop that gives it back."""
 
     def step(
         self, name: str, queue: BaseQueue[Next, NextResult], payload: PayloadOf[Next], **options: "Unpack[StepOptions]"
@@ -129,8 +158,13 @@ class Job(BaseJob[Payload]):
 
         A later attempt that asks for a step of the same name gets the same job, so a finished step does not run again.
         Raises CallError: `job_dead`, `job_dropped`, `expired` if the result is gone, or the reason for `signal`.
+        If the worker stops, it raises a BaseException, and the job is given back.
         """
-        result: NextResult = follow(self._step(name, queue, payload, options))
+        step = Step(name)
+        self._prepare(step, queue, payload, options)
+        self._open_steps().begin(step, True)
+        block(Until(step.settled))
+        result: NextResult = step.outcome()
         return result
 
 
@@ -155,6 +189,7 @@ def attempt(handler: Callable[[Any], Any], job: BaseJob) -> Plan[tuple[Outcome, 
     """
     try:
         result, error = yield Invoke(handler, job, job._over)
+        error = yield from job._end_handler(error)
     finally:
         job._has_ended = True
         job._over.set("timeout", f"the attempt at job {job.n} has ended")
@@ -186,9 +221,11 @@ def unstorable(job: BaseJob, refusal: CallError) -> tuple[Outcome, CallError]:
 
 def failed(job: BaseJob, error: BaseException, text: str | None = None) -> Outcome:
     entry = {"n": job.n, "error": text_of(error) if text is None else text}
-    wishes = [one for one in ungrouped(error) if isinstance(one, JobError)]
+    errors = ungrouped(error)
+    wishes = [one for one in errors if isinstance(one, JobError)]
     delays = [delay for one in wishes if (delay := _clamped(one.delay_ms)) is not None]
-    entry |= _given(final=any(one.final for one in wishes) or None, delay_ms=max(delays, default=None))
+    is_final = any(one.final for one in wishes) or any(isinstance(one, FinalStepError) for one in errors)
+    entry |= _given(final=is_final or None, delay_ms=max(delays, default=None))
     return Outcome(job, "failed", encode(entry))
 
 

@@ -3,6 +3,7 @@
 import math
 import threading
 import time
+import weakref
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
@@ -10,9 +11,9 @@ from functools import partial
 from typing import Any
 
 from ._calls import Brokers, Call
-from ._codec import Data, encode_fields
+from ._codec import Data, encode, encode_fields
 from ._errors import CallError, JobError
-from ._finish import Finishing, Refusals, finish
+from ._finish import Finishing, Refusals, finish_by_parent
 from ._flag import Flag
 from ._job import BaseJob, MakeJob, Origin, Outcome, attempt, failed, released
 from ._loop import Timer
@@ -27,6 +28,18 @@ OVERDUE_AFTER = 1 / 6
 # The jobs of a batch share their time limit. After this part of it, only the running one stays in the lease. At the
 # limit it would be too late for the others: the servers may by then have counted their attempts as failed.
 BEGIN_WITHIN = 1 / 10
+# From this level of rules on, the servers link steps to their parents, and say which jobs a lease still holds.
+WORKFLOWS_LEVEL = 12
+CHECK_SECONDS = 2
+# A parent that is given back has so long for its `finally` blocks. It may be waiting for a thread that has ended.
+UNWINDING_SECONDS = 5
+STOPPED = CallError("closed", "the worker has stopped")
+
+
+def _weakly(method: Any) -> Callable[..., None]:
+    """If jobs referred to their lease, their payloads would stay until the garbage collector finds that cycle."""
+    owner, function = weakref.ref(method.__self__), method.__func__
+    return lambda *arguments: None if (lease := owner()) is None else function(lease, *arguments)
 
 
 class Lease:
@@ -53,7 +66,10 @@ class Lease:
         self._on_settled = on_settled
         self._signal = threading.Event()
         self._settling = Flag()
-        origin = Origin(brokers, queue, Progress(brokers, self._names, self._settling))
+        is_linked = taken.get("level", 0) >= WORKFLOWS_LEVEL
+        progress = Progress(brokers, self._names, self._settling)
+        # The other jobs of a batch would wait with a parent, and the servers would take them for jobs that can move.
+        origin = Origin(brokers, queue, progress, is_linked, _weakly(self._trim), _weakly(self._hear_step_failure))
         self._jobs = [make_job(item, taken["lease"], self._signal, origin) for item in taken["jobs"]]
         self._later = deque(self._jobs[1:])
         """Either `run` or the loop takes a job from here, so none both begins and is given back early."""
@@ -61,6 +77,8 @@ class Lease:
         self._abort_code: str | None = None
         self._lost: BaseJob | None = None
         """The job that has failed because the lease was lost. It gets no outcome, so its history names that cause."""
+        self._unwinding: Timer | None = None
+        """Set if the running job is given back, whatever its handler does."""
         self._outcomes: list[Outcome] = []
         self._offered = 0
         """So many of the outcomes were offered early."""
@@ -82,6 +100,7 @@ class Lease:
         self.may_wait_seconds = left * BEGIN_WITHIN if left < math.inf else math.inf
         """If its first job has not begun by then, too little of the time limit is left for it."""
         self._trimming = self._loop.after(left * BEGIN_WITHIN, self._trim) if is_shared else Timer()
+        self._checking = self._loop.after(CHECK_SECONDS, self._check) if is_linked else Timer()
 
     def run(
         self,
@@ -102,7 +121,7 @@ class Lease:
             self._begun += 1
             outcome, error = yield from attempt(handler, job)
             is_aborted = isinstance(error, CallError) and error.code == self._abort_code
-            if self.has_timed_out or (is_aborted and self._settling.is_set):
+            if self.has_timed_out or self._unwinding is not None or (is_aborted and self._settling.is_set):
                 return
             if is_aborted:
                 self._lost = job
@@ -123,10 +142,30 @@ class Lease:
 
     def settle(self) -> None:
         """Sends the outcomes so far, and gives back the other jobs. Only the first call counts."""
-        self._settle(self._outcomes[:], CallError("closed", "the worker has stopped"))
+        if self._unwinding is None:
+            self.cut()
+        else:
+            self._settle(self._outcomes[:], STOPPED)
+
+    def cut(self) -> None:
+        """Like `settle`, with a warning if a handler has not ended."""
+        outcomes = self._outcomes[:]
+        if self._begun > len(outcomes) and not self._settling.is_set:
+            text = "the worker of queue %r no longer waits, and running jobs are given back: job %d"
+            self._loop.warn(text, self._queue, self._jobs[len(outcomes)].n)
+        self._settle(outcomes, STOPPED)
+
+    def release_parent(self) -> None:
+        """If the running job waits for steps, ends its handler and gives it back."""
+        steps = self._jobs[self._begun - 1]._steps
+        if self._abort_code is None and steps is not None and steps.is_waiting():
+            self._unwinding = self._loop.after(UNWINDING_SECONDS, self.cut)
+            self._abort(STOPPED)
 
     def _trim(self) -> None:
-        """Finishes or gives back all jobs but the last one that has begun. A serial queue has no such batches."""
+        """Finishes or gives back all jobs but the last one that has begun."""
+        if self._settling.is_set or self._offered == len(self._jobs) - 1:
+            return
         given_back: list[Outcome] = []
         with suppress(IndexError):
             while True:
@@ -153,6 +192,7 @@ class Lease:
         self._settling.set()
         self._time_limit.cancel()
         self._trimming.cancel()
+        self._checking.cancel()
         rest = self._jobs[len(outcomes) :]
         if rest or self.has_timed_out:
             self._abort(reason)
@@ -177,7 +217,10 @@ class Lease:
             return
         if self._unsent:
             unsent, self._unsent, self._is_sending = self._unsent, [], True
-            self._follow(finish(unsent, self._is_serial, self.refusals), None)
+            # In a serial queue, no job may be done after an earlier one that is not.
+            if self._is_serial and any(job.n < unsent[0].job.n for _, job in self.refusals):
+                unsent = [released(outcome.job) for outcome in unsent]
+            self._follow(finish_by_parent(unsent, self._is_serial, self.refusals), None)
         elif self._settling.is_set:
             self._loop.soon(self._end)
 
@@ -223,12 +266,45 @@ class Lease:
         if not isinstance(reply, CallError):
             self._seconds = (reply["lease_ms"] or 0) / 1000 or self._seconds
             self._plan_extension(sent_at, reply.get("until"))
+            self._keep_only(reply)
         elif reply.code == "internal":
             self._timer = self._loop.after(self._patience, self._extend)
         else:
             self.overdue_at = math.inf
-            # A result is still offered: it counts if nobody else has taken the job meanwhile.
-            if not self._settling.is_set:
-                self._abort(reply)
-                text = "the worker of queue %r has lost the lease of job %d: %s"
-                self._loop.warn(text, self._queue, self._jobs[0].n, reply)
+            self._lose(reply)
+
+    def _check(self) -> None:
+        """Asks whether jobs were dropped, retried or erased. Unlike an extension, that stores nothing."""
+        fields = {**self._names, "check": encode(True)}
+        Call(self._brokers, "queue.extend", fields, abort=self._settling).start(self._hear_check)
+
+    def _hear_check(self, reply: Data | CallError) -> None:
+        if not isinstance(reply, CallError):
+            self._keep_only(reply)
+        elif reply.code == "not_found":
+            self._lose(reply)
+        if self._abort_code is None and not self._settling.is_set:
+            self._checking = self._loop.after(CHECK_SECONDS, self._check)
+
+    def _keep_only(self, reply: Data) -> None:
+        """Older servers do not list the jobs of a lease."""
+        if "jobs" not in reply:
+            return
+        gone = {job.n for job in self._jobs[len(self._outcomes) :]}.difference(reply["jobs"])
+        if gone:
+            self._trim()
+        if self._jobs[-1].n in gone:
+            why = "the job has left its lease: it was dropped, retried or erased, or the lease has ended"
+            self._lose(CallError("lease_lost", why))
+
+    def _hear_step_failure(self, error: CallError) -> None:
+        self._signal.set()
+        if error.code == "lease_lost":
+            self._lose(error)
+
+    def _lose(self, reason: CallError) -> None:
+        """A result is still offered: it counts if the job is open, and nobody else has taken it meanwhile."""
+        if self._abort_code is None and not self._settling.is_set:
+            text = "the worker of queue %r has lost the lease of job %d: %s"
+            self._loop.warn(text, self._queue, self._jobs[max(0, self._begun - 1)].n, reason)
+            self._abort(reason)

@@ -8,14 +8,11 @@ from typing import Any
 from ._calls import Brokers, Call, Pace
 from ._codec import encode_fields
 from ._errors import CallError
-from ._flag import Flag
 from ._plans import Ask, Pause, Plan
 from ._wire import WAIT_MS
 
 
-def result_of(
-    brokers: Brokers, queue: str, n: int, deadline_ms: float | timedelta, abort: Flag | None = None
-) -> Plan[Any]:
+def result_of(brokers: Brokers, queue: str, n: int, deadline_ms: float | timedelta) -> Plan[Any]:
     seconds = deadline_ms.total_seconds() if isinstance(deadline_ms, timedelta) else deadline_ms / 1000
     until = time.monotonic() + seconds
     job = f"job {n} of queue {queue!r}"
@@ -26,7 +23,7 @@ def result_of(
         wait_ms = math.ceil(min(left * 1000, WAIT_MS))
         fields = encode_fields({"queue": queue, "n": n, "wait_ms": wait_ms})
         # A second more, for the answer to the last wait.
-        reply = yield Ask(Call(brokers, "queue.job", fields, insists=True, abort=abort), left - wait_ms / 1000 + 1)
+        reply = yield Ask(Call(brokers, "queue.job", fields, insists=True), left - wait_ms / 1000 + 1)
         if reply["state"] == "done":
             return reply.get("result")
         if reply["state"] == "dropped":

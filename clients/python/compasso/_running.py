@@ -2,6 +2,7 @@
 
 import math
 import threading
+import time
 from collections.abc import Sequence
 from functools import partial
 
@@ -12,6 +13,8 @@ from ._plans import Pause, Plan, Until, follow
 from ._runner import Runner
 from ._signals import catching
 from ._threads import Task, make_hub
+
+TICK_SECONDS = 0.25
 
 
 class Running:
@@ -25,6 +28,7 @@ class Running:
         self._runner = runner
         self._started = 0
         self._stopping = threading.Event()
+        self._is_ticking = False
         self._is_over = False
         self._ended = Flag()
         self._timers: list[Timer] = []
@@ -52,6 +56,14 @@ class Running:
         if grace is not None:
             self._timers.append(self._loop.after(grace, self._cut))
         self._wind_down()
+        if not self._is_ticking:
+            self._is_ticking = True
+            self._tick(time.monotonic())
+
+    def _tick(self, stopped_at: float) -> None:
+        if not self._is_over:
+            self._loop.after(TICK_SECONDS, partial(self._tick, stopped_at))
+            self._watch_stop(time.monotonic() - stopped_at)
 
     def _start(self, plan: Plan[None], then: Task) -> None:
         """Gives a plan to the runner. The loop runs `then` in any case. An error of the plan ends the worker."""
@@ -92,6 +104,10 @@ class Running:
         """Takes no more work, and calls `_end` when none is left. It may be called again."""
         raise NotImplementedError
 
+    def _watch_stop(self, seconds: float) -> None:
+        """Ends the waits that might never end. It is called again and again, with the time since the stop."""
+        raise NotImplementedError
+
     def _cut(self) -> None:
         """Lets others have the work whose handlers still run."""
         raise NotImplementedError
@@ -110,7 +126,7 @@ class Blocking(Running):
     def stop(self, grace_ms: float | None = None) -> None:
         """Takes no more work, and waits for the running handlers: without limit, or for `grace_ms`.
 
-        In one of the worker's own handlers, it does not wait.
+        A job that waits for a step is given back. In one of the worker's own handlers, it does not wait.
         """
         follow(self._stop_and_wait(grace_ms))
 

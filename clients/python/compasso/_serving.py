@@ -21,6 +21,8 @@ ServeHandler = Callable[[Data], Any]
 MOST_CALLS = 1000
 # The pause after a refusal, or the loss of a connection.
 PAUSE_SECONDS = 0.5
+# How long a stopping worker waits for its brokers after its last handler has ended.
+LAST_ANSWERS_SECONDS = 10
 NEXT = encode_fields({"wait_ms": WAIT_MS})
 LAST = encode_fields({"last": True})
 
@@ -54,6 +56,8 @@ class BaseServing(Running):
         self._accepted: set[Connection] = set()
         self._refusing: set[str] = set()
         self._said = ""
+        self._busy_seconds = 0.0
+        """For how long handlers have run since the stop."""
         self._outages = {one: Outage(self._loop, f"the broker {one} of {self._title}") for one in brokers.endpoints}
         for broker in brokers.endpoints:
             self._loop.soon(partial(self._connect, broker))
@@ -162,8 +166,16 @@ class BaseServing(Running):
         if self._stopping.is_set() and not self._started and not any(one.waiting for one in self._accepted):
             self._cut()
 
+    def _watch_stop(self, seconds: float) -> None:
+        if self._started:
+            self._busy_seconds = seconds
+        elif seconds - self._busy_seconds > LAST_ANSWERS_SECONDS:
+            self._cut()
+
     def _cut(self) -> None:
         """The broker gives a running call to another worker when its connection closes."""
+        if self._started and not self._is_over:
+            self._loop.warn("%s no longer waits, and running calls are given back", self._title)
         for connection in self._connections.values():
             connection.close()
         for outage in self._outages.values():

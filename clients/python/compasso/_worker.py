@@ -21,6 +21,8 @@ LEASE_JOBS = 1000
 # How long a stopping worker waits for the cluster: to take outcomes; to answer a take or take jobs back.
 LAST_OUTCOMES_SECONDS = 15
 LAST_RELEASES_SECONDS = 2
+# After a stop, a parent has so long to end by itself. The workers of its steps may be stopping too.
+PARENT_SECONDS = 1.5
 
 
 class BaseWorker(Running):
@@ -85,10 +87,15 @@ class BaseWorker(Running):
             lease.limit(LAST_OUTCOMES_SECONDS)
         self._taker.stop(LAST_RELEASES_SECONDS)
 
+    def _watch_stop(self, seconds: float) -> None:
+        if seconds >= PARENT_SECONDS:
+            for lease in self._taker.leases:
+                lease.release_parent()
+
     def _cut(self) -> None:
         for lease in self._taker.leases:
             lease.limit(LAST_RELEASES_SECONDS)
-            lease.settle()
+            lease.cut()
         # A report may be waiting for a place whose handler never ends.
         self._timers.append(self._loop.after(LAST_RELEASES_SECONDS + 0.5, self._abandon))
 

@@ -16,6 +16,7 @@ class Request(NamedTuple):
     service: str
     id: str
     data: Data
+    builtin: bool = False
 
 
 class Gate:

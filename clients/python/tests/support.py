@@ -170,11 +170,11 @@ class Case(unittest.TestCase):
     def payloads(self, channel: str) -> list[Any]:
         return [item["payload"] for item in self.client.call("history", {"channel": channel})["items"]]
 
-    def until(self, condition: Callable[[], object]) -> None:
+    def until(self, condition: Callable[[], object], pause: float = 0.02) -> None:
         limit = time.monotonic() + LIMIT_SECONDS
         while not condition():
             self.assertLess(time.monotonic(), limit)
-            time.sleep(0.02)
+            time.sleep(pause)
 
     @contextmanager
     def refused(self, code: str, text: str = "") -> Iterator[None]:

@@ -159,12 +159,11 @@ class Steps(Case):
         self.assertEqual(sums.add([1, 2, 3]).result(deadline_ms=LIMIT_MS), 24)
         self.assertEqual(sorted(ran), [-1, 1, 2, 3, 12])
 
-    def test_a_step_whose_result_is_gone_does_not_run_again(self) -> None:
+    def test_a_finished_step_keeps_its_result_when_its_queue_is_deleted(self) -> None:
         child, parent = self.queue("child"), self.queue(backoff_ms=0, attempts=2)
 
         def run(job: Job) -> None:
-            job.step("only", child, 1)
-            # The channel keeps the step's name, but the new queue knows nothing of its job.
+            self.assertEqual(job.step("only", child, 1), 1)
             worker.stop()
             self.client.call("queue.delete", {"queue": child.name})
             child.set(from_="last")
@@ -172,7 +171,7 @@ class Steps(Case):
 
         worker = child.work(lambda _: 1)
         parent.work(run)
-        with self.refused("job_dead", "not_found"):
+        with self.refused("job_dead", "crash"):
             parent.add(None).result(deadline_ms=LIMIT_MS)
         self.assertEqual(self.payloads(child.name), [1])
 

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect, type Handler, JobError, type SendOptions } from '../../../src/client/client.ts'
 import { type Cluster, startCluster } from '../../support/cluster.ts'
 import { CHECKOUT } from '../../support/python-package.ts'
+import { runWorkflowCase, WORKFLOW_CASES } from './workflow-cases.ts'
 
 type Cases = {
   values: unknown[]
@@ -164,3 +165,9 @@ for (const endpoint of CASES.endpoints)
     assert.ok('users' in (await other.call('users', {})))
     await other.subscribe('news', { signal: AbortSignal.timeout(60_000) }).ready
   })
+
+test('workflows and stops', { concurrency: true }, async (t) => {
+  await Promise.all(
+    WORKFLOW_CASES.map((one) => t.test(one.name, () => runWorkflowCase(one, client, cluster.config.brokerUrls))),
+  )
+})

@@ -80,7 +80,7 @@ class Client(BaseClient):
     ) -> Worker:
         """Runs `handler` for the jobs of a queue, in up to `concurrency` tasks of the running event loop.
 
-        A task is cancelled at the queue's time limit, when its lease is lost, or when the time for a stop is over.
+        A task is cancelled at the queue's time limit, when its job has left its lease, or when a stop gives it back.
         """
         worker = Worker(self._brokers, queue, handler, concurrency, batch, name, on_error, Tasks, Job)
         self._workers.append(worker)
@@ -108,8 +108,8 @@ class Client(BaseClient):
         """Like `Worker.wait`, for all workers of this client. If one cannot go on, the others are stopped too."""
         await follow(self._wait())
 
-    async def close(self, grace_ms: float | None = 5000) -> None:
-        """Stops the workers and lets the adds that have begun end, within `grace_ms`; adds get at least two seconds.
+    async def close(self, grace_ms: float | None = None) -> None:
+        """Stops the workers, as `Worker.stop` does. The adds that have begun get `grace_ms`, from 2 s to a minute.
 
         Then it ends all calls and subscriptions.
         """

@@ -42,20 +42,20 @@ async def perform(wait: Wait) -> Any:
         case Pause(seconds, int(file)):
             loop = asyncio.get_running_loop()
             woken = loop.create_future()
-            loop.add_reader(file, _resolve, woken)
+            loop.add_reader(file, resolve, woken)
             try:
                 return await asyncio.wait([woken], timeout=seconds)
             finally:
                 loop.remove_reader(file)
         case Until(flag, seconds):
             woken = asyncio.get_running_loop().create_future()
-            with flag.listening(partial(post, woken.get_loop(), _resolve, woken)):
+            with flag.listening(partial(post, woken.get_loop(), resolve, woken)):
                 return await asyncio.wait([woken], timeout=None if seconds == math.inf else seconds)
 
 
 def submit(ask: Ask) -> "asyncio.Future[Any]":
     reply = asyncio.get_running_loop().create_future()
-    ask.call.submit(partial(post, reply.get_loop(), _resolve, reply), ask.seconds)
+    ask.call.submit(partial(post, reply.get_loop(), resolve, reply), ask.seconds)
     return reply
 
 
@@ -65,7 +65,7 @@ def post(loop: asyncio.AbstractEventLoop, function: Callable[..., object], *argu
         loop.call_soon_threadsafe(function, *arguments)
 
 
-def _resolve(future: "asyncio.Future[Any]", value: object = None) -> None:
+def resolve(future: "asyncio.Future[Any]", value: object = None) -> None:
     if not future.done():
         future.set_result(value)
 
@@ -75,7 +75,7 @@ async def _invoke(invoke: Invoke) -> tuple[Any, BaseException | None]:
     abort = invoke.abort
     loop = asyncio.get_running_loop()
     ended = loop.create_future()
-    wake = partial(_resolve, ended)
+    wake = partial(resolve, ended)
 
     async def run() -> tuple[Any, BaseException | None]:
         try:

@@ -1,0 +1,99 @@
+"""One call of `job.step`, and the job that has made it."""
+
+import hashlib
+import unicodedata
+from collections.abc import Callable
+from functools import partial
+from typing import Any, NamedTuple
+from urllib.parse import quote
+
+from .._calls import Brokers, Call
+from .._codec import Data, Fields, encode_fields
+from .._errors import CallError, FinalStepError
+from .._flag import Flag
+
+# In UTF-16 code units, as the servers count.
+DEDUPE_LENGTH = 128
+
+
+class GivenBack(BaseException):
+    """The worker stops, and another one will replay the job. That is no failure of a step, so it is no Exception."""
+
+
+class Parent(NamedTuple):
+    brokers: Brokers
+    queue: str
+    n: int
+    lease: int
+    inherit: Data | None
+    """None if the cluster knows steps only by their `dedupe`."""
+    ended: Flag
+    """Set when its steps need no further request."""
+
+    def fields(self, **more: Any) -> Fields:
+        return encode_fields({"queue": self.queue, "n": self.n, "lease": self.lease, **more})
+
+    def ask(self, service: str, fields: Fields, on_reply: Callable[[Data | CallError], None]) -> Call | None:
+        """Repeats a request until it is answered. `on_reply` is called neither at once, nor after `ended`."""
+
+        def hear(reply: Data | CallError) -> None:
+            if not self.ended.is_set:
+                on_reply(reply)
+
+        try:
+            call = Call(self.brokers, service, fields, insists=True, abort=self.ended)
+        except CallError as refusal:
+            self.brokers.loop.soon(partial(hear, refusal))
+            return None
+        call.start(hear)
+        return call
+
+    def warn(self, text: str) -> None:
+        self.brokers.loop.warn("job %d of queue %r: %s", self.n, self.queue, text)
+
+
+class Step:
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.queue = ""
+        self.encoded = b""
+        self.n = 0
+        """0 until it is stored."""
+        self.result: Any = None
+        self.error: BaseException | None = None
+        self.settled = Flag()
+        """Set when the handler may have the result or the error."""
+
+    def is_awaited(self) -> bool:
+        """Whether the handler waits for it. A thread always does."""
+        return True
+
+    def is_error_seen(self) -> bool:
+        return self.settled.is_set
+
+    def outcome(self) -> Any:
+        if self.error is not None:
+            raise self.error
+        return self.result
+
+    def error_of(self, ended: Data) -> CallError | None:
+        if ended["state"] == "done":
+            return None
+        job = f"step {self.name!r}: job {self.n} of queue {self.queue!r}"
+        match ended["state"]:
+            case "dead":
+                return FinalStepError("job_dead", f"{job} is dead: {ended.get('error') or 'its last lease ran out'}")
+            case "dropped":
+                return FinalStepError("job_dropped", f"{job} was dropped")
+            case "erased":
+                return FinalStepError("expired", f"{job} has no result: that was erased, or has expired")
+        return CallError("unauthorised", f"{job} has ended, but the key lacks --read for its queue", False, "no_right")
+
+
+def dedupe_of(parent: int, queue: str, name: str) -> str:
+    """Libraries of all languages and releases find a step by this name, so they can take turns on one parent."""
+    escaped = quote(unicodedata.normalize("NFC", queue), safe="!'()*")
+    whole = f"{parent}/{escaped}/{name}"
+    if len(whole.encode("utf-16-le")) // 2 <= DEDUPE_LENGTH:
+        return whole
+    return f"{parent}#{hashlib.sha256(whole.encode()).hexdigest()}"
