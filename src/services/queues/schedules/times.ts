@@ -7,6 +7,7 @@ import { Cron } from 'croner'
 import { quote } from '../../../protocol/errors.ts'
 import { firstLine } from '../../../protocol/service.ts'
 import { fieldsOf, whyAmbiguous } from './dialects.ts'
+import { explainMistake, strangeCharacter } from './mistakes.ts'
 
 export type Timing = { cron: string; timezone: string } | { every_ms: number }
 
@@ -101,7 +102,8 @@ function tryReading(cron: string, timezone: string): string | null {
   try {
     formatOf(timezone)
   } catch {
-    return `timezone: must be an IANA name that the server's Node.js knows, such as America/Sao_Paulo, got ${quote(timezone)}`
+    const strange = strangeCharacter(timezone)
+    return `timezone: must be an IANA name that the server's Node.js knows, such as America/Sao_Paulo, got ${quote(timezone)}${strange === null ? '' : `; ${strange}`}`
   }
   // croner would take it for a date.
   if (cron.includes(':')) return `cron: must be an expression such as "0 7 * * *", got ${quote(cron)}`
@@ -109,12 +111,12 @@ function tryReading(cron: string, timezone: string): string | null {
     nextTime({ cron, timezone: 'UTC' }, 0)
     return null
   } catch (error) {
-    return `cron: ${quote(cron)} is invalid: ${firstLine(error).replace(/^CronPattern: /, '')}`
+    return `cron: ${quote(cron)} is invalid: ${explainMistake(cron, firstLine(error))}`
   }
 }
 
 /** Why a schedule cannot get this expression and zone, or null. */
 export const whyNoTimes = (cron: string, timezone: string, now: number): string | null =>
-  whyAmbiguous(cron, timezone) ??
   tryReading(cron, timezone) ??
+  whyAmbiguous(cron, timezone) ??
   (nextTime({ cron, timezone }, now) === null ? `cron: ${quote(cron)} matches no time in the future` : null)
