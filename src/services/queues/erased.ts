@@ -36,10 +36,13 @@ export function judgeLines(state: QueueState, snapshot: OwnSnapshot): () => Eras
   }
 }
 
-/** The state knows neither the user or schedule of a job, nor the ancestors of a step whose parent is done. */
+/**
+ * The state does not know the user or schedule of a job. Nor does it know the ancestors of a step whose parent is done,
+ * or of one that is also a job of another queue on its channel.
+ */
 function needsSweep({ queues }: QueueState, { kind, n, byUser }: Erasure | Receipt): boolean {
-  const { detachedAt } = queues.workflows
-  return kind === 'user' || kind === 'schedule' || (detachedAt > 0 && n > detachedAt && !byUser)
+  const { firstStep } = queues.workflows
+  return kind === 'user' || kind === 'schedule' || (firstStep > 0 && n > firstStep && !byUser)
 }
 
 /** The position of the last erasure that needs a sweep; 0 if there is none. */

@@ -167,8 +167,8 @@ export type Workflows = {
   steps: Map<number, Step>
   /** Those of the jobs that the current event has dropped. */
   dropped: Workflow[]
-  /** The position at which a job was first done before one of its steps was closed, or 0 (erased.ts). */
-  detachedAt: number
+  /** The position of the first line with a lineage, or 0 (erased.ts). */
+  firstStep: number
 }
 
 /** A channel that has queues. */

@@ -153,3 +153,21 @@ workflowTest(
     assert.doesNotMatch(JSON.stringify(cluster.log.lines), /secret/)
   },
 )
+
+workflowTest(
+  "the erasure of a parent ends its step in a second queue of the step's channel",
+  async ({ cluster, client, queue, counts }) => {
+    const [parents, steps] = [await queue('parents'), await queue('steps')]
+    steps.work(() => null)
+    parents.work((job) => job.step('a', steps, null))
+    await (await parents.add(null, { key: 'ana' })).result()
+    await client.call('queue.set', { queue: 'audit', channel: 'steps' })
+    client.work('audit', () => sleep(3000, 'secret'))
+    await sleep(2000)
+    assert.equal((await counts('audit')).leased, 1)
+    await askServer(cluster.servers[0]!, '(erase)', { kind: 'key', channel: 'parents', key: 'ana' })
+    await sleep(5000)
+    assert.equal((await counts('audit')).dropped, 1)
+    assert.doesNotMatch(JSON.stringify(cluster.log.lines), /secret/)
+  },
+)

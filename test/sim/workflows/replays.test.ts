@@ -153,3 +153,27 @@ workflowTest(
     assert.match(warnings(), /get no link/)
   },
 )
+
+workflowTest('steps reach a queue whose channel has another Unicode spelling', async ({ client, queue, counts }) => {
+  const name = 'ação'.normalize('NFD')
+  await client.call('channel', { channel: name })
+  const [parents, steps] = [await queue(`${name} 2`, { attempts: 2 }), await queue(name)]
+  steps.work(() => 'done')
+  parents.work(async (job) => {
+    if (job.attempt === 1) throw await job.step(name, steps, null)
+    return job.step(name, client.queue(name.normalize()), null)
+  })
+  assert.equal(await (await parents.add(null)).result(), 'done')
+  assert.equal((await counts(name)).done, 1)
+})
+
+for (const end of ['fails', 'reaches its time limit'])
+  workflowTest(`a worker survives an attempt that ${end} while a step has only a then`, async ({ queue }) => {
+    const [parents, steps] = [await queue('parents', { timeoutMs: 2000 }), await queue('steps')]
+    parents.work((job) => {
+      job.step('a', steps, null).then(String).then(String)
+      if (job.attempt > 1) return 'done'
+      return end === 'fails' ? assert.fail() : sleep(3000)
+    })
+    assert.equal(await (await parents.add(null)).result(), 'done')
+  })

@@ -95,3 +95,37 @@ workflowTest("two parents that need each other's places are told, and end", asyn
   assert.deepEqual(await Promise.all(roots.map((root) => root.result())), [1, 0])
   assert.match(warnings(), /deadlock/)
 })
+
+workflowTest('the job of a worker that has died does not hide a deadlock', async ({ client, queue, story }) => {
+  const [a, b] = [await queue('a', { leaseMs: 1000, backoffMs: 1000 }), await queue('b')]
+  await a.add('abandoned')
+  await client.call('queue.take', { queue: 'a' })
+  a.work((job) => (job.payload === 'root' ? job.step('out', b, null) : 'done'))
+  b.work((job) => job.step('back', a, 'leaf'))
+  const root = await a.add('root')
+  assert.equal(await root.result(), 'done')
+  assert.match((await story('a', root.n)).history[0]!.error!, /deadlock/)
+})
+
+for (const [what, settings, key] of [
+  ['a key', {}, 'k'],
+  ['a serial queue', { serial: true }, undefined],
+] as const)
+  workflowTest(`a parent that holds ${what} survives a deadlock that a free place ends`, async ({ queue }) => {
+    const [a, b] = [await queue('a', settings), await queue('b', { backoffMs: 1000 })]
+    const roots = [await a.add('root', { key }), await b.add('root')]
+    a.work((job) => (job.payload === 'root' ? job.step('x', b, 'leaf') : 'a'))
+    b.work((job) => (job.payload === 'root' ? sleep(1000).then(() => job.step('x', a, 'leaf', { key })) : 'b'))
+    assert.deepEqual(await Promise.all(roots.map((root) => root.result())), ['b', 'a'])
+  })
+
+workflowTest(
+  'a step with a priority gets the place that a deadlock frees, ahead of other parents',
+  async ({ queue }) => {
+    const [a, b] = [await queue('a', { backoffMs: 1000 }), await queue('b')]
+    const roots = await a.addMany(numbers(4).map(() => ({ payload: 'root' })))
+    a.work((job) => (job.payload === 'root' ? job.step('out', b, null).then(() => job.attempt) : null))
+    b.work((job) => job.step('back', a, 'leaf', { priority: 1 }))
+    assert.deepEqual(await Promise.all(roots.map((root) => root.result())), [2, 2, 2, 2])
+  },
+)

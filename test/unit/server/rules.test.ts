@@ -28,7 +28,7 @@ const KNOWN: Record<number, object> = {
   9: { effects: '8c2da87220fdcad1', erasures: '1d7e975bacbb2f82' },
   10: { effects: '7168954e4b92a31b', erasures: '81df020bb5ba19a1' },
   11: { effects: '4ffdbd60b951caa6', erasures: '9f858d023b5d2e97' },
-  12: { effects: '7288b9c66bf594c2', erasures: '31d3816913eb201c' },
+  12: { effects: '6d0bbb819d253305', erasures: '31d3816913eb201c' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 

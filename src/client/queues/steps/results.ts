@@ -71,7 +71,7 @@ export class StepResults {
         const step = this.#linked.get(one.n)
         if (this.#linked.delete(one.n)) this.#end(step!, one)
       }
-      this.#watch(isUsable && this.#host.isWaiting() ? deadlock : undefined)
+      this.#watch(deadlock && isUsable && this.#host.isWaiting() ? deadlock : undefined)
       early = this.#after === after && isEarly(sentAt) ? early + 1 : 0
       if (pauseAfter(early) > 0) await pause(pauseAfter(early), signal)
       signal.throwIfAborted()

@@ -53,6 +53,7 @@ class StepPromise<Value> extends Promise<Value> {
     const derived = super.then(onValue, onError) as StepPromise<Done | Failed>
     derived.#step = this.#step
     if (this.#step === undefined) return derived
+    this.#step.derived.push(derived)
     this.#step.isHandled ||= onError != null
     // `await` and `Promise.all` pass both functions.
     this.#step.isAwaited ||= onValue != null && onError != null
@@ -73,11 +74,18 @@ export class Step implements Packed {
   resolve!: (result: unknown) => void
   reject!: (reason: unknown) => void
   readonly promise: Promise<unknown>
+  readonly derived: Promise<unknown>[] = []
 
   constructor(name: string, queue: string) {
     this.name = name
     this.queue = queue
     this.promise = StepPromise.of(this)
+  }
+
+  /** For the end of an attempt. That is no error of the step, so a `then` without a `catch` must not end the process. */
+  interrupt(reason: unknown): void {
+    for (const promise of this.derived.splice(0)) promise.catch(() => {})
+    this.reject(reason)
   }
 
   errorOf({ state, error }: Omit<EndedStep, 'n'>): CallError {

@@ -145,7 +145,7 @@ export class Steps {
   abort(reason: unknown): void {
     this.#ended.abort(reason)
     if (this.#pending.size > 0) this.#failure ??= { error: reason }
-    for (const step of this.#pending) step.reject(reason)
+    for (const step of this.#pending) step.interrupt(reason)
     this.#pending.clear()
     this.#onChange()
   }

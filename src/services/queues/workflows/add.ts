@@ -21,7 +21,7 @@ import { job } from '../message.ts'
 import { DEAD, type Queue, type QueueEvent, type QueueState, type Step } from '../types.ts'
 import { digestOf } from './digest.ts'
 import { holdsParent, queueOfSteps } from './line.ts'
-import { closeStep, countLinks, link, setState, workflowOf } from './links.ts'
+import { closeStep, countLinks, isNamedAfter, link, setState, workflowOf } from './links.ts'
 
 export const PARENT_FIELDS = {
   queue: name('queue', "the parent's queue"),
@@ -65,9 +65,9 @@ function findSteps({ n, jobs }: Request, own: Queue): Asked[] {
 const isStored = (step: Step | undefined): step is Step => step !== undefined && step.state !== 'void'
 
 /** Q29. @returns how a step differs from the stored one with its name, or null */
-function differenceOf({ known, payload }: Asked, queue: string): string | null {
+function differenceOf({ known, payload }: Asked, channel: string): string | null {
   if (!isStored(known) || known.state === 'erased') return null
-  if (known.queue !== queue) return 'in another queue'
+  if (!isNamedAfter(known.queue, channel)) return 'in another queue'
   return known.digest === 0 || known.digest === digestOf(payload) ? null : 'with another payload'
 }
 

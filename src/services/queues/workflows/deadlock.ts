@@ -5,14 +5,17 @@
  * other waits for a place, and so for the leased jobs of its queue. There is a deadlock if these waits lead back to the
  * parent, and to no job that can move. Servers do not know how many places workers have, so a finding counts only when
  * it has lasted; the parent's worker decides that.
+ *
+ * A failure frees a place, but no key or position. So if a cycle includes a place, only the holders of places are told.
  */
 import type { Deadlock } from '../../../protocol/steps.ts'
 import { heldBy } from '../jobs.ts'
 import { nextAllowed } from '../pace.ts'
-import { BLOCKED, DEAD, type Job, LEASED, type Queue, type Queues } from '../types.ts'
+import { BLOCKED, type Job, LEASED, type Queue, type Queues } from '../types.ts'
+import { isDead } from '../view.ts'
 
-/** A job, and the one from which the search has reached it. */
-type Node = { queue: Queue; n: number; from: Node | null }
+/** A job, the one from which the search has reached it, and whether any job on that path waits for a place. */
+type Node = { queue: Queue; n: number; from: Node | null; viaPlace?: boolean }
 type Wait = { needs: Deadlock['needs'] | 'steps'; nodes: Iterator<Node> }
 
 export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number): Deadlock | null {
@@ -30,7 +33,8 @@ export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number):
     const { queue } = from
     if (seen.has(queue)) return
     seen.add(queue)
-    for (const one of queue.leases.values()) for (const { n } of heldBy(one)) yield { queue, n, from }
+    for (const one of queue.leases.values())
+      if (one.until > now) for (const { n } of heldBy(one)) yield { queue, n, from }
   }
   /** @param job missing if it is in the backlog  @returns null if the job can move without any other one */
   const waitOf = (node: Node, job: Job | undefined): Wait | null => {
@@ -38,13 +42,14 @@ export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number):
     const first = queue.settings.serial ? queue.jobs.first : job?.place === BLOCKED ? job.before : null
     if (first != null && first !== job)
       return { needs: queue.settings.serial ? 'order' : 'key', nodes: [{ queue, n: first.n, from: node }].values() }
-    if (job?.place === LEASED) {
+    // Only a `take` ends a lease that has run out, and none comes while all places are in use.
+    if (job?.place === LEASED && queue.leases.get(job.lease)!.until > now) {
       lease = Math.max(lease, job.lease)
       return queue.workflows.get(job.n)?.open.size ? { needs: 'steps', nodes: stepsOf(node) } : null
     }
     const allowedAt = nextAllowed(queue, now)
     const waitsForTime = (job?.due ?? 0) > now || (allowedAt > now && Number.isFinite(allowedAt))
-    if (job?.place === DEAD || waitsForTime || queue.settings.paused || queue.leased === 0) return null
+    if ((job && isDead(queue, job, now)) || waitsForTime || queue.settings.paused || queue.leased === 0) return null
     return { needs: 'place', nodes: leasedBeside(node) }
   }
 
@@ -57,7 +62,9 @@ export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number):
     }
     const node = next.value
     const job = node.queue.jobs.get(node.n)
-    if (job === parent && needs !== 'steps') found ??= { step: node.from!.n, needs, queues: queuesUpTo(node) }
+    node.viaPlace = needs === 'place' || node.from?.viaPlace === true
+    const isInTheWay = needs === 'place' || (needs !== 'steps' && !node.viaPlace)
+    if (job === parent && isInTheWay) found ??= { step: node.from!.n, needs, queues: queuesUpTo(node) }
     if (job !== undefined && seen.has(job)) continue
     if (job !== undefined) seen.add(job)
     const wait = waitOf(node, job)

@@ -4,12 +4,12 @@ import type { ErrorCode } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
 import { isCount } from '../../../protocol/replica.ts'
 import type { Queue, Queues } from '../types.ts'
-import { link, workflowOf } from './links.ts'
+import { isNamedAfter, link, workflowOf } from './links.ts'
 
 /** The queue that runs the steps of a channel. For other queues on the channel, they are ordinary jobs. */
-export function queueOfSteps({ byName }: Queues, channel: unknown): Queue | undefined {
-  const queue = byName.get(channel as string)
-  return queue?.channel.name === channel ? queue : undefined
+export function queueOfSteps({ channels }: Queues, channel: unknown): Queue | undefined {
+  const queues = channels.get(channel as string)?.queues ?? []
+  return queues.find(({ name }) => name === channel) ?? queues.find(({ name }) => isNamedAfter(name, channel as string))
 }
 
 /** Q28. As with `queue.finish`, a lease that has run out counts until its job is taken again. */
@@ -32,5 +32,6 @@ export function linkLine(all: Queues, n: number, fields: Data, isNameUsed: boole
   if (earlier === undefined ? isNameUsed : earlier.state !== 'void') return 'already_exists'
   link(all, { n, name, digest, queue: target.name, workflow: workflowOf(own, parent), state: 'open', line: 0, end: 0 })
   target.unloadedSteps.add(n)
+  all.workflows.firstStep ||= n
   return null
 }

@@ -1,10 +1,11 @@
 /** Q27: the links between open jobs and their steps. They follow what happens to jobs, and change no job themselves. */
+import { spellingOf } from '../../look-alikes.ts'
 import type { Job, Queue, Queues, Step, Workflow, Workflows } from '../types.ts'
 
 /** A parent's record takes as much memory as so many links. */
 const LINKS_PER_PARENT = 4
 
-export const createWorkflows = (): Workflows => ({ steps: new Map(), dropped: [], detachedAt: 0 })
+export const createWorkflows = (): Workflows => ({ steps: new Map(), dropped: [], firstStep: 0 })
 
 export function countLinks({ workflows, byName }: Queues): number {
   let count = workflows.steps.size
@@ -16,6 +17,10 @@ export function workflowOf({ workflows }: Queue, parent: number): Workflow {
   if (!workflows.has(parent)) workflows.set(parent, { steps: new Map(), open: new Map(), ends: [] })
   return workflows.get(parent)!
 }
+
+/** A queue's name is in NFC, but its channel may have been made before it, in another spelling. */
+export const isNamedAfter = (queue: string, channel: string): boolean =>
+  queue === channel || spellingOf(queue) === spellingOf(channel)
 
 export const isClosed = ({ state }: Step): boolean => state !== 'open' && state !== 'dead'
 
@@ -68,7 +73,7 @@ export function noteClosed(all: Queues, queue: Queue, n: number, doneAt: number)
   if (workflow === undefined) return
   queue.workflows.delete(n)
   if (doneAt === 0) all.workflows.dropped.push(workflow)
-  else if (unlink(all, workflow).length > 0) all.workflows.detachedAt ||= doneAt
+  else unlink(all, workflow)
 }
 
 /** Forgets the steps of a closed parent. @returns those that are not closed */
@@ -100,7 +105,7 @@ export function forgetStepsIn({ byName }: Queues, channel: string): void {
   for (const { workflows } of byName.values())
     for (const { steps } of workflows.values())
       for (const step of steps.values()) {
-        if (step.queue !== channel) continue
+        if (!isClosed(step) || !isNamedAfter(step.queue, channel)) continue
         if (step.state !== 'void') setState(step, 'erased')
         step.queue = ''
       }

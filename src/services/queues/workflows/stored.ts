@@ -6,7 +6,7 @@ const STATES: readonly Step['state'][] = ['open', 'done', 'dead', 'dropped', 'er
 
 /** Each queue that has any links, with the counts of what follows for it among the numbers. */
 type StoredQueue = [name: string, parents: number, unloaded: number, cancelled: number]
-export type StoredWorkflows = { detachedAt: number; targets: string[]; queues: StoredQueue[] }
+export type StoredWorkflows = { firstStep: number; targets: string[]; queues: StoredQueue[] }
 
 export function storeWorkflows({ workflows, byName }: Queues): { head?: StoredWorkflows; numbers: Float64Array } {
   const [queues, targets, numbers] = [[] as StoredQueue[], new Map<string, number>(), [] as number[]]
@@ -22,13 +22,13 @@ export function storeWorkflows({ workflows, byName }: Queues): { head?: StoredWo
     }
     for (const n of [...unloadedSteps, ...cancelled]) numbers.push(n)
   }
-  const head = { detachedAt: workflows.detachedAt, targets: [...targets.keys()], queues }
-  return { ...(queues.length + head.detachedAt > 0 && { head }), numbers: new Float64Array(numbers) }
+  const head = { firstStep: workflows.firstStep, targets: [...targets.keys()], queues }
+  return { ...(queues.length + head.firstStep > 0 && { head }), numbers: new Float64Array(numbers) }
 }
 
 /** Call this when all queues and jobs have been restored. */
 export function restoreWorkflows(all: Queues, stored: StoredWorkflows, next: () => number): void {
-  all.workflows.detachedAt = stored.detachedAt
+  all.workflows.firstStep = stored.firstStep
   for (const [name, parents, unloaded, cancelled] of stored.queues) {
     const own = all.byName.get(name)!
     for (let parent = 0; parent < parents; parent++) {
