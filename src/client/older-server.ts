@@ -2,7 +2,9 @@
 import { LEVELS } from '../protocol/levels.ts'
 import { CallError } from './error.ts'
 
-/** Services, and fields after their service. Those of `send` belong to follow-ups. Python has this in `_released.py`. */
+/**
+ * Services, and fields after their service. Those of `send` belong to follow-ups. Python has this in `_released.py`.
+ */
 const LATER: readonly [level: number, names: RegExp][] = [
   [LEVELS.fullJobs, /^(schedules|schedule\.(set|delete)|queue\.purge|queue\.extend progress)$/],
   [

@@ -124,7 +124,9 @@ export class LineFilter {
     return isPinned(this.#options.holds, log, line.n) ? 'held' : 'expired'
   }
 
-  /** Any field of a route may name the subject, such as the key of a binding. The state has the routes that still count. */
+  /**
+   * Any field of a route may name the subject, such as the key of a binding. The state has the routes that still count.
+   */
   #goesWithAnyErasure({ n, log }: Line): boolean {
     const { catalog, erasures, level, own } = this.#options
     if (level < LEVELS.workflows || log === CUTS_LOG || !catalog.of(log).onlyForState) return false

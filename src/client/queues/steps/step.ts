@@ -82,7 +82,9 @@ export class Step implements Packed {
     this.promise = StepPromise.of(this)
   }
 
-  /** For the end of an attempt. That is no error of the step, so a `then` without a `catch` must not end the process. */
+  /**
+   * For the end of an attempt. That is no error of the step, so a `then` without a `catch` must not end the process.
+   */
   interrupt(reason: unknown): void {
     for (const promise of this.derived.splice(0)) promise.catch(() => {})
     this.reject(reason)
