@@ -181,8 +181,8 @@ export type Client = {
   /** The current value of the client's Lamport clock. */
   readonly clock: number
   /**
-   * Ends all subscriptions, stops the workers and waits for their handlers. Then it accepts no more calls, waits up to 5 s
-   * for those in flight, and closes all connections. After that, the client does not keep the process alive.
+   * Ends all subscriptions, stops the workers and waits for their handlers. Then it accepts no more calls, waits up to
+   * 5 s for those in flight, and closes all connections. After that, the client does not keep the process alive.
    * @param graceMs a limit for all of this, after which running jobs are given back. A later call can shorten it.
    */
   close(graceMs?: number): Promise<void>

@@ -1,7 +1,7 @@
 /**
- * A *forwarding* passes AMQP messages on while the client that declared it is away: a binding, an alternate exchange, or
- * a queue's exchange for dead letters. Its owners are the keys that have declared it, and it works while one of them has
- * the rights that it needs. The listener enforces that, and the `keys` commands say what a change stops.
+ * A *forwarding* passes AMQP messages on while the client that declared it is away: a binding, an alternate exchange,
+ * or a queue's exchange for dead letters. Its owners are the keys that have declared it, and it works while one of them
+ * has the rights that it needs. The listener enforces that, and the `keys` commands say what a change stops.
  */
 import { type Needs, type Rights, refuseLacking } from './rights.ts'
 
@@ -56,7 +56,9 @@ export type DeadLetterSettings = {
   arguments: { 'x-dead-letter-exchange'?: string; 'x-dead-letter-routing-key'?: string }
 }
 
-/** Whether the listener has made up this name. An exclusive queue with it needs no right, so every key can get replies. */
+/**
+ * Whether the listener has made up this name. An exclusive queue with it needs no right, so every key can get replies.
+ */
 export const isMadeUp = (queue: string): boolean => /^amq\.(gen-|rabbitmq\.reply-to)/.test(queue)
 
 /** Dead letters are a way to get the queue's messages. @returns null if the queue has no exchange for them */

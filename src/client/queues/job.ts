@@ -38,8 +38,8 @@ export class JobError extends Error {
 }
 
 /**
- * The handler has done its work, so its job is dead at once: another attempt would repeat that work, and end in the same
- * way. Only a follow-up's missing channel may be there the next time.
+ * The handler has done its work, so its job is dead at once: another attempt would repeat that work, and end in the
+ * same way. Only a follow-up's missing channel may be there the next time.
  */
 export class Unstorable extends CallError {
   readonly final = this.code !== 'unknown_channel'

@@ -71,8 +71,9 @@ export type Job<Payload = unknown> = {
   /**
    * Adds a job to another queue, and waits for its result. A later attempt that asks for a step of the same name gets
    * the same job, so a finished step does not run again. Its queue and payload must then be the same too.
-   * @throws {CallError} `job_dead`, `job_dropped`, or `expired` if the step's result is gone; unless the handler catches
-   *   these, the job is dead at once. After `step_changed` or `deadlock`, the attempt fails even if it catches them.
+   * @throws {CallError} `job_dead`, `job_dropped`, or `expired` if the step's result is gone; unless the handler
+   * catches these, the job is dead at once. After `step_changed` or `deadlock`, the attempt fails even if it catches
+   * them.
    */
   readonly step: <Next, Result>(
     name: string,

@@ -76,7 +76,9 @@ export class Exchange {
   readonly bindings = new Map<string, Binding>()
   /** Those of its alternate exchange. */
   owners?: Owned['owners']
-  /** The bindings that match nothing, because their owners lack the rights. The exchange stands for its alternate one. */
+  /**
+   * The bindings that match nothing, because their owners lack the rights. The exchange stands for its alternate one.
+   */
   readonly #stopped = new Set<Binding | Exchange>()
   readonly #destinations = new Map<string, Destination>()
   readonly #byKey = new KeyIndex()

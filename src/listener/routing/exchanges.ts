@@ -77,7 +77,9 @@ export class Exchanges {
     return true
   }
 
-  /** Stops or resumes a binding, or the alternate exchange of an exchange. @returns whether that has changed anything */
+  /**
+   * Stops or resumes a binding, or the alternate exchange of an exchange. @returns whether that has changed anything
+   */
   setStopped(what: Binding | Exchange, isStopped: boolean): boolean {
     const source = what instanceof Exchange ? what : this.#byName.get(what.source)
     if (!source?.setStopped(what, isStopped)) return false
