@@ -58,6 +58,10 @@ export async function argumentsIn(session: number): Promise<string[][]> {
   return rows.flatMap(([group, ...words]) => (Number(group) === session ? [words] : []))
 }
 
+/** For a process that a command has started: whether that command has ended. Only Linux can tell. */
+export const hasOutlivedCommand = (): boolean =>
+  readProcess(String(process.pid)).some(({ session }) => session > 0 && readProcess(String(session)).length === 0)
+
 function readArguments(pid: string): string[][] {
   try {
     return [readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')]

@@ -61,6 +61,12 @@ test('a step in the background is stored before its script is done', async (t) =
   assert.equal((await countsOf('idle')).waiting, 1)
 })
 
+test('a step in the background that is refused after its script has ended fails the attempt', async (t) => {
+  await client.queue('careless').set({ attempts: 1 })
+  const { job } = await runScript(t, 'careless', '"$@" step seen nowhere 1; "$@" step unseen nowhere 1 &')
+  await assert.rejects(job.result(), /step "unseen".*"nowhere"/)
+})
+
 test('SIGTERM gives back a script that waits for a step', { timeout: 60_000 }, async (t) => {
   await made('unserved')
   const { job, worker } = await runScript(t, 'deployed', '"$@" step a unserved 1 | cat')

@@ -171,3 +171,18 @@ workflowTest(
     assert.doesNotMatch(JSON.stringify(cluster.log.lines), /secret/)
   },
 )
+
+workflowTest('a step that is added again waits for room like a new one', async ({ queue, retry, counts }) => {
+  const [parents, steps] = [await queue('parents'), await queue('steps', { limit: 1 })]
+  parents.work((job) => job.step('a', steps, null))
+  const parent = await parents.add(null)
+  await sleep(500)
+  await steps.purge()
+  await assert.rejects(parent.result(), /job_dropped/)
+  await steps.add('another')
+  await retry('parents', parent.n)
+  await sleep(1000)
+  assert.equal((await counts('steps')).waiting, 1)
+  steps.work(() => 'done')
+  assert.equal(await parent.result(), 'done')
+})

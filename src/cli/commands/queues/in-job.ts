@@ -1,13 +1,14 @@
 /** `compasso progress` and `compasso step`, for a command that `compasso work` runs. Its environment names the job. */
 
 import type { Command } from 'commander'
-import type { Client, Job } from '../../../client/client.ts'
+import type { Job } from '../../../client/client.ts'
 import type { CallError } from '../../../client/error.ts'
 import type { Attempt } from '../../../client/queues/job.ts'
 import type { Parent } from '../../../client/queues/steps/step.ts'
 import type { Requests } from '../../../client/requests.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
+import { hasOutlivedCommand } from '../../child/processes.ts'
 import { STEP_TITLES } from '../../child/step-processes.ts'
 import { withClient } from '../../cluster/session.ts'
 import { Failure, misuse } from '../../failure.ts'
@@ -79,41 +80,41 @@ async function progress(typed: string): Promise<void> {
 
 async function step(name: string, queue: string, typed: string): Promise<void> {
   const parent: Parent = { ...ownJob(), inherit: JSON.parse(process.env.COMPASSO_INHERIT || 'null') }
-  const payload = typed === '-' ? await onlyPayloadOfInput() : readPayload(typed)
+  try {
+    const payload = typed === '-' ? await onlyPayloadOfInput() : readPayload(typed)
+    printJsonLine((await runStep(parent, name, queue, payload)) ?? null)
+  } catch (thrown) {
+    const error = thrown as StepFailure
+    const isUnseen = process.title !== STEP_TITLES.waiting && hasOutlivedCommand()
+    if (isUnseen || error.code === 'step_changed' || error.code === 'deadlock') await failParent(parent, error)
+    throw error.final ? new Failure(error.message, FINAL) : error
+  }
+}
+
+const IN_BACKGROUND = { quiet: true, anonymous: true }
+
+async function runStep(parent: Parent, name: string, queue: string, payload: unknown): Promise<unknown> {
   process.title = STEP_TITLES.adding
   const { Steps } = await import('../../../client/queues/steps/steps.ts')
-  const run = async (client: Client): Promise<unknown> => {
-    let failing: Promise<void> | undefined
+  return withClient(async (client) => {
     const steps = new Steps(parent, {
       call: client.call as Requests['call'],
       warn: (text, fields) => say(`${text}: ${fields?.why}`),
-      onFailure(error) {
-        failing = failParent(client, parent, error as StepFailure)
-      },
     })
-    try {
-      const result = steps.begin(name, queue, payload, {})
-      await steps.stored()
-      process.title = STEP_TITLES.waiting
-      return await result
-    } catch (error) {
-      await failing
-      throw (error as StepFailure).final ? new Failure((error as Error).message, FINAL) : error
-    }
-  }
-  printJsonLine((await withClient(run, { quiet: true, anonymous: true })) ?? null)
+    const result = steps.begin(name, queue, payload, {})
+    if (await steps.stored()) process.title = STEP_TITLES.waiting
+    return result
+  }, IN_BACKGROUND)
 }
 
 type StepFailure = CallError & { final?: true }
 
 /** A script may ignore an exit code, and its job must not be done then. Its worker ends it when it has lost the job. */
-async function failParent(
-  client: Client,
-  { queue, n, lease }: Parent,
-  { code, message, final }: StepFailure,
-): Promise<void> {
-  if (code !== 'step_changed' && code !== 'deadlock') return
-  const failed = [{ n, error: message, final }]
+async function failParent({ queue, n, lease }: Parent, { message, final }: StepFailure): Promise<void> {
+  const [request, options] = [
+    { queue, lease, failed: [{ n, error: message, final }] },
+    { deadlineMs: Number.POSITIVE_INFINITY },
+  ]
   // A refusal means that the attempt has ended in another way.
-  await client.call('queue.finish', { queue, lease, failed }, { deadlineMs: Number.POSITIVE_INFINITY }).catch(() => {})
+  await withClient((client) => client.call('queue.finish', request, options), IN_BACKGROUND).catch(() => {})
 }

@@ -61,6 +61,7 @@ function printStory(
   if (item !== undefined) print(`payload: ${stringify('payload' in item ? item.payload : item.message)}`)
   else print('payload: it has left the history by a rule; a worker still gets it while the job is open')
   if (item?.key !== undefined) print(`key: ${escapeControls(item.key as string)}`)
+  if (item?.parent !== undefined) print(`parent: job ${item.parent} of ${escapeControls(item.parent_queue as string)}`)
   if (item?.priority !== undefined) print(`priority: ${item.priority}`)
   if (item?.meta !== undefined) print(`meta: ${stringify(item.meta)}`)
   if (progress !== undefined) print(`progress: ${stringify(progress)}`)

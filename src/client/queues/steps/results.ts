@@ -104,7 +104,7 @@ export class StepResults {
         else await pause(pauseAfter(early), signal).then(() => this.#unlinked.push(step))
       } catch (error) {
         if (signal.aborted) return
-        this.#host.onError(step, error)
+        this.#host.onError(step, (error as CallError).code === 'expired' ? step.errorOf({ state: 'erased' }) : error)
       }
     }
     this.#polls--

@@ -29,7 +29,7 @@ export type StepsHost = {
   call: Requests['call']
   warn: Warn
   /** Called when the attempt cannot go on: its lease is lost, a step has changed, or there is a deadlock. */
-  onFailure(error: unknown): void
+  onFailure?(error: unknown): void
 }
 
 export type Failure = { error: unknown }
@@ -107,13 +107,17 @@ export class Steps {
     return step.promise
   }
 
-  /** Resolves when no step is left to store, or the attempt has ended. It has one caller at a time. */
-  async stored(waitsForRoom = true): Promise<void> {
+  /**
+   * Resolves when no step is left to store, or the attempt has ended. It has one caller at a time.
+   * @returns whether all were stored
+   */
+  async stored(waitsForRoom = true): Promise<boolean> {
     const isBusy = ({ isIdle, isFull }: StepSender): boolean => !isIdle && (waitsForRoom || !isFull)
     while (!this.#ended.signal.aborted && [...this.#senders.values()].some(isBusy))
       await new Promise<void>((resolve) => {
         this.#onChange = resolve
       })
+    return this.#refused.size === 0 && [...this.#senders.values()].every(({ isIdle }) => isIdle)
   }
 
   /**
@@ -200,6 +204,6 @@ export class Steps {
     this.#failure = { error }
     if (this.#closedAt !== null) this.#pending.clear()
     this.abort(error)
-    this.#host.onFailure(error)
+    this.#host.onFailure?.(error)
   }
 }

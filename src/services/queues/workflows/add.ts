@@ -111,13 +111,15 @@ const NO_LINKS = refuse('full', 'open jobs have too many steps to link more (see
 
 function prepareLines(request: Request, own: Queue, asked: Asked[], state: QueueState, occasion: Occasion): Prepared {
   const [{ n, lease }, channel] = [request, state.channels.spelt(request.to)]
-  const prepared = prepareMany({ channel, jobs: asked }, state, occasion)
+  // A step that replaces a void one needs room, although its name is in use.
+  const jobs = asked.map((step) => (step.known?.state === 'void' ? { ...step, dedupe: undefined } : step))
+  const prepared = prepareMany({ channel, jobs }, state, occasion)
   if (!('body' in prepared)) return prepared
   const lineage = lineageBelow({ n, channel: own.channel.name, key: own.jobs.get(n)!.key, ...request.inherit })
   const common = { channel, parent: n, parent_queue: own.name, parent_lease: lease, lineage }
   const followUps = prepared.followUps!.map((line, index) => ({
     ...line,
-    body: { ...common, digest: digestOf(asked[index]!.payload), ...line.body },
+    body: { ...common, digest: digestOf(asked[index]!.payload), ...line.body, dedupe: asked[index]!.dedupe },
   }))
   const steps = asked.flatMap(({ known, dedupe }) => {
     const unlinked = known === undefined ? findDedupe(state.queues, channel, dedupe) : 0
