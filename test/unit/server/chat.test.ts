@@ -22,7 +22,8 @@ test('the last second of a burst is summed up without a further message', (t) =>
   t.mock.timers.enable({ apis: ['setTimeout'] })
   const logged: unknown[] = []
   const chat = createChat({ tell: (_, msg, fields) => void logged.push({ msg, ...fields }) })
-  for (let i = 0; i < 9; i++) chat.tell({ service: { name: 'publish' }, body: {}, time: 0 } as unknown as Notice)
+  for (let i = 0; i < 9; i++)
+    chat.tell({ service: { name: 'publish' }, body: {}, id: 'a', time: 0 } as unknown as Notice)
   t.mock.timers.tick(1000)
   assert.deepEqual(logged.slice(5), [{ msg: 'said more', messages: 4 }])
 })

@@ -45,7 +45,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: 'd81ab325dd4e9e31',
+      requests: '5843d55466735f14',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,

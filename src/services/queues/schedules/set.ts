@@ -40,7 +40,10 @@ const overlap = flag('with false, it adds no job until its last one is finished 
 const ignored = z
   .unknown()
   .optional()
-  .describe('ignored, so that the settings in a reply of schedules can be sent back')
+  .meta({
+    description: 'ignored, so that the settings in a reply of schedules can be sent back',
+    type: ['object', 'null'],
+  })
 
 /** JSON-RPC also takes the fields by position, so new ones go last. */
 const schema = z
