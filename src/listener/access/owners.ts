@@ -1,6 +1,6 @@
 /** The keys that may own forwardings (protocol/forwarding.ts), with the rights that they have now. */
 import { isDoneWithin } from '../../platform/base/done-within.ts'
-import type { ClientKey } from '../../platform/keys/client-keys.ts'
+import { type ClientKey, isRemoved } from '../../platform/keys/client-keys.ts'
 import type { SharedKeys } from '../../platform/net/share-keys.ts'
 import { isAllowed, type Owned, ownerOf } from '../../protocol/forwarding.ts'
 import type { Needs } from '../../protocol/rights.ts'
@@ -24,8 +24,9 @@ export class Owners {
   constructor({ list, heard }: SharedKeys) {
     this.#heard = heard
     for (const key of list.keys) this.#keys.set(ownerOf(key.publicKey), key)
-    list.onChange((key, change) => {
-      if (change === 'removed') this.#keys.delete(ownerOf(key.publicKey))
+    // A binding serves the whole cluster, and would drop messages if it stopped for a file that this host has lost.
+    list.onEntry((key) => {
+      if (isRemoved(key)) this.#keys.delete(ownerOf(key.publicKey))
       else this.#keys.set(ownerOf(key.publicKey), key)
       this.changes++
       this.onChange?.()

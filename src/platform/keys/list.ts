@@ -50,6 +50,7 @@ export class KeyList {
   /** The entries whose last attempt at storing has failed. */
   readonly #failed = new WeakSet<Entry>()
   readonly #listeners: ((key: ClientKey, change: KeyChange) => void)[] = []
+  readonly #entryListeners: ((entry: Entry) => void)[] = []
 
   /** @throws if a folder exists but cannot be read */
   constructor(directory: string) {
@@ -82,6 +83,11 @@ export class KeyList {
 
   onChange(listener: (key: ClientKey, change: KeyChange) => void): void {
     this.#listeners.push(listener)
+  }
+
+  /** Tells of changes to the cluster's list. Unlike `onChange`, it does not take a lost file (R4) for a removal. */
+  onEntry(listener: (entry: Entry) => void): void {
+    this.#entryListeners.push(listener)
   }
 
   /** Reads the files that have changed. */
@@ -175,6 +181,7 @@ export class KeyList {
     const next = { entry, files, change: ++this.#changes }
     this.#known.delete(hex)
     this.#known.set(hex, next)
+    for (const listener of this.#entryListeners) listener(entry)
     const [before, now] = [keyOf(known), keyOf(next)]
     if (before === null && now === null) return
     const change = now === null ? 'removed' : before === null ? 'added' : 'changed'

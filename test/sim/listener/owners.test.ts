@@ -46,6 +46,8 @@ type Keys = {
   /** Adds or changes a key, and connects with it. Without `rights`, it has all. */
   set(key: string, rights?: Partial<Rights>): Promise<Connected>
   remove(key: string): Promise<void>
+  /** Deletes the files of all limited keys on the listener's host. */
+  loseFiles(): Promise<void>
 }
 
 /** The scene's own connections have a key with all rights. */
@@ -59,6 +61,10 @@ function keysTest(title: string, body: (scene: Scene, keys: Keys) => Promise<unk
         store(key, rights)
         await sleep(NOTICE_MS)
         return scene.open(0, loginOf(key))
+      },
+      async loseFiles() {
+        rmSync(join(keysDir, 'limited'), { recursive: true })
+        await sleep(NOTICE_MS)
       },
       async remove(key) {
         remove(key)
@@ -159,6 +165,15 @@ keysTest(
     assert.equal(await countCopies(), 0)
   },
 )
+
+keysTest("a binding outlasts the loss of its key's file, but not the key's later removal", async (scene, keys) => {
+  await declareOut(scene)
+  await FORWARDINGS['a binding of a queue']!.declare(await keys.set('app', EVERYTHING))
+  await keys.loseFiles()
+  assert.equal(await passes(scene), true)
+  await keys.remove('app')
+  assert.equal(await passes(scene), false)
+})
 
 keysTest('an alternate exchange needs --read for its source', async (_, keys) => {
   const app = await keys.set('app', { ...EVERYTHING, read: [] })
