@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import amqplib from 'amqplib'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
 import { type Cluster, startCluster } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
 import { makeKey, makeToken } from '../../support/limited.ts'
 
 let cluster: Cluster
@@ -42,6 +43,15 @@ test('each key file adds its job once, and readers see the id as it was sent', a
   assert.deepEqual(
     [...jobs, ...(await stored('files'))].map((job) => job.id),
     [id, id, id, id],
+  )
+  const { out } = await compasso(['logs', 'export'], { DATA_DIR: cluster.config.dataDir })
+  const events = out
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line))
+  assert.deepEqual(
+    events.flatMap((event) => (event.log === 'publications' ? event.id : [])),
+    [id, id],
   )
 })
 

@@ -5,6 +5,7 @@
  */
 
 import { SKIPPED } from '../../../core/records/lines.ts'
+import { sentId } from '../../../protocol/id-scope.ts'
 import { RULES_LOG } from '../../../protocol/levels.ts'
 import { PASSWORDS_LOG } from '../../../protocol/names.ts'
 import { stampOf } from '../../../store/files/folder.ts'
@@ -115,6 +116,7 @@ export async function mergeEvents(
     if (event === null) throw damageAt(path, number)
     if (log === SKIPPED || log === PASSWORDS_LOG || log === RULES_LOG || isRemoved(log, event, text)) return undefined
     keepPayloads(event, text, CATALOG.of(log))
+    if (typeof event.id === 'string') event.id = sentId(event.id)
     const { n, ...rest } = event
     // If the event has a field `log`, that one stays.
     return take({ n, log, ...rest })
