@@ -19,6 +19,7 @@ import { createRandom } from './random.ts'
 import { isAmqp, type Plan, type Result, runOne, runSeeds } from './run.ts'
 import { SHIVIZ_PARSER } from './trace.ts'
 import { FAULT_KINDS } from './weather/faults.ts'
+import { KEY_CASES } from './weather/keys.ts'
 import { VERSION_CASES } from './weather/versions.ts'
 import { drawWeather, isProfile, PROFILE_NAMES } from './weather/weather.ts'
 
@@ -62,7 +63,7 @@ async function main(): Promise<number> {
     throw new Error('--amqp cannot be combined with --queues, --cuts, --priorities or --terms')
   if (profile !== undefined && !isAmqp(profile) && !isProfile(profile))
     throw new Error(
-      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues", ", cuts", ", mixed", ", priorities" and ", terms" appended`,
+      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues", ", cuts", ", mixed", ", keys", ", priorities" and ", terms" appended`,
     )
   const rage = values.rage === undefined ? {} : { rage: whole(values.rage, 1) }
   if (values.seed !== undefined)
@@ -143,7 +144,7 @@ async function casesOf(plan: Plan): Promise<readonly string[]> {
     ...(plan.terms ? TERM_CASES : []),
     ...(plan.terms && plan.cuts && !plan.queues && !plan.priorities ? ['channel deleted by a program'] : []),
     ...(plan.cuts ? ofCuts : []),
-    ...(plan.mixed ? VERSION_CASES : []),
+    ...(plan.mixed ? [...VERSION_CASES, ...KEY_CASES] : []),
   ]
 }
 

@@ -15,6 +15,7 @@ import { NO_CLUSTER, type Origin, readOrigin } from '../../src/protocol/replica.
 import { liveFiles } from '../cluster/disk.ts'
 import { append, contents, createFile, durable, linesBetween, type SimFile } from '../cluster/file.ts'
 import type { Check } from '../cluster/types.ts'
+import { operationOf } from '../weather/keys.ts'
 import { notDurable } from './durable.ts'
 import { createLevels } from './levels.ts'
 import { addedTooMuch, type Kept, keptOf, overgrown } from './memory.ts'
@@ -68,7 +69,8 @@ export function createCheck(note: (text: string) => void): Check {
       places.set(line.n, [log, truthOf(log).length + start, truthOf(log).length + end])
       if (!positions.has(line.origin)) positions.set(line.origin, [])
       positions.get(line.origin)![line.seq - 1] = line.n
-      if (!asked.has(line.id) && log !== RULES_LOG) fail(`${log} ${line.n}: no client requested ${line.id}`)
+      if (!asked.has(operationOf(line.id)) && log !== RULES_LOG)
+        fail(`${log} ${line.n}: no client requested ${line.id}`)
     }
     if (whole !== bytes.length) fail(`${log}: a write does not end with a line`)
   }

@@ -4,19 +4,22 @@ import { idOf } from '../../src/core/records/event.ts'
 import type { Replica } from '../../src/core/replica.ts'
 import { eventAt } from '../../src/core/writes/origin-events.ts'
 import { findId, SUCCESS } from '../../src/core/writes/window.ts'
+import { scopedId } from '../../src/protocol/id-scope.ts'
 
 /** R10: an id of the batch whose refusal the server holds, or null. Such a batch must be declined. */
-export function refusedIn({ origins }: Replica, raw: RawBatch): string | null {
+export function refusedIn({ origins }: Replica, raw: RawBatch, scope?: string): string | null {
   for (const { refusals, ordered } of origins.values())
     for (let i = 0; i < raw.count && refusals.size > 0; i++)
-      if ((refusals.get(idAt(raw, i)) ?? 0) > ordered) return idAt(raw, i)
+      if ((refusals.get(scopedId(scope, idAt(raw, i))) ?? refusals.get(idAt(raw, i)) ?? 0) > ordered)
+        return idAt(raw, i)
   return null
 }
 
 /** Whether it is too early to answer OK: the id is not ordered, and this server's event for it is not durable. */
-export function isTooEarly({ own, window }: Replica, id: string): boolean {
-  if (own === null || findId(window, id) === SUCCESS) return false
+export function isTooEarly({ own, window }: Replica, id: string, scope?: string): boolean {
+  const ids = [id, scopedId(scope, id)]
+  if (own === null || ids.some((one) => findId(window, one) === SUCCESS)) return false
   for (let seq = Math.max(own.stable, own.ordered) + 1; seq <= own.held; seq++)
-    if (idOf(eventAt(own, seq)) === id) return true
+    if (ids.includes(idOf(eventAt(own, seq)))) return true
   return false
 }

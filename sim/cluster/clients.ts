@@ -5,12 +5,14 @@
 
 import { isMap } from '../../src/protocol/envelope.ts'
 import { type ErrorCode, isRetriable } from '../../src/protocol/errors.ts'
+import { sentId } from '../../src/protocol/id-scope.ts'
 import { tick } from '../../src/protocol/lamport.ts'
 import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
 import { CATALOGUE } from '../../src/services/music/tracks.ts'
 import type { Operation } from '../checks/operation.ts'
 import { Violation } from '../checks/violation.ts'
 import { drawCopy, type Message, MOST_IN_BATCH, TEXTS } from '../weather/batches.ts'
+import { EAGER_MS, isEager, nextId, rest } from '../weather/keys.ts'
 import { carry } from '../weather/network.ts'
 import { countFault } from '../world.ts'
 import type { Cluster } from './types.ts'
@@ -40,6 +42,8 @@ type Client = {
   name: string
   publishes: boolean
   clock: number
+  /** How many of the ids that all keys use it has taken. */
+  commonIds: number
   current: ((id: unknown, data: Record<string, unknown>) => void) | null
 }
 
@@ -55,7 +59,9 @@ export function createClients(cluster: () => Cluster): Clients {
     busy++
     const first = draw(cluster(), client, operations.length + 1)
     const batch =
-      world.weather.batches && first.service === 'publish' ? drawBatch(world, first, operations.length) : [first]
+      world.weather.batches && first.service === 'publish'
+        ? drawBatch(cluster(), client, first, operations.length)
+        : [first]
     for (const operation of batch) {
       operation.brokerLife = broker.life
       if (operation.seen === null) check.asked(operation.id)
@@ -64,7 +70,7 @@ export function createClients(cluster: () => Cluster): Clients {
     perform(cluster(), client, batch, () => {
       busy--
       const pause = batch.length * world.random.between(0, world.weather.think) + (batch.length - 1) * REQUEST_MS
-      world.schedule.after(pause, () => next(client))
+      rest(cluster(), client.name, pause, () => next(client))
     })
   }
   return {
@@ -84,7 +90,7 @@ export function createClients(cluster: () => Cluster): Clients {
       const { world } = cluster()
       for (let i = 1; i <= count; i++) {
         const publishes = i <= world.weather.publishers
-        const client: Client = { name: `c${i}`, publishes, clock: 0, current: null }
+        const client: Client = { name: `c${i}`, publishes, clock: 0, commonIds: 0, current: null }
         clients.set(client.name, client)
         world.schedule.after(world.random.between(0, 500), () => next(client))
       }
@@ -95,9 +101,11 @@ export function createClients(cluster: () => Cluster): Clients {
   }
 }
 
-function draw({ world }: Cluster, { name, publishes }: Client, number: number): Operation {
+function draw(cluster: Cluster, client: Client, number: number): Operation {
+  const { world } = cluster
+  const { name, publishes } = client
   const { random } = world
-  const id = `${name}-${number}`
+  const id = nextId(cluster, client, number)
   const begun = { id, client: name, invokedAt: world.schedule.now, answeredAt: 0, brokerLife: 0, seen: null }
   const unknown = { ...begun, result: 'unknown' as const, code: null }
   const channel = channelOf(world)
@@ -120,9 +128,12 @@ function draw({ world }: Cluster, { name, publishes }: Client, number: number): 
  * Publications like the first. Some go to other channels, and a few to channels that may never exist.
  * @param before how many operations there are so far
  */
-function drawBatch(world: Cluster['world'], first: Operation, before: number): Operation[] {
+function drawBatch(cluster: Cluster, client: Client, first: Operation, before: number): Operation[] {
+  const { world } = cluster
   const { random } = world
-  const ids = Array.from({ length: random.between(1, MOST_IN_BATCH) }, (_, i) => `${first.client}-${before + i + 1}`)
+  const ids = Array.from({ length: random.between(1, MOST_IN_BATCH) }, (_, i) =>
+    i === 0 ? first.id : nextId(cluster, client, before + i + 1),
+  )
   return ids.map((id) => {
     const kind = random.next()
     const channel = kind < 0.7 ? first.data.channel : kind < 0.97 ? channelOf(world) : random.pick(MORE_CHANNELS)
@@ -151,13 +162,13 @@ function drawMusic(choice: number, user: string): Pick<Operation, 'service' | 'd
 function perform(cluster: Cluster, client: Client, batch: readonly Operation[], done: () => void): void {
   const { world, broker } = cluster
   const deadline = world.schedule.now + GIVE_UP_MS
-  const open = new Map<unknown, Operation>(batch.map((operation) => [operation.id, operation]))
+  const open = new Map<unknown, Operation>(batch.map((operation) => [sentId(operation.id), operation]))
   let copies = 0
   const finish = (operation: Operation): void => {
     operation.answeredAt = world.schedule.now
     // The broker orders requests of different clients only within one run.
     if (operation.brokerLife !== broker.life) operation.brokerLife = -1
-    open.delete(operation.id)
+    open.delete(sentId(operation.id))
     if (open.size > 0) return
     client.current = null
     done()
@@ -166,7 +177,7 @@ function perform(cluster: Cluster, client: Client, batch: readonly Operation[], 
     client.clock = tick(client.clock)
     const envelopes = operations.map(({ service, id, data: fields }) => {
       const data = { ...fields, clock: client.clock, timestamp: world.schedule.now }
-      return mayBeRaw ? { service, id, data } : { id, service, data }
+      return mayBeRaw ? { service, id: sentId(id), data } : { id: sentId(id), service, data }
     })
     const body = encode(envelopes.length === 1 ? envelopes[0] : envelopes)
     carry(world, client.name, 'broker', 'request', () => broker.request(client.name, body))
@@ -184,7 +195,10 @@ function perform(cluster: Cluster, client: Client, batch: readonly Operation[], 
       countFault(world, 'request doubled')
       send()
     }
-    world.schedule.after(RETRY_MS, attempt)
+    if (!isEager(cluster, client.name)) return world.schedule.after(RETRY_MS, attempt)
+    countFault(world, 'request of a key repeated during the rise')
+    send()
+    world.schedule.after(EAGER_MS, attempt)
   }
   const take = (id: unknown, data: Record<string, unknown>): void => {
     const operation = open.get(id)

@@ -16,6 +16,7 @@ import { createSchedule } from '../schedule.ts'
 import { checkLatency } from '../weather/alone.ts'
 import { crowd } from '../weather/crowd.ts'
 import { calm, unleash } from '../weather/faults.ts'
+import { byOperations } from '../weather/keys.ts'
 import { planLoss } from '../weather/losses.ts'
 import { MOODY_SERVICES } from '../weather/moods.ts'
 import { planRot } from '../weather/rot.ts'
@@ -235,7 +236,7 @@ function play(cluster: Whole, seed: number): number {
     cuts?.finish()
     checkOperations(
       clients.operations,
-      check.lines,
+      weather.keys ? byOperations(check.lines) : check.lines,
       cluster.proxy.heard,
       check.fail,
       weather.moods > 0 ? MOODY_SERVICES : [],

@@ -12,6 +12,7 @@ import {
   lastCheckpoint,
 } from '../../src/core/writes/checkpoint.ts'
 import { createLate, LATE_MS } from '../../src/core/writes/late.ts'
+import { scopedId } from '../../src/protocol/id-scope.ts'
 import { decode } from '../../src/protocol/msgpack/codec.ts'
 import {
   type AckMessage,
@@ -92,9 +93,9 @@ export function carryOut(cluster: Cluster, server: SimServer, effect: Effect): v
 function notifyRaw(cluster: Cluster, server: SimServer, notice: RawNotice): void {
   for (const indexes of byTopic(notice, () => true).values())
     for (const body of encodeRawPublications(notice, indexes, ARRAYS))
-      for (const { id, seq } of [decode(body)].flat() as { id: string; seq: number }[]) {
+      for (const { id, id_scope, seq } of [decode(body)].flat() as { id: string; id_scope?: string; seq: number }[]) {
         cluster.check.told(cluster.servers, server.replica!, seq)
-        cluster.proxy.publish(server, id)
+        cluster.proxy.publish(server, scopedId(id_scope, id))
       }
 }
 

@@ -8,6 +8,7 @@ import { type Park, writePark } from '../../src/protocol/park.ts'
 import { mayPark, restamp, stampClock } from '../../src/protocol/stamp.ts'
 import { isTooEarly, refusedIn } from '../checks/raw.ts'
 import { Violation } from '../checks/violation.ts'
+import { scopeOf } from '../weather/keys.ts'
 import { carry } from '../weather/network.ts'
 import { countFault } from '../world.ts'
 import type { Answer } from './effects.ts'
@@ -19,6 +20,7 @@ const EMPTY = Buffer.alloc(0)
 type Call = {
   server: SimServer
   stamp: number
+  scope: string | undefined
   now(): number
   reply(body: Uint8Array, clock: number, park?: Park): void
 }
@@ -32,6 +34,7 @@ export function serve(cluster: Cluster, server: SimServer, frames: Buffer[], toB
     const call: Call = {
       server,
       stamp: stampClock(stamp),
+      scope: scopeOf(world, String(frames[0])),
       now: () => cluster.times.now(server),
       reply(answer, clock, park) {
         const reply = park !== undefined && mayPark(stamp) ? writePark(park, answer) : answer
@@ -51,20 +54,20 @@ export function serve(cluster: Cluster, server: SimServer, frames: Buffer[], toB
 }
 
 /** The reply is sent when the last request has its answer. */
-function decoded(body: Buffer, { server, stamp, now, reply }: Call): ClientRequest[] {
+function decoded(body: Buffer, { server, stamp, scope, now, reply }: Call): ClientRequest[] {
   const { requests, batch } = readBody(decodeRequest(body))
   const outcomes = new Map<number, Outcome>()
   return requests.map(({ service, id, data, clock }, index) => {
     const replyTo: ParkingAnswer = (outcome, clock, park) => {
       if (outcomes.has(index)) throw new Violation(`${id} is answered twice`)
-      if (service === 'publish' && 'data' in outcome && isTooEarly(server.replica!, id!))
+      if (service === 'publish' && 'data' in outcome && isTooEarly(server.replica!, id!, scope))
         throw new Violation(`${id} is answered OK before its event is durable`)
       if (outcomes.set(index, outcome).size < requests.length) return
       const time = now()
       const all = requests.map(({ service, id }, i) => ({ service, id, data: dataOf(outcomes.get(i)!, time, clock) }))
       reply(encode(batch ? all : all[0]), clock, park)
     }
-    const request = { replyTo, service, id: id!, data, clock, stamp }
+    const request = { replyTo, service, id: id!, data, clock, stamp, scope }
     return server.replies?.attend(request, replyTo) ?? request
   })
 }
@@ -72,7 +75,7 @@ function decoded(body: Buffer, { server, stamp, now, reply }: Call): ClientReque
 function undecoded({ world }: Cluster, raw: RawBatch, call: Call): RawRequest {
   const { replica, pausedUntil, inbox } = call.server
   // A server that takes the batch later may have dropped the refusal by then.
-  const refused = pausedUntil <= world.schedule.now && inbox.length === 0 ? refusedIn(replica!, raw) : null
+  const refused = pausedUntil <= world.schedule.now && inbox.length === 0 ? refusedIn(replica!, raw, call.scope) : null
   let isOpen = true
   const close = (): void => {
     if (!isOpen) throw new Violation('a raw batch is answered twice')
@@ -89,7 +92,7 @@ function undecoded({ world }: Cluster, raw: RawBatch, call: Call): RawRequest {
     countFault(world, 'raw batch declined')
     return decoded(raw.body, call)
   }
-  return { raw, replyTo, stamp: call.stamp, open }
+  return { raw, replyTo, stamp: call.stamp, scope: call.scope, open }
 }
 
 function dataOf(outcome: Outcome, timestamp: number, clock: number): Data {

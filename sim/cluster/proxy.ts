@@ -1,4 +1,5 @@
 /** The simulated proxy with one subscriber; it records which publications were heard. */
+import { operationOf } from '../weather/keys.ts'
 import { carry } from '../weather/network.ts'
 import { note, type World } from '../world.ts'
 import type { SimProxy } from './types.ts'
@@ -10,7 +11,7 @@ export function createProxy(world: World): SimProxy {
     heard,
     publish(server, id) {
       carry(world, server.name, 'proxy', 'topic', () => {
-        if (up) carry(world, 'proxy', 'reader', 'topic', () => heard.add(id))
+        if (up) carry(world, 'proxy', 'reader', 'topic', () => heard.add(operationOf(id)))
       })
     },
     start() {

@@ -2,6 +2,7 @@
 import type { Mutant } from './mutant.ts'
 
 const MIXED = { profile: 'calm, cuts, mixed', seeds: 100 }
+const KEYS = { profile: 'calm, batches, mixed, keys', seeds: 100 }
 
 export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
@@ -38,5 +39,26 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     find: '!isRaiseDue(r)',
     replace: 'true',
     ...MIXED,
+  },
+  {
+    name: "U6: a key's write is taken between the pledge and the rise",
+    file: 'core/writes/requests.js',
+    find: 'isPaused(r)',
+    replace: 'false',
+    ...KEYS,
+  },
+  {
+    name: "U6: a key's raw batch is taken between the pledge and the rise",
+    file: 'core/raw/take.js',
+    find: 'isPaused(r)',
+    replace: 'false',
+    ...KEYS,
+  },
+  {
+    name: 'U6: an id from before the rise gets a scope',
+    file: 'core/writes/key-ids.js',
+    find: 'isShared(engine, write) ?',
+    replace: 'false ?',
+    ...KEYS,
   },
 ]

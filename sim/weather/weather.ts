@@ -30,6 +30,8 @@ export type Weather = {
   cuts: CutWeather | null
   /** Whether the servers are upgraded and taken back (versions.ts). */
   mixed: boolean
+  /** Whether some clients have keys (keys.ts). */
+  keys: boolean
   /** Whether the queues also get what level 9 has added: priorities, batches, limits on their pace, and purges. */
   priorities: boolean
   /** Whether the run has what level 10 has added: listeners if it has queues, and deletable channels otherwise. */
@@ -94,6 +96,7 @@ const CALM: Omit<Weather, 'profile' | 'moods' | 'batches' | 'servers' | 'slowLin
   queues: null,
   cuts: null,
   mixed: false,
+  keys: false,
   priorities: false,
   terms: false,
   clients: 3,
@@ -350,19 +353,22 @@ const QUEUE_SEEDS = 5
 const CUTS = ', cuts'
 /** Appended last: the same weather, with servers of two versions. No seed has this by itself. */
 const MIXED = ', mixed'
+/** `--mixed` adds this too. */
+const KEYS = ', keys'
 const PRIORITIES = ', priorities'
 const TERMS = ', terms'
 
 const profileOf = (name: string): string =>
-  [MOODY, BATCHES, QUEUES, CUTS, MIXED, PRIORITIES, TERMS].reduce((rest, one) => rest.replace(one, ''), name)
+  [MOODY, BATCHES, QUEUES, CUTS, MIXED, KEYS, PRIORITIES, TERMS].reduce((rest, one) => rest.replace(one, ''), name)
 export const isProfile = (name: string): boolean => PROFILE_NAMES.includes(profileOf(name))
-export const nameOf = ({ profile, moods, batches, queues, cuts, mixed, priorities, terms }: Weather): string =>
+export const nameOf = ({ profile, moods, batches, queues, cuts, mixed, keys, priorities, terms }: Weather): string =>
   profile +
   (moods > 0 ? MOODY : '') +
   (batches ? BATCHES : '') +
   (queues ? QUEUES : '') +
   (cuts ? CUTS : '') +
   (mixed ? MIXED : '') +
+  (keys ? KEYS : '') +
   (priorities ? PRIORITIES : '') +
   (terms ? TERMS : '')
 
@@ -394,6 +400,7 @@ export function drawWeather(
   const { slow = 0, ...rest } = make(random)
   const weather = { ...CALM, profile, moods: 0, batches, servers, think, ...rest, ...(isMoody ? MOODS : {}) }
   weather.mixed = mixed === true || forced?.includes(MIXED) === true
+  weather.keys = mixed === true || forced?.includes(KEYS) === true
   weather.priorities = hasPriorities
   weather.terms = terms === true || forced?.includes(TERMS) === true
   if (weather.scaling > 0) weather.servers = 3

@@ -8,6 +8,7 @@ import { LEVELS } from '../../protocol/levels.ts'
 import type { Runs } from '../../protocol/replica.ts'
 import { addRun } from '../records/journal.ts'
 import { isFollowUp } from '../writes/chains.ts'
+import { SCOPES_BEGIN } from '../writes/key-ids.ts'
 import { hasSameWrites } from './fold.ts'
 import { neededFor, writesOf } from './levels.ts'
 import { type Content, makeRecord } from './record.ts'
@@ -48,8 +49,12 @@ const mayJoin = (f: Follower): boolean =>
 function makeBatch(f: Follower): void {
   let count = 0
   let bytes = 0
-  while (count < f.queue.length && (bytes < BATCH_BYTES || isFollowUp(f.queue[count]!.id)))
-    bytes += f.queue[count++]!.bytes
+  while (count < f.queue.length && (bytes < BATCH_BYTES || isFollowUp(f.queue[count]!.id))) {
+    const event = f.queue[count++]!
+    bytes += event.bytes
+    // U6: the events behind this one were made before the rise, so they belong in a stale batch.
+    if (event.id === SCOPES_BEGIN) break
+  }
   f.queuedBytes -= bytes
   f.batch = { events: f.queue.splice(0, count), madeAt: f.now }
   f.batches++

@@ -2,7 +2,7 @@
 import { crc32 } from 'node:zlib'
 import { foldRecord } from './fold.ts'
 import { type LogRecord, readRecord } from './record.ts'
-import { isStale } from './stale.ts'
+import { isBeforeBarrier } from './stale.ts'
 import { type Entry, end, type Follower, LONG_AGO, stopForgotten } from './state.ts'
 
 /** A connection is given up if an entry is expected and none comes for this long, ms. The log may just be slow, so the time grows. */
@@ -48,7 +48,7 @@ function takeNext(f: Follower, { offset, cursor, bytes }: Entry, record: LogReco
   } else {
     // The entry that completes an erasure is passed over, so that no batch of that time stays in the log.
     const cut = f.app.compactable?.storage(f.state).receipts.at(-1)?.cut
-    const mayHaveErased = isStale(f, record)
+    const mayHaveErased = isBeforeBarrier(f, record)
     foldRecord(f, record)
     if (f.hasEnded) return
     // So is a stale batch: the next entry becomes the place at which the log is trimmed.

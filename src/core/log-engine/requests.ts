@@ -1,14 +1,13 @@
 /** Requests: each is checked, and then answered, deferred or made into an event. */
 import type { Data } from '../../protocol/envelope.ts'
 import { isRetriable, type Refusal } from '../../protocol/errors.ts'
-import { sentId } from '../../protocol/id-scope.ts'
 import { tick } from '../../protocol/lamport.ts'
 import { makeLine, REFUSALS } from '../records/lines.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
 import { admit } from '../writes/admit.ts'
 import { ID_IN_USE, mayJoin, outcomeOf, UNAVAILABLE } from '../writes/answers.ts'
 import { chainOf } from '../writes/chains.ts'
-import { eventIdOf } from '../writes/key-ids.ts'
+import { eventIdOf, isKeyed } from '../writes/key-ids.ts'
 import { prepareWrite } from '../writes/prepare.ts'
 import { codeOf, findId, NO_OUTCOME } from '../writes/window.ts'
 import { type Deferred, type Follower, stateOf, type Write } from './state.ts'
@@ -20,17 +19,14 @@ function reply(f: Follower, replyTo: unknown, outcome: Outcome): void {
 }
 
 export function takeRequest(f: Follower, asked: ClientRequest): void {
-  const { replyTo, id, rights, caller } = asked
+  const { replyTo, id, scope, rights, caller } = asked
   const admitted = admit(f, asked)
   if (!('service' in admitted)) return reply(f, replyTo, admitted)
   const { service, request } = admitted
   if (stateOf(f) !== 'following') return reply(f, replyTo, NO_LOG)
   const deadline = f.now + f.options.requestTimeoutMs
   if (service.ack === 'read') defer(f, { replyTo, id, service, request, deadline, rights })
-  else {
-    const eventId = eventIdOf(f, asked.scope, id, (one) => f.waiters.has(one))
-    takeWrite(f, { replyTo, id: eventId, service, request, deadline, rights, caller }, false)
-  }
+  else takeWrite(f, { replyTo, id, scope, service, request, deadline, rights, caller }, false)
 }
 
 /** L4. The batch that is on its way does not count: it may be in the log already. */
@@ -39,7 +35,8 @@ function defer(f: Follower, asked: Omit<Deferred, 'batch'>): void {
 }
 
 /** @param isFresh whether the state has everything that was acknowledged before the request arrived */
-function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
+function takeWrite(f: Follower, sent: Write, isFresh: boolean): void {
+  const write = isKeyed(sent) ? { ...sent, id: eventIdOf(f, sent) } : sent
   const { replyTo, id, service, request } = write
   const waiter = f.waiters.get(id)
   if (waiter !== undefined && !mayJoin(write, waiter.write)) return reply(f, replyTo, ID_IN_USE)
@@ -47,7 +44,7 @@ function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
   const known = findId(f.window, id)
   if (known !== NO_OUTCOME) return reply(f, replyTo, outcomeOf(f, known, write))
   if (f.queuedBytes >= f.options.queueBytes) return reply(f, replyTo, UNAVAILABLE('too many events wait for the log'))
-  const prepared = prepareWrite(f, service, request, { id: sentId(id), now: f.agreed, caller: write.caller })
+  const prepared = prepareWrite(f, service, request, { id: sent.id, now: f.agreed, caller: write.caller })
   if ('body' in prepared) {
     const first = prepared.service === undefined ? write : { ...write, service: prepared.service }
     addEvent(f, first, first.service.log, prepared.body, null)
@@ -55,7 +52,7 @@ function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
       for (const next of chainOf(write, prepared.followUps)) queueEvent(f, next, next.log, next.body)
     return
   }
-  if (!isFresh) return defer(f, write)
+  if (!isFresh) return defer(f, sent)
   if ('data' in prepared) return reply(f, replyTo, prepared)
   const { refusal } = prepared
   if (isRetriable(refusal.code)) return reply(f, replyTo, prepared)

@@ -87,6 +87,7 @@ type PendingRequest<Service> = {
   request: Data
   deadline: number
   rights?: Rights | undefined
+  scope?: string | undefined
   caller?: Caller | undefined
 }
 export type Write = PendingRequest<WriteService<unknown>>

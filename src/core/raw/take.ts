@@ -13,12 +13,12 @@ import { CLOCK, ID, originPart } from '../records/plain.ts'
 import type { RawWaiter, Replica } from '../state.ts'
 import type { RawNotice, RawRequest } from '../types.ts'
 import { broadcastEvents, sendOwn } from '../writes/events.ts'
-import { hasScopes } from '../writes/key-ids.ts'
+import { eventIdOf, hasScopes, isPaused } from '../writes/key-ids.ts'
 import { appendEvent } from '../writes/origin-events.ts'
 import { prepareWrite } from '../writes/prepare.ts'
 import { keyOf } from '../writes/raw-waiters.ts'
 import { recordedRefusal } from '../writes/refusals.ts'
-import { cannotWrite, eventIdIn, takeRequest } from '../writes/requests.ts'
+import { cannotWrite, takeRequest } from '../writes/requests.ts'
 import { findHash, NO_OUTCOME } from '../writes/window.ts'
 import { HEAD, ID_END, ID_START, idAt, type RawBatch, SPAN, TEXT_END, TEXT_START } from './batch.ts'
 
@@ -28,7 +28,7 @@ export function takeRaw(r: Replica, request: RawRequest): void {
   // How far a clock that is ahead counts is decided for each request.
   const bodies = raw.clock <= r.clock && cannotWrite(r, raw.count - 1) === null ? prepare(r, raw) : null
   const scope = hasScopes(r) ? request.scope : undefined
-  const ids = bodies === null ? null : claimIds(r, raw, scope)
+  const ids = bodies === null || (request.scope !== undefined && isPaused(r)) ? null : claimIds(r, raw, scope)
   if (bodies === null || ids === null) {
     for (const one of request.open()) takeRequest(r, one)
     return
@@ -75,8 +75,8 @@ function claimIds(r: Replica, raw: RawBatch, scope: string | undefined): { keys:
   const keys: number[] = []
   const hashes: number[] = []
   for (let i = 0, row = 0; i < count; i++, row += SPAN) {
-    // An id that stays shared is known or under way, so its batch is opened.
-    const id = scope === undefined ? null : eventIdIn(r, scope, idAt(raw, i))
+    // An id that stays shared is known, so its batch is opened.
+    const id = scope === undefined ? null : eventIdOf(r, { id: idAt(raw, i), scope })
     if (id === null) hashAscii(view, spans[row + ID_START]!, spans[row + ID_END]!, hash)
     else hashText(id, hash)
     const key = keyOf(hash)

@@ -1,36 +1,52 @@
 /**
  * Chooses the id of a write that came with a key (protocol/id-scope.ts). Below `LEVELS.workflows` all keys share their
  * ids. An id that was used then stays shared until it leaves the window, because nothing says whose it was.
+ *
+ * U6: no event that was made for a key below that level is ordered after the rise. So whichever server has seen the rise
+ * knows all shared ids, and chooses the same id for a further copy. `isPaused` ensures this on the built-in engine, and
+ * log-engine/stale.ts on a log. A write that waits for the state gets its id afterwards.
  */
 import { scopedId } from '../../protocol/id-scope.ts'
-import { LEVELS, levelOf } from '../../protocol/levels.ts'
+import { firstLevelOf, LEVELS, levelOf } from '../../protocol/levels.ts'
 import { isStampId } from '../../protocol/stamp.ts'
-import type { Replica } from '../state.ts'
-import { findId, NO_OUTCOME, positionOfId } from './window.ts'
+import type { Replica, WriteItem } from '../state.ts'
+import { findId, NO_OUTCOME, positionOfId, SUCCESS } from './window.ts'
 
 /** The id of the event that raises the rules to that level, by which the window finds its position. */
 export const SCOPES_BEGIN = '~0000000000000000-Scopes'
-/** An event that was made before its server saw the rise is expected within so many positions after it. */
-const LATE_POSITIONS = 10_000
 
-type Engine = Pick<Replica, 'window' | 'position' | 'state'>
+type Engine = Pick<Replica, 'cluster' | 'window' | 'position' | 'state'>
+type Write = Pick<WriteItem, 'id' | 'scope' | 'rights'>
 
 export const hasScopes = ({ state }: Engine): boolean => levelOf(state) >= LEVELS.workflows
 
-/** @param isUnderWay whether this server has made an event with that id, which has no position yet */
-export function eventIdOf(
-  engine: Engine,
-  scope: string | undefined,
-  id: string,
-  isUnderWay: (id: string) => boolean,
-): string {
-  if (scope === undefined || !hasScopes(engine) || isStampId(id)) return id
-  const { window, position } = engine
-  const placeOf = (one: string): number | null =>
-    findId(window, one) !== NO_OUTCOME ? positionOfId(window, position) : isUnderWay(one) ? position : null
-  const own = scopedId(scope, id)
-  const shared = placeOf(id)
-  if (shared === null || placeOf(own) !== null) return own
-  const rise = placeOf(SCOPES_BEGIN)
-  return rise !== null && shared <= rise + LATE_POSITIONS ? id : own
+/** The ids that brokers make up are unique without a scope. */
+export const isKeyed = ({ id, scope }: Write): boolean => scope !== undefined && !isStampId(id)
+
+/**
+ * A server makes no event for a key from its pledge until it sees the rise. Its earlier events come before the rise,
+ * whose maker has waited for an ack that each member sent after its pledge (views/levels.ts).
+ */
+export const isPaused = (r: Replica): boolean => r.pledged >= LEVELS.workflows && !hasScopes(r)
+
+/** The position of the rise; 0 unless the window has it. */
+export const positionOfRise = ({ window, position }: Engine): number =>
+  findId(window, SCOPES_BEGIN) === NO_OUTCOME ? 0 : positionOfId(window, position)
+
+export function eventIdOf(engine: Engine, write: Write): string {
+  if (!isKeyed(write) || !hasScopes(engine)) return write.id
+  return isShared(engine, write) ? write.id : scopedId(write.scope, write.id)
+}
+
+function isShared(engine: Engine, { id, scope, rights }: Write): boolean {
+  const { cluster, window, position } = engine
+  const outcome = findId(window, id)
+  if (outcome === NO_OUTCOME) return false
+  const usedAt = positionOfId(window, position)
+  const rise = positionOfRise(engine)
+  if (usedAt < rise) return true
+  // A broker from the time of the first level admits only keys with all rights, and does not name them. If it is
+  // replaced after the rise, the first copies of the writes that it had in flight have no scope.
+  const mayHaveLackedScope = rise > 0 && rights === undefined && firstLevelOf(cluster) === LEVELS.first
+  return mayHaveLackedScope && outcome === SUCCESS && findId(window, scopedId(scope, id)) === NO_OUTCOME
 }

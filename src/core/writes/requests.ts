@@ -1,8 +1,6 @@
 /** Requests: each is checked, and then answered or made into an event. */
 
 import type { Data } from '../../protocol/envelope.ts'
-import { hashText } from '../../protocol/hash.ts'
-import { sentId } from '../../protocol/id-scope.ts'
 import type { FollowUp, Occasion } from '../../protocol/service.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
@@ -11,7 +9,7 @@ import { admit } from './admit.ts'
 import { ID_IN_USE, mayJoin, outcomeOf, refusalOf, reply, UNAVAILABLE } from './answers.ts'
 import { chainOf } from './chains.ts'
 import { addEvent } from './events.ts'
-import { eventIdOf } from './key-ids.ts'
+import { eventIdOf, isKeyed, isPaused } from './key-ids.ts'
 import { EVENT_BYTES, type OriginEvents } from './origin-events.ts'
 import { prepareWrite } from './prepare.ts'
 import { findRaw } from './raw-waiters.ts'
@@ -23,27 +21,21 @@ const QUORUM_SILENCE_MS = 1000
 
 /** Takes one request: answers it, attaches it to an earlier copy that is under way, or makes an event. */
 export function takeRequest(r: Replica, asked: ClientRequest): void {
-  const { replyTo, id, rights, caller } = asked
+  const { replyTo, id, scope, rights, caller } = asked
   const admitted = admit(r, asked)
   if (!('service' in admitted)) return reply(r, replyTo, admitted)
   const { service, request } = admitted
   if (service.ack === 'read') return waitForState(r, { replyTo, id, request, service, rights })
-  takeWrite(r, { replyTo, id: eventIdIn(r, asked.scope, id), request, service, rights, caller }, false)
-}
-
-export const eventIdIn = (r: Replica, scope: string | undefined, id: string): string =>
-  scope === undefined ? id : eventIdOf(r, scope, id, (one) => isUnderWay(r, one))
-
-function isUnderWay(r: Replica, id: string): boolean {
-  hashText(id, r.window.scratch)
-  return r.requests.writes.has(id) || findRaw(r, r.window.scratch) !== null
+  takeWrite(r, { replyTo, id, scope, request, service, rights, caller }, false)
 }
 
 /**
  * Takes a write.
  * @param settled whether the state is known to hold everything up to the request's clock, so that a refusal is final
  */
-export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
+export function takeWrite(r: Replica, sent: WriteItem, settled: boolean): void {
+  if (isKeyed(sent) && isPaused(r)) return reply(r, sent.replyTo, UNAVAILABLE('the level of rules is rising'))
+  const item = isKeyed(sent) ? { ...sent, id: eventIdOf(r, sent) } : sent
   const { replyTo, id, request, service, caller } = item
   const waiter = r.requests.writes.get(id)
   if (waiter !== undefined) {
@@ -66,11 +58,11 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
   if (hindrance !== null) return reply(r, replyTo, hindrance)
   const before = codeOf(known) ?? recordedRefusal(r, id)
   if (before !== null) return refuseWrite(r, item, refusalOf(before, service, request))
-  const prepared = prepareWrite(r, service, request, { id: sentId(id), now: r.agreed, previous: previousOf(r), caller })
+  const prepared = prepareWrite(r, service, request, { id: sent.id, now: r.agreed, previous: previousOf(r), caller })
   if ('body' in prepared) {
     makeEvent(r, prepared.service === undefined ? item : { ...item, service: prepared.service }, prepared.body)
     if (prepared.followUps !== undefined) makeFollowUps(r, item, prepared.followUps)
-  } else if (!settled) waitForState(r, item)
+  } else if (!settled) waitForState(r, sent)
   else if ('data' in prepared) reply(r, replyTo, prepared)
   else refuseWrite(r, item, prepared.refusal)
 }

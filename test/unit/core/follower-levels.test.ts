@@ -13,6 +13,7 @@ import {
   type Offer,
   RULES_LOG,
 } from '../../../src/protocol/levels.ts'
+import { NO_RIGHTS } from '../../../src/protocol/rights.ts'
 import { APP, linesIn, type Server, World } from './follower-world.ts'
 
 const CALM_MS = 40_000
@@ -43,6 +44,16 @@ function begin(seed = 1) {
   }
   return { world, first, second, third, send, propose, agree }
 }
+
+const RIGHTS = { ...NO_RIGHTS, send: ['news'] }
+
+const publishWithKey = (server: Server, id: string): void =>
+  server.ask('publish', id, { user: 'ana', channel: 'news', message: id }, undefined, RIGHTS, scopeOfKey('shop'))
+
+const publishedOn = ({ files }: Server): unknown[] =>
+  linesIn(files)
+    .flatMap(({ log, skipped, body }) => (log === 'publications' && !skipped ? body.message : []))
+    .sort()
 
 function assertUpgraded({ servers }: World, message = ''): void {
   for (const { state, follower, files } of servers)
@@ -176,4 +187,47 @@ test('in a storm, each key writes once under a shared id, and a retry from befor
     assert.deepEqual(texts, ['billing late', 'shop early', 'shop late'], `seed ${seed}`)
     assertUpgraded(world)
   }
+})
+
+test("U6: a key's write counts once if one server takes it before the rise, and another one afterwards", () => {
+  // Without the channel, the first copy waits for the state, and its event is made after the rise.
+  for (const isChannelLate of [false, true]) {
+    const { world, first, third, send } = begin()
+    for (const server of world.servers) replace(server, { knows: LEVELS.fences, holds: false })
+    world.run(20_000)
+    if (!isChannelLate) send(first, 'channel', { channel: 'news' })
+    world.roster = { ...ALL, live: [1, 2] }
+    for (const server of world.servers) replace(server, APP.rules)
+    world.run(20_000)
+    third.pausedUntil = Number.POSITIVE_INFINITY
+    world.roster = ALL
+    world.run(2000)
+    if (isChannelLate) send(first, 'channel', { channel: 'news' })
+    assert.deepEqual([levelOf(first.follower.state), levelOf(third.follower.state)], [NEWEST_LEVEL, LEVELS.fences])
+    for (const server of [first, third]) publishWithKey(server, 'order')
+    third.pausedUntil = 0
+    world.run(CALM_MS)
+    assert.deepEqual(publishedOn(first), ['order'])
+    assertUpgraded(world)
+  }
+})
+
+test("U6: a key's writes count once while they stream to all servers through the rise", () => {
+  const { world, first, send } = begin()
+  world.roster = { ...ALL, live: [1, 2] }
+  world.run(6000)
+  send(first, 'channel', { channel: 'news' })
+  world.roster = ALL
+  const ids: string[] = []
+  while (world.servers.some(({ follower }) => levelOf(follower.state) < LEVELS.workflows)) {
+    ids.push(`order-${ids.length}`)
+    for (const server of world.servers) publishWithKey(server, ids.at(-1)!)
+    // With a slow log, writes queue up behind the event of the rise.
+    for (const append of world.appends) append.due = Math.ceil(append.due / 300) * 300
+    world.run(1)
+  }
+  world.run(2000)
+  for (const id of ids) publishWithKey(first, id)
+  world.run(2000)
+  assert.deepEqual(publishedOn(first), ids.sort())
 })
