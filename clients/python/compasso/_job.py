@@ -48,7 +48,10 @@ class BaseJob(Generic[Payload]):
         self.n: int = item["n"]
         """The job's number: its position in the order of all events."""
         self.id: str = item["id"]
-        """The same in every attempt, so it can be an idempotency key for other systems."""
+        """The same in every attempt, so it can be an idempotency key for other systems.
+
+        If senders with different keys may choose the same ids, add `n`.
+        """
         self.attempt: int = item["attempt"]
         self.lease = lease
         """It only rises, so it can fence writes to your own database."""
