@@ -73,14 +73,18 @@ export type Schedules = {
   standingOf(owner: Owner, channel: string): Standing
 }
 
+// All states share these functions, so that equal states compare equal.
+const nextOf = (schedule: Schedule): number => schedule.next!
+const unknownStanding = (): Standing => 'unknown'
+
 export const createSchedules = (): Schedules => ({
   byName: new Map(),
-  coming: new Heap((schedule: Schedule) => schedule.next!),
+  coming: new Heap(nextOf),
   bytes: 0,
   size: 0,
   readings: new Map(),
   fired: new Map(),
-  standingOf: () => 'unknown',
+  standingOf: unknownStanding,
 })
 
 /** The fields by which retention and erasures find a line of a schedule. */
