@@ -164,8 +164,14 @@ class Job(BaseJob[Payload]):
         If the worker stops, it raises a BaseException, and the job is given back.
         """
         step = Step(name)
-        self._prepare(step, queue, payload, options)
-        self._open_steps().begin(step, True)
+        steps = self._open_steps()
+        try:
+            self._prepare(step, queue, payload, options)
+            steps.begin(step, True)
+        except Exception as error:
+            step.settled.set()
+            steps.refused.append((step, error))
+            raise
         block(Until(step.settled))
         result: NextResult = step.outcome()
         return result

@@ -31,6 +31,9 @@ BEGIN_WITHIN = 1 / 10
 # From this level of rules on, the servers link steps to their parents, and say which jobs a lease still holds.
 WORKFLOWS_LEVEL = 12
 CHECK_SECONDS = 2
+# With many long leases, each is checked less often.
+CHECKS_PER_SECOND = 50
+_checked: "weakref.WeakSet[Lease]" = weakref.WeakSet()
 # A parent that is given back has so long for its `finally` blocks. It may be waiting for a thread that has ended.
 UNWINDING_SECONDS = 5
 STOPPED = CallError("closed", "the worker has stopped")
@@ -193,6 +196,7 @@ class Lease:
         self._time_limit.cancel()
         self._trimming.cancel()
         self._checking.cancel()
+        _checked.discard(self)
         rest = self._jobs[len(outcomes) :]
         if rest or self.has_timed_out:
             self._abort(reason)
@@ -284,7 +288,8 @@ class Lease:
         elif reply.code == "not_found":
             self._lose(reply)
         if self._abort_code is None and not self._settling.is_set:
-            self._checking = self._loop.after(CHECK_SECONDS, self._check)
+            _checked.add(self)
+            self._checking = self._loop.after(max(CHECK_SECONDS, len(_checked) / CHECKS_PER_SECOND), self._check)
 
     def _keep_only(self, reply: Data) -> None:
         """Older servers do not list the jobs of a lease."""

@@ -27,7 +27,7 @@ class Scene:
 
     def __init__(self, test: Case, case: Data) -> None:
         self.test, self.case = test, case
-        self.until = partial(test.until, pause=0.2)
+        self.until = partial(test.until, pause=0.5)
         self.prefix = f"w{uuid.uuid4().hex[:8]}"
         self.notes: list[str] = []
         self.workers: list[Any] = []

@@ -5,6 +5,7 @@ import inspect
 import signal
 import threading
 from collections.abc import Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
 from unittest.mock import patch
@@ -16,6 +17,21 @@ from support_aio import cancel, until
 from compasso import CallError, Client, Job, JobError, aio
 
 MakeStep = Callable[[Any], Any]
+
+
+class Threads(Case):
+    def test_a_refusal_that_stays_in_a_future_is_logged(self) -> None:
+        steps, [n] = self.queue("steps"), self.fill(None, attempts=1)
+
+        def handle(job: Job) -> None:
+            with ThreadPoolExecutor(1) as pool:
+                for name, payload in ("twice", 1), ("twice", 2), ("large", "x" * 300_000):
+                    pool.submit(job.step, name, steps, payload)
+
+        steps.work(lambda _: None)
+        self.client.work(self.name, handle)
+        self.result(n)
+        self.assertEqual(self.log.count("2 of its steps were not added"), 1)
 
 
 class Coroutines(Case):

@@ -51,8 +51,9 @@ export type Holder = Pick<StepsHost, 'call' | 'warn'> & {
   onChange(): void
 }
 
-/** How often a worker asks whether jobs of a lease were dropped. */
+/** How often a worker asks whether jobs of a lease were dropped. With many leases, it asks less often for each. */
 const CHECK_SECONDS = 2
+const CHECKS_PER_SECOND = 50
 
 export class Lease {
   /** The number of jobs without an outcome. */
@@ -176,7 +177,7 @@ export class Lease {
         (refusal) => refusal?.code === 'not_found' && this.#lose(refusal),
       )
       .finally(() => {
-        this.#secondsUnchecked = 0
+        this.#secondsUnchecked = Math.min(0, CHECK_SECONDS - Math.ceil(handlers.openLeases.size / CHECKS_PER_SECOND))
       })
   }
 

@@ -7,12 +7,14 @@ import { applyDelete } from './manage.ts'
 import type { Message } from './message.ts'
 import { forgetSchedules } from './schedules/state.ts'
 import type { Channel, Job, Queue, QueueState } from './types.ts'
-import { forgetStepsIn } from './workflows/links.ts'
+import { forgetStepsIn, setState } from './workflows/links.ts'
 
 export function forgetMessage(state: QueueState, n: number, now: number): void {
   const jobsIn = ({ jobs }: Queue): Job[] => (jobs.has(n) ? [jobs.get(n)!] : [])
   for (const channel of state.queues.channels.values())
     remove(state, channel, (message) => message.n === n, jobsIn, now)
+  const step = state.queues.workflows.steps.get(n)
+  if (step?.state === 'done') setState(step, 'erased')
 }
 
 export function forgetKey(state: QueueState, name: string, key: string, now: number): void {

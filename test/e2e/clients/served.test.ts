@@ -313,7 +313,7 @@ test("a worker acts as its caller, also through a second worker, but cannot take
   await call('message', { src: user, dst: user, message: 'a private note' })
   assert.match(JSON.stringify(await call('history')), /a private note/)
   const session = await fetch(`${gateway()}/session`, { headers: { authorization: `Bearer ${token}` } })
-  assert.deepEqual(await session.json(), { user, required: false })
+  assert.deepEqual(await session.json(), { user: null, required: false })
 })
 
 test('after a restart of broker and server, a worker is back, and a name without one is still known', async (t) => {

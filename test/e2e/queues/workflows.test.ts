@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { after, before, type TestContext, test } from 'node:test'
 import { type Client, connect, JobError } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { PROGRAM, startCommand } from '../../support/command.ts'
+import { compasso, PROGRAM, startCommand } from '../../support/command.ts'
 import { untilErased, useTool } from '../../support/operator.ts'
 import { tracesIn } from '../../support/storage.ts'
 
@@ -53,6 +53,10 @@ test('a script that passes on the exit code of a dead step is dead at once', asy
   const { job } = await runScript(t, 'checkout', 'set -e; "$@" step charge echo 0; echo never')
   await assert.rejects(job.result({ signal: AbortSignal.timeout(60_000) }), /declined/)
   assert.equal(await fateOf('checkout', job.n), 'dead 1')
+  const show = async (...words: string[]) =>
+    (await compasso(['job', ...words], { PORT_OFFSET: String(cluster.portOffset) })).out
+  const [, step] = /^step: job (\d+) of echo, charge$/m.exec(await show('checkout', `${job.n}`))!
+  assert.match(await show('echo', step!), new RegExp(`^parent: job ${job.n} of checkout$`, 'm'))
 })
 
 test('a step in the background is stored before its script is done', async (t) => {
@@ -65,6 +69,14 @@ test('a step in the background that is refused after its script has ended fails 
   await client.queue('careless').set({ attempts: 1 })
   const { job } = await runScript(t, 'careless', '"$@" step seen nowhere 1; "$@" step unseen nowhere 1 &')
   await assert.rejects(job.result(), /step "unseen".*"nowhere"/)
+})
+
+test('a chain of steps in the background goes on after its job is done', async (t) => {
+  const late = await made('late')
+  const { job } = await runScript(t, 'daemon', '("$@" step a late 1 && "$@" step b late 2) >/dev/null 2>&1 &')
+  await job.result()
+  late.work(() => null)
+  await waitFor(async () => (await countsOf('late')).done === 2, 'both steps')
 })
 
 test('SIGTERM gives back a script that waits for a step', { timeout: 60_000 }, async (t) => {

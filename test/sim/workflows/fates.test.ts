@@ -186,3 +186,18 @@ workflowTest('a step that is added again waits for room like a new one', async (
   steps.work(() => 'done')
   assert.equal(await parent.result(), 'done')
 })
+
+workflowTest(
+  'after the erasure of a finished step, a retry may add it with another payload',
+  async ({ cluster, queue, retry, messages }) => {
+    const [parents, steps] = [await queue('parents'), await queue('steps')]
+    let runs = 0
+    steps.work(({ payload }) => payload)
+    parents.work(async (job) => ((await job.step('a', steps, ++runs)) === 1 ? assert.fail() : runs))
+    const parent = await parents.add(null)
+    await assert.rejects(parent.result(), /step_changed/)
+    await askServer(cluster.servers[0]!, '(erase)', { kind: 'message', message: (await messages('steps'))[0]!.n })
+    await retry('parents', parent.n)
+    assert.equal(await parent.result(), 3)
+  },
+)

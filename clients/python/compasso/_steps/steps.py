@@ -149,6 +149,9 @@ class Steps:
             return
         if self._has_returned and self._failure is None:
             self._failure = next((error for step, error in self.refused if not step.is_error_seen()), None)
+            if self._failure is None and (errors := [error for _, error in self.refused]):
+                # The error of a thread may have ended in a future that nobody reads.
+                self._parent.warn(f"a handler has returned, but {len(errors)} of its steps were not added: {errors[0]}")
             if self._failure is None and (left := next((one for one in self._pending if one.is_awaited()), None)):
                 self._parent.warn(f"a handler has ended before a step; {left.name!r} runs, but nothing gets its result")
         self._parent.ended.set()

@@ -80,9 +80,7 @@ function aboutSchedules(schedules: readonly Schedule[], changed: readonly Entry[
   const unowned = schedules.filter(({ owner, channel }) => owner === undefined && !may(changed[0]!, 'send', channel))
   const lines = schedules
     .filter((one) => changed.some((entry) => stops(one, entry)))
-    .map(
-      ({ schedule }) => `stopped until a key with the rights sets it again: the schedule ${JSON.stringify(schedule)}`,
-    )
+    .map(({ schedule }) => `stopped until it has a key with the rights: the schedule ${JSON.stringify(schedule)}`)
   return [...lines, ...aboutUnowned(unowned.length, 'schedules')]
 }
 

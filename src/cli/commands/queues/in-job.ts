@@ -52,7 +52,7 @@ If the step is dead or dropped, the exit code is ${FINAL}; pass it on, as "set -
 
 Examples:
   ./compasso step charge payments '{"cents": 990}'
-  ./compasso step fetch downloads '"a.jpg"' | ./compasso step shrink resize -
+  photo=$(./compasso step fetch downloads '"a.jpg"') && ./compasso step shrink resize "$photo"
 `
 
 export function addInJob(program: Command): void {
@@ -82,16 +82,28 @@ async function step(name: string, queue: string, typed: string): Promise<void> {
   const parent: Parent = { ...ownJob(), inherit: JSON.parse(process.env.COMPASSO_INHERIT || 'null') }
   try {
     const payload = typed === '-' ? await onlyPayloadOfInput() : readPayload(typed)
-    printJsonLine((await runStep(parent, name, queue, payload)) ?? null)
+    const result = await runStep(parent, name, queue, payload).catch(async (error) => {
+      // The background processes of a command go on when its job is done, and so do their steps.
+      if (error.code !== 'lease_lost' || !(await isDone(parent))) throw error
+      return runStep({ ...parent, inherit: null }, name, queue, payload)
+    })
+    printJsonLine(result ?? null)
   } catch (thrown) {
     const error = thrown as StepFailure
     const isUnseen = process.title !== STEP_TITLES.waiting && hasOutlivedCommand()
     if (isUnseen || error.code === 'step_changed' || error.code === 'deadlock') await failParent(parent, error)
+    if (thrown instanceof TypeError) throw misuse(thrown.message)
     throw error.final ? new Failure(error.message, FINAL) : error
   }
 }
 
 const IN_BACKGROUND = { quiet: true, anonymous: true }
+
+const isDone = ({ queue, n }: Parent): Promise<boolean> =>
+  withClient((client) => client.call('queue.job', { queue, n }), IN_BACKGROUND).then(
+    ({ state }) => state === 'done',
+    () => false,
+  )
 
 async function runStep(parent: Parent, name: string, queue: string, payload: unknown): Promise<unknown> {
   process.title = STEP_TITLES.adding

@@ -12,6 +12,8 @@ import { JSON_OPTION, print, printJson, printTable } from '../../terminal/output
 import { timeOf } from '../../terminal/reply.ts'
 import { readQueue } from './list.ts'
 
+const MOST_STEPS = 20
+
 const HELP = `
 Examples:
   ./compasso job emails 813
@@ -35,7 +37,7 @@ export function addJob(program: Command): void {
     .action((queue: string, n: number | undefined, { dedupe, json }: { dedupe?: string; json?: true }) => {
       if ((n === undefined) === (dedupe === undefined)) throw misuse("give either a job's number or --dedupe")
       return withClient(async (client) => {
-        const story = await client.call('queue.job', { queue, n, dedupe })
+        const story = await client.call('queue.job', { queue, n, dedupe, steps_after: json ? undefined : 0 })
         const asked = { channel: story.channel, before: story.n + 1, limit: 1 }
         const page = mayRead(await ownRights(client), story.channel) ? await client.call('history', asked) : undefined
         const item = page?.items.find((one) => one.n === story.n)
@@ -46,7 +48,7 @@ export function addJob(program: Command): void {
 }
 
 function printStory(
-  { n, state, attempt, due, since, until, worker, behind, result, progress, history }: JobStory,
+  { n, state, attempt, due, since, until, worker, behind, result, progress, steps, history }: JobStory,
   item: Data | undefined,
   isSerial: boolean,
 ): void {
@@ -66,6 +68,10 @@ function printStory(
   if (item?.meta !== undefined) print(`meta: ${stringify(item.meta)}`)
   if (progress !== undefined) print(`progress: ${stringify(progress)}`)
   if (result !== undefined) print(`result: ${stringify(result)}`)
+  for (const step of steps?.found.slice(0, MOST_STEPS) ?? [])
+    print(escapeControls(`step: job ${step.n} of ${step.queue}${step.name === undefined ? '' : `, ${step.name}`}`))
+  if (steps?.found.length && (steps.more || steps.found.length > MOST_STEPS))
+    print('the console lists any further steps')
   if (history.length === 0) return
   print('')
   printTable(

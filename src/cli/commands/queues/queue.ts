@@ -29,7 +29,7 @@ export function addQueue(program: Command): void {
   addSet(queue)
   addJobs(queue)
   addForJobs(queue, 'retry', 'Run open jobs at once, with all their attempts.', 'will run again')
-  addForJobs(queue, 'drop', 'Close open jobs without running them.', 'will not run')
+  addForJobs(queue, 'drop', 'Close open jobs and their steps without running them.', 'will not run')
   addEmpty(queue)
   addPurge(queue)
   addDelete(queue)

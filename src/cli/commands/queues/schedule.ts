@@ -115,6 +115,8 @@ async function set(
   if (json === true) return printJson(reply)
   print(`schedule ${escapeControls(schedule)} is set`)
   // Servers of older releases name no times.
+  if ((reply.times as number[] | undefined)?.length === 0)
+    print('  it has no next time: it is paused, or its last time has passed')
   for (const time of (reply.times ?? []) as number[]) print(`  ${showTime(time, options.timezone ?? 'UTC')}`)
 }
 

@@ -163,7 +163,7 @@ export class Steps {
 
   #prepare(step: Step, payload: unknown, options: StepOptions): void {
     const [{ name, queue }, { parent }] = [step, this.#senderHost]
-    if (typeof name !== 'string' || typeof queue !== 'string')
+    if (typeof name !== 'string' || typeof queue !== 'string' || queue === '')
       throw new TypeError("step needs a name and a queue, as in job.step('resize', client.queue('photos'), payload)")
     if (this.#names.has(name))
       throw new TypeError(`job ${parent.n} has two steps ${quote(name)}; each needs its own name`)
