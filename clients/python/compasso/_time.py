@@ -19,7 +19,7 @@ class Instant(datetime):
     @property  # type: ignore[misc]
     def __class__(self) -> Any:
         """No class can inherit from both, because their layouts differ. `isinstance` asks for this after the type."""
-        return msgpack.Timestamp
+        return _Timestamp
 
     @property
     def seconds(self) -> int:
@@ -55,6 +55,19 @@ class Instant(datetime):
 
     def __reduce_ex__(self, protocol: SupportsIndex) -> tuple[Any, ...]:
         return (*super().__reduce_ex__(protocol)[:2], vars(self))
+
+
+class _LikeInstant(type):
+    """`functools.singledispatch` and many serializers walk these attributes of `__class__`; `isinstance` does not."""
+
+    __mro__: Any = property(lambda cls: (cls, *Instant.__mro__))
+    __bases__: Any = property(lambda _: (Instant,))
+
+    def __call__(cls, *values: Any, **options: Any) -> Instant:
+        return Instant(*values, **options)
+
+
+_Timestamp = _LikeInstant("Instant", (msgpack.Timestamp,), {})
 
 
 def timestamp_of(time: datetime) -> Any:

@@ -5,6 +5,7 @@ import pickle
 import threading
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
+from functools import singledispatch
 from subprocess import CalledProcessError
 from types import MappingProxyType
 from typing import Any
@@ -61,6 +62,9 @@ class Values(Case):
         self.fill(*sent)
         for stamp, time in zip(sent, self.payloads(self.name), strict=True):
             self.assertIsInstance(time, datetime)
+            kind = singledispatch(lambda _: "other")
+            kind.register(datetime, lambda _: "datetime")
+            self.assertEqual(kind(time), "datetime")
             self.assertEqual(
                 [time.seconds, time.nanoseconds, time.to_unix()], [stamp.seconds, stamp.nanoseconds, stamp.to_unix()]
             )
