@@ -158,16 +158,16 @@ test('a serial queue runs one job after the other, and goes on at a job that has
   const numbers = await fill('serial', [0, 1, 2, 3, 4, 5], { serial: true, backoff_ms: 1 })
   const runs: string[] = []
   let running = 0
-  let channel = 'no-such-channel'
+  let key: string | undefined = 'k'.repeat(200)
   workerClient(t).work<number>('serial', { concurrency: 10, onError() {} }, async (job) => {
     runs.push(`${job.payload}.${job.attempt}${running++ > 0 ? ' overlaps' : ''}`)
     await null
     running--
     if (job.payload === 1 && job.attempt === 1) throw new Error('once')
-    job.send(job.payload === 3 ? channel : 'ordered', job.payload)
+    job.send('ordered', job.payload, job.payload === 3 ? { key } : {})
   })
-  assert.match(String(await endOf('serial', numbers[3]!)), /^job_dead.*no-such-channel/)
-  channel = 'ordered'
+  assert.match(String(await endOf('serial', numbers[3]!)), /^job_dead.*at most 128 characters/)
+  key = undefined
   await client.call('queue.retry', { queue: 'serial', jobs: [numbers[3]!] })
   await client.result('serial', numbers.at(-1)!)
   // The jobs after the refused one may have run before the refusal arrived.

@@ -60,9 +60,11 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
   serve: (random) => ({ name: random.pick(['resize', 'mail']), summary: random.text(), schema: { type: 'object' } }),
   'queue.set'(random) {
     if (random.chance(0.2)) return { queue: BRIEF, keep_ms: 3_600_000, deletable: true }
+    const name = queue(random)
     return {
-      queue: queue(random),
-      channel: random.pick(NAMES.slice(0, 2)),
+      queue: name,
+      // Steps need a queue with a channel of its own name.
+      channel: name === 's' ? name : random.pick(NAMES.slice(0, 2)),
       from: random.pick([0, 'last']),
       lease_ms: 5000,
       attempts: random.between(1, 3),
@@ -96,7 +98,7 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
   'step:add'(random, state) {
     const parent = openJob(random, state)
     const dedupe = `${parent.n}/${encodeURIComponent(parent.queue)}/${random.between(1, 5)}`
-    return { ...parent, to: random.pick(NAMES.slice(0, 2)), jobs: [{ dedupe, payload: 1 }] }
+    return { ...parent, to: 's', jobs: [{ dedupe, payload: 1 }] }
   },
   '(lose steps)': (random, { queues }) => ({ queue: queue(random), steps: [...queues.workflows.steps.keys()] }),
   'queue.retry': someJobs,
@@ -110,6 +112,7 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
   }),
   'schedule.delete': (random) => ({ schedule: random.chance(0.2) ? queue(random) : 'none' }),
   '(read clock)': () => ({ channel: NAMES[0] }),
+  '(rewind)': (random) => ({ schedule: queue(random), ranks: [1] }),
   '(fire)': (random) => ({ schedule: queue(random), ranks: [1] }),
   'queue.purge': (random) => ({ queue: random.chance(0.1) ? queue(random) : 'none' }),
   'queue.delete': (random) => ({ queue: random.chance(0.1) ? queue(random) : BRIEF }),

@@ -47,7 +47,8 @@ async function write(server: Server, random: Random, count: number, succeeded = 
     const input = request(service, make(random, server.replica.state as State))
     const time = 1_700_000_000_000 + 100 * server.replica.position
     await server.feed(Object.assign(input, { time }))
-    if (server.replies.splice(0).some((reply) => !('refusal' in (reply as object)))) succeeded.add(service)
+    if (server.replies.splice(0).some((reply) => !('refusal' in (reply as object)) || 'later' in (reply as object)))
+      succeeded.add(service)
   }
 }
 

@@ -9,17 +9,23 @@ import { name, omissible, optional, optionalText } from '../../schema.ts'
 import type { QueueState } from '../types.ts'
 import { type Problem, problemOf } from './problems.ts'
 import { channelOf } from './set.ts'
-import { type Owner, type Schedule, UNPLACED } from './state.ts'
+import { type Schedule, UNPLACED } from './state.ts'
 
-export type ScheduleView = Pick<
-  Schedule,
-  'channel' | 'key' | 'priority' | 'overlap' | 'paused' | 'next' | 'last' | 'job'
-> & {
+/** It names no type of the state, whose declarations the package would then need. */
+export type ScheduleView = {
   schedule: string
+  channel: string
+  key?: string
+  priority?: number
+  overlap?: false
+  paused: boolean
+  next: number | null
+  last: number | null
+  job: number | null
   cron?: string
   timezone?: string
   every_ms?: number
-  owner?: Owner
+  owner?: { name: string; key?: string | undefined }
   problem?: Problem
   payload: unknown
 }

@@ -58,7 +58,7 @@ function findSteps({ n, jobs }: Request, own: Queue): Asked[] {
   const steps = own.workflows.get(n)?.steps
   return jobs.map((one) => {
     const dedupe = one.dedupe ?? ''
-    return { ...one, dedupe, known: steps?.get(hashOf(dedupe)) }
+    return Object.assign({ known: steps?.get(hashOf(dedupe)) }, one, { dedupe })
   })
 }
 
@@ -116,11 +116,12 @@ function prepareLines(request: Request, own: Queue, asked: Asked[], state: Queue
   const prepared = prepareMany({ channel, jobs }, state, occasion)
   if (!('body' in prepared)) return prepared
   const lineage = lineageBelow({ n, channel: own.channel.name, key: own.jobs.get(n)!.key, ...request.inherit })
-  const common = { channel, parent: n, parent_queue: own.name, parent_lease: lease, lineage }
-  const followUps = prepared.followUps!.map((line, index) => ({
-    ...line,
-    body: { ...common, digest: digestOf(asked[index]!.payload), ...line.body, dedupe: asked[index]!.dedupe },
-  }))
+  const followUps = prepared.followUps!
+  for (const [index, line] of followUps.entries()) {
+    const { dedupe, payload } = asked[index]!
+    const head = { channel, parent: n, parent_queue: own.name, parent_lease: lease, lineage, digest: digestOf(payload) }
+    line.body = Object.assign(head, line.body, { dedupe })
+  }
   const steps = asked.flatMap(({ known, dedupe }) => {
     const unlinked = known === undefined ? findDedupe(state.queues, channel, dedupe) : 0
     return unlinked === 0 ? [] : [[unlinked, hashOf(dedupe)]]
