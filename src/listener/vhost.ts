@@ -100,8 +100,9 @@ export class Vhost {
   /** Reads what earlier terms have saved. */
   async load(): Promise<void> {
     await this.term.readStanding()
-    if (this.#forwardings !== undefined) await this.#forwardings.untilKeysAreKnown()
     const all = await this.#saved.read()
+    if (this.#forwardings !== undefined)
+      await this.#forwardings.untilKeysAreKnown(all.flatMap((saved) => ('owners' in saved && saved.owners) || []))
     const queues = await this.#replicated.load(all)
     for (const saved of all) if (saved.kind === 'exchange') this.#addExchange(saved.name, saved.settings, saved)
     const [byName, dangling] = [new Map(queues.map((queue) => [queue.name, queue])), [] as Saved[]]

@@ -41,8 +41,8 @@ export class Forwardings {
     return this.#owners.changes + this.#ownerChanges
   }
 
-  untilKeysAreKnown(): Promise<void> {
-    return this.#owners.untilKnown()
+  untilKeysAreKnown(owners: readonly string[]): Promise<void> {
+    return this.#owners.untilKnown(owners, this.#ended)
   }
 
   /** Call this when the queues are loaded. */

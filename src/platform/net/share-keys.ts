@@ -51,6 +51,8 @@ export type SharedKeys = {
   store(): void
   /** Resolves when a broker has first given its list. */
   heard: Promise<void>
+  /** Resolves then too, or when a broker has turned out to have no list to give. */
+  answered: Promise<void>
 }
 
 type Owner = {
@@ -102,10 +104,16 @@ export async function shareKeys(
   const heard = new Promise<void>((resolve) => {
     onHeard = resolve
   })
+  let onAnswered: () => void
+  const answered = new Promise<void>((resolve) => {
+    onAnswered = resolve
+  })
   const exchange = async (broker: BrokerExchange): Promise<void> => {
     if (busy.has(broker)) return
     busy.add(broker)
-    if ((await broker.exchange()) === null) onHeard()
+    const error = await broker.exchange()
+    if (error === null) onHeard()
+    if (error === null || isFromOlderBroker(error)) onAnswered()
     busy.delete(broker)
   }
   everySecond(() => {
@@ -115,5 +123,5 @@ export async function shareKeys(
   })
   const first = Promise.all(brokers.map(exchange))
   if (brokers.length > 1) await isDoneWithin(first, FIRST_EXCHANGE_MS)
-  return { list, store, heard }
+  return { list, store, heard, answered }
 }

@@ -62,6 +62,8 @@ test('a script that passes on the exit code of a dead step is dead at once', asy
 test('a step in the background is stored before its script is done', async (t) => {
   const { job } = await runScript(t, 'background', '"$@" step mail idle 1 >/dev/null 2>&1 &')
   await job.result()
+  // The process in the background ends with its step.
+  t.after(() => client.queue('idle').purge())
   assert.equal((await countsOf('idle')).waiting, 1)
 })
 

@@ -253,3 +253,12 @@ keysTest('a route that was saved without owners depends on no key that repeats i
   await keys.remove('app')
   assert.equal(await passes(next), true)
 })
+
+keysTest('a listener without a list from a broker routes nothing while it lacks an owner', async (scene, keys) => {
+  await declareOut(scene)
+  await FORWARDINGS['a binding of a queue']!.declare(await keys.set('app', EVERYTHING))
+  await keys.loseFiles()
+  // The simulated broker never gives a list, so the key comes back as a file.
+  setTimeout(() => void keys.set('app', EVERYTHING), 20_000)
+  assert.equal(await passes({ ...scene, ...(await scene.restart()) }), true)
+})
