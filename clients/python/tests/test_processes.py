@@ -14,7 +14,7 @@ from pathlib import Path
 
 from support import LIMIT_SECONDS, PRELUDE, Case
 
-FEW_FILES = "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024))"
+FEW_FILES = "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))"
 GEVENT = "from gevent import monkey; monkey.patch_all()"
 
 
@@ -137,18 +137,21 @@ def application(environ, start):
 
 
 class Threads(Case):
-    def test_a_thousand_handlers_and_callers_run_at_once_with_few_files(self) -> None:
+    def test_more_handlers_and_callers_run_at_once_than_files_may_be_open(self) -> None:
+        # The largest concurrency needs more CPU time than the other tests of CI leave.
+        count = 150 if os.environ.get("LEAVE_TO_SOAK") == "1" else 1000
         self.fill()
-        source = """
+        source = f"""
             from concurrent.futures import ThreadPoolExecutor
-            together = threading.Barrier(1000)
-            client.work(NAME, lambda _: together.wait(), concurrency=1000)
-            serve(lambda _: together.wait(), concurrency=1000)
-            with client, ThreadPoolExecutor(1000) as pool:
-                print(len(set(pool.map(result, range(1000)))))
-                print(len(set(pool.map(lambda _: client.call("process", deadline_ms=60_000)["result"], range(1000)))))
+            N = {count}
+            together = threading.Barrier(N)
+            client.work(NAME, lambda _: together.wait(), concurrency=N)
+            serve(lambda _: together.wait(), concurrency=N)
+            with client, ThreadPoolExecutor(N) as pool:
+                print(len(set(pool.map(result, range(N)))))
+                print(len(set(pool.map(lambda _: client.call("process", deadline_ms=60_000)["result"], range(N)))))
         """
-        self.assertEqual(self.output(self.program(source, FEW_FILES)).split(), ["1000", "1000"])
+        self.assertEqual(self.output(self.program(source, FEW_FILES)).split(), [str(count)] * 2)
 
     def test_a_finalizer_that_runs_in_the_loop_does_not_block_it(self) -> None:
         self.fill()
