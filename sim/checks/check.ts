@@ -40,7 +40,7 @@ export function createCheck(note: (text: string) => void): Check {
   /** How long files were when a process was killed, per rank and log. */
   const lengths = new Map<string, number>()
   const clocks = new Map<string, number>()
-  const quorums = createQuorums()
+  let quorums = createQuorums()
   const kept = new Map<string, Kept>()
   let steps = 0
   const fail = (what: string): void => {
@@ -113,6 +113,9 @@ export function createCheck(note: (text: string) => void): Check {
     bytesOf({ n }) {
       const [log, start, end] = places.get(n)!
       return truthOf(log).buffer.subarray(start, end)
+    },
+    restored() {
+      quorums = createQuorums()
     },
     asked: (id) => asked.add(id),
     complained: (rank, text) => fail(`server ${rank} logs an error: ${text}`),

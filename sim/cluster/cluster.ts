@@ -19,11 +19,12 @@ import { calm, unleash } from '../weather/faults.ts'
 import { byOperations } from '../weather/keys.ts'
 import { planLoss } from '../weather/losses.ts'
 import { MOODY_SERVICES } from '../weather/moods.ts'
+import { replaceAndRestore } from '../weather/restores.ts'
 import { planRot } from '../weather/rot.ts'
 import { scale } from '../weather/scale.ts'
 import { issueStale } from '../weather/stale-issuer.ts'
 import { isUpgraded, mixVersions } from '../weather/versions.ts'
-import { drawWeather, nameOf, type Weather } from '../weather/weather.ts'
+import { drawWeather, nameOf, RESTORES_PROFILE, type Weather } from '../weather/weather.ts'
 import { countFault, createWorld, note, type World } from '../world.ts'
 import { createBroker } from './broker.ts'
 import { createClients } from './clients.ts'
@@ -249,6 +250,7 @@ function play(cluster: Whole, seed: number): number {
     )
       countFault(world, 'latency judged')
     countCopies(world, check.lines)
+    if (weather.profile === RESTORES_PROFILE) replaceAndRestore(cluster)
     return now - weather.rage
   }
   const open = (queues?.describe() ?? '') + (cuts?.describe() ?? '')

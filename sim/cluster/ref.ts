@@ -5,8 +5,9 @@
 import { pauseOf, type RefEffect, type RefInput, refStep } from '../../src/core/ref/ref.ts'
 import { createRefState } from '../../src/core/ref/state.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
-import { type Instance, sameView, type View } from '../../src/protocol/replica.ts'
+import { type Instance, NO_CLUSTER, sameView, type View } from '../../src/protocol/replica.ts'
 import { carry } from '../weather/network.ts'
+import { RESTORES_PROFILE } from '../weather/weather.ts'
 import { countFault, note, type World } from '../world.ts'
 import { closeConnections } from './deputy.ts'
 import { feed } from './server.ts'
@@ -70,13 +71,15 @@ export function createRef(world: World, configured: number, cluster: () => Clust
     doomed: false,
     isGone: false,
     heartbeat(beat, answer) {
-      const input: RefInput = { type: 'heartbeat', ...beat }
+      const input: RefInput = { type: 'heartbeat', ...beat, name: `server-${beat.report.rank}` }
       take({ input, answer: (data) => answer(data.view as View | null) })
     },
-    askRank({ name, rank }, of) {
-      const input: RefInput = { type: 'rank', name, exclude: [], disks: [{ rank, cluster: of, name }] }
+    askRank({ rank }, of) {
+      const name = `server-${rank}`
+      const disks = of === NO_CLUSTER ? [] : [{ rank, cluster: of, name }]
+      const input: RefInput = { type: 'rank', name, exclude: [], disks }
       const answer = ({ rank: given }: Data): void => {
-        if (given !== rank) cluster().check.fail(`ref gives rank ${given} to ${name}, whose disk is of rank ${rank}`)
+        if (given !== rank) cluster().check.fail(`ref gives rank ${given} to ${name}`)
       }
       take({ input, answer })
     },
@@ -88,6 +91,7 @@ export function createRef(world: World, configured: number, cluster: () => Clust
     start() {
       if (ref.state !== null || ref.isGone) return
       ref.state = createRefState(structuredClone(ref.persisted), configured, schedule.now)
+      ref.state.isAllNew = world.weather.profile !== RESTORES_PROFILE
       const mine = ++life
       const again = (): void => {
         if (life !== mine) return

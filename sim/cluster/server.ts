@@ -9,6 +9,7 @@ import { withOperator } from '../cuts/plan.ts'
 import { withSizes } from '../queues/plan.ts'
 import { createQueueReplies } from '../queues/replies.ts'
 import { withMoods } from '../weather/moods.ts'
+import { RESTORES_PROFILE } from '../weather/weather.ts'
 import { countFault, note, type World } from '../world.ts'
 import { completeSwitch } from './archive.ts'
 import { closeConnections, feedDeputy, startDeputy } from './deputy.ts'
@@ -71,7 +72,7 @@ function run(cluster: Cluster, server: SimServer): void {
   server.late = null
   startDeputy(world, server)
   const { cluster: of } = restored.checkpoint
-  if (of !== NO_CLUSTER) cluster.ref.askRank(server, of)
+  if (of !== NO_CLUSTER || world.weather.profile === RESTORES_PROFILE) cluster.ref.askRank(server, of)
   cluster.times.start(server)
   cluster.check.stepped(server.rank, server.replica, [])
   note(world, server.name, `starts as ${instance} at position ${restored.checkpoint.position}`)

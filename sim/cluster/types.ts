@@ -125,6 +125,8 @@ export type Check = {
    * @param damaged the part that recovery discarded as damaged
    */
   recovered(rank: number, spoiled: string | null, damaged: string | null): void
+  /** All disks but one are about to be wiped, so the next view cannot have a quorum of the last. */
+  restored(): void
   /** The server has written server.json. */
   stated(rank: number, disk: Disk): void
   /** The server has reported one of its own events as durable. */
@@ -153,7 +155,7 @@ export type SimRef = {
   /** ref is lost for good. */
   isGone: boolean
   heartbeat(beat: Beat, answer: (view: View | null) => void): void
-  /** A server with data asks for its rank. It must get the rank of its disk, whatever ref remembers. */
+  /** A server asks for its rank. It must get its own, with or without data, and whatever ref remembers. */
   askRank(server: SimServer, cluster: string): void
   leave(instance: Instance): void
   /** `compasso forget`; false if ref refused or does not answer. */

@@ -3,6 +3,22 @@ import type { Mutant } from './mutant.ts'
 
 export const ISSUER_MUTANTS: readonly Mutant[] = [
   {
+    name: 'V10: a quorum of empty servers founds a cluster beside a backup',
+    file: 'core/ref/first-view.js',
+    find: '!mayFound(state)',
+    replace: 'false',
+    profile: 'restores',
+    seeds: 40,
+  },
+  {
+    name: 'an empty server does not get the rank of the lost one with its name',
+    file: 'core/ref/ranks.js',
+    find: 'rank === lost ||',
+    replace: '',
+    profile: 'restores',
+    seeds: 40,
+  },
+  {
     name: 'V1: a second view with the same number is taken',
     file: 'core/views/view-change.js',
     find: 'view.number <= r.known.number',

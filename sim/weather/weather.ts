@@ -139,6 +139,9 @@ const CALM: Omit<Weather, 'profile' | 'moods' | 'batches' | 'servers' | 'slowLin
   },
 }
 
+/** Each server has a host of its own, and the run ends with restores.ts. */
+export const RESTORES_PROFILE = 'restores'
+
 type Drawn = Partial<Weather> & { slow?: number }
 
 const PROFILES: Record<string, (random: Random) => Drawn> = {
@@ -263,6 +266,7 @@ const PROFILES: Record<string, (random: Random) => Drawn> = {
   'lost disks': () => ({ every: { 'lost disk': 4000, kill: 3000, 'cut from ref': 5000 }, repair: 4000 }),
   'damaged disks': () => ({ every: { damage: 2000, kill: 4000, 'power cut': 5000 }, repair: 2500 }),
   'old backups': () => ({ every: { 'old backup': 2500, kill: 2500, 'power cut': 5000 }, repair: 2500 }),
+  [RESTORES_PROFILE]: () => ({ every: { 'lost disk': 3000, 'ref state lost': 4000, kill: 6000 }, rage: 12_000 }),
   pauses: () => ({ every: { pause: 2000, kill: 8000 }, repair: 8000 }),
   'long pauses': () => ({ every: { pause: 12_000, kill: 15_000 }, repair: 70_000, rage: 100_000, think: 400 }),
   laggards: () => ({

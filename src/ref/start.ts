@@ -8,12 +8,16 @@ import { pauseOf } from '../core/ref/ref.ts'
 import { createRefState } from '../core/ref/state.ts'
 import { untilSecond } from '../platform/base/every-second.ts'
 import { createTicker } from '../platform/base/ticker.ts'
+import { readCompose } from '../platform/config/compose.ts'
+import { clusterKeyFile } from '../platform/keys/cluster-key.ts'
+import { isUnused, markUsed } from '../platform/keys/unused.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import { clusterGate } from '../platform/net/gates.ts'
 import { createFront } from '../platform/net/zmtp/front.ts'
 import { createPortLog } from '../platform/net/zmtp/port-log.ts'
 import { isLoopback } from '../platform/process/open-ports.ts'
 import type { RoleContext } from '../platform/process/role.ts'
+import { NO_CLUSTER } from '../protocol/replica.ts'
 import { applyDataMode } from '../store/directory/data-mode.ts'
 import { serversIn } from '../store/files/folder.ts'
 import { takeDirectory } from './directory.ts'
@@ -35,12 +39,17 @@ export async function startRef(context: RoleContext): Promise<string> {
   const path = stateFile(directory)
   const persisted = loadState(path)
   const state = createRefState(persisted, config.replicas, performance.now())
+  const keyFile = clusterKeyFile(config.keysDir)
+  const isOneMachine = isLoopback(config.bindHost) || readCompose() !== null
   const ref = new Ref({
     state,
     logger,
     audit,
     keysDir: isLoopback(config.bindHost) ? config.keysDir : null,
-    persist: (now) => saveState(path, now),
+    persist(now) {
+      if (now.cluster !== NO_CLUSTER) markUsed(keyFile)
+      saveState(path, now)
+    },
     send: (frames) => front.send(frames),
   })
   setClock(() => ref.clock)
@@ -56,6 +65,8 @@ export async function startRef(context: RoleContext): Promise<string> {
     // The heartbeats arrive at the full second, so a tick at that moment needs no wake-up of its own.
     () => Math.min(pauseOf(state), untilSecond(0)),
     () => {
+      // Another process may have been making the key when this one started.
+      state.isAllNew = state.cluster === NO_CLUSTER && isOneMachine && isUnused(keyFile)
       ref.tick(performance.now())
       setHealth(true, { view: state.view?.number ?? null, servers: state.servers.size })
       ticker.update()

@@ -4,6 +4,7 @@
  */
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
 import type { Report } from '../../protocol/replica.ts'
+import { mayFound } from './founding.ts'
 import { byRank, FIRST_VIEW, makeView, memberOf, type NextView } from './make-view.ts'
 import { commonCluster, mayBeSame } from './ranks.ts'
 import { GRACE_MS, isFresh, quorumOf, type RefState, type Registered, reportsOf } from './state.ts'
@@ -53,6 +54,7 @@ export function firstView(state: RefState, all: Registered[], now: number, nonce
   if (inside.length > 0) state.stalledSince ??= now
   const waited = state.stalledSince !== null && now - state.stalledSince >= GRACE_MS
   if (kept < quorum ? !isComplete || inside.length < most : !isComplete && !waited) return null
+  if (!everUsed && !mayFound(state)) return null
   const members = inside.map((server) => memberOf(server, known + 1))
   return makeView(
     state,

@@ -1,5 +1,6 @@
 /** A cluster whose servers follow a log has no views. ref only gives it an identity, and remembers its log and its ranks. */
 import { NO_CLUSTER, type Report } from '../../protocol/replica.ts'
+import { mayFound } from './founding.ts'
 import { newCluster } from './make-view.ts'
 import { commonCluster } from './ranks.ts'
 import { GRACE_MS, type RefState } from './state.ts'
@@ -29,7 +30,7 @@ export function keepFollowers(state: RefState, now: number, nonce: string): bool
     state.stalledSince ??= now
     const isNew = followers.length >= state.ranks.length || now - state.stalledSince >= GRACE_MS
     const known = commonCluster(followers)
-    if (known === null || (known === NO_CLUSTER && !isNew)) return true
+    if (known === null || (known === NO_CLUSTER && !(isNew && mayFound(state)))) return true
     state.cluster = known || newCluster(state, nonce)
   }
   for (const { cluster, rank, level, log } of followers.map(({ heard }) => heard.report)) {

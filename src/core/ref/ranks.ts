@@ -1,7 +1,9 @@
 /**
  * Which server has which rank. A rank belongs to a disk: the directory `server-<rank>` has what its server
  * acknowledged. So a server tells `ref` which directories it finds, and gets the rank of its own directory, even if
- * `ref` has lost its state or lists this rank under another name. No other server gets the rank of a disk that exists.
+ * `ref` has lost its state or lists this rank under another name. No other server gets the rank of a disk that exists,
+ * except that an empty `server-N` takes the place of a lost one. That is safe even if the old disk returns: the empty
+ * one counts for no quorum until it has installed a view, and from then on the old one is below its rank's mark (V5).
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
@@ -64,12 +66,18 @@ export function assignRank(state: RefState, now: number, request: RankRequest): 
   // If the disks of other live servers are found here, all servers share one folder. A disk that is missing there does
   // not exist.
   const isShared = here.some((rank) => held.has(rank))
+  const lost = here.length === 0 && disks !== null ? wantedRank(name) : undefined
   const mayHave = (rank: Rank): boolean =>
-    rank === known || here.includes(rank) || isShared || !hasDisk(state, rank, disks === null)
+    rank === known || rank === lost || here.includes(rank) || isShared || !hasDisk(state, rank, disks === null)
   const wishes = [own, known, wantedRank(name), ...here]
   let rank = wishes.find((one) => one !== undefined && isFree(one) && mayHave(one))
   if (rank === undefined) for (rank = 1 as Rank; !isFree(rank) || !mayHave(rank); ) rank = (rank + 1) as Rank
   keepRank(state, name, rank)
+  if (state.cluster === NO_CLUSTER && disks !== null)
+    state.found.set(
+      name,
+      found.flatMap((disk) => (disk.cluster === NO_CLUSTER ? [] : disk.rank)),
+    )
   state.leases.set(name, { at: now, hasDisk: disks !== null })
   return { rank, cluster: state.cluster }
 }

@@ -12,6 +12,7 @@ import { adopt, isReplaced } from './adopt.ts'
 import { DEAD_MS, hear } from './detector.ts'
 import { noteNews } from './first-view.ts'
 import { followsLog, keepFollowers, wrongEngine } from './followers.ts'
+import { tellFounding } from './founding.ts'
 import { makeView, type NextView } from './make-view.ts'
 import { nextView } from './next-view.ts'
 import { endPatience, growPatience, patienceMs } from './patience.ts'
@@ -93,6 +94,7 @@ export function refStep(state: RefState, time: number, nonce: string, input: Ref
   noteNews(state, effects)
   if (!keepFollowers(state, now, nonce)) decide(state, now, nonce, effects)
   if (state.self !== null) return effects
+  tellFounding(state, now, effects)
   const after = persistedOf(state)
   const text = JSON.stringify(after)
   if (text !== state.saved) effects.unshift({ type: 'persist', state: after })

@@ -61,6 +61,11 @@ export type RefState = {
   rivals: Map<Instance, Registered>
   /** For each name, when it was given its rank, and whether its server has a disk. */
   leases: Map<string, { at: number; hasDisk: boolean }>
+  /** Until there is a cluster: for each name, the ranks of the directories with a cluster's data that it has found. */
+  found: Map<string, Rank[]>
+  /** All servers run on this machine, and no cluster has used its key. So no other host can have a backup. */
+  isAllNew: boolean
+  toldFounding: string | null
   installedBy: Set<Instance>
   /** The instances that said that they are leaving, and when. */
   left: Map<Instance, number>
@@ -86,13 +91,13 @@ export type RefState = {
   saved: string
 }
 
-/** @param configured the value of REPLICAS, for a cluster without a saved state */
+/** @param configured the value of REPLICAS, which counts until there is a cluster */
 export function createRefState(persisted: Persisted | null, configured: number, now: number): RefState {
   const ranks = Array.from({ length: configured }, (_, i) => (i + 1) as Rank)
   const state: RefState = {
     self: null,
     cluster: persisted?.cluster ?? NO_CLUSTER,
-    ranks: persisted?.ranks ?? ranks,
+    ranks: persisted?.cluster || persisted?.view ? persisted.ranks : ranks,
     names: new Map(Object.entries(persisted?.names ?? {})),
     view: persisted?.view ?? null,
     base: null,
@@ -101,6 +106,9 @@ export function createRefState(persisted: Persisted | null, configured: number, 
     servers: new Map(),
     rivals: new Map(),
     leases: new Map(),
+    found: new Map(),
+    isAllNew: false,
+    toldFounding: null,
     installedBy: new Set(),
     left: new Map(),
     failures: new Map(),

@@ -11,6 +11,7 @@ import { StartError, unusable } from '../base/start-error.ts'
 import { placeOnce, syncPathSync } from '../disk/atomic.ts'
 import { readText, TextError } from '../text/decode.ts'
 import { type Credentials, KEY_BYTES, makePair } from './pair.ts'
+import { markUnused } from './unused.ts'
 
 /** The bytes are private, so that logging or printing this object shows nothing. */
 export class ClusterKey {
@@ -94,6 +95,7 @@ export function makeClusterKey(directory: string): boolean {
     const text = `${JSON.stringify({ secret: randomBytes(KEY_BYTES).toString('hex') })}\n`
     writeFileSync(temporary, text, { mode: 0o600, flag: 'wx', flush: true })
     placeOnce(temporary, path)
+    markUnused(path)
     syncPathSync(directory)
     return true
   } catch (error) {

@@ -18,8 +18,8 @@ test('the first view begins when all configured servers ask', () => {
   assert.ok(kinds.includes('push'))
 })
 
-test('the first view begins with a quorum after the grace period', () => {
-  const ref = createRefState(null, 3, 0)
+test('where no backup can exist, the first view begins with a quorum after the grace period', () => {
+  const ref = { ...createRefState(null, 3, 0), isAllNew: true }
   beat(ref, 10, fresh(1))
   for (const now of [20, 1000, 2000, 2900]) for (const n of [1, 2]) beat(ref, now, fresh(n))
   assert.equal(members(ref.view), undefined)

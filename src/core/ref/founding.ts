@@ -1,0 +1,45 @@
+/**
+ * When `ref` may found a new cluster from empty servers. A server that has not started yet may have a restored backup,
+ * and a new cluster would lock it out.
+ *
+ * - V10: a cluster is founded only when every rank has reported, and no server has found the data of a cluster. A
+ *   quorum is enough only where no backup can be out of sight (`isAllNew`).
+ */
+import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
+import { NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
+import { GRACE_MS, type RefState, reportsOf } from './state.ts'
+
+const missingRanks = (state: RefState): Rank[] =>
+  state.ranks.filter((rank) => !reportsOf(state).some((report) => report.rank === rank))
+
+/** A directory of a cluster that one server has found, and from which no server reports. */
+function unusedDisk(state: RefState): { finder: string; rank: Rank } | undefined {
+  const found = [...state.found].flatMap(([finder, ranks]) => ranks.map((rank) => ({ finder, rank })))
+  // A server whose own directory is damaged reports as an empty one.
+  const isOpened = (rank: Rank): boolean =>
+    [...state.servers.values()].some(
+      ({ name, heard }) => heard.report.rank === rank && state.found.get(name)?.includes(rank),
+    )
+  return found.find(({ rank }) => !isOpened(rank))
+}
+
+export const mayFound = (state: RefState): boolean =>
+  unusedDisk(state) === undefined && (state.isAllNew || missingRanks(state).length === 0)
+
+/** Says why there is no cluster yet, whenever the reason changes. */
+export function tellFounding(state: RefState, now: number, effects: { push(effect: LogEffect): void }): void {
+  if (state.cluster !== NO_CLUSTER || state.stalledSince === null || now - state.stalledSince < GRACE_MS) return
+  const text = whyNotFounded(state)
+  if (text !== null && text !== state.toldFounding) effects.push(logEffect('warn', text, {}))
+  state.toldFounding = text
+}
+
+function whyNotFounded(state: RefState): string | null {
+  const missing = missingRanks(state).map((rank) => `server-${rank}`)
+  if (missing.length > 0)
+    return `waiting for ${missing.join(' and ')}: a first start needs all servers, because one may have a backup`
+  const unused = unusedDisk(state)
+  if (unused === undefined) return null
+  const { finder, rank } = unused
+  return `the host of ${finder} has the data of server-${rank}; move that folder to its own host, and restart both`
+}
