@@ -16,7 +16,7 @@ import { copyLibrary, writeDeclarations } from './types.mjs'
  */
 const OPTIONAL_PEERS = { 'sodium-native': '^5.0.1', zeromq: '^6.4.1' }
 
-await setup()
+await setup({ productOnly: true })
 const folder = mkdtempSync(join(tmpdir(), 'compasso-client-'))
 process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
 

@@ -7,6 +7,6 @@ import { root, setup } from './setup.mjs'
 import { writeDeclarations } from './types.mjs'
 
 if (realpathSync(process.env.npm_config_local_prefix ?? root) !== root) {
-  await setup()
+  await setup({ productOnly: true })
   writeDeclarations(root)
 }

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { root, setup } from './setup.mjs'
 
-await setup()
+await setup({ productOnly: process.argv[2]?.startsWith('src/') })
 const program = join(root, 'dist', process.argv[2] ?? '')
 if (process.argv[2] === undefined || !existsSync(program)) {
   process.stderr.write(`compasso: there is no ${program}\n`)

@@ -25,7 +25,9 @@ import { withSetupLock } from './setup-lock.mjs'
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)))
 
-const SOURCES = ['src', 'sim', 'test', 'bench', 'chaos', 'fuzz']
+/** What can be compiled: the folder of a tsconfig.json, and the folders that it includes. */
+const PRODUCT = { project: 'src', folders: ['src'] }
+const EVERYTHING = { project: '.', folders: ['src', 'sim', 'test', 'bench', 'chaos', 'fuzz'] }
 /** The console's page has compiler options of its own, and files that are only copied. */
 const PAGE = join('src', 'console', 'page')
 const modulesStamp = join(root, 'node_modules', '.compasso-stamp')
@@ -34,13 +36,17 @@ const distStamp = join(root, 'dist', '.stamp')
 /** A problem that the user must solve; the message says what it is. */
 class SetupError extends Error {}
 
-/** Installs and compiles whatever is missing or out of date. If that fails, ends the process with one line that says why. */
-export async function setup() {
+/**
+ * Installs and compiles whatever is missing or out of date. If that fails, ends the process with one line that says why.
+ * @param {{ productOnly?: boolean }} options `productOnly` leaves out tests and tools, unless dist/ has them already
+ */
+export async function setup({ productOnly = false } = {}) {
+  const scope = () => (productOnly && !existsSync(join(root, 'dist', 'test')) ? PRODUCT : EVERYTHING)
   try {
     checkNode()
     if (!isCheckout()) return checkBuilt()
-    if (isDone()) return
-    await withSetupLock(root, (text) => say(text), bringUpToDate)
+    if (isDone(scope())) return
+    await withSetupLock(root, say, () => bringUpToDate(scope()))
   } catch (error) {
     if (!(error instanceof SetupError)) throw error
     say(error.message)
@@ -59,17 +65,17 @@ function checkBuilt() {
 }
 
 const isCheckout = () => existsSync(join(root, 'tsconfig.json')) && existsSync(join(root, 'src'))
-const isDone = () => read(modulesStamp) === modulesKey() && read(distStamp) === distKey()
+const isDone = (scope) => read(modulesStamp) === modulesKey() && read(distStamp) === distKey(scope)
 
-function bringUpToDate() {
+function bringUpToDate(scope) {
   if (read(modulesStamp) !== modulesKey()) {
     if (!isInstalled()) install()
     linkCommand()
     writeFileSync(modulesStamp, modulesKey())
   }
-  const key = distKey()
+  const key = distKey(scope)
   if (read(distStamp) === key) return
-  compile()
+  compile(scope)
   removeOrphans()
   writeFileSync(distStamp, key)
 }
@@ -81,9 +87,9 @@ function modulesKey() {
 }
 
 /** Identifies the sources of dist/: each file with its size and time, the compiler and its options. */
-function distKey() {
+function distKey({ folders }) {
   const hash = createHash('sha256').update(modulesKey())
-  const files = [join(root, 'tsconfig.json'), ...SOURCES.flatMap((folder) => filesBelow(join(root, folder), '.ts'))]
+  const files = [join(root, 'tsconfig.json'), ...folders.flatMap((folder) => filesBelow(join(root, folder), '.ts'))]
   for (const path of [...files, ...filesBelow(join(root, PAGE), '')]) {
     const { size, mtimeMs } = statSync(path)
     hash.update(`${path} ${size} ${mtimeMs}\n`)
@@ -131,10 +137,10 @@ function linkCommand() {
   symlinkSync(relative(dirname(link), join(root, 'bin', 'compasso.mjs')), link)
 }
 
-function compile() {
+function compile(scope) {
   say('compiling (tsc)')
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
-  for (const project of ['.', PAGE]) {
+  for (const project of [scope.project, PAGE]) {
     const done = spawnSync(process.execPath, [compiler, '-p', project], { cwd: root, stdio: ['ignore', 2, 2] })
     if (done.status !== 0) throw new SetupError('the sources do not compile; the errors are above')
   }
