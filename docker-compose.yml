@@ -3,7 +3,7 @@
 # With a second broker and a second proxy: docker compose --profile redundant up --build
 # With two listeners for RabbitMQ's clients (docs/rabbitmq.md): docker compose --profile amqp up --build
 # With a RabbitMQ for those clients instead: docker compose --profile rabbitmq up --build
-# Delete all data: docker compose down && docker compose run --rm ref compasso reset
+# Delete all data: docker compose --profile "*" down && docker compose run --rm ref compasso reset
 # Variables come from the environment or .env; .env.example lists them, and says which are not for Docker.
 #
 # Only the ports for clients are open to this machine. The other ports require the cluster's key (docs/security.md).

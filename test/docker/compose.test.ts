@@ -430,8 +430,15 @@ test('reset refuses while the cluster runs, in a container and on the host', asy
   assert.match((await compasso(['reset', '--yes'], { DATA_DIR: dataDir })).errors, /is in use/)
 })
 
+test('the command that the banner names stops everything, also what profiles have added since', async () => {
+  await logsMatch('console', /stops the cluster/)
+  const command = /docker compose (.*) stops the cluster/.exec(await logOf('console'))![1]!
+  await compose('--profile', 'amqp', '--profile', 'redundant', 'up', '--detach', '--no-deps', 'listener', 'proxy2')
+  await compose(...command.replaceAll('"', '').split(' '))
+  assert.equal(await docker('ps', '--all', '--quiet', '--filter', `label=com.docker.compose.project=${name}`), '')
+})
+
 test('everything under the data folder belongs to its owner, who can delete it', async () => {
-  await compose('down')
   const entries = readdirSync(dataDir, { recursive: true, encoding: 'utf8' })
   assert.ok(entries.length > 10)
   for (const entry of entries) {

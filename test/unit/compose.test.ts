@@ -73,7 +73,7 @@ test("the ready message names the listener's address only if one runs", () => {
   const banner = (env: Record<string, string>, hasListener: boolean): string =>
     composeBanner(loadConfig(env), readCompose({ ...HOST, ...env })!, 3, hasListener)
   assert.doesNotMatch(banner({}, false), /amqp/)
-  assert.match(banner({}, true), /listener +amqp:\/\/127\.0\.0\.1:15672 .*compose --profile amqp down/s)
+  assert.match(banner({}, true), /listener +amqp:\/\/127\.0\.0\.1:15672 .*compose --profile "\*" down/s)
   assert.match(banner({ COMPOSE_AMQP_PORT: '0' }, true), /listener +docker compose ps listener /)
   const secure = banner({ LISTENER_CERT_FILE: 'cert.pem' }, true)
   assert.match(secure, /listener +amqps:/)

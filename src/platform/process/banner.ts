@@ -44,7 +44,8 @@ export function composeBanner(config: Config, compose: Compose, servers: number,
     '',
     ...table(commands),
     '',
-    `docker compose ${hasListener ? '--profile amqp ' : ''}down stops the cluster, and keeps its data.`,
+    // A plain `down` leaves the containers of profiles running, and those may be added at any time.
+    'docker compose --profile "*" down stops the cluster, and keeps its data.',
   ])
 }
 
