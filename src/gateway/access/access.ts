@@ -21,6 +21,8 @@ const OPEN_ROUTES = ['/', '/page/*', '/healthz', '/openrpc.json', '/session']
 const MONITORING_ROUTES = ['/metrics', '/summary', '/audit', '/logs']
 const NO_TOKEN =
   'this cluster has ACCESS=keys: send a valid token as "Authorization: Bearer"; POST /session returns one, and so does keys add --http'
+const NO_MONITORING_TOKEN =
+  'this cluster has ACCESS=keys: send the token that compasso monitoring-token prints as "Authorization: Bearer", or one from POST /session'
 
 export type Access = {
   /** Adds the checks to all routes, and the routes of `/session`. */
@@ -50,7 +52,7 @@ export function createAccess(
     if (keyToken !== undefined) keyClients.set(request, await keyTokens!.admit(keyToken, request, response))
     else if ((await identify(token)) === null) {
       if (token !== undefined) audit('token_refused', 'refused a token over HTTP', { address: request.ip })
-      throw new HttpError(401, NO_TOKEN)
+      throw new HttpError(401, MONITORING_ROUTES.includes(route) ? NO_MONITORING_TOKEN : NO_TOKEN)
     }
     // The routes give back their resources on `close`, which they would have missed.
     if (request.socket.destroyed) throw new HttpError(400, 'the connection is closed')

@@ -180,6 +180,7 @@ suite('with ACCESS=keys', () => {
   test('monitoring has access, but cannot call a service', async () => {
     const monitor = bearer(monitoringToken(readClusterKey(cluster.config.keysDir)))
     assert.equal(await statusOf('/metrics', monitor), 200)
+    assert.match(JSON.stringify(await jsonOf('/metrics', {})), /compasso monitoring-token/)
     await waitFor(async () => (await jsonOf('/logs?process=server-1', monitor)).lines.length > 0, "the server's log")
     assert.equal(await statusOf('/rpc', monitor, {}), 401)
     await run('top --once')

@@ -13,6 +13,8 @@ export type Tool =
   | 'openssl'
   | 'namespaces'
   | 'promtool'
+  | 'prometheus'
+  | 'nginx'
   | 'zsh'
   | 'fish'
 
@@ -40,6 +42,8 @@ const WHY_NOT: Readonly<Record<Tool, () => string | null>> = {
   etcd: () => canRun('etcd', '--version'),
   openssl: () => canRun('openssl', 'version'),
   promtool: () => canRun('promtool', '--version'),
+  prometheus: () => canRun('prometheus', '--version'),
+  nginx: () => canRun('nginx', '-v'),
   zsh: () => canRun('zsh', '--version'),
   fish: () => canRun('fish', '--version'),
   namespaces: () => canRun('ip', '-V') ?? canRun('nsenter', '-V') ?? notRoot('creating network namespaces'),
