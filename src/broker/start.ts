@@ -3,7 +3,6 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { KeyList } from '../platform/keys/list.ts'
-import { measure } from '../platform/metrics/measure.ts'
 import { clientGate, clusterGate, type Gate } from '../platform/net/gates.ts'
 import { shareKeys } from '../platform/net/share-keys.ts'
 import { createFront } from '../platform/net/zmtp/front.ts'
@@ -38,7 +37,7 @@ const SUMMARY_MS = 5000
 
 /** @returns the endpoints that it has bound */
 export async function startBroker(context: RoleContext): Promise<{ clients: string; servers: string }> {
-  const { config, logger, clusterKey, audit, onStop, setClock } = context
+  const { config, logger, clusterKey, audit, onStop, setClock, measure } = context
   const keys = await shareKeys(context, 'broker')
   const list = keys?.list
   const ownKey = clusterKey.clientCredentials.publicKey

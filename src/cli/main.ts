@@ -8,7 +8,7 @@ if (words.length === 0 && process.stdin.isTTY && process.stdout.isTTY) {
   const { openPrompt } = await import('./prompt/prompt.ts')
   await openPrompt()
 } else {
-  // `start` shuts the cluster down when it is interrupted; every other command ends at once.
-  if (words[0] !== 'start') endOnSignals()
+  // `start` and `node` shut down in order when they are interrupted; every other command ends at once.
+  if (words[0] !== 'start' && words[0] !== 'node') endOnSignals()
   await runCommand(words)
 }

@@ -52,6 +52,10 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
       const { addStart } = await import('../cluster/start.ts')
       return (program) => addStart(program.command('start'))
     }),
+    one('node', async () => {
+      const { addNode } = await import('../node/command.ts')
+      return (program) => addNode(program.command('node'))
+    }),
     one('status', async () => (await import('./commands/status/status.ts')).addStatus),
     one('top', async () => (await import('./commands/top/top.ts')).addTop),
     one('clocks', async () => (await import('./commands/clocks/clocks.ts')).addClocks),

@@ -10,6 +10,7 @@ import { AskError } from '../platform/net/ask.ts'
 import { TextError } from '../platform/text/decode.ts'
 import { findGarbled, NOT_UTF8 } from '../platform/text/replaced.ts'
 import { runInDocker } from './cluster/docker.ts'
+import { withOwnNode } from './cluster/own-node.ts'
 import { withPublishedPorts } from './cluster/published.ts'
 import { EXIT, Failure, fileError, hintFor, misuse } from './failure.ts'
 import { explainGuess } from './guesses.ts'
@@ -17,7 +18,7 @@ import { createProgram, fullHelp } from './program.ts'
 import { say } from './terminal/output.ts'
 
 /** These commands show the warnings about `.env` in their own way, or run whenever a shell starts. */
-const UNWARNED: ReadonlySet<string> = new Set(['start', 'doctor', 'completion', 'version'])
+const UNWARNED: ReadonlySet<string> = new Set(['start', 'node', 'doctor', 'completion', 'version'])
 let hasWarned = false
 
 /** Sets `process.exitCode`. @param words the command line, without `compasso` */
@@ -30,11 +31,13 @@ export async function runCommand(words: readonly string[]): Promise<void> {
     const guess = explainGuess(words)
     if (guess !== null) throw misuse(guess)
     if (!UNWARNED.has(words[0] ?? '')) warnOnce()
-    await withPublishedPorts(words, async () => {
-      // A container cannot see `.env`, so `doctor` has not examined it there.
-      if (await runInDocker(words)) warnOnce()
-      else await program.parseAsync(words, { from: 'user' })
-    })
+    await withOwnNode(words[0], () =>
+      withPublishedPorts(words, async () => {
+        // A container cannot see `.env`, so `doctor` has not examined it there.
+        if (await runInDocker(words)) warnOnce()
+        else await program.parseAsync(words, { from: 'user' })
+      }),
+    )
   } catch (error) {
     const { line, exitCode } = explain(error, typedCommand(program, words))
     if (line !== '') for (const one of line.split('\n')) say(one)

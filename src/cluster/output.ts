@@ -12,9 +12,16 @@ export type Output = {
   text(name: string, line: string): void
 }
 
-/** @param names the names of all processes, which determine the colours and the width of the first column */
-export function createOutput(config: Pick<Config, 'logLevel' | 'logFormat'>, names: readonly string[]): Output {
-  const stream: LogStream = createLogStream(config)
+/**
+ * @param names the names of all processes, which determine the colours and the width of the first column
+ * @param tellsRoutine whether routine work is shown too, as in a node, which has only one of each role
+ */
+export function createOutput(
+  config: Pick<Config, 'logLevel' | 'logFormat'>,
+  names: readonly string[],
+  tellsRoutine = false,
+): Output {
+  const stream: LogStream = createLogStream(config, tellsRoutine)
   const width = Math.max(...names.map((name) => name.length))
   const shown = new Map(
     names.map((name, index) => [name, coloured(name.padEnd(width), COLOURS[index % COLOURS.length]!)]),

@@ -1,7 +1,7 @@
 /** Determines the processes of a cluster on one machine, with their ports and environment variables. */
 import type { Config, Environment } from '../platform/config/config.ts'
 import { portsOfRole, type Role } from '../platform/process/open-ports.ts'
-import { PORTS } from '../protocol/ports.ts'
+import { HEALTH_OFFSETS, PORTS } from '../protocol/ports.ts'
 
 export type ProcessPlan = {
   /** ref, broker, proxy, console, amqp, listener, server-1 …, bot-1 … */
@@ -20,9 +20,8 @@ export const STOP_ORDER: readonly (readonly ProcessPlan['role'][])[] = [
   ['ref'],
 ]
 
-// Health ports are counted from the first: ref +0, broker +1, proxy +2, console +3, amqp +4, listener +5, servers
-// from +11, bots from +31 (higher with more than 20 servers).
-const FIRST_SERVER = 11
+const FIRST_SERVER = HEALTH_OFFSETS.server
+/** The health ports of bots leave room for this many servers, or for all. */
 const SERVERS_LEFT_ROOM = 20
 
 /**
@@ -54,12 +53,12 @@ export function planCluster(config: Config, env: Environment): ProcessPlan[] {
   const bot = (index: number): ProcessPlan =>
     plan(`bot-${index + 1}`, 'client', firstBot + index, { BOT_NUMBER: String(index + 1) })
   const plans = [
-    plan('ref', 'ref', 0),
-    plan('broker', 'broker', 1),
-    plan('proxy', 'proxy', 2),
-    plan('console', 'console', 3),
-    ...(config.amqpUrl === null ? [] : [plan('amqp', 'amqp', 4)]),
-    ...(config.amqpPort === null ? [] : [plan('listener', 'listener', 5)]),
+    plan('ref', 'ref', HEALTH_OFFSETS.ref),
+    plan('broker', 'broker', HEALTH_OFFSETS.broker),
+    plan('proxy', 'proxy', HEALTH_OFFSETS.proxy),
+    plan('console', 'console', HEALTH_OFFSETS.console),
+    ...(config.amqpUrl === null ? [] : [plan('amqp', 'amqp', HEALTH_OFFSETS.amqp)]),
+    ...(config.amqpPort === null ? [] : [plan('listener', 'listener', HEALTH_OFFSETS.listener)]),
     ...Array.from({ length: config.replicas }, (_, index) => server(index)),
     ...Array.from({ length: config.bots }, (_, index) => bot(index)),
   ]

@@ -14,7 +14,7 @@ import {
 import { escapeControls } from '../platform/logger/phrases.ts'
 import { pluginWarnings } from '../platform/process/plugin-sources.ts'
 
-type Options = { servers?: string; bots?: string; temporary?: true }
+type Options = { servers?: string; bots?: string; temporary?: true; listener?: true }
 
 /** The exit codes of all commands: docs/cli.md. */
 const FAILED = 1
@@ -43,6 +43,7 @@ export function addStart(command: Command): Command {
     .option('--servers <number>', 'number of servers, 1 to 99 (default: REPLICAS, or 3)')
     .option('--bots <number>', 'number of bots, 0 to 99 (default: BOTS, or 2)')
     .option('--temporary', 'a cluster for tests, on free ports and in a temporary folder')
+    .option('--listener', 'with --temporary: add an AMQP listener, and print its URL as "listener"')
     .addHelpText('after', HELP)
     .allowExcessArguments()
     .action(async (options: Options, { args }: Command) => {
@@ -66,12 +67,15 @@ function fail(line: string, exitCode: number): never {
 }
 
 async function start(options: Options): Promise<void> {
+  if (options.listener) fail('--listener is for --temporary; otherwise set AMQP_PORT=5672', INVALID)
   const { runCluster } = await import('./launcher.ts')
   try {
     const env: Environment = { ...readEnvironment() }
     env.LOG_FORMAT ||= 'pretty'
     for (const line of envWarnings()) say(line)
     const config = readOptions(options, env)
+    if (config.peers.length > 0)
+      fail(`PEERS is set, which is for nodes; run ${commandName()} node, or remove it`, INVALID)
     for (const line of pluginWarnings(config.servicesDir)) say(line)
     // A server reads this one from .env itself, so that an upgrade can be finished while the launcher runs.
     const failure = await runCluster(config, { ...env, HOLD_RULES: process.env.HOLD_RULES })
@@ -83,11 +87,11 @@ async function start(options: Options): Promise<void> {
   }
 }
 
-async function startTemporary({ servers, bots }: Options): Promise<void> {
+async function startTemporary({ servers, bots, listener }: Options): Promise<void> {
   if (servers !== undefined && servers !== '1') fail('--temporary starts one server, so leave out --servers', INVALID)
   if (bots !== undefined && bots !== '0') fail('--temporary starts no bots, so leave out --bots', INVALID)
   const { runTemporary } = await import('./temporary/command.ts')
-  const failure = await runTemporary()
+  const failure = await runTemporary(listener === true)
   if (failure !== null) fail(failure, FAILED)
 }
 

@@ -1,4 +1,5 @@
 /** Starts the listener: its clients of the cluster, its logins and its port. */
+import type { AddressInfo } from 'node:net'
 import { type Client, connect } from '../client/client.ts'
 import { PAYLOAD_READER } from '../client/payload-reader.ts'
 import { SHARED_CLOCK } from '../client/shared-clock.ts'
@@ -24,10 +25,11 @@ import { greetingOf } from './standby.ts'
 /** Whoever moves from RabbitMQ reads the log to learn all that is refused. */
 const MOST_REASONS = 20
 
-export async function startListener(context: RoleContext): Promise<Listener> {
+/** @param onBound gets the URL for clients */
+export async function startListener(context: RoleContext, onBound?: (url: string) => void): Promise<Listener> {
   const { config, logger, clientKey, clusterKey, audit, onStop, setClock, fatal } = context
   const { bindHost: host, listenerTls } = config
-  const port = config.amqpPort ?? fatal('AMQP_PORT must be set, for example to 5672')
+  const wanted = config.amqpPort ?? fatal('AMQP_PORT must be set, for example to 5672')
   if (config.access === 'keys' && !isLoopback(host) && listenerTls === undefined)
     fatal(`with ACCESS=keys and BIND_HOST=${host}, set LISTENER_CERT_FILE, or passwords would travel in the clear`)
   const complain = createComplaints(logger, MOST_REASONS)
@@ -43,6 +45,19 @@ export async function startListener(context: RoleContext): Promise<Listener> {
   const keys = await shareKeys(context, 'listener')
 
   const secret = clusterKey.secretFor('listeners')
+  const server = await openPort({
+    host,
+    port: wanted,
+    hasTls: listenerTls !== undefined,
+    greeting: greetingOf(secret),
+    complain,
+    onClient: (socket) => listener.acceptClient(socket),
+    onStandby: (socket) => listener.acceptStandby(socket),
+  }).catch((error: NodeJS.ErrnoException) =>
+    error.code === 'EADDRINUSE' ? fatal(`address ${host}:${wanted} ${AMQP_PORT_IN_USE}`) : Promise.reject(error),
+  )
+  // A temporary cluster lets the system choose the port.
+  const port = wanted || (server.address() as AddressInfo).port
   const address = `${config.advertiseHost}:${port}`
   const listener: Listener = new Listener({
     call: client.call,
@@ -62,18 +77,9 @@ export async function startListener(context: RoleContext): Promise<Listener> {
     onChange: (standing) => report(standing),
   })
   const report = createReport(context, listener)
-  const server = await openPort({
-    host,
-    port,
-    hasTls: listenerTls !== undefined,
-    greeting: greetingOf(secret),
-    complain,
-    onClient: (socket) => listener.acceptClient(socket),
-    onStandby: (socket) => listener.acceptStandby(socket),
-  }).catch((error: NodeJS.ErrnoException) =>
-    error.code === 'EADDRINUSE' ? fatal(`address ${host}:${port} ${AMQP_PORT_IN_USE}`) : Promise.reject(error),
-  )
-  logger.tell('info', 'taking AMQP clients', { url: `${listenerTls ? 'amqps' : 'amqp'}://${address}` })
+  const url = `${listenerTls ? 'amqps' : 'amqp'}://${address}`
+  logger.tell('info', 'taking AMQP clients', { url })
+  onBound?.(url)
   void warnOfGuest(forUsers, config, (line) => logger.warn(line))
   listener.start()
   onStop(async () => {

@@ -1,6 +1,5 @@
 /** Starts the proxy: its sockets and timers. The rules are in forward.ts. */
 
-import { measure } from '../platform/metrics/measure.ts'
 import { clientGate, clusterGate } from '../platform/net/gates.ts'
 import { bindGuarded } from '../platform/net/libzmq/guarded.ts'
 import { readLoop, SocketWriter } from '../platform/net/libzmq/sockets.ts'
@@ -36,7 +35,7 @@ export async function startProxy(
   context: RoleContext,
   onPublishers?: (count: number) => void,
 ): Promise<{ publishers: string; subscribers: string }> {
-  const { config, logger, onStop, setHealth, setClock } = context
+  const { config, logger, onStop, setHealth, setClock, measure } = context
   const keys = await shareKeys(context, 'proxy')
   const connections = { publishers: 0, subscribers: 0 }
   const forward = new Forward({

@@ -11,7 +11,6 @@ import { createTicker } from '../platform/base/ticker.ts'
 import { readCompose } from '../platform/config/compose.ts'
 import { clusterKeyFile } from '../platform/keys/cluster-key.ts'
 import { isUnused, markUsed } from '../platform/keys/unused.ts'
-import { measure } from '../platform/metrics/measure.ts'
 import { clusterGate } from '../platform/net/gates.ts'
 import { createFront } from '../platform/net/zmtp/front.ts'
 import { createPortLog } from '../platform/net/zmtp/port-log.ts'
@@ -29,7 +28,7 @@ const LINGER_MS = 500
 
 /** @returns the endpoint that it has bound */
 export async function startRef(context: RoleContext): Promise<string> {
-  const { config, logger, clusterKey, audit, onStop, setHealth, setClock } = context
+  const { config, logger, clusterKey, audit, onStop, setHealth, setClock, measure } = context
   const directory = join(config.dataDir, 'ref')
   const lock = await takeDirectory(directory, logger)
   onStop(() => lock.release())
@@ -40,7 +39,8 @@ export async function startRef(context: RoleContext): Promise<string> {
   const persisted = loadState(path)
   const state = createRefState(persisted, config.replicas, performance.now())
   const keyFile = clusterKeyFile(config.keysDir)
-  const isOneMachine = isLoopback(config.bindHost) || readCompose() !== null
+  // A node's key follows from a secret, so it is new on a wiped host too.
+  const mayBeAllNew = config.peers.length === 0 && (isLoopback(config.bindHost) || readCompose() !== null)
   const ref = new Ref({
     state,
     logger,
@@ -66,7 +66,7 @@ export async function startRef(context: RoleContext): Promise<string> {
     () => Math.min(pauseOf(state), untilSecond(0)),
     () => {
       // Another process may have been making the key when this one started.
-      state.isAllNew = state.cluster === NO_CLUSTER && isOneMachine && isUnused(keyFile)
+      state.isAllNew = state.cluster === NO_CLUSTER && mayBeAllNew && isUnused(keyFile)
       ref.tick(performance.now())
       setHealth(true, { view: state.view?.number ?? null, servers: state.servers.size })
       ticker.update()

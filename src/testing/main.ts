@@ -1,11 +1,19 @@
 /**
- * The process of a temporary cluster: ref, broker, proxy and one server. Four processes would take too long to load
- * their modules. Its parent (cluster/temporary/cluster.ts) names the folder in DATA_DIR, and runs it there.
+ * The process of a temporary cluster: the roles of a node, without its console.
+ * Its parent (cluster/temporary/cluster.ts) names the folder in DATA_DIR, and runs it there.
  */
+
+import { type Addresses, LISTENER_VARIABLE } from '../cluster/temporary/cluster.ts'
 import { removeFolder } from '../cluster/temporary/folder.ts'
-import { VARIABLE_NAMES } from '../platform/config/config.ts'
-import { runRole } from '../platform/process/role.ts'
-import { startRoles } from './roles.ts'
+import { startCore } from '../node/core.ts'
+import { createRoles, type NodeRole } from '../node/roles.ts'
+import { StartError } from '../platform/base/start-error.ts'
+import { loadConfig, VARIABLE_NAMES } from '../platform/config/config.ts'
+import { makeClusterKey, readClusterKey } from '../platform/keys/cluster-key.ts'
+import { createLogger, createLogStream } from '../platform/logger/logger.ts'
+import { endOnErrors, stopOnRequest } from '../platform/process/ending.ts'
+import { STOP_LIMIT_MS } from '../platform/process/stop-limits.ts'
+import { tuneV8 } from '../platform/process/v8.ts'
 
 const folder = process.env.DATA_DIR
 if (folder === undefined || process.send === undefined) throw new Error('only startCluster() may run this program')
@@ -23,7 +31,47 @@ Object.assign(process.env, {
   LOG_FORMAT: 'json',
 })
 
-runRole('server', async (context) => {
+tuneV8()
+const config = loadConfig()
+const stream = createLogStream(config)
+const logger = createLogger(config, 'node', stream)
+const fail = endOnErrors('the temporary cluster', logger)
+// Nothing needs to be saved.
+stopOnRequest(logger, STOP_LIMIT_MS, async () => true)
+makeClusterKey(config.keysDir)
+
+const hasListener = process.env[LISTENER_VARIABLE] === '1'
+const awaited = new Set<NodeRole | 'publisher'>(['ref', 'broker', 'proxy', 'server', 'publisher'])
+if (hasListener) awaited.add('listener')
+let addresses: Addresses
+
+function note(part: NodeRole | 'publisher', isReady: boolean): void {
   // Errors are ignored: if the parent is gone, this process ends anyway.
-  process.send!(await startRoles(context), undefined, undefined, () => {})
+  if (isReady && awaited.delete(part) && awaited.size === 0) process.send!(addresses, undefined, undefined, () => {})
+}
+
+// The system chooses each port when it is bound, so two clusters cannot get the same one.
+const ports = { brokerPort: 0, brokerBackPort: 0, proxyInPort: 0, proxyOutPort: 0, refPort: 0, amqpPort: 0 }
+const roles = createRoles({ ...config, ...ports }, readClusterKey(config.keysDir), {
+  onRecord: (_, line) => stream.write(line),
+  onHealth: note,
+  fatal: (message) => fail(new StartError(message)),
 })
+
+async function start(): Promise<void> {
+  await startCore(roles, {
+    hasRef: true,
+    onPublishers: (count) => note('publisher', count > 0),
+    onBound(bound) {
+      addresses = { broker: bound.brokerUrls[0]!, proxy: bound.proxyOutUrls[0]! }
+      return bound
+    },
+  })
+  if (!hasListener) return
+  // Nobody reads this cluster's metrics, and no other server waits for its acks. So one thread is enough.
+  const { startListener } = await import('../listener/start.ts')
+  await startListener(await roles.open('listener', { brokerUrls: [addresses.broker] }), (url) => {
+    addresses.listener = url
+  })
+}
+start().catch(fail)

@@ -18,11 +18,14 @@ export type TemporaryCluster = {
 /**
  * Starts a cluster with one server, on free ports and in a temporary folder, whatever the environment and `.env` say.
  * It does not keep this process alive, and it ends with it.
+ * @param options with `listener`, the cluster takes AMQP clients too, and its `listener` is their URL
  * @returns the cluster, once it is ready for all requests and subscriptions
  * @throws {Error} that says why the cluster could not start
  */
-export async function startCluster(): Promise<TemporaryCluster> {
-  const cluster = launchTemporary()
+export function startCluster(options: { listener: true }): Promise<TemporaryCluster & { readonly listener: string }>
+export function startCluster(): Promise<TemporaryCluster>
+export async function startCluster(options?: { listener: true }): Promise<TemporaryCluster> {
+  const cluster = launchTemporary(options?.listener === true)
   const addresses = await cluster.ready
   if (addresses === null) throw new Error((await cluster.ended)!)
   cluster.unref()

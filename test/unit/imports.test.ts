@@ -29,10 +29,11 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   amqp: [...SHARED, 'client', 'rpc', 'services'],
   listener: [...SHARED, 'client', 'rpc', 'services', 'amqp'],
   cluster: [...SHARED, 'core'],
-  testing: [...SHARED, 'cluster', 'ref', 'broker', 'proxy', 'server'],
+  node: [...SHARED, 'cluster', 'ref', 'broker', 'proxy', 'server', 'console', 'listener'],
+  testing: [...SHARED, 'cluster', 'node', 'listener'],
   conformance: SHARED,
   'new-log': [...SHARED, ...STORAGE, 'server', 'ref'],
-  cli: [...SHARED, ...STORAGE, 'client', 'services', 'cluster', 'conformance', 'new-log'],
+  cli: [...SHARED, ...STORAGE, 'client', 'services', 'cluster', 'node', 'conformance', 'new-log'],
   // The broker's rules (broker/traffic.ts) take time and sockets as arguments, as the core does.
   sim: ['core', 'compaction', 'protocol', 'services', 'broker'],
 }

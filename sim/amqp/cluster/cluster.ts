@@ -138,6 +138,7 @@ export class Cluster {
       clusterKey: KEY,
       clientKey: undefined,
       audit() {},
+      measure() {},
       onStop() {},
       setHealth() {},
       setWhereabouts() {},

@@ -11,7 +11,10 @@ import { follow, launch } from '../launch.ts'
 import { removeFolder } from './folder.ts'
 
 /** The only message of the child, which sends it when the cluster is ready. */
-export type Addresses = { broker: string; proxy: string }
+export type Addresses = { broker: string; proxy: string; listener?: string }
+
+/** Tells the child to start a listener. */
+export const LISTENER_VARIABLE = 'COMPASSO_TEMPORARY_LISTENER'
 
 export type Temporary = {
   /** Resolves when the cluster is ready; with null if it ends before. */
@@ -29,7 +32,7 @@ const READY_LIMIT_MS = 60_000
 const LAST_LINES = 20
 const NOT_STARTED = 'the temporary cluster could not start'
 
-export function launchTemporary(): Temporary {
+export function launchTemporary(hasListener = false): Temporary {
   let folder: string
   try {
     folder = mkdtempSync(join(resolve(tmpdir()), 'compasso-temporary-'))
@@ -38,7 +41,12 @@ export function launchTemporary(): Temporary {
     return { ready: Promise.resolve(null), ended: Promise.resolve(`${NOT_STARTED}: ${why}`), stop() {}, unref() {} }
   }
   // The loaders and debuggers in NODE_OPTIONS are meant for the tests.
-  const env = { ...process.env, NODE_OPTIONS: undefined, DATA_DIR: folder }
+  const env = {
+    ...process.env,
+    NODE_OPTIONS: undefined,
+    DATA_DIR: folder,
+    [LISTENER_VARIABLE]: hasListener ? '1' : '0',
+  }
   const child = launch('testing', NAME, { env, cwd: folder })
   const lines: string[] = []
   const keep = (_: string, line: string): void => {

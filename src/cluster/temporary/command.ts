@@ -7,8 +7,8 @@ import { launchTemporary } from './cluster.ts'
  * Runs the cluster until SIGINT, SIGTERM or SIGHUP, or until the program that started this one ends.
  * @returns null if the cluster was stopped, otherwise what went wrong
  */
-export async function runTemporary(): Promise<string | null> {
-  const { ready, ended, stop } = launchTemporary()
+export async function runTemporary(hasListener: boolean): Promise<string | null> {
+  const { ready, ended, stop } = launchTemporary(hasListener)
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, stop)
   // A caller that ended before this process could look for it is noticed only when nobody reads the addresses.
   process.stdout.on('error', stop)

@@ -14,6 +14,7 @@ import { TextError } from '../text/decode.ts'
 import { hasReplacedBytes, NOT_UTF8 } from '../text/replaced.ts'
 import { type EnvFile, type Names, readEnvFile } from './env-file.ts'
 import { type LogAddress, readLogUrl } from './log-url.ts'
+import { healthOfPeers, isOnLoopback, MAX_OFFSET, type Peer, readPeers, urlsOfPeers } from './peers.ts'
 import { type PerRank, perRank } from './per-rank.ts'
 import type { TlsFiles } from './tls.ts'
 import { demand, itemsOf, matching, type Variable, variable, WrongValue, withLowerScheme } from './variable.ts'
@@ -21,6 +22,12 @@ import { demand, itemsOf, matching, type Variable, variable, WrongValue, withLow
 export type Config = {
   /** Added to every port except 0. */
   portOffset: number
+  /** All nodes of the cluster; empty if it has separate processes. */
+  peers: Peer[]
+  /** Which peer this node is; null if nobody has said so. */
+  peerName: string | null
+  /** What the cluster's key follows from. The text is behind a function, so that printing this object hides it. */
+  secret: { file: string } | { read(): string } | null
   bindHost: string
   /** Whether clients need a key. Null if nobody has decided, which is allowed only on loopback and means `open`. */
   access: 'keys' | 'open' | null
@@ -126,7 +133,28 @@ export function loadConfig(env: Environment = readEnvironment()): Config {
       throw new ConfigError(`${name} must be ${error.message}${shown(name, given[name] ?? '')}`)
     }
   })
-  return assemble(Object.fromEntries(values) as Given)
+  return assemble(withDefaultsOfNodes(Object.fromEntries(values) as Given, (name) => name in given))
+}
+
+/** With peers, other defaults hold: a node can be reached by them, lets no stranger in, and has a listener if it can. */
+function withDefaultsOfNodes(values: Given, isSet: (name: keyof Given) => boolean): Given {
+  const { PEERS: peers } = values
+  if (peers.length === 0) return values
+  const given = { ...values, REPLICAS: peers.length }
+  if (!peers.every(isOnLoopback)) {
+    if (!isSet('BIND_HOST')) given.BIND_HOST = '0.0.0.0'
+    given.ACCESS ??= 'keys'
+  }
+  const lacksTls = given.ACCESS === 'keys' && !given.BIND_HOST.startsWith('127.') && !isSet('LISTENER_CERT_FILE')
+  if (!isSet('AMQP_PORT') && !lacksTls) given.AMQP_PORT = PORTS.amqp
+  if (!isSet('HEALTH_ADDRESSES'))
+    given.HEALTH_ADDRESSES = healthOfPeers(peers, given.HEALTH_PORT, given.AMQP_PORT !== null)
+  given.BROKER_URL ??= given.KEY_FILE?.broker ?? urlsOfPeers(peers, given.BROKER_PORT)
+  given.PROXY_OUT_URL ??= given.KEY_FILE?.proxy ?? urlsOfPeers(peers, given.PROXY_OUT_PORT)
+  given.BROKER_BACK_URL ??= urlsOfPeers(peers, given.BROKER_BACK_PORT)
+  given.PROXY_IN_URL ??= urlsOfPeers(peers, given.PROXY_IN_PORT)
+  given.REF_URL ??= urlsOfPeers(peers, given.REF_PORT)[0]
+  return given
 }
 
 /** In a malformed URL, nobody can tell where the password is. */
@@ -269,7 +297,11 @@ const DAY_MS = 86_400_000
 const MAX_DRIFT_PPM = 400
 
 const VARIABLES = {
-  PORT_OFFSET: whole(0, 55_000, 0),
+  PORT_OFFSET: whole(0, MAX_OFFSET, 0),
+  PEERS: variable(readPeers, []),
+  PEER_NAME: text(/^[\w.:-]+$/, 'one of the peers'),
+  CLUSTER_SECRET: (text?: string): string | undefined => text,
+  CLUSTER_SECRET_FILE: path,
   BIND_HOST: ipAddress,
   ACCESS: oneOf('keys or open', ['keys', 'open'], undefined),
   KEYS_DIR: path,
@@ -292,7 +324,7 @@ const VARIABLES = {
   AMQP_CA_FILE: path,
   AMQP_CERT_FILE: path,
   AMQP_KEY_FILE: path,
-  AMQP_PORT: whole(1, 65535, null),
+  AMQP_PORT: (text?: string): number | null => (/^\s*off\s*$/i.test(text ?? '') ? null : whole(1, 65535, null)(text)),
   LISTENER_CERT_FILE: path,
   LISTENER_KEY_FILE: path,
   BROKER_URL: urls,
@@ -341,7 +373,7 @@ export const VARIABLE_NAMES: readonly string[] = Object.keys(VARIABLES)
 const NAMES: Names = {
   own: VARIABLE_NAMES,
   paths: VARIABLE_NAMES.filter((name) => /_(DIR|FILE)$/.test(name)),
-  secrets: ['AMQP_URL', 'LOG_URL'],
+  secrets: ['AMQP_URL', 'LOG_URL', 'CLUSTER_SECRET'],
 }
 
 function assemble(given: Given): Config {
@@ -358,6 +390,9 @@ function assemble(given: Given): Config {
   const logTls = tlsFiles(given, 'LOG', given.LOG_URL?.shown ?? null)
   return {
     portOffset: given.PORT_OFFSET,
+    peers: given.PEERS,
+    peerName: given.PEER_NAME ?? null,
+    secret: secretOf(given),
     bindHost: given.BIND_HOST,
     access: given.ACCESS ?? null,
     keysDir: given.KEYS_DIR === undefined ? resolve(given.DATA_DIR, 'keys') : resolve(given.KEYS_DIR),
@@ -417,6 +452,12 @@ function assemble(given: Given): Config {
     logTexts: given.LOG_TEXTS === '1',
     holdRules: given.HOLD_RULES === '1',
   }
+}
+
+function secretOf({ CLUSTER_SECRET: text, CLUSTER_SECRET_FILE: file }: Given): Config['secret'] {
+  if (text === undefined) return file === undefined ? null : { file: resolve(file) }
+  if (file !== undefined) throw new ConfigError('set only one of CLUSTER_SECRET and CLUSTER_SECRET_FILE')
+  return { read: () => text }
 }
 
 /** @returns undefined if there is no URL, or if it is one without TLS */

@@ -50,8 +50,8 @@ export const clusterKeyFile = (directory: string): string => join(directory, 'cl
 const kept = new Map<string, ClusterKey>()
 
 /** Reads the key now for all later readers. A container does this before it gives up the right to read the file. */
-export function keepClusterKey(directory: string): void {
-  kept.set(directory, readClusterKey(directory))
+export function keepClusterKey(directory: string, key: ClusterKey = readClusterKey(directory)): void {
+  kept.set(directory, key)
 }
 
 /** @throws {StartError} if the file is missing, unreadable or damaged */
@@ -74,10 +74,13 @@ export function readClusterKey(directory: string): ClusterKey {
   return key
 }
 
+/** This avoids JSON.parse, whose errors quote the text. */
+export const hexOfKeyFile = (text: string): string | undefined =>
+  /^\s*\{\s*"secret"\s*:\s*"([0-9a-f]{64})"\s*\}\s*$/.exec(text)?.[1]
+
 /** @returns null if the text is damaged */
 export function parseClusterKey(text: string): ClusterKey | null {
-  // Not JSON.parse, whose errors quote the text.
-  const hex = /^\s*\{\s*"secret"\s*:\s*"([0-9a-f]{64})"\s*\}\s*$/.exec(text)?.[1]
+  const hex = hexOfKeyFile(text)
   return hex === undefined ? null : new ClusterKey(Buffer.from(hex, 'hex'))
 }
 
@@ -86,13 +89,13 @@ export function parseClusterKey(text: string): ClusterKey | null {
  * @returns whether this call has made it
  * @throws {StartError}
  */
-export function makeClusterKey(directory: string): boolean {
+export function makeClusterKey(directory: string, bytes: Buffer = randomBytes(KEY_BYTES)): boolean {
   const path = clusterKeyFile(directory)
   if (kept.has(directory) || existsSync(path)) return false
   const temporary = `${path}.${randomBytes(8).toString('hex')}`
   try {
     mkdirSync(directory, { recursive: true, mode: 0o755 })
-    const text = `${JSON.stringify({ secret: randomBytes(KEY_BYTES).toString('hex') })}\n`
+    const text = `${JSON.stringify({ secret: bytes.toString('hex') })}\n`
     writeFileSync(temporary, text, { mode: 0o600, flag: 'wx', flush: true })
     placeOnce(temporary, path)
     markUnused(path)

@@ -7,8 +7,8 @@ import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 const noteOf = (keyFile: string): string => `${keyFile}.unused`
 
 function identityOf(file: string): string {
-  const { ino, birthtimeMs } = statSync(file)
-  return `${ino} ${birthtimeMs}\n`
+  const { ino, birthtimeMs, mtimeMs } = statSync(file)
+  return `${ino} ${birthtimeMs} ${mtimeMs}\n`
 }
 
 export const markUnused = (keyFile: string): void => writeFileSync(noteOf(keyFile), identityOf(keyFile))

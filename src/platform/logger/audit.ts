@@ -1,6 +1,6 @@
 /** Events that matter for security. Each one is counted, and logged unless the log is being flooded with its kind. */
 import type { Refusal } from '../../protocol/errors.ts'
-import { measure } from '../metrics/measure.ts'
+import { type Metrics, measure } from '../metrics/measure.ts'
 import type { Logger } from './logger.ts'
 
 const LEVELS = {
@@ -37,10 +37,13 @@ const MORE_LINES: { readonly [Event in AuditEvent]?: number } = {
 }
 const PERIOD_MS = 30_000
 
-export function createAudit(logger: Pick<Logger, 'info' | 'warn'>): Audit {
+export function createAudit(
+  logger: Pick<Logger, 'info' | 'warn'>,
+  metrics: Pick<Metrics, 'measure'> = { measure },
+): Audit {
   const counts = Object.fromEntries(Object.keys(LEVELS).map((event) => [event, 0])) as Record<AuditEvent, number>
   const periods = new Map<string, { until: number; events: number }>()
-  measure(() => ({ security_events_total: counts }))
+  metrics.measure(() => ({ security_events_total: counts }))
   return (event, text, fields = {}) => {
     counts[event]++
     const now = performance.now()

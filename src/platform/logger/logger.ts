@@ -7,7 +7,8 @@ import type { Config } from '../config/config.ts'
 import { createLogOutput } from './log-output.ts'
 import type { LogRecord } from './phrases.ts'
 import { createPretty, createTeller } from './pretty.ts'
-import { recentLog } from './recent-log.ts'
+import { type RecentLog, recentLog } from './recent-log.ts'
+import { type Trace, trace } from './trace.ts'
 
 /** `tell` logs the messages that are read elsewhere (protocol/log-messages.ts), and pino's methods log all others. */
 export type Logger = pino.Logger & { tell: Tell }
@@ -20,23 +21,26 @@ export const withTell = (logger: pino.Logger): Logger =>
  * @param role the process's role, which is part of every record
  * @param stream where to write; by default standard output
  * @param clock reads the process's Lamport clock, whose current value is part of every record
+ * @param kept where the role keeps its newest records, and the trace of its messages
  */
 export function createLogger(
   config: Pick<Config, 'logLevel' | 'logFormat'> & Partial<Pick<Config, 'logTexts'>>,
   role: string,
   stream: LogStream = createLogStream(config),
   clock?: () => number,
+  kept: { recentLog: RecentLog; trace: Trace } = { recentLog, trace },
 ): Logger {
   // The wrapper hides the stream from pino, which passes more than the line to some streams.
   const lines = {
     write(line: string) {
       stream.write(line)
-      recentLog.add(line)
+      kept.recentLog.add(line)
     },
   }
   const formatters = config.logTexts === false ? { log: withoutText } : {}
   const options = { level: config.logLevel, base: { pid: process.pid, role }, formatters }
-  return withTell(pino(clock === undefined ? options : { ...options, ...withClock(clock) }, lines))
+  const logger = withTell(pino(clock === undefined ? options : { ...options, ...withClock(clock) }, lines))
+  return Object.assign(logger, { messageTrace: kept.trace })
 }
 
 /** A message's text is logged as `text`, or as `message` beside its channel. Elsewhere, `message` is a digest. */
@@ -63,10 +67,15 @@ export type LogStream = { write(line: string, who?: string): void }
 /**
  * Writes records to standard output, as JSON or as pretty lines. If nobody reads the output, the process goes on.
  * Only at the level debug does it wait for a slow reader, because `compasso lamport` needs every record.
+ * @param tellsRoutine as for `createTeller`
  */
-export function createLogStream({ logFormat, logLevel }: Pick<Config, 'logLevel' | 'logFormat'>): LogStream {
+export function createLogStream(
+  { logFormat, logLevel }: Pick<Config, 'logLevel' | 'logFormat'>,
+  tellsRoutine = false,
+): LogStream {
   const isDebug = logLevel === 'debug'
-  const pretty = logFormat === 'json' ? null : isDebug ? createPretty() : createTeller()
+  const pretty =
+    logFormat === 'json' ? null : isDebug ? createPretty() : createTeller(undefined, undefined, tellsRoutine)
   const format = (line: string, who?: string): string =>
     pretty === null ? escapeJson(line) : pretty(JSON.parse(line) as LogRecord, who)
   if (isDebug) {

@@ -9,10 +9,11 @@
 import { createHash } from 'node:crypto'
 import type { Passages } from '../../protocol/log-messages.ts'
 import type { MessageLink } from '../../protocol/trace.ts'
-import { trace } from './trace.ts'
+import { trace as mainTrace, type Trace } from './trace.ts'
 
 /** The part of a logger that is used here. A logger without levels gets no records. */
 type DebugLog = {
+  messageTrace?: Trace
   isLevelEnabled?(level: string): boolean
   debug?<M extends keyof Passages>(fields: Passages[M], text: M): void
 }
@@ -32,26 +33,27 @@ export type MessageLog = {
 export function createMessageLog(log: DebugLog | undefined): MessageLog | null {
   if (log === undefined) return null
   const isDebug = log.isLevelEnabled?.('debug') === true
+  const trace = log.messageTrace ?? mainTrace
   return {
     get isOn() {
       return isDebug || trace.isRead
     },
     sent(link, message, clock) {
       if (isDebug) log.debug?.({ link, message: digestOf(message), clock }, 'sent')
-      if (trace.isRead) traceSent(link, message, clock)
+      if (trace.isRead) traceSent(trace, link, message, clock)
     },
     received(link, message, carried, clock) {
       if (isDebug) log.debug?.({ link, message: digestOf(message), carried, clock }, 'received')
-      if (trace.isRead) traceReceived(link, message, carried, clock)
+      if (trace.isRead) traceReceived(trace, link, message, carried, clock)
     },
   }
 }
 
-function traceSent(link: MessageLink, message: Message, clock: number): void {
+function traceSent(trace: Trace, link: MessageLink, message: Message, clock: number): void {
   trace.record(clock, () => ({ kind: 'sent', link, message: shortNameOf(message) }))
 }
 
-function traceReceived(link: MessageLink, message: Message, carried: number, clock: number): void {
+function traceReceived(trace: Trace, link: MessageLink, message: Message, carried: number, clock: number): void {
   const route = trace.isThroughProxy ? { throughProxy: true as const } : null
   trace.record(clock, () => ({ kind: 'received', link, message: shortNameOf(message), carried, ...route }))
 }

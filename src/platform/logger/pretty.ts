@@ -83,14 +83,21 @@ const MARKS = { info: ['', 0], warn: ['WARN ', 33], error: ['ERROR ', 31] } as c
 /**
  * Creates the formatter for people, who want to know what happens. Most records have no line. Without `who`, a line
  * does not name its process: the log has only one, and Docker puts the container's name in front.
+ * @param tellsRoutine whether each `who` is told as if it had a log of its own, with its routine work
  */
-export function createTeller(colors: boolean = isColorSupported, width = terminalWidth): PrettyLine {
-  const story = new Story()
+export function createTeller(
+  colors: boolean = isColorSupported,
+  width = terminalWidth,
+  tellsRoutine = false,
+): PrettyLine {
+  const common = new Story()
+  const own = new Map<string | undefined, Story>()
   return (record, who) => {
     const columns = who === undefined ? Math.min(width(), OWN_WIDTH) : width()
     const name = who === undefined ? '' : `${who.padEnd(WHO_WIDTH)}  `
     const indent = TIME_WIDTH + stripVTControlCharacters(name).length
-    const sentences = story.tell(record, who ?? null, columns - indent)
+    if (tellsRoutine && !own.has(who)) own.set(who, new Story())
+    const sentences = (own.get(who) ?? common).tell(record, tellsRoutine ? null : (who ?? null), columns - indent)
     if (sentences.length === 0) return ''
     const time = new Date(Number(record.time)).toTimeString().slice(0, 8)
     const lines = sentences.map(({ level, text }) => {

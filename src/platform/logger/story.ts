@@ -121,6 +121,13 @@ export class Story {
   readonly #tellKnown = byMessage<Line>({
     starting: (plan) => `starting ${count(plan.servers, 'server')}, ${count(plan.bots, 'bot')}, and what connects them`,
     'waiting for processes that are not ready': ({ missing }) => `still waiting for ${listed(missing.split(' '))}`,
+    'node ready': ({ http, broker, proxy, listener, data, next }) => [
+      `ready, with its data in ${data}`,
+      `the console is at ${http}`,
+      `clients send requests to ${broker}, and subscribe at ${proxy}`,
+      ...(listener === null ? [] : [`RabbitMQ's clients connect to ${listener}`]),
+      next,
+    ],
     'cluster ready': () => 'cluster ready',
     'stopping: bots and console, servers, broker and proxy, ref': () => {
       // From here on, servers that leave get no line.

@@ -20,27 +20,36 @@ export type Readings = { [Name in MetricName]?: ValueOf<(typeof METRICS)[Name]> 
 /** `isScrape` is false if the readings are for the console's summary, which is made every second. */
 type Source = (isScrape: boolean) => Readings
 
+export type Metrics = { measure(source: Source): void; readMetrics(isScrape?: boolean): Readings }
+
 const own = perProcess(() => ({ sources: [] as Source[] }))
+
+/** For a role that shares its thread with another one. */
+export function createMetrics(): Metrics {
+  const sources: Source[] = []
+  return { measure: (source) => void sources.push(source), readMetrics: (isScrape = false) => read(sources, isScrape) }
+}
 
 /** Adds a source of metrics, for as long as the process runs. */
 export function measure(source: Source): void {
   own.sources.push(source)
 }
 
+export const readMetrics = (isScrape = false): Readings => read(own.sources, isScrape)
+
 /** Reads all sources. Several may contribute to a metric that has a label. */
-export function readMetrics(isScrape = false): Readings {
+function read(sources: readonly Source[], isScrape: boolean): Readings {
   const all: Record<string, unknown> = {}
   // Object.assign would lose a label `__proto__`.
-  for (const [name, value] of own.sources.flatMap((source) => Object.entries(source(isScrape))))
+  for (const [name, value] of sources.flatMap((source) => Object.entries(source(isScrape))))
     all[name] = 'label' in METRICS[name as MetricName] ? { ...(all[name] as object), ...(value as object) } : value
   return all
 }
 
-/** The metrics that every process has. */
+/** What the whole process uses. */
 export function processReadings(): Readings {
   const { user, system } = process.cpuUsage()
   return {
-    uptime_seconds: process.uptime(),
     cpu_seconds_total: (user + system) / 1e6,
     memory_bytes: process.memoryUsage.rss(),
   }

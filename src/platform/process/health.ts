@@ -9,11 +9,12 @@
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import type { Whereabouts } from '../../protocol/status.ts'
 import { isSameSecret } from '../keys/tokens.ts'
-import { recentLog } from '../logger/recent-log.ts'
-import { trace } from '../logger/trace.ts'
-import { processReadings, type Readings, readMetrics } from '../metrics/measure.ts'
+import type { Trace } from '../logger/trace.ts'
+import type { Readings } from '../metrics/measure.ts'
 import { toPrometheus } from '../metrics/prometheus.ts'
 import { isOwnHost } from './http-guard.ts'
+import { type Instruments, MAIN_INSTRUMENTS } from './instruments.ts'
+import { isLoopback } from './open-ports.ts'
 
 /** These paths are for operators. Web pages must not read them by DNS rebinding, so they need an address as Host. */
 const PRIVATE = ['/trace', '/logs', '/peer']
@@ -22,11 +23,18 @@ const MAX_TRACE_READERS = 16
 
 export type Health = { set(ready: boolean, detail?: Record<string, unknown>): void }
 
+/** Reads what `/metrics` shows. */
+export type Scrape = () => Promise<Parameters<typeof toPrometheus>[0]>
+
 export type HealthServer = Health & {
   /** The port that it listens on. */
   port: number
   /** Adds the route `/peer`. */
   setWhereabouts(whereabouts: Whereabouts): void
+  /** Adds a route that only programs on this host may ask. */
+  tellThisHost(path: string, answer: object): void
+  /** Replaces the role's own metrics. */
+  setScrape(scrape: Scrape): void
   close(): Promise<void>
 }
 
@@ -43,20 +51,21 @@ export async function startHealth(
   port: number,
   clock: () => number,
   token?: string,
+  { readMetrics, recentLog, trace }: Instruments = MAIN_INSTRUMENTS,
 ): Promise<HealthServer> {
   let ready = false
   let detail: Record<string, unknown> = {}
   const readings = (isScrape: boolean): Readings => ({
-    ...processReadings(),
+    uptime_seconds: process.uptime(),
     ...readMetrics(isScrape),
     ready: Number(ready),
     lamport_time: clock(),
   })
   const routes = new Map<string, (response: ServerResponse) => Promise<void> | void>([
     ['/healthz', (response) => sendJson(response, ready ? 200 : 503, { role, ready, ...detail, clock: clock() })],
-    ['/trace', sendTrace],
+    ['/trace', (response) => sendTrace(response, trace)],
     ['/logs', (response) => sendJson(response, 200, recentLog.read())],
-    ['/metrics', (response) => sendMetrics(response, readings(true))],
+    ['/metrics', (response) => sendMetrics(response, async () => [{ labels: {}, readings: readings(true) }])],
     ['/metrics.json', (response) => sendJson(response, 200, readings(response.req.url!.endsWith('?scrape')))],
   ])
   const server = createServer(async (request, response) => {
@@ -93,6 +102,15 @@ export async function startHealth(
       detail = nowDetail
     },
     setWhereabouts: (whereabouts) => void routes.set('/peer', (response) => sendJson(response, 200, whereabouts)),
+    setScrape: (scrape) => void routes.set('/metrics', (response) => sendMetrics(response, scrape)),
+    tellThisHost(path, answer) {
+      routes.set(path, (response) => {
+        const { remoteAddress = '', localAddress } = response.req.socket
+        const isHere = isLoopback(remoteAddress) || remoteAddress === localAddress
+        if (isHere && isOwnHost(response.req.headers.host ?? host, [])) sendJson(response, 200, answer)
+        else sendJson(response, 403, { error: `ask for ${path} on this host, with an IP address or localhost` })
+      })
+    },
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve())
@@ -107,12 +125,12 @@ function sendJson(response: ServerResponse, status: number, answer: unknown): vo
   response.end(body)
 }
 
-async function sendMetrics(response: ServerResponse, readings: Readings): Promise<void> {
-  const { type, text } = await toPrometheus([{ labels: {}, readings }])
+async function sendMetrics(response: ServerResponse, scrape: Scrape): Promise<void> {
+  const { type, text } = await toPrometheus(await scrape())
   response.writeHead(200, { 'content-type': type }).end(text)
 }
 
-function sendTrace(response: ServerResponse): void {
+function sendTrace(response: ServerResponse, trace: Trace): void {
   if (trace.readers >= MAX_TRACE_READERS)
     return sendJson(response, 503, { error: `the trace already has ${MAX_TRACE_READERS} readers` })
   response.writeHead(200, { 'content-type': 'application/x-ndjson' })

@@ -4,7 +4,6 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import { PluginError } from '../../protocol/plugin.ts'
 import type { Whereabouts } from '../../protocol/status.ts'
 import { StartError } from '../base/start-error.ts'
 import { type Config, ConfigError, envWarnings, loadConfig } from '../config/config.ts'
@@ -13,11 +12,13 @@ import { ignoreClusterKey } from '../keys/git.ts'
 import type { Credentials } from '../keys/pair.ts'
 import { monitoringToken } from '../keys/tokens.ts'
 import { type Audit, createAudit } from '../logger/audit.ts'
-import { createLogger, type Logger } from '../logger/logger.ts'
+import { createLogger, type Logger, type LogStream } from '../logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../logger/message-log.ts'
+import { type Metrics, measure, processReadings } from '../metrics/measure.ts'
+import { endOnErrors, type Stopper, stopOnRequest, unwind } from './ending.ts'
 import { startHealth } from './health.ts'
+import { type Instruments, MAIN_INSTRUMENTS } from './instruments.ts'
 import { type Role, requireAccess, warnIfOpen } from './open-ports.ts'
-import { onParentGone } from './parent.ts'
 import { pluginWarnings } from './plugin-sources.ts'
 import { STOP_LIMIT_MS } from './stop-limits.ts'
 import { tuneV8 } from './v8.ts'
@@ -30,8 +31,10 @@ export type RoleContext = {
   /** The key for the ports of clients; undefined if they are open. */
   clientKey: Credentials | undefined
   audit: Audit
+  /** Adds a source of this role's metrics. */
+  measure: Metrics['measure']
   /** Registers a function to run before the process ends. The function registered last runs first. */
-  onStop(stopper: () => Promise<void> | void): void
+  onStop(stopper: Stopper): void
   /** Sets whether requests would succeed now. A process is not ready until it calls this. */
   setHealth(ready: boolean, detail?: Record<string, unknown>): void
   /** For a server: sets what its health port answers to `GET /peer`. */
@@ -59,117 +62,82 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<unk
     process.stderr.write(`${error.message}\n`)
     process.exit(1)
   }
-  let readClock = (): number => 0
-  const logger = createLogger(config, role, undefined, () => readClock())
-  // Process ids are reused, in containers at every start. The random id tells one run from the next.
-  logger.debug({ run: randomUUID() }, `${role} begins`)
+  const log = createRoleLog(role, config, MAIN_INSTRUMENTS)
+  const { logger } = log
   // Under the launcher, only the launcher warns.
   if (!process.connected)
     for (const line of [...envWarnings(), ...pluginWarnings(config.servicesDir)]) logger.warn(line)
-  const fail = (error: unknown): never => {
-    const line = startFailure(error)
-    if (line === null) logger.fatal({ err: error }, `${role} crashed`)
-    else logger.fatal({ startError: true }, line)
-    process.exit(1)
-  }
-  process.on('uncaughtException', fail)
-  process.on('unhandledRejection', fail)
-
-  const tellLauncher = createReadinessReporter()
-  const stoppers: (() => Promise<void> | void)[] = []
-  stopOnRequest(stoppers, logger)
+  const fail = endOnErrors(role, logger)
+  const stoppers: Stopper[] = []
+  stopOnRequest(logger, STOP_LIMIT_MS, () => unwind(stoppers, logger))
+  measure(processReadings)
   const run = async (): Promise<void> => {
-    const audit = createAudit(logger)
     if (makeClusterKey(config.keysDir)) {
       ignoreClusterKey(config)
       logger.info("made the cluster's key")
     }
-    const clusterKey = readClusterKey(config.keysDir)
-    const token = config.access === 'keys' ? monitoringToken(clusterKey) : undefined
-    const health = await startHealth(role, config.bindHost, config.healthPort, () => readClock(), token)
-    stoppers.push(() => health.close())
-    // In a cluster started by the launcher, the launcher gives this warning once for all processes.
-    if (!process.connected) warnIfOpen(logger, config)
-    await start({
-      config,
-      logger,
-      messages: createMessageLog(logger),
-      clusterKey,
-      clientKey: config.access === 'keys' ? clusterKey.clientCredentials : undefined,
-      audit,
+    const context = await openRole(log, config, {
+      clusterKey: readClusterKey(config.keysDir),
       onStop: (stopper) => stoppers.push(stopper),
-      setHealth(ready, detail) {
-        health.set(ready, detail)
-        tellLauncher(ready, readClock())
-      },
-      setWhereabouts: health.setWhereabouts,
-      setClock(read) {
-        readClock = read
-      },
+      onHealth: (ready) => tellLauncher({ ready, clock: log.readClock() }),
       fatal: (message) => fail(new StartError(message)),
     })
+    // In a cluster started by the launcher, the launcher gives this warning once for all processes.
+    if (!process.connected) warnIfOpen(logger, config)
+    await start(context)
   }
   run().catch(fail)
+}
+
+/** A role's logger, and what it is made of. It exists before the rest, so that a failed start can be logged. */
+export type RoleLog = { role: Role; logger: Logger; instruments: Instruments; readClock(): number }
+
+export function createRoleLog(role: Role, config: Config, instruments: Instruments, stream?: LogStream): RoleLog {
+  const logger = createLogger(config, role, stream, () => log.readClock(), instruments)
+  const log: RoleLog = { role, logger, instruments, readClock: () => 0 }
+  // Process ids are reused, in containers at every start. The random id tells one run from the next.
+  logger.debug({ run: randomUUID() }, `${role} begins`)
+  return log
+}
+
+/** What a role needs of its process. `onHealth` is called whenever its readiness changes. */
+type Host = Pick<RoleContext, 'clusterKey' | 'onStop' | 'fatal'> & { onHealth(ready: boolean): void }
+
+/** The token that the private routes of a health port need, if any. */
+export const tokenFor = ({ access }: Config, clusterKey: ClusterKey): string | undefined =>
+  access === 'keys' ? monitoringToken(clusterKey) : undefined
+
+/** Opens a role's health port, and makes its context. */
+export async function openRole(log: RoleLog, config: Config, { onHealth, ...host }: Host): Promise<RoleContext> {
+  const { role, logger, instruments } = log
+  const token = tokenFor(config, host.clusterKey)
+  const health = await startHealth(role, config.bindHost, config.healthPort, () => log.readClock(), token, instruments)
+  host.onStop(() => health.close())
+  let wasReady = false
+  return {
+    ...host,
+    config,
+    logger,
+    messages: createMessageLog(logger),
+    clientKey: config.access === 'keys' ? host.clusterKey.clientCredentials : undefined,
+    audit: createAudit(logger, instruments),
+    measure: instruments.measure,
+    setHealth(ready, detail) {
+      health.set(ready, detail)
+      if (ready !== wasReady) onHealth(ready)
+      wasReady = ready
+    },
+    setWhereabouts: health.setWhereabouts,
+    setClock(read) {
+      log.readClock = read
+    },
+  }
 }
 
 /** What a process tells the launcher that started it, whenever its readiness changes. */
 export type Readiness = { ready: boolean; clock: number }
 
-function createReadinessReporter(): (ready: boolean, clock: number) => void {
-  let told = false
-  return (ready, clock) => {
-    if (ready === told || !process.connected) return
-    told = ready
-    const readiness: Readiness = { ready, clock }
-    // Errors are ignored: if the launcher is gone, this process ends anyway.
-    process.send!(readiness, undefined, undefined, () => {})
-  }
-}
-
-/** Runs the stoppers once, however many signals arrive. */
-function stopOnRequest(stoppers: (() => Promise<void> | void)[], logger: Logger): void {
-  let stopping = false
-  const stop = (reason: string): void => {
-    if (stopping) return
-    stopping = true
-    logger.tell('info', 'stopping', { reason })
-    setTimeout(() => {
-      logger.error({ seconds: STOP_LIMIT_MS / 1000 }, 'did not stop in time')
-      process.exit(1)
-    }, STOP_LIMIT_MS).unref()
-    void unwind(stoppers, logger).then((clean) => process.exit(clean ? 0 : 1))
-  }
-  process.on('SIGTERM', () => stop('SIGTERM'))
-  process.on('SIGINT', () => stop('SIGINT'))
-  // If the cluster's launcher has started this process, nobody else would ever stop it.
-  onParentGone(() => stop('the process that started this one is gone'))
-}
-
-async function unwind(stoppers: (() => Promise<void> | void)[], logger: Logger): Promise<boolean> {
-  let clean = true
-  for (let stopper = stoppers.pop(); stopper !== undefined; stopper = stoppers.pop()) {
-    try {
-      await stopper()
-    } catch (error) {
-      clean = false
-      logger.error({ err: error }, 'an error while stopping')
-    }
-  }
-  return clean
-}
-
-const ADDRESS_FAILURES: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'is in use by another process; PORT_OFFSET=100 moves every port',
-  EACCES: 'may not be used by this user; PORT_OFFSET=10000 moves every port',
-  EADDRNOTAVAIL: 'is not an address of this machine',
-}
-
-/** The line for an error that is not a bug in Compasso, or null. */
-function startFailure(error: unknown): string | null {
-  if (error instanceof StartError || error instanceof ConfigError || error instanceof PluginError) return error.message
-  const { code, address, port, path, message } = error as NodeJS.ErrnoException & { address?: string; port?: number }
-  const what = code === undefined ? undefined : ADDRESS_FAILURES[code]
-  if (what === undefined) return null
-  if (path !== undefined) return message
-  return `address ${port === undefined ? (address ?? message) : `${address}:${port}`} ${what}`
+function tellLauncher(readiness: Readiness): void {
+  // Errors are ignored: if the launcher is gone, this process ends anyway.
+  if (process.connected) process.send!(readiness, undefined, undefined, () => {})
 }

@@ -1,0 +1,42 @@
+/** The thread of a node's listener and console. edge.ts starts it. */
+import { parentPort, workerData } from 'node:worker_threads'
+import { startConsole } from '../console/start.ts'
+import { startListener } from '../listener/start.ts'
+import { type Environment, loadConfig } from '../platform/config/config.ts'
+import { readClusterKey } from '../platform/keys/cluster-key.ts'
+import { startFailure } from '../platform/process/ending.ts'
+import type { FromEdge, ToEdge } from './edge.ts'
+import { createRoles } from './roles.ts'
+
+const tell = (message: FromEdge): void => parentPort!.postMessage(message)
+
+function fatal(message: string): never {
+  tell({ type: 'fatal', message })
+  // This ends only the thread.
+  process.exit(1)
+}
+
+const config = loadConfig(workerData as Environment)
+const roles = createRoles(config, readClusterKey(config.keysDir), {
+  onRecord: (role, line) => tell({ type: 'record', role, line }),
+  onHealth: (role, ready) => tell({ type: 'health', role, ready }),
+  fatal,
+})
+
+async function start(): Promise<void> {
+  try {
+    await Promise.all([
+      config.amqpPort !== null && roles.open('listener').then(startListener),
+      roles.open('console').then(startConsole),
+    ])
+  } catch (error) {
+    const line = startFailure(error)
+    if (line === null) throw error
+    fatal(line)
+  }
+}
+
+parentPort!.on('message', async (message: ToEdge) => {
+  await (message === 'start' ? start() : roles.stop('listener', 'console'))
+  tell({ type: message === 'start' ? 'started' : 'stopped' })
+})

@@ -1,0 +1,75 @@
+/**
+ * Runs the thread of listener and console. These two face the most varied input and store nothing, so after a crash
+ * they are started again, while the server goes on.
+ */
+import { Worker } from 'node:worker_threads'
+import { isDoneWithin } from '../platform/base/done-within.ts'
+import type { Environment } from '../platform/config/config.ts'
+import type { Logger } from '../platform/logger/logger.ts'
+import { EDGE_LIMIT_MS } from '../platform/process/stop-limits.ts'
+import type { NodeRole, RoleEvents } from './roles.ts'
+
+export type ToEdge = 'start' | 'stop'
+export type FromEdge =
+  | { type: 'record'; role: NodeRole; line: string }
+  | { type: 'health'; role: NodeRole; ready: boolean }
+  | { type: 'fatal'; message: string }
+  | { type: 'started' | 'stopped' }
+
+export type Edge = {
+  /** Resolves when the roles listen. */
+  start(): Promise<void>
+  stop(): Promise<void>
+}
+
+const AGAIN_MS = 1000
+/** This is what `--max-semi-space-size=4` gives a process. */
+const YOUNG_MB = 12
+
+/** The thread loads its modules at once, while the main thread loads its own. */
+export function loadEdge(env: Environment, logger: Logger, events: RoleEvents): Edge {
+  let state: 'starting' | 'running' | 'stopping' = 'starting'
+  let onStarted = (): void => {}
+  let onStopped = (): void => {}
+  const take = (message: FromEdge): void => {
+    if (message.type === 'record') events.onRecord(message.role, message.line)
+    else if (message.type === 'health') events.onHealth(message.role, message.ready)
+    else if (message.type === 'fatal' && state === 'starting') events.fatal(message.message)
+    else if (message.type === 'fatal') logger.error(message.message)
+    else if (message.type === 'started') onStarted()
+    else onStopped()
+  }
+  const onExit = (): void => {
+    if (state === 'stopping') return onStopped()
+    if (state === 'starting') events.fatal('listener and console could not start')
+    for (const role of ['listener', 'console'] as const) events.onHealth(role, false)
+    logger.warn('listener and console have ended, and are being started again')
+    setTimeout(() => {
+      if (state === 'stopping') return
+      thread = load()
+      tell('start')
+    }, AGAIN_MS)
+  }
+  const load = (): Worker =>
+    new Worker(new URL('./edge-thread.js', import.meta.url), {
+      workerData: env,
+      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
+    })
+      .on('message', take)
+      .on('error', (err) => logger.error({ err }, 'listener or console crashed'))
+      .on('exit', onExit)
+  const tell = (message: ToEdge): void => thread.postMessage(message)
+  let thread = load()
+  return {
+    async start() {
+      if (state === 'starting') tell('start')
+      await new Promise<void>((resolve) => (onStarted = resolve))
+      if (state === 'starting') state = 'running'
+    },
+    async stop() {
+      state = 'stopping'
+      tell('stop')
+      await isDoneWithin(new Promise<void>((resolve) => (onStopped = resolve)), EDGE_LIMIT_MS)
+    },
+  }
+}

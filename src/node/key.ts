@@ -1,0 +1,32 @@
+/** Puts the cluster's key into a node's folder of keys, where its roles and the commands read it. */
+import { existsSync, rmSync } from 'node:fs'
+import { StartError } from '../platform/base/start-error.ts'
+import { type Config, ConfigError } from '../platform/config/config.ts'
+import { keyOfSecret, MAKE_SECRET } from '../platform/config/secret.ts'
+import { ClusterKey, clusterKeyFile, makeClusterKey, readClusterKey } from '../platform/keys/cluster-key.ts'
+import { ignoreClusterKey } from '../platform/keys/git.ts'
+import { isUnused } from '../platform/keys/unused.ts'
+
+/** Tells keys apart. It reveals no more than the cluster's public key does. */
+export const tagOf = (key: ClusterKey): string => key.secretFor('tag').toString('hex', 0, 8)
+
+/** @throws {ConfigError | StartError} */
+export function installKey(config: Config): ClusterKey {
+  const { keysDir, peers } = config
+  const file = clusterKeyFile(keysDir)
+  const wanted = keyOfSecret(config)
+  if (wanted === null && peers.length > 1 && !existsSync(file))
+    throw new ConfigError(
+      `the nodes need a common secret: make one with ${MAKE_SECRET}, and give it to each in CLUSTER_SECRET or CLUSTER_SECRET_FILE`,
+    )
+  if (wanted !== null && existsSync(file) && tagOf(readClusterKey(keysDir)) !== tagOf(new ClusterKey(wanted))) {
+    if (!isUnused(file))
+      throw new StartError(
+        `the secret is not that of the key in ${file}; use the secret in that file, or delete the file on all hosts to change the key`,
+      )
+    // A mistyped secret has kept this node out of its cluster.
+    rmSync(file)
+  }
+  if (makeClusterKey(keysDir, wanted ?? undefined)) ignoreClusterKey(config)
+  return readClusterKey(keysDir)
+}

@@ -1,0 +1,123 @@
+/** Starts a node: its log and health port, the roles of the main thread, and the thread of listener and console. */
+import { existsSync } from 'node:fs'
+import { createOutput } from '../cluster/output.ts'
+import { StartError } from '../platform/base/start-error.ts'
+import { type Config, type Environment, envWarnings, loadConfig } from '../platform/config/config.ts'
+import { showPeer } from '../platform/config/peers.ts'
+import { clusterKeyFile } from '../platform/keys/cluster-key.ts'
+import { ignoreInGit } from '../platform/keys/git.ts'
+import { markUsed } from '../platform/keys/unused.ts'
+import { createLogger } from '../platform/logger/logger.ts'
+import { measure, processReadings } from '../platform/metrics/measure.ts'
+import { endOnErrors, stopOnRequest } from '../platform/process/ending.ts'
+import { startHealth } from '../platform/process/health.ts'
+import { createInstruments } from '../platform/process/instruments.ts'
+import { warnIfOpen } from '../platform/process/open-ports.ts'
+import { pluginWarnings } from '../platform/process/plugin-sources.ts'
+import { tokenFor } from '../platform/process/role.ts'
+import { NODE_LIMIT_MS } from '../platform/process/stop-limits.ts'
+import { tuneV8 } from '../platform/process/v8.ts'
+import { NODE_VARIABLES } from '../protocol/node-variables.ts'
+import { HEALTH_OFFSETS } from '../protocol/ports.ts'
+import { tellReady } from './banner.ts'
+import { loadEdge } from './edge.ts'
+import { serverFor, usedFolders } from './folder.ts'
+import { installKey, tagOf } from './key.ts'
+import { scrapeRoles } from './metrics.ts'
+import { nodeVariables } from './place.ts'
+import { createRoles, type NodeRole, type RoleEvents } from './roles.ts'
+import { explainWaits, type Identity } from './waiting.ts'
+
+/**
+ * The node then runs until SIGTERM or SIGINT.
+ * @throws {ConfigError | StartError} for what is wrong before there is a log
+ */
+export async function runNode(given: Environment): Promise<void> {
+  const env = await nodeVariables(given)
+  const placed = loadConfig(env)
+  env.SERVER_NAME = serverFor(placed, usedFolders(placed.dataDir))
+  const config = loadConfig(env)
+  const isNew = !existsSync(config.dataDir)
+  const clusterKey = installKey(config)
+  if (isNew) ignoreInGit(config.dataDir, '*')
+
+  const own = rolesOf(config)
+  const nameOf = (role: NodeRole): string => (role === 'server' ? config.name : role)
+  const output = createOutput(config, ['node', ...own.map(nameOf)], true)
+  const instruments = createInstruments()
+  const stream = { write: (line: string) => output.record('node', line.trimEnd()) }
+  const logger = createLogger(config, 'node', stream, undefined, instruments)
+  const fail = endOnErrors('node', logger)
+  for (const line of [...envWarnings(), ...pluginWarnings(config.servicesDir)]) logger.warn(line)
+  warnIfOpen(logger, config)
+  if (config.amqpPort === null && !env.AMQP_PORT)
+    logger.warn(
+      'there is no AMQP listener, because with ACCESS=keys it needs TLS; set LISTENER_CERT_FILE, or AMQP_PORT=off',
+    )
+
+  const port = config.healthPort + HEALTH_OFFSETS.node
+  const token = tokenFor(config, clusterKey)
+  const health = await startHealth('node', config.bindHost, port, () => 0, token, instruments).catch(fail)
+  health.setScrape(scrapeRoles(config, own))
+  const told: Environment = {
+    ...env,
+    HEALTH_ADDRESSES: config.healthAddresses.join(),
+    DATA_DIR: config.dataDir,
+    KEYS_DIR: config.keysDir,
+  }
+  health.tellThisHost('/variables', Object.fromEntries(NODE_VARIABLES.map((name) => [name, told[name]])))
+  const identity: Identity = {
+    server: config.name,
+    peers: config.peers.map(showPeer).join(),
+    key: tagOf(clusterKey),
+    access: config.access ?? 'open',
+  }
+  const ready = new Set<NodeRole>()
+  let state: 'starting' | 'running' | 'stopping' = 'starting'
+  const waitsFor = (): NodeRole[] => (state === 'stopping' ? [] : own.filter((role) => !ready.has(role)))
+  const update = (): void => {
+    const isReady = state !== 'stopping' && waitsFor().length === 0
+    health.set(isReady, { ...identity, waitsFor: waitsFor() })
+    if (!isReady || state !== 'starting') return
+    state = 'running'
+    tellReady(config, logger)
+  }
+  update()
+  const events: RoleEvents = {
+    onRecord: (role, line) => output.record(nameOf(role), line.trimEnd()),
+    onHealth(role, isReady) {
+      if (isReady) ready.add(role)
+      else ready.delete(role)
+      if (isReady && role === 'server') markUsed(clusterKeyFile(config.keysDir))
+      update()
+    },
+    fatal: (message) => fail(new StartError(message)),
+  }
+
+  const edge = loadEdge(env, logger, events)
+  const roles = createRoles(config, clusterKey, events)
+  stopOnRequest(logger, NODE_LIMIT_MS, async () => {
+    state = 'stopping'
+    update()
+    await edge.stop()
+    return ![await roles.stop('server'), await roles.stop('broker', 'proxy', 'ref')].includes(false)
+  })
+  // Only the server reports the memory and the CPU time of the process, so that sums are right.
+  measure(processReadings)
+  void explainWaits(config, identity, logger, waitsFor)
+  const { startCore } = await import('./core.ts')
+  startCore(roles, {
+    hasRef: own.includes('ref'),
+    onBound() {
+      void edge.start().then(tuneV8)
+      return {}
+    },
+  }).catch(fail)
+}
+
+function rolesOf({ peers, peerName, amqpPort }: Config): NodeRole[] {
+  const roles: NodeRole[] = ['server', 'broker', 'proxy', 'console']
+  if (amqpPort !== null) roles.push('listener')
+  if (peerName === null || peerName === showPeer(peers[0]!)) roles.push('ref')
+  return roles
+}
