@@ -107,7 +107,7 @@ function wrongChange({ number, after, ranks, members }: View, base: Entry | unde
   const isQuorum = (of: readonly number[]): boolean =>
     2 * members.filter(({ rank, fresh }) => !fresh && of.includes(rank)).length > of.length
   if (Math.abs(ranks.length - before.length) > 1) return `${change} at once`
-  return isQuorum(before) && isQuorum(ranks) ? null : `${change} without a quorum of both`
+  return isQuorum(before) && (before.length === 1 || isQuorum(ranks)) ? null : `${change} without a quorum of both`
 }
 
 /** V5: the marks never fall, and show that some disk has installed `after`. */

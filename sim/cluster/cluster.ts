@@ -123,7 +123,7 @@ export type Whole = Cluster & { clients: ReturnType<typeof createClients>; queue
 
 function createCluster(world: World, seed: number): Whole {
   const { weather } = world
-  const count = weather.scaling > 0 ? 5 : weather.servers
+  const count = weather.scaling > 0 ? weather.servers + 2 : weather.servers
   const get = (): Whole => cluster
   const clients = createClients(get)
   const cluster: Whole = {

@@ -93,8 +93,8 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
   {
     name: 'V7: a change of N needs no quorum of the new ranks',
     file: 'core/ref/next-view.js',
-    find: 'if (countsFor(state, members) < quorumOf(grown.length))',
-    replace: 'if (false)',
+    find: 'countsFor(state, members) < quorumOf(grown.length)',
+    replace: 'false',
     profile: 'rescaling',
     seeds: 40,
   },

@@ -1,6 +1,6 @@
 /**
  * Scales a cluster from 3 to 5 servers and back under load, once or several times. Two servers are added, then leave or die,
- * and an operator makes ref forget them.
+ * and an operator makes ref forget them. A cluster of one only grows.
  */
 import { isInstalledByAll, type RefState } from '../../src/core/ref/state.ts'
 import { isQuiet } from '../../src/core/views/report.ts'
@@ -47,6 +47,8 @@ function comeAndGo(
       note(world, server.name, 'is added')
       server.wanted = true
       startServer(cluster, server)
+      // A cluster of two cannot forget a server, because the other one is no quorum.
+      if (world.weather.servers === 1) return void (--left === 0 && done())
       const go = (): void => {
         // The loss of a disk and of two servers would leave no quorum.
         if (world.weather.careless && cluster.servers.some(({ wanted, suspect }) => wanted && suspect))

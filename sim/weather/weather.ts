@@ -70,7 +70,7 @@ export type Weather = {
   careless: boolean
   /** The probability that a server starts as a version without deputies. */
   old: number
-  /** How often the cluster grows from 3 to 5 servers and shrinks again. */
+  /** How often the cluster grows from 3 to 5 servers and shrinks again. A cluster of one grows to 3, and stays so. */
   scaling: number
   /** The largest errors of a clock: of its speed, as a fraction, and by a jump, ms. */
   drift: number
@@ -291,6 +291,14 @@ const PROFILES: Record<string, (random: Random) => Drawn> = {
   }),
   'wrong clocks': () => ({ every: { 'clock jump': 1500, kill: 5000 }, drift: 0.02, jump: 3_600_000 }),
   scaling: () => ({ scaling: 1, every: { kill: 5000, 'cut from ref': 8000, 'power cut': 9000 }, delay: 10 }),
+  'growing from one': (r) => ({
+    servers: 1,
+    scaling: 1,
+    every: { kill: 2000, 'power cut': 3000, 'crash point': 2000, 'ref restart': 4000, 'cut from ref': 4000 },
+    rage: 15_000,
+    repair: 1000,
+    fsync: r.pick([3, 120]),
+  }),
   rescaling: () => ({
     scaling: 3,
     every: { 'several down': 1200, kill: 3000 },
@@ -407,7 +415,7 @@ export function drawWeather(
   weather.keys = mixed === true || forced?.includes(KEYS) === true
   weather.priorities = hasPriorities
   weather.terms = terms === true || forced?.includes(TERMS) === true
-  if (weather.scaling > 0) weather.servers = 3
+  if (weather.scaling > 0) weather.servers = rest.servers ?? 3
   if (batches && profile === 'calm') weather.options = { ...weather.options, batchBytes: SPLITTING_BYTES }
   const name = (): string =>
     random.pick(['ref', 'broker', ...Array.from({ length: weather.servers }, (_, i) => `s${i + 1}`)])

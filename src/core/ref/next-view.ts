@@ -99,7 +99,8 @@ function admit(
     if (isOld(report) && state.view!.ranks !== undefined) continue
     const grown = ranks.includes(report.rank) ? ranks : [...ranks, report.rank].sort((a, b) => a - b)
     if (grown.length > before.length + (state.self === null ? 1 : 0)) continue
-    if (countsFor(state, members) < quorumOf(grown.length)) continue
+    // A single server is no quorum of two. But it has all events, and every quorum of the two includes it.
+    if (before.length > 1 && countsFor(state, members) < quorumOf(grown.length)) continue
     ranks = grown
     members.push(memberOf(server, state.view!.number + 1))
   }
