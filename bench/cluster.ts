@@ -41,9 +41,9 @@ const NOTICE_MS = 500
 
 /**
  * `root` is a compiled checkout. With `key`, the cluster has ACCESS=keys, and the load uses such a key. With `amqp`, it
- * has a listener.
+ * has a listener. With `nodes`, it runs as nodes (nodes.ts).
  */
-export type Version = { name: string; root: string; key?: 'limited' | 'full'; amqp?: true }
+export type Version = { name: string; root: string; key?: 'limited' | 'full'; amqp?: true; nodes?: true }
 
 /** @param log the log that the servers follow. Its nodes count as processes of the cluster. */
 export async function createCluster(version: Version, servers: number, log?: TestLog): Promise<Cluster> {
@@ -126,14 +126,15 @@ export async function createCluster(version: Version, servers: number, log?: Tes
       }
       return { pids: running(), repair }
     },
-    async filesAreEqual() {
-      for (let attempt = 0; attempt < 100; attempt++) {
-        const report = await compareServers(dataDir, await serversIn(dataDir))
-        if (report.every((file) => file.servers.every((server) => server.sha256 === file.servers[0]?.sha256)))
-          return true
-        await sleep(100)
-      }
-      return false
-    },
+    filesAreEqual: () => areFilesEqual(dataDir),
   }
+}
+
+export async function areFilesEqual(dataDir: string): Promise<boolean> {
+  for (let attempt = 0; attempt < 100; attempt++) {
+    const report = await compareServers(dataDir, await serversIn(dataDir))
+    if (report.every((file) => file.servers.every((server) => server.sha256 === file.servers[0]?.sha256))) return true
+    await sleep(100)
+  }
+  return false
 }

@@ -5,6 +5,7 @@ import { ENGINES, type TestLog } from '../test/support/engines.ts'
 import { atEnd } from './cleanup.ts'
 import { type Cluster, createCluster, type Version } from './cluster.ts'
 import { flood } from './flood.ts'
+import { createNodes } from './nodes.ts'
 import { figure } from './report.ts'
 import { root } from './revision.ts'
 
@@ -27,7 +28,7 @@ export async function startClusters(
   say: Say,
 ): Promise<{ clusters: Cluster[]; stop(): Promise<boolean> }> {
   const clusters: Cluster[] = []
-  for (const version of versions) clusters.push(await createCluster(version, servers))
+  for (const version of versions) clusters.push(await (version.nodes ? createNodes : createCluster)(version, servers))
   const logs = engines ? await startLogs(say) : []
   for (const [name, log] of logs) clusters.push(await createCluster({ name, root }, servers, log))
   for (const cluster of clusters) await cluster.start()

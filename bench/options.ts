@@ -14,6 +14,7 @@ export const USAGE = `usage: npm run bench -- [options]
   --against REVISION       also measures another version of this repository, in turns; prints ratios
   --engines                also measures Compasso on three nodes of etcd and of RabbitMQ; prints ratios
   --keys                   measures publish and jobs under ACCESS=keys, with a limited key and a full one
+  --nodes                  also measures a cluster of nodes, in turns; prints ratios
   --peers                  also measures RabbitMQ, NATS, Redis, BullMQ, Moleculer and etcd, if they are installed
                            (bench/install-peers.sh); prints ratios. NATS 2.10 or newer is also measured as
                            "NATS sync", with sync_interval: always
@@ -38,6 +39,7 @@ export type Options = {
   against: string | null
   engines: boolean
   keys: boolean
+  nodes: boolean
   peers: boolean
   servers: number[]
   history: number[]
@@ -52,6 +54,11 @@ export type Options = {
 export class UsageError extends Error {}
 
 const KEYED_WORKS = ['publish', 'jobs']
+
+/** The memory is read after the minute of rest, and before any load. */
+const NODE_WORKS = ['idle', 'memory', 'start', 'publish', 'publish-1', 'kill', 'jobs']
+/** These need the launcher, which starts a killed server again. */
+const NOT_FOR_NODES = ['recover', 'catch-up', ...BACKLOG_WORKS, ...RETENTION_WORKS, ...STEADY_WORKS]
 
 const GROUPS = new Map([
   ['failover', FAILOVER_WORKS],
@@ -77,7 +84,7 @@ export function readOptions(args: string[]): Options {
     if (more.length === 0) return value!
     throw new UsageError(`--${limits[0]} takes one number`)
   }
-  const named = values.work?.split(',') ?? (values.keys ? KEYED_WORKS : Object.keys(WORKS))
+  const named = values.work?.split(',') ?? (values.keys ? KEYED_WORKS : values.nodes ? NODE_WORKS : Object.keys(WORKS))
   const works = named.flatMap((key) => GROUPS.get(key) ?? key)
   const unknown = works.find((key) => !(key in WORKS))
   if (unknown !== undefined)
@@ -85,11 +92,14 @@ export function readOptions(args: string[]): Options {
   const isOther = values.against !== undefined || values.engines || values.peers || values.history !== undefined
   if (values.keys && (isOther || works.some((key) => !KEYED_WORKS.includes(key))))
     throw new UsageError('--keys measures only publish and jobs, without --against, --engines, --peers and --history')
+  const unfit = values.keys ? '--keys' : works.find((key) => NOT_FOR_NODES.includes(key))
+  if (values.nodes && unfit !== undefined) throw new UsageError(`--nodes does not measure ${unfit}`)
   return {
     works,
     against: values.against ?? null,
     engines: values.engines ?? false,
     keys: values.keys ?? false,
+    nodes: values.nodes ?? false,
     peers: values.peers ?? false,
     servers: numbers('servers', 3, 1, 99),
     // Ascending, because a cluster's history can only grow.
@@ -113,6 +123,7 @@ function parse(args: string[]) {
         against: text,
         engines: flag,
         keys: flag,
+        nodes: flag,
         peers: flag,
         servers: text,
         history: text,

@@ -33,6 +33,7 @@ export type Outcome = {
 export async function run(options: Options, { say, found }: Listener): Promise<Outcome> {
   const keyed = (['limited', 'full'] as const).map((key) => ({ name: `${key} key`, root, key }))
   const versions: Version[] = options.keys ? keyed : [{ name: 'this', root }]
+  if (options.nodes) versions.unshift({ name: 'nodes', root, nodes: true })
   if (options.against !== null) versions.push(buildRevision(options.against))
   const peers = options.peers ? await startPeers(options.works, say) : []
   const outcome: Outcome = {

@@ -18,6 +18,8 @@ import { publisherOn } from './plain.ts'
 export type CompassoTarget = {
   root: string
   broker: string
+  /** All brokers, for the client of a failover, if a fault can strike the first. */
+  brokers?: string[]
   proxy: string
   proxyIn: string
   keysDir: string
@@ -41,7 +43,7 @@ export const open: OpenDriver<CompassoTarget> = async (target, bytes) => {
   const channel = 'bench'
   const addresses = { keysDir, brokerUrls: [broker], proxyOutUrls: [proxy] }
   const key = target.key && makeKey(addresses, `load-${process.pid}`, target.key === 'limited' ? RIGHTS : null)
-  const first = connect({ broker, key: key && readClusterKey(keysDir).clientCredentials })
+  const first = connect({ broker: target.brokers ?? broker, key: key && readClusterKey(keysDir).clientCredentials })
   /** Errors are ignored, because another process may have created the channels already. */
   const makeChannels = (names: readonly string[]) =>
     Promise.all(names.map((name) => first.call('channel', { channel: name }).catch(() => {})))

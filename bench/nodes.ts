@@ -1,0 +1,66 @@
+/** Runs a cluster of nodes for the benchmark, each as `compasso node` does, with console and listener. */
+import { join } from 'node:path'
+import { HEALTH_OFFSETS } from '../src/protocol/ports.ts'
+import { planNodes, type TestNode } from '../test/support/nodes.ts'
+import { atEnd } from './cleanup.ts'
+import { areFilesEqual, type Cluster, type Version } from './cluster.ts'
+import { until } from './until.ts'
+
+export async function createNodes({ name, root }: Version, count: number): Promise<Cluster> {
+  const { nodes, folder, remove } = await planNodes(count, { LOG_FORMAT: 'json' })
+  atEnd(remove)
+  const dataDir = join(folder, 'data')
+  for (const { env } of nodes) env.DATA_DIR = dataDir
+  const servers = nodes.map((_, index) => `server-${index + 1}`)
+  const nodeOf = (server: string): TestNode => nodes[servers.indexOf(server)]!
+  const isReady = (server: string): Promise<boolean> =>
+    fetch(`${nodeOf(server).health}/healthz`).then(
+      ({ ok }) => ok,
+      () => false,
+    )
+  const becomesWhole = (): Promise<void> =>
+    until(async () => (await Promise.all(servers.map(isReady))).every(Boolean), 'the nodes did not become ready')
+  const { brokerUrls, proxyOutUrls, proxyInUrls } = nodes[0]!.config
+  return {
+    name,
+    driver: join(import.meta.dirname, 'drivers/compasso.js'),
+    target: {
+      root,
+      broker: brokerUrls[0]!,
+      brokers: brokerUrls,
+      proxy: proxyOutUrls[0]!,
+      proxyIn: proxyInUrls[0]!,
+      keysDir: join(dataDir, 'keys'),
+      key: undefined,
+    },
+    dataDir,
+    servers,
+    pids: () => Object.fromEntries(servers.map((server) => [server, nodeOf(server).pid()])),
+    async start() {
+      const lengths = nodes.map((node) => node.log().length)
+      for (const node of nodes) void node.start()
+      // Asking their health ports again and again would lengthen a measured start.
+      await until(
+        async () => nodes.every((node, i) => node.log().includes('node ready', lengths[i])),
+        'the nodes did not start',
+      )
+    },
+    stop: async () => void (await Promise.all(nodes.map((node) => node.end()))),
+    isReady,
+    healthUrl: (server) => `http://127.0.0.1:${nodeOf(server).config.healthPort + HEALTH_OFFSETS.server}/healthz`,
+    amqpUrl: () => nodes[0]!.amqp,
+    becomesWhole,
+    newestView: () => Math.max(...nodes.flatMap((node) => node.log().match(/(?<="view":)\d+/g) ?? []).map(Number)),
+    async expose({ withRef }, server) {
+      await becomesWhole()
+      const struck = nodes[withRef ? 0 : server % count]!
+      const repair = async (): Promise<void> => {
+        await struck.end('SIGKILL')
+        void struck.start()
+        await becomesWhole()
+      }
+      return { pids: [struck.pid()], repair }
+    },
+    filesAreEqual: () => areFilesEqual(dataDir),
+  }
+}
