@@ -2,10 +2,11 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { startConsole } from '../console/start.ts'
 import { startListener } from '../listener/start.ts'
-import { type Environment, loadConfig } from '../platform/config/config.ts'
+import { loadConfig } from '../platform/config/config.ts'
 import { readClusterKey } from '../platform/keys/cluster-key.ts'
+import { trackSockets } from '../platform/net/libzmq/open.ts'
 import { startFailure } from '../platform/process/ending.ts'
-import type { FromEdge, ToEdge } from './edge.ts'
+import type { EdgeData, FromEdge, ToEdge } from './edge.ts'
 import { createRoles } from './roles.ts'
 
 const tell = (message: FromEdge): void => parentPort!.postMessage(message)
@@ -16,7 +17,14 @@ function fatal(message: string): never {
   process.exit(1)
 }
 
-const config = loadConfig(workerData as Environment)
+const { env, hasEnded } = workerData as EdgeData
+const closeSockets = trackSockets()
+process.on('exit', () => {
+  closeSockets()
+  Atomics.store(hasEnded, 0, 1)
+  Atomics.notify(hasEnded, 0)
+})
+const config = loadConfig(env)
 const roles = createRoles(config, readClusterKey(config.keysDir), {
   onRecord: (role, line) => tell({ type: 'record', role, line }),
   onHealth: (role, ready) => tell({ type: 'health', role, ready }),
@@ -37,6 +45,7 @@ async function start(): Promise<void> {
 }
 
 parentPort!.on('message', async (message: ToEdge) => {
+  if (message === 'exit') process.exit()
   await (message === 'start' ? start() : roles.stop('listener', 'console'))
   tell({ type: message === 'start' ? 'started' : 'stopped' })
 })

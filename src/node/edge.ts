@@ -9,7 +9,9 @@ import type { Logger } from '../platform/logger/logger.ts'
 import { EDGE_LIMIT_MS } from '../platform/process/stop-limits.ts'
 import type { NodeRole, RoleEvents } from './roles.ts'
 
-export type ToEdge = 'start' | 'stop'
+/** The thread sets `hasEnded` to 1 when it has closed its sockets. */
+export type EdgeData = { env: Environment; hasEnded: Int32Array }
+export type ToEdge = 'start' | 'stop' | 'exit'
 export type FromEdge =
   | { type: 'record'; role: NodeRole; line: string }
   | { type: 'health'; role: NodeRole; ready: boolean }
@@ -22,6 +24,7 @@ export type Edge = {
   stop(): Promise<void>
 }
 
+const EXIT_MS = 500
 const AGAIN_MS = 1000
 /** This is what `--max-semi-space-size=4` gives a process. */
 const YOUNG_MB = 12
@@ -31,6 +34,7 @@ export function loadEdge(env: Environment, logger: Logger, events: RoleEvents): 
   let state: 'starting' | 'running' | 'stopping' = 'starting'
   let onStarted = (): void => {}
   let onStopped = (): void => {}
+  const hasEnded = new Int32Array(new SharedArrayBuffer(4))
   const take = (message: FromEdge): void => {
     if (message.type === 'record') events.onRecord(message.role, message.line)
     else if (message.type === 'health') events.onHealth(message.role, message.ready)
@@ -46,13 +50,14 @@ export function loadEdge(env: Environment, logger: Logger, events: RoleEvents): 
     logger.warn('listener and console have ended, and are being started again')
     setTimeout(() => {
       if (state === 'stopping') return
+      hasEnded[0] = 0
       thread = load()
       tell('start')
     }, AGAIN_MS)
   }
   const load = (): Worker =>
     new Worker(new URL('./edge-thread.js', import.meta.url), {
-      workerData: env,
+      workerData: { env, hasEnded } satisfies EdgeData,
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
     })
       .on('message', take)
@@ -60,6 +65,11 @@ export function loadEdge(env: Environment, logger: Logger, events: RoleEvents): 
       .on('exit', onExit)
   const tell = (message: ToEdge): void => thread.postMessage(message)
   let thread = load()
+  // Node would end the thread without letting it close its sockets.
+  process.on('exit', () => {
+    tell('exit')
+    Atomics.wait(hasEnded, 0, 0, EXIT_MS)
+  })
   return {
     async start() {
       if (state === 'starting') tell('start')

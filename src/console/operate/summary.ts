@@ -115,7 +115,7 @@ function summariseProcess(change: Change): ProcessSummary {
     role,
     trouble: troubleOfProcess(change),
     uptimeSeconds: readings.uptime_seconds ?? null,
-    cpu: rateOf(change, (one) => one.cpu_seconds_total),
+    cpu: readings.cpu_seconds_total === undefined ? null : rateOf(change, (one) => one.cpu_seconds_total),
     memoryBytes: readings.memory_bytes ?? null,
     connections: readings.connections ?? {},
     queues: Object.entries(readings.queue_limit ?? {}).map(([name, limit]) => ({

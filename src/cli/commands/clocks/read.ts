@@ -10,6 +10,7 @@ import { getJson } from '../../../platform/net/http.ts'
 import { healthUrlsOf } from '../../../platform/net/roster.ts'
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
 import { readClock } from '../../../protocol/envelope.ts'
+import { HEALTH_OFFSETS } from '../../../protocol/ports.ts'
 import { hostOf, isLocal } from '../../cluster/probe.ts'
 import { type Row, readStatus, stateOf } from '../../cluster/status.ts'
 
@@ -74,6 +75,7 @@ type ProcessAddress = { name?: string; role: ProcessPlan['role']; url: string }
  * known to have it: nobody knows how many bots there are, or how many listeners in containers.
  */
 async function readOthers(config: Config): Promise<ProcessClocks[]> {
+  if (config.peers.length > 0) return Promise.all(nodePlaces(config).map(readHealth))
   const isHere = isLocal(config.brokerUrls[0]!)
   const places = isHere ? localPlaces(config) : await containerPlaces(config)
   const found = await Promise.all(places.map(readHealth))
@@ -82,6 +84,18 @@ async function readOthers(config: Config): Promise<ProcessClocks[]> {
     (role === 'amqp' && config.amqpUrl === null) ||
     (role === 'listener' && (!isHere || config.amqpPort === null))
   return found.filter(({ role, clock }) => clock !== null || !mayBeAbsent(role))
+}
+
+/** The names are those of the console: `broker`, `broker-2` … */
+function nodePlaces({ peers, healthPort, portOffset, amqpPort }: Config): ProcessAddress[] {
+  const roles = ['broker', 'proxy', 'console', ...(amqpPort === null ? [] : (['listener'] as const))] as const
+  return peers.flatMap(({ host, offset }, index) =>
+    roles.map((role) => ({
+      name: index === 0 ? role : `${role}-${index + 1}`,
+      role,
+      url: `http://${host}:${healthPort - portOffset + offset + HEALTH_OFFSETS[role]}`,
+    })),
+  )
 }
 
 /** The command looks for up to this many bots more than the configuration has. */

@@ -1,5 +1,6 @@
 /** Reads the monitor of a socket, which reports its connections and handshakes. */
 import type { Event, Socket } from 'zeromq'
+import { noteOpen } from './open.ts'
 
 /**
  * Reports a socket's events until it is closed. Call it only once for a socket, before binding or connecting.
@@ -9,6 +10,7 @@ import type { Event, Socket } from 'zeromq'
  */
 export async function monitorSocket(socket: Socket, onEvent: (event: Event) => void): Promise<void> {
   const { events } = socket
+  noteOpen(events)
   while (!events.closed) {
     let event: Event
     try {

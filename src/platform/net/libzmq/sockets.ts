@@ -8,6 +8,7 @@ import { LIMITS } from '../../../protocol/limits.ts'
 import { requireNative } from '../../base/native.ts'
 import type { Credentials } from '../../keys/pair.ts'
 import { needsIpv6 } from '../zmtp/address.ts'
+import { noteOpen } from './open.ts'
 
 export { watchPeers } from './peers.ts'
 export { type ReadOptions, readLoop } from './reader.ts'
@@ -45,6 +46,7 @@ export function createSocket<K extends SocketKind>(kind: K, options: SocketOptio
   const Class = zeromq()[CLASSES[kind]] as new (options: object) => SocketKinds[K]
   const socket = new Class({ ...common(options), ...(kind !== 'dealer' && UNREAD) })
   setSendHighWaterMark(socket, kind === 'sub' || kind === 'xsub' ? NO_MARK : sendHighWaterMark)
+  noteOpen(socket)
   return socket
 }
 

@@ -1,0 +1,18 @@
+/** Nodes on three hosts under load. support/node-hosts-main.ts has the steps and the checks. */
+import { test } from 'node:test'
+import { ENGINES } from '../../support/engines.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
+import { runOnHosts } from '../../support/hosts.ts'
+import { leftToSoak } from '../../support/soak.ts'
+
+for (const { name, isMissing: lacksEngine } of ENGINES) {
+  const skip = leftToSoak || isMissing('namespaces', 'disks') || lacksEngine()
+  test(`on the engine ${name}, each node is killed, wiped and started again, and nothing is lost`, { skip }, (t) =>
+    runOnHosts(t, 'node-hosts-main.js', name),
+  )
+}
+
+const skip = leftToSoak || isMissing('namespaces', 'disks')
+test('separate processes of an older release become nodes, one host at a time', { skip }, (t) =>
+  runOnHosts(t, 'node-hosts-main.js', 'built-in', '2730a8fb'),
+)

@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict'
+import { scryptSync } from 'node:crypto'
+import { cpSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { inspect } from 'node:util'
+import { installKey, tagOf } from '../../../src/node/key.ts'
+import { type Environment, loadConfig } from '../../../src/platform/config/config.ts'
+import { keyOfSecret } from '../../../src/platform/config/secret.ts'
+import { isUnused, markUsed } from '../../../src/platform/keys/unused.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
+
+const HEX = '0123456789abcdef'.repeat(4)
+const keyOf = (env: Environment) => keyOfSecret(loadConfig(env))!.toString('hex')
+
+test('a secret always gives the same key, however its file was saved', (t) => {
+  const file = join(temporaryFolder(t), 'secret')
+  const wide = Buffer.from(`\ufeff${HEX}\r\n`, 'utf16le')
+  for (const saved of [`${HEX}\n`, `\ufeff${HEX.toUpperCase()} \r\n`, wide, `{"secret":"${HEX}"}\n`]) {
+    writeFileSync(file, saved)
+    assert.equal(keyOf({ CLUSTER_SECRET_FILE: file }), HEX)
+  }
+  const text = 'not-hexadecimal-but-still-long-enough'
+  assert.equal(keyOf({ CLUSTER_SECRET: text }), scryptSync(text, 'compasso cluster secret', 32).toString('hex'))
+  assert.ok(!inspect(loadConfig({ CLUSTER_SECRET: text })).includes(text))
+})
+
+test('a weak, missing or double secret is refused', (t) => {
+  const folder = temporaryFolder(t)
+  for (const [env, why] of [
+    [{ CLUSTER_SECRET: 'change-me' }, /too weak/],
+    [{ CLUSTER_SECRET: 'ab'.repeat(32) }, /too weak/],
+    [{ CLUSTER_SECRET_FILE: join(folder, 'none') }, /does not exist/],
+    [{ CLUSTER_SECRET_FILE: folder }, /not a file/],
+    [{ CLUSTER_SECRET: HEX, CLUSTER_SECRET_FILE: folder }, /only one/],
+    [{ PEERS: 'a,b' }, /need a common secret/],
+  ] as const)
+    assert.throws(() => installKey(loadConfig({ DATA_DIR: folder, ...env })), why)
+})
+
+test('another secret replaces a key only until a cluster has used it, and never a copy', (t) => {
+  const [here, copy] = [temporaryFolder(t), temporaryFolder(t)]
+  const install = (KEYS_DIR: string, CLUSTER_SECRET: string) =>
+    tagOf(installKey(loadConfig({ KEYS_DIR, CLUSTER_SECRET })))
+  assert.notEqual(install(here, `${HEX}typo`), install(here, HEX))
+  cpSync(here, copy, { recursive: true, preserveTimestamps: true })
+  assert.ok(isUnused(join(here, 'cluster.json')))
+  markUsed(join(here, 'cluster.json'))
+  for (const folder of [here, copy]) assert.throws(() => install(folder, `${HEX}typo`), /not that of the key/)
+  assert.equal(install(here, HEX), install(copy, ''))
+})
