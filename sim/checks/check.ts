@@ -99,7 +99,7 @@ export function createCheck(note: (text: string) => void): Check {
   const orderedOf = (origin: Origin, position: number): number =>
     (positions.get(origin) ?? []).findLastIndex((n) => n <= position) + 1
   const seals = createSeals(orderedOf)
-  const views = createViews(orderedOf)
+  let views = createViews(orderedOf)
   const levels = createLevels()
   let identity = NO_CLUSTER
   const takenBack = createRestarts(() => lines.size)
@@ -116,6 +116,10 @@ export function createCheck(note: (text: string) => void): Check {
     },
     restored() {
       quorums = createQuorums()
+    },
+    refounded() {
+      quorums = createQuorums()
+      views = createViews(orderedOf)
     },
     asked: (id) => asked.add(id),
     complained: (rank, text) => fail(`server ${rank} logs an error: ${text}`),

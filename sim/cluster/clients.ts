@@ -36,6 +36,8 @@ export type Clients = {
   receive(identity: string, body: Uint8Array): void
   start(count: number): void
   stop(): void
+  /** Lets the clients go on, after all have come to rest. */
+  resume(): void
 }
 
 type Client = {
@@ -97,6 +99,10 @@ export function createClients(cluster: () => Cluster): Clients {
     },
     stop() {
       stopped = true
+    },
+    resume() {
+      stopped = false
+      for (const client of clients.values()) next(client)
     },
   }
 }

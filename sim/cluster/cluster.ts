@@ -1,4 +1,5 @@
 /** Runs one seed: a whole cluster with its faults, then a calm period in which it must become whole. */
+
 import type { Recording } from '../../src/protocol/console/recording.ts'
 import { FIRST_OFFER } from '../../src/protocol/levels.ts'
 import type { Rank } from '../../src/protocol/replica.ts'
@@ -14,6 +15,7 @@ import { createRandom } from '../random.ts'
 import { createRecorder } from '../recorder.ts'
 import { createSchedule } from '../schedule.ts'
 import { checkLatency } from '../weather/alone.ts'
+import { restoreBackup } from '../weather/backups.ts'
 import { crowd } from '../weather/crowd.ts'
 import { calm, unleash } from '../weather/faults.ts'
 import { byOperations } from '../weather/keys.ts'
@@ -250,7 +252,10 @@ function play(cluster: Whole, seed: number): number {
     )
       countFault(world, 'latency judged')
     countCopies(world, check.lines)
-    if (weather.profile === RESTORES_PROFILE) replaceAndRestore(cluster)
+    if (weather.profile === RESTORES_PROFILE) {
+      replaceAndRestore(cluster)
+      restoreBackup(cluster, clients)
+    }
     return now - weather.rage
   }
   const open = (queues?.describe() ?? '') + (cuts?.describe() ?? '')

@@ -127,6 +127,8 @@ export type Check = {
   recovered(rank: number, spoiled: string | null, damaged: string | null): void
   /** All disks but one are about to be wiped, so the next view cannot have a quorum of the last. */
   restored(): void
+  /** A new cluster begins with the lines of the old one, and knows none of its views. */
+  refounded(): void
   /** The server has written server.json. */
   stated(rank: number, disk: Disk): void
   /** The server has reported one of its own events as durable. */

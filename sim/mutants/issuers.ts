@@ -19,6 +19,22 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
     seeds: 40,
   },
   {
+    name: 'E8: a restored cluster numbers its views from 1',
+    file: 'core/ref/restoring.js',
+    find: 'pastOf(backup).views + 1',
+    replace: '1',
+    profile: 'restores',
+    seeds: 40,
+  },
+  {
+    name: "E8: a view change seals a backup's origins where a member has stopped copying",
+    file: 'core/views/decision.js',
+    find: 'pastOf(view.cluster).views',
+    replace: '0',
+    profile: 'restores',
+    seeds: 40,
+  },
+  {
     name: 'V1: a second view with the same number is taken',
     file: 'core/views/view-change.js',
     find: 'view.number <= r.known.number',

@@ -75,6 +75,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
       names: ['storage', 'keep', 'erase'],
       load: async () => (await import('./commands/storage/storage.ts')).addStorage,
     },
+    { names: ['backup', 'restore'], load: async () => (await import('./commands/backup/backup.ts')).addBackup },
   ],
   'Chat:': [
     {

@@ -59,7 +59,12 @@ export async function applyPlan(dataDir: string, plan: Plan, first: Entry, write
   await syncPath(dataDir)
 }
 
-function checkpointAt({ start }: Plan, first: Entry, writes: readonly string[]): FollowerCheckpoint {
+/** The checkpoint of a directory that has all lines before a log's first entry. */
+export function checkpointAt(
+  { start }: Pick<Plan, 'start'>,
+  first: Entry,
+  writes: readonly string[],
+): FollowerCheckpoint {
   const { joins, ...reached } = start
   const { offset, cursor, bytes } = first
   const last = { offset, cursor, sum: crc32(bytes) }

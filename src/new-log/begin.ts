@@ -33,10 +33,15 @@ export type NewLog = {
 
 /**
  * Connects to a log, and appends nothing.
+ * @param isOwnCluster whether a start that is there already may have this identity
  * @throws {StartError} if the log has anything but the start of this plan, or refuses the login
  * @throws {LogUnreachable}
  */
-export async function openNewLog(address: LogAddress, { start, donor }: Plan): Promise<NewLog> {
+export async function openNewLog(
+  address: LogAddress,
+  { start, donor }: Pick<Plan, 'start' | 'donor'>,
+  isOwnCluster = (cluster: string): boolean => cluster === start.cluster,
+): Promise<NewLog> {
   const { cluster, clock, position, digest } = start
   let first: Entry | null = null
   let heardAt: number | null = null
@@ -49,7 +54,7 @@ export async function openNewLog(address: LogAddress, { start, donor }: Plan): P
     if (input.type === 'disconnected') problems++
     if (input.type !== 'entry') return
     const record = readRecord(input.entry.bytes)
-    const isOwn = record?.type === 'start' && record.cluster === cluster && record.position === position
+    const isOwn = record?.type === 'start' && isOwnCluster(record.cluster) && record.position === position
     if (isOwn && record.digest === digest && (first !== null || input.entry.offset === 1)) first ??= input.entry
     else failure ??= notEmpty(address, record?.cluster === cluster ? 'this cluster' : 'another cluster or program')
   }

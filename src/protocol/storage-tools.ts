@@ -179,6 +179,8 @@ export type SnapshotReply = SnapshotReport & { cluster: Cluster }
 
 /** Requests and replies by service. With `preview`, the replies are those of `StoragePreviews`. */
 export type StorageTools = {
+  /** For a backup: `length` bytes of JSON in pages (server/storage/inventory.ts). `after` is a Lamport clock. */
+  inventory: [{ after: number } | { token: string; from: number }, { token: string; length: number; bytes: Uint8Array }]
   storage: [StorageRequest, StorageReport]
   keep: [KeepRequest, KeepReply]
   erase: [EraseRequest, ErasureReply]

@@ -33,7 +33,8 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   testing: [...SHARED, 'cluster', 'node', 'listener'],
   conformance: SHARED,
   'new-log': [...SHARED, ...STORAGE, 'server', 'ref'],
-  cli: [...SHARED, ...STORAGE, 'client', 'services', 'cluster', 'node', 'conformance', 'new-log'],
+  backup: [...SHARED, ...STORAGE, 'server', 'new-log'],
+  cli: [...SHARED, ...STORAGE, 'client', 'services', 'cluster', 'node', 'conformance', 'new-log', 'backup'],
   // The broker's rules (broker/traffic.ts) take time and sockets as arguments, as the core does.
   sim: ['core', 'compaction', 'protocol', 'services', 'broker'],
 }

@@ -40,7 +40,7 @@ export async function runInDocker(words: readonly string[]): Promise<boolean> {
 }
 
 /** A running container of one of these services; null if there is none, or the cluster is not in Docker. */
-async function findContainer(services: readonly string[]): Promise<string | null> {
+export async function findContainer(services: readonly string[]): Promise<string | null> {
   const config = loadConfig()
   const { refUrl, refPort, brokerUrls, proxyOutUrls } = config
   if (refUrl !== `tcp://127.0.0.1:${refPort}` || !isLocal(brokerUrls[0]!)) return null

@@ -1,4 +1,5 @@
 /** Finds the key with which a command connects. */
+import { readCompose } from '../../platform/config/compose.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { readKeyFile } from '../../platform/keys/key-file.ts'
@@ -40,4 +41,16 @@ export async function keyOfRef(config: Config): Promise<ClusterKey> {
 export function keyOfServers(config: Config, found: readonly Whereabouts[]): ClusterKey {
   const told = isToldWhere(config) ? found.find(({ keys }) => keys !== null)?.keys : null
   return readClusterKey(told ?? config.keysDir)
+}
+
+/** In a container, the keys belong to root. The entry point lets only `reset` and `restore` become root again. */
+export async function asOwnerOfKeys<T>(work: () => Promise<T>): Promise<T> {
+  if (readCompose() === null || process.getuid!() !== 0) return work()
+  const user = process.geteuid!()
+  process.seteuid!(0)
+  try {
+    return await work()
+  } finally {
+    process.seteuid!(user)
+  }
 }

@@ -13,7 +13,7 @@ type Variables = Record<string, string>
 const CHOICES =
   'PEERS BROKER_URL PROXY_OUT_URL REF_URL KEY_FILE PORT_OFFSET BROKER_PORT PROXY_OUT_PORT REF_PORT HTTP_PORT'
 /** These commands ask no running cluster, are given its address, or act on the one that `npm start` runs. */
-const LOCAL = 'start node reset keys verify logs lamport conformance completion version help'
+const LOCAL = 'start node reset restore keys verify logs lamport conformance completion version help'
 
 /** Whether a command should look for its cluster among the containers. */
 export function maySearch(words: readonly string[], env: Record<string, string | undefined>): boolean {

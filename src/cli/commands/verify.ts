@@ -1,7 +1,8 @@
 /** `compasso verify`: checks that the files of all servers are the same, and that no position is missing. */
+
 import type { Command } from 'commander'
 import { ARCHIVE } from '../../compaction/manifest.ts'
-import { loadConfig } from '../../platform/config/config.ts'
+import { type Config, loadConfig } from '../../platform/config/config.ts'
 import { escapeControls } from '../../platform/logger/phrases.ts'
 import { type ChangedFile, fileOf, findChangedFiles } from '../../store/directory/audit.ts'
 import { wayOut } from '../../store/directory/changes.ts'
@@ -12,6 +13,7 @@ import { print, printJson, printTable } from '../terminal/output.ts'
 import { describeGap, GAP_ADVICE, isBeingWritten } from './logs/gap.ts'
 import { Damage, longestFiles } from './logs/longest.ts'
 import { mergeLines } from './logs/merged.ts'
+import type { HostsReport } from './verify-hosts.ts'
 
 type Options = { data?: string; json?: true }
 /** What is wrong with the longest copies, which a comparison cannot show. */
@@ -27,6 +29,8 @@ The files in archive/ are compared by name, and with the manifest. A server that
 "behind", which is correct too. Positions up to that compaction may have been removed, and are no gap.
 The exit code is 1 if a file differs, is damaged or does not belong into the archive, if there is a gap, or if there is
 nothing to compare.
+Servers on other hosts are compared over the network, by their checksums; "NOT COMPARED" names those that cannot be.
+If --data is the folder of a backup, that is checked.
 
 Examples:
   ./compasso verify
@@ -36,27 +40,43 @@ Examples:
 export function addVerify(program: Command): void {
   program
     .command('verify')
-    .description('Compare the files of all servers in the data directory. The cluster may be running.')
-    .option('--data <directory>', 'the data directory (default: DATA_DIR, or ./data)')
+    .description('Compare the files of all servers, or check a backup. The cluster may be running.')
+    .option('--data <directory>', 'a data directory or a backup (default: DATA_DIR, or ./data)')
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)
     .action(async ({ data, json }: Options) => {
-      process.exitCode = await verify(data ?? loadConfig().dataDir, json === true)
+      if (data !== undefined && (await holdsBackup(data)))
+        return (await import('./backup/check.ts')).verifyBackup(data, json === true)
+      const config = data === undefined ? loadConfig() : null
+      process.exitCode = await verify(data ?? config!.dataDir, config, json === true)
     })
 }
 
-async function verify(dataDir: string, json: boolean): Promise<number> {
+const holdsBackup = async (folder: string): Promise<boolean> =>
+  (await serversIn(folder)).length === 0 && (await import('../../backup/format.ts')).isBackup(folder)
+
+async function askHosts(config: Config | null, here: readonly string[]): Promise<HostsReport | null> {
+  if (config === null || here.length === 0 || here.length >= config.replicas) return null
+  return (await import('./verify-hosts.ts')).compareHosts(config, here)
+}
+
+/** @param config that of the cluster, unless only a folder is meant */
+async function verify(dataDir: string, config: Config | null, json: boolean): Promise<number> {
   const servers = await serversIn(dataDir)
   const logs = await compareServers(dataDir, servers)
   const differing = logs.flatMap((log) => log.servers).filter((report) => report.result === 'differs').length
   const prefixes = logs.length > 0 && differing === 0
   const flaw = await findFlaw(dataDir)
   const changed = await findChangedFiles(dataDir, servers)
-  if (json) printJson({ dataDir, servers, prefixes, ...flaw, changed, files: logs })
+  const hosts = await askHosts(config, servers)
+  if (json) printJson({ dataDir, servers, prefixes, ...flaw, changed, files: logs, ...(hosts && { hosts }) })
   else {
     show(dataDir, servers, logs, differing, flaw, changed.length > 0)
     for (const line of advice(changed, differing > 0 || flaw?.damage !== undefined)) print(line)
+    if (hosts !== null)
+      for (const line of (await import('./verify-hosts.ts')).describeHosts(hosts)) print(escapeControls(line))
   }
+  if (hosts !== null && hosts.problems.length > 0) return EXIT.failed
   return prefixes && flaw === null && !changed.some(({ isLost, file }) => isLost || file !== undefined)
     ? EXIT.ok
     : EXIT.failed
@@ -110,8 +130,18 @@ function show(
   const sum = differing > 0 ? `FILES DIFFER: ${differing} of ${reports.length}` : same
   const archived = logs.filter(({ file }) => file.startsWith(`${ARCHIVE}/`))
   const listed = logs.filter((log) => !archived.includes(log) || log.servers.some(({ result }) => result === 'differs'))
-  printTable(HEAD, [...listed, ...sumOf(archived, servers)].flatMap(rowsOf))
-  if (differing > 0 || (flaw === null && !isChanged)) print(`${sum} (${servers.length} servers, ${logs.length} files)`)
+  const rows = [...listed, ...sumOf(archived, servers)].flatMap(rowsOf)
+  // A single copy is compared with nothing, so it has no result.
+  const isAlone = servers.length === 1 && differing === 0
+  const columns = isAlone ? -1 : HEAD.length
+  printTable(
+    HEAD.slice(0, columns),
+    rows.map((cells) => cells.slice(0, columns)),
+  )
+  const verdict = isAlone
+    ? `the files of ${servers[0]} are whole; this folder has no other server to compare them with`
+    : `${sum} (${servers.length} servers, ${logs.length} files)`
+  if (differing > 0 || (flaw === null && !isChanged)) print(verdict)
   if (flaw?.gap !== undefined) print(`GAP: ${describeGap(flaw.gap)}${isChanged ? '' : `\n${GAP_ADVICE}`}`)
   if (flaw?.damage !== undefined) print(`DAMAGE: ${escapeControls(flaw.damage)}`)
 }

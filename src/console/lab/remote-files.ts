@@ -1,7 +1,7 @@
 /** Reads the public files through the servers' own ports, for a console that has no data folder. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { compareChecksums } from '../watch/comparison.ts'
-import { openRemoteFile } from '../watch/servers.ts'
+import { compareChecksums } from '../../platform/net/comparison.ts'
+import { at, openRemoteFile } from '../watch/servers.ts'
 import type { Watched } from '../watch/watcher.ts'
 import type { Breaker } from './breaker.ts'
 import type { Files } from './files.ts'
@@ -38,7 +38,7 @@ export function remoteFiles({ roster, logs }: Pick<Watched, 'roster' | 'logs'>, 
     },
     async differences(servers) {
       const listed = () => servers.map((rank) => ({ rank, peer: peerOf(rank) }))
-      const { differences } = await patiently(() => compareChecksums(listed(), logs))
+      const { differences } = await patiently(() => compareChecksums(listed(), logs, at))
       return differences.flatMap(({ log, groups, damaged }) => {
         const [, ...smaller] = groups.toSorted((a, b) => b.length - a.length)
         return [...damaged, ...smaller.flat()].map((rank) => `server-${rank}/${log}.jsonl`)

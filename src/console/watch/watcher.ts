@@ -2,10 +2,10 @@
 import { createInterface } from 'node:readline'
 import { aborted, createBell, endedBy } from '../../platform/base/waiting.ts'
 import { askServerStatus } from '../../platform/net/ask.ts'
+import { compareChecksums } from '../../platform/net/comparison.ts'
 import { httpGet } from '../../platform/net/http.ts'
 import type { Comparison, LiveServer, LiveState, LiveStatus } from '../../protocol/console/live.ts'
 import { isStarting, type ServerStatus } from '../../protocol/status.ts'
-import { compareChecksums } from './comparison.ts'
 import { mayAnswer, type Process, type Processes } from './processes.ts'
 import type { KeptRoster, Roster } from './roster.ts'
 import { at } from './servers.ts'
@@ -59,7 +59,7 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
     )
     compareAt = Number.POSITIVE_INFINITY
     const before = comparison?.bytes ?? Number.POSITIVE_INFINITY
-    comparison = answering.length === 0 ? null : await compareChecksums(answering, logs).catch(() => null)
+    comparison = answering.length === 0 ? null : await compareChecksums(answering, logs, at).catch(() => null)
     if (comparison === null) compareAt = 0
     else compareAt = performance.now() + (comparison.bytes - before > BUSY_BYTES ? BUSY_COMPARE_MS : COMPARE_MS)
   }

@@ -2,11 +2,14 @@
  * Views that `ref` makes when it has none to continue from: the first view of a cluster, and the first one after `ref`
  * has lost its state or is behind, if the servers' views have no `ranks`. N must then be inferred from their quorums.
  */
+
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
-import type { Report } from '../../protocol/replica.ts'
+import { NO_CLUSTER, type Report } from '../../protocol/replica.ts'
+import { pastOf } from '../../protocol/restored.ts'
 import { mayFound } from './founding.ts'
 import { byRank, FIRST_VIEW, makeView, memberOf, type NextView } from './make-view.ts'
 import { commonCluster, mayBeSame } from './ranks.ts'
+import { isRestored, restoredView } from './restoring.ts'
 import { GRACE_MS, isFresh, quorumOf, type RefState, type Registered, reportsOf } from './state.ts'
 
 /** Notes that the issuer is behind, if a server knows a view that could not be adopted. */
@@ -30,8 +33,13 @@ function isNews({ view, cluster }: RefState, { known, record, pending, cluster: 
 export function firstView(state: RefState, all: Registered[], now: number, nonce: string): NextView | null {
   const cluster = state.cluster || commonCluster(all)
   if (cluster === null) return null
+  if (cluster === NO_CLUSTER && all.some(isRestored)) return restoredView(state, all, now, nonce)
   const asking = all.filter(({ heard: { report } }) => mayBeSame(report.cluster, cluster))
-  const known = Math.max(0, state.view?.number ?? 0, ...asking.map(({ heard }) => heard.report.known?.number ?? 0))
+  const known = Math.max(
+    pastOf(cluster).views,
+    state.view?.number ?? 0,
+    ...asking.map(({ heard }) => heard.report.known?.number ?? 0),
+  )
   const everUsed = known > 0
   const servers = byRank(asking).filter((server) => !state.left.has(server.heard.report.instance))
   const counts = ({ heard: { report } }: Registered): boolean => !everUsed || !isFresh(state, report)

@@ -5,8 +5,10 @@
  * - V10: a cluster is founded only when every rank has reported, and no server has found the data of a cluster. A
  *   quorum is enough only where no backup can be out of sight (`isAllNew`).
  */
+
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
 import { NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
+import { conflictAmong, isRestored } from './restoring.ts'
 import { GRACE_MS, type RefState, reportsOf } from './state.ts'
 
 const missingRanks = (state: RefState): Rank[] =>
@@ -24,12 +26,17 @@ function unusedDisk(state: RefState): { finder: string; rank: Rank } | undefined
 }
 
 export const mayFound = (state: RefState): boolean =>
-  unusedDisk(state) === undefined && (state.isAllNew || missingRanks(state).length === 0)
+  unusedDisk(state) === undefined &&
+  ![...state.servers.values()].some(isRestored) &&
+  (state.isAllNew || missingRanks(state).length === 0)
 
 /** Says why there is no cluster yet, whenever the reason changes. */
 export function tellFounding(state: RefState, now: number, effects: { push(effect: LogEffect): void }): void {
   if (state.cluster !== NO_CLUSTER || state.stalledSince === null || now - state.stalledSince < GRACE_MS) return
-  const text = whyNotFounded(state)
+  tellOnce(state, conflictAmong([...state.servers.values()]) ?? whyNotFounded(state), effects)
+}
+
+export function tellOnce(state: RefState, text: string | null, effects: { push(effect: LogEffect): void }): void {
   if (text !== null && text !== state.toldFounding) effects.push(logEffect('warn', text, {}))
   state.toldFounding = text
 }

@@ -2,6 +2,7 @@
 
 import { commonLevel, LEVELS, makeCluster } from '../../protocol/levels.ts'
 import { type Basis, type Member, makeOrigin, type Rank, readOrigin, type View } from '../../protocol/replica.ts'
+import { isUnfounded } from '../../protocol/restored.ts'
 import { needsNewOrigins } from './adopt.ts'
 import { isFresh, isOld, markOf, quorumOf, type RefState, type Registered, ranksOf, reportsOf } from './state.ts'
 
@@ -25,7 +26,7 @@ export function makeView(
   const placed = members.map((member) => (basis.after === undefined ? member : place(state, member, number)))
   const sorted = placed.sort((a, b) => a.rank - b.rank)
   const reported = members.map(({ instance }) => state.servers.get(instance)?.heard.report.cluster)
-  const cluster = state.cluster || reported.find((one) => one) || newCluster(state, nonce)
+  const cluster = state.cluster || reported.find((one) => one && !isUnfounded(one)) || newCluster(state, nonce)
   return { view: { number, nonce, cluster, quorum: quorumOf(ranks.length), members: sorted, ...basis }, ranks }
 }
 

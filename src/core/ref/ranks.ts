@@ -5,9 +5,11 @@
  * except that an empty `server-N` takes the place of a lost one. That is safe even if the old disk returns: the empty
  * one counts for no quorum until it has installed a view, and from then on the old one is below its rank's mark (V5).
  */
+
 import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { type Cluster, NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
+import { isFoundedOn, isUnfounded } from '../../protocol/restored.ts'
 import type { RefState, Registered } from './state.ts'
 
 /**
@@ -33,7 +35,8 @@ const MAX_STRANGERS = 1000
 const REPORTS_MS = 3000
 
 /** Whether two identities may be of the same cluster: they are equal, or one of them is not known yet. */
-export const mayBeSame = (a: Cluster, b: Cluster): boolean => a === NO_CLUSTER || b === NO_CLUSTER || a === b
+export const mayBeSame = (a: Cluster, b: Cluster): boolean =>
+  a === NO_CLUSTER || b === NO_CLUSTER || a === b || isFoundedOn(a, b) || isFoundedOn(b, a)
 
 /**
  * The cluster to which most of these servers' disks belong, or NO_CLUSTER if they belong to none. Null if two clusters
@@ -43,7 +46,7 @@ export function commonCluster(servers: readonly Registered[]): Cluster | null {
   const counts = new Map<Cluster, number>()
   for (const { heard } of servers) {
     const { cluster } = heard.report
-    if (cluster !== NO_CLUSTER) counts.set(cluster, (counts.get(cluster) ?? 0) + 1)
+    if (cluster !== NO_CLUSTER && !isUnfounded(cluster)) counts.set(cluster, (counts.get(cluster) ?? 0) + 1)
   }
   const [first, second] = [...counts].sort(([, a], [, b]) => b - a)
   if (first === undefined) return NO_CLUSTER

@@ -3,6 +3,7 @@
  * `persist` is among the effects, it comes first and must be on disk before the others are carried out. A server's
  * deputy takes the same steps, without a disk.
  */
+
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
@@ -12,11 +13,12 @@ import { adopt, isReplaced } from './adopt.ts'
 import { DEAD_MS, hear } from './detector.ts'
 import { noteNews } from './first-view.ts'
 import { followsLog, keepFollowers, wrongEngine } from './followers.ts'
-import { tellFounding } from './founding.ts'
+import { tellFounding, tellOnce } from './founding.ts'
 import { makeView, type NextView } from './make-view.ts'
 import { nextView } from './next-view.ts'
 import { endPatience, growPatience, patienceMs } from './patience.ts'
 import { assignRank, forgetLeases, keepRank, mayBeSame, type RankRequest } from './ranks.ts'
+import { BACKUP_LOST, lacksBackup } from './restoring.ts'
 import {
   countsAt,
   isFresh,
@@ -246,6 +248,7 @@ function decide(state: RefState, now: number, nonce: string, effects: RefEffect[
   const next = nextView(state, now, nonce)
   tellMajority(state, now, effects)
   if (next === null || !mayIssue) return
+  if (lacksBackup(state, next.view)) return tellOnce(state, BACKUP_LOST, effects)
   const gone = (before?.members ?? []).filter(
     (member) => !next.view.members.some((one) => one.instance === member.instance),
   )

@@ -19,6 +19,7 @@ import { readCode } from '../../protocol/errors.ts'
 import { readDigest, showDigest } from '../../protocol/hash.ts'
 import { inCluster } from '../../protocol/levels.ts'
 import { NO_CLUSTER, type Origin } from '../../protocol/replica.ts'
+import { isUnfounded } from '../../protocol/restored.ts'
 import type { Application } from '../../protocol/service.ts'
 import { holdEvent, idOf } from '../records/event.ts'
 import type { JournalRecord } from '../records/journal.ts'
@@ -106,7 +107,8 @@ export function recover(app: Application, { checkpoint, state, window, tails, jo
     if (!survives(events, installed)) r.origins.delete(events.origin)
   }
   // A server that never made a checkpoint in its cluster learns the cluster's identity from the view.
-  const cluster = checkpoint.cluster || (known?.cluster ?? NO_CLUSTER)
+  const isNamed = checkpoint.cluster !== NO_CLUSTER && !isUnfounded(checkpoint.cluster)
+  const cluster = isNamed ? checkpoint.cluster : (known?.cluster ?? checkpoint.cluster)
   const reached = { cluster, position: r.position, ordered, digest: showDigest(r.digest), clock: r.clock }
   return {
     restored: { checkpoint: reached, state, window, known, installed, origins: r.origins },

@@ -2,6 +2,7 @@
  * R6: what the flushes of all members decide: up to which position lines are copied, where closed origins end, and
  * which events every member must hold. This is a pure function of the flushes, so all members get the same result.
  */
+
 import { LEVELS } from '../../protocol/levels.ts'
 import {
   type FlushMessage,
@@ -13,6 +14,7 @@ import {
   type Seqs,
   type View,
 } from '../../protocol/replica.ts'
+import { pastOf } from '../../protocol/restored.ts'
 
 export type Decision = {
   /** The position up to which lines are copied, and the members that have them. */
@@ -36,8 +38,10 @@ export function decide(view: View, flushes: readonly FlushMessage[]): Decision {
   for (const member of highest?.view.members ?? []) {
     if (!members.has(member.origin)) seals[member.origin] = have.get(member.origin) ?? 0
   }
+  // E8: the origins in a backup are finished, however far a member has copied their lines.
+  const decided = highest?.view.number ?? pastOf(view.cluster).views
   for (const [origin, seq] of have) {
-    const isNewer = readOrigin(origin)!.incarnation > (highest?.view.number ?? 0)
+    const isNewer = readOrigin(origin)!.incarnation > decided
     if (isNewer && !members.has(origin)) seals[origin] = seq
   }
   const targets = new Map([...members].map((origin) => [origin, have.get(origin) ?? 0]))

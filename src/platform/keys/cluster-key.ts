@@ -39,6 +39,11 @@ export class ClusterKey {
     return { ...makePair(this.secretFor('curve client')), serverKey: this.credentials.serverKey }
   }
 
+  /** The key itself, as its file has it. Only backups need that. */
+  reveal(): string {
+    return this.#bytes.toString('hex')
+  }
+
   /** Returns 32 bytes that are the same in every process, and reveal nothing about those of another purpose. */
   secretFor(purpose: string): Buffer {
     return createHmac('sha256', this.#bytes).update(purpose).digest()

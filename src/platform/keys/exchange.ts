@@ -27,14 +27,20 @@ function pageOf(list: KeyList, after: number, isBroker: boolean): Page {
     if (bytes >= PAGE_BYTES) return { ...page, hasMore: true }
     page.upTo = change
     if (!isBroker && !isRemoved(entry) && entry.version === undefined) continue
-    const fields = { key: entry.publicKey.toString('hex'), ...fieldsOf(entry), removed: isRemoved(entry) }
+    const fields = showEntry(entry)
     page.entries.push(fields)
     bytes += Buffer.byteLength(JSON.stringify(fields))
   }
   return page
 }
 
-function entryOf(fields: unknown): Entry | null {
+export const showEntry = (entry: Entry): Data => ({
+  key: entry.publicKey.toString('hex'),
+  ...fieldsOf(entry),
+  removed: isRemoved(entry),
+})
+
+export function entryOf(fields: unknown): Entry | null {
   if (!isMap(fields) || typeof fields.key !== 'string' || !/^[0-9a-f]{64}$/.test(fields.key)) return null
   const publicKey = Buffer.from(fields.key, 'hex')
   if (fields.removed !== true) return keyOfFields(fields, publicKey)

@@ -25,6 +25,7 @@ export function createOpenDirectory(
     state: replica.state as State,
     window: replica.window,
     position: () => replica.position,
+    lastOrigin: () => replica.known?.number ?? 0,
     canWrite: () => replica.active && !replica.requests.draining,
     isBehind: () => lacksSnapshot(replica),
     ranks() {

@@ -145,6 +145,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     state: follower.state as State,
     window: follower.window,
     position: () => follower.position,
+    lastOrigin: () => follower.ledger.joins,
     canWrite: () => isFollowing() && options.isAllowed(),
     // A follower that lacks entries ends, and the server then copies (copy.ts).
     isBehind: () => false,

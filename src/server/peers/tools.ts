@@ -40,7 +40,7 @@ export type StorageTools = {
   base(): SnapshotReport | null
 }
 
-const ABOUT_STORAGE = ['base', 'erase', 'erasure', 'keep', 'storage', 'time']
+const ABOUT_STORAGE = ['base', 'erase', 'erasure', 'inventory', 'keep', 'storage', 'time']
 const OTHERS = ['checksums', 'clock', 'election', 'file', 'line', 'lines', 'list', 'roster', 'status']
 
 export const LOADING = refuse('unavailable', 'this server is still loading its files; ask another one')

@@ -3,6 +3,7 @@
  * directories `server-<rank>` exist, and ref says which one to use. The server has the rank once it has locked the
  * directory. While ref is away, a server takes the directory that has its name.
  */
+
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -15,9 +16,11 @@ import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type Cluster, isCluster, isCount, NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
+import { describeLateRestore, isUnfounded } from '../../protocol/restored.ts'
 import { SAVED_FILE } from '../../store/directory/format.ts'
 import { hasCheckpoint } from '../../store/directory/layout.ts'
 import type { PeerLink } from './asking.ts'
+import { checkRestored, takeRestored } from './restored.ts'
 
 /**
  * How long to wait for a directory that is in use. A server that is stopping releases its directory within 5 s. If it
@@ -35,10 +38,11 @@ export type RankedDirectory = { rank: Rank; directory: string; lock: DirectoryLo
  * @throws {StartError} if ref refuses, or if a directory cannot be used or belongs to another cluster
  */
 export async function findRankedDirectory(
-  config: Pick<Config, 'name' | 'dataDir' | 'refUrl'>,
+  config: Pick<Config, 'name' | 'dataDir' | 'refUrl' | 'logAddress' | 'replicas'>,
   ref: PeerLink,
   logger: Logger,
 ): Promise<RankedDirectory> {
+  checkRestored(config)
   const exclude: Rank[] = []
   for (;;) {
     const disks = findDisks(config.dataDir)
@@ -50,6 +54,7 @@ export async function findRankedDirectory(
     const rank = answer.rank as Rank
     const directory = join(config.dataDir, `server-${rank}`)
     checkClusters(config, disks, rank, answer.cluster)
+    if (takeRestored(config, rank, directory)) logger.info(`${directory} begins with the restored backup`)
     const lock = await lockPatiently(directory, logger)
     if (lock !== null) return { rank, directory, lock }
     logger.warn({ rank }, `${directory} is still in use by another process; asking ref for another rank`)
@@ -79,6 +84,7 @@ function checkClusters(
 /** If a directory and ref belong to different clusters, says so and what to do about it; otherwise null. */
 export function otherCluster(directory: string, its: Cluster, refUrl: string, refs: unknown): string | null {
   if (!isCluster(refs) || mayBeSame(its, refs)) return null
+  if (isUnfounded(its)) return describeLateRestore(refs)
   const what = `${directory} belongs to cluster ${its}, but the ref at ${refUrl} belongs to cluster ${refs}`
   return `${what}: set REF_URL to the ref of ${its}, or move the directory away to start with an empty one in ${refs}`
 }

@@ -13,6 +13,8 @@ export type OpenDirectory = {
   readonly window: Window
   /** The files must have all lines up to it, whenever no step is running. */
   position(): Position
+  /** No origin so far has a higher number. */
+  lastOrigin(): number
   /** Whether the server is a member that makes and orders events. A full disk must not hinder that. */
   canWrite(): boolean
   /** Whether it lacks lines that the others no longer give, so that it needs their snapshot. */

@@ -1,4 +1,5 @@
 /** Answers the requests about storage on the peer port. protocol/storage-tools.ts describes them. */
+
 import { randomUUID } from 'node:crypto'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import type { Data, Request } from '../../protocol/envelope.ts'
@@ -9,6 +10,7 @@ import type { SnapshotReply, StorageReport, StorageTools } from '../../protocol/
 import { Refused } from '../own-request.ts'
 import { answerErase, answerErasure } from './erase.ts'
 import { catchUp, type StorageHost } from './host.ts'
+import { createInventories } from './inventory.ts'
 import { answerKeep } from './keep.ts'
 import { createPending, type Work } from './pending.ts'
 import { reportStorage, snapshotOf, type TimedSummary } from './report.ts'
@@ -32,10 +34,12 @@ type StorageService = keyof StorageTools
 export function createTools(host: StorageHost): (request: Request) => Promise<Data | Refusal> {
   const pending = createPending()
   const answerStorage = createReporter(host)
+  const answerInventory = createInventories(host)
   const answer = async (service: StorageService, data: Data, call: ToolCall): Promise<Data | Refusal> => {
     try {
       if (service === 'base') return answerSnapshot(host)
       if (service === 'storage') return await answerStorage(data)
+      if (service === 'inventory') return await answerInventory(data)
       if (host.app.compactable === undefined) return SWITCHED_OFF
       const answers = { keep: answerKeep, erase: answerErase, erasure: answerErasure, time: answerTime }
       return await answers[service](host, data, call)

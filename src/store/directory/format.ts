@@ -77,6 +77,12 @@ export const followerPath = (directory: string): string => join(privateFolder(di
 /** This file is in the data directory while `compasso new-log` changes the servers' directories. */
 export const planPath = (dataDir: string): string => join(dataDir, 'new-log.json')
 
+/** `compasso restore` fills the first of these folders and renames it to the second, which a server then takes. */
+export const restoringPath = (dataDir: string): string => join(dataDir, 'restoring')
+export const restoredPath = (dataDir: string): string => join(dataDir, 'restored')
+/** The rank in its checkpoint until then. */
+export const ANY_RANK = 0
+
 export type CheckpointFile = typeof SAVED_FILE | typeof FOLLOWER_FILE
 
 /**

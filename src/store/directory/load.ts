@@ -20,7 +20,7 @@ import { offsetAfter, type Readable, readRange } from '../files/lines.ts'
 import { checkedFile } from '../files/sums.ts'
 import { type JournalFound, type JournalLayout, PRIVATE_LAYOUT, readJournal } from '../journal/load.ts'
 import { findSegments } from '../journal/segments.ts'
-import { firstSaved, readSaved, SAVED_FILE, type Saved } from './format.ts'
+import { ANY_RANK, firstSaved, readSaved, SAVED_FILE, type Saved } from './format.ts'
 import { readSnapshotState } from './snapshot-store.ts'
 import { type Folded, loadState } from './state-cache.ts'
 import { loadWindow } from './window.ts'
@@ -151,6 +151,7 @@ async function loadSaved(directory: string, rank: number, layout: JournalLayout)
   const path = join(directory, name)
   try {
     const saved = readSaved(await reading(name, () => readFile(path, 'utf8')), path)
+    if (saved.rank === ANY_RANK) return { ...saved, rank }
     return saved.rank === rank ? saved : { text: `${name} belongs to rank ${saved.rank}, not ${rank}` }
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException

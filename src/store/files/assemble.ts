@@ -46,8 +46,10 @@ export async function assemble(path: string, wanted: WantedFile, supply: BlockSu
   const lane = async (): Promise<void> => {
     try {
       while (next < length && !isStuck) {
+        const at = next
         next += CHUNK_BYTES
-        if (supply.signal?.aborted || !(await fillChunk(file, next - CHUNK_BYTES, wanted, supply))) isStuck = true
+        if (supply.signal?.aborted || !(await fillChunk(file, at, wanted, supply))) isStuck = true
+        else supply.onChunk?.(Math.min(CHUNK_BYTES, length - at))
       }
     } catch (error) {
       isStuck = true

@@ -24,6 +24,8 @@ export type Folder = {
   /** Such as `server-1`. */
   server: string
   path: string
+  /** Unknown if no checkpoint can be read. */
+  cluster?: unknown
   /** The states of the live files at the last checkpoint; none if no checkpoint can be read. */
   stated: Record<string, FileState>
   snapshotId: { cut: number; sha256: string } | null
@@ -62,7 +64,7 @@ export async function readFolders(dataDir: string, servers: readonly string[]): 
 
 async function readFolder(server: string, path: string): Promise<Folder> {
   for (;;) {
-    const { stated, snapshotId } = await readSaved(path)
+    const { cluster, stated, snapshotId } = await readSaved(path)
     const inner = await readdir(privateFolder(path)).catch((): string[] => [])
     // Between the commit of a switch and its end, the live file that counts is in the staging folder.
     const staged = snapshotId === null ? [] : await logsIn(join(privateFolder(path), `cut-${snapshotId.cut}`), '.live')
@@ -71,17 +73,18 @@ async function readFolder(server: string, path: string): Promise<Folder> {
     const manifest = snapshotId === null ? null : await manifestIn(path, snapshotId)
     const isStaging = inner.some((name) => /^cut-\d+$/.test(name))
     if ((await readSaved(path)).snapshotId?.cut === snapshotId?.cut)
-      return { server, path, stated, snapshotId, manifest, live, archive, isStaging }
+      return { server, path, cluster, stated, snapshotId, manifest, live, archive, isStaging }
   }
 }
 
-async function readSaved(path: string): Promise<Pick<Folder, 'stated' | 'snapshotId'>> {
+async function readSaved(path: string): Promise<Pick<Folder, 'cluster' | 'stated' | 'snapshotId'>> {
   for (const name of ['server.json', 'log.json']) {
     const saved = await readFile(join(privateFolder(path), name), 'utf8')
       .then(readChecked)
       .catch(() => null)
     if (isMap(saved) && isMap(saved.files))
       return {
+        cluster: isMap(saved.checkpoint) ? saved.checkpoint.cluster : undefined,
         stated: saved.files as Folder['stated'],
         snapshotId: isMap(saved.base) ? (saved.base as Folder['snapshotId']) : null,
       }

@@ -27,7 +27,9 @@ export type BlockSupply = {
   signal?: AbortSignal | undefined
   /** Called when bytes of another server have arrived. */
   onBytes?(count: number): void
-  /** Called when they do not match their checksums, before the source turns to the next server. */
+  /** Called when `assemble` has completed a chunk, wherever its bytes came from. */
+  onChunk?(bytes: number): void
+  /** Called when bytes do not match their checksums, before the source turns to the next server. */
   onWrongBytes?(): void
 }
 

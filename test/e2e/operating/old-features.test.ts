@@ -1,12 +1,15 @@
 /** Goes on with the tokens, workflow, schedule and AMQP messages of fixtures. upgrade.test.ts compares their files. */
+
 import assert from 'node:assert/strict'
+import { cpSync } from 'node:fs'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import amqplib from 'amqplib'
 import { connect } from '../../../src/client/client.ts'
 import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
+import { succeeds, unpackBackup } from '../../support/backup.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { oldData, unpackData } from '../../support/old-data.ts'
+import { type Known, oldData, unpackData } from '../../support/old-data.ts'
 import {
   AMQP_BODY,
   AMQP_PROPERTIES,
@@ -19,12 +22,23 @@ import { withFreshReads } from '../../support/patient-client.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
-for (const name of oldData().filter((one) => one.startsWith('level-')))
+const BACKUP = 'backup-1'
+
+/** The backup was made from a fixture, which has the clients' key files. */
+async function restoreData(t: TestContext, dataDir: string): Promise<Known> {
+  const original = temporaryFolder(t)
+  const known = unpackData('level-12-stopped', original)
+  await succeeds(['restore', unpackBackup(1, temporaryFolder(t))], { DATA_DIR: dataDir })
+  cpSync(original, dataDir, { recursive: true, filter: (path) => path === original || /\.(key|token)$/.test(path) })
+  return known
+}
+
+for (const name of [...oldData().filter((one) => one.startsWith('level-')), BACKUP])
   test(`${name}: its work goes on, and nothing is done twice`, {
-    skip: name.endsWith('-stopped') && leftToSoak,
+    skip: !name.endsWith('-killed') && leftToSoak,
   }, async (t) => {
     const dataDir = temporaryFolder(t)
-    const { reads } = unpackData(name, dataDir)
+    const { reads } = name === BACKUP ? await restoreData(t, dataDir) : unpackData(name, dataDir)
     const cluster = await startCluster({ dataDir, env: WITH_FEATURES })
     t.after(() => cluster.stop())
     await cluster.ready

@@ -8,7 +8,7 @@ import { basename, join } from 'node:path'
 import { ARCHIVE, isArchiveName } from '../../../compaction/manifest.ts'
 import { KEY_FOLDERS } from '../../../platform/keys/client-keys.ts'
 import { parseClusterKey } from '../../../platform/keys/cluster-key.ts'
-import { FOLLOWER_FILE, SAVED_FILE } from '../../../store/directory/format.ts'
+import { FOLLOWER_FILE, restoredPath, SAVED_FILE } from '../../../store/directory/format.ts'
 import { hasMarker } from '../../../store/directory/marker.ts'
 import { serversIn } from '../../../store/files/folder.ts'
 
@@ -36,8 +36,9 @@ const OF_KEYS =
 
 /** The folders of servers and of ref. @param logs the names of the public files that the services write */
 export async function findData(dataDir: string, logs: readonly string[]): Promise<Folder[]> {
-  const servers = await serversIn(dataDir)
-  const found = await Promise.all(servers.map((name) => findServer(join(dataDir, name), logs)))
+  const servers = (await serversIn(dataDir)).map((name) => join(dataDir, name))
+  const paths = [...servers, restoredPath(dataDir)]
+  const found = await Promise.all(paths.map((path) => findServer(path, logs)))
   const ref = await sort(join(dataDir, 'ref'), [], (name) => OF_REF.test(name))
   return [...found, ref].filter((folder): folder is Folder => folder !== null && folder.own.length > 0)
 }

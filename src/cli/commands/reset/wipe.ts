@@ -1,4 +1,5 @@
 /** The work of `compasso reset`: it checks that the cluster has stopped, says what goes, asks, and deletes. */
+
 import { rm, rmdir } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import { SKIPPED } from '../../../core/records/lines.ts'
@@ -9,6 +10,7 @@ import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { loadServices } from '../../../platform/process/plugins.ts'
 import { createApplication, NO_HOST } from '../../../services/index.ts'
 import { planPath } from '../../../store/directory/format.ts'
+import { asOwnerOfKeys } from '../../cluster/keys.ts'
 import { probe } from '../../cluster/probe.ts'
 import { Failure } from '../../failure.ts'
 import { print } from '../../terminal/output.ts'
@@ -102,16 +104,4 @@ async function removeFiles({ path, own }: Folder): Promise<void> {
 /** A link or a mount point stays, too. */
 async function removeIfEmpty({ path, subfolders }: Folder): Promise<void> {
   for (const name of [...subfolders, '']) await rmdir(join(path, name)).catch(() => {})
-}
-
-/** In a container, the keys belong to root. The entry point lets this command alone become root again. */
-async function asOwnerOfKeys<T>(work: () => Promise<T>): Promise<T> {
-  if (compose === null) return work()
-  const user = process.geteuid!()
-  process.seteuid!(0)
-  try {
-    return await work()
-  } finally {
-    process.seteuid!(user)
-  }
 }

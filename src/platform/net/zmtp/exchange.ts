@@ -71,7 +71,7 @@ export function createExchanges(credentials: Credentials | undefined) {
     return found?.conversation
   }
   const discard = (name: string): void => take(name)?.connection.close()
-  return async (to: Destination, body: Uint8Array, limitMs: number): Promise<Buffer | null> => {
+  const send = async (to: Destination, body: Uint8Array, limitMs: number): Promise<Buffer | null> => {
     const name = `${to.port} ${to.url}`
     if (!kept.get(name)?.conversation.connection.isOpen) discard(name)
     const conversation = take(name) ?? new Conversation({ ...to, credentials })
@@ -81,4 +81,5 @@ export function createExchanges(credentials: Credentials | undefined) {
     kept.set(name, { conversation, timer: setTimeout(discard, KEEP_MS, name) })
     return reply
   }
+  return Object.assign(send, { close: (): void => [...kept.keys()].forEach(discard) })
 }

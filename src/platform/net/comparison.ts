@@ -4,9 +4,8 @@
  * snapshot are compared.
  */
 import { z } from 'zod'
-import { AskError, ask } from '../../platform/net/ask.ts'
 import type { Comparison, Difference } from '../../protocol/console/live.ts'
-import { at } from './servers.ts'
+import { AskError, type AskTarget, ask } from './ask.ts'
 
 const CHECKSUMS = z.object({
   files: z.record(z.string(), z.object({ length: z.number(), checksum: z.number().nullable() })),
@@ -16,25 +15,28 @@ type Answer = z.infer<typeof CHECKSUMS> & { rank: number }
 type Lengths = Record<string, number>
 
 type Server = { rank: number; peer: string }
+/** How to ask a peer port. */
+type At = (url: string) => AskTarget
 
 /**
  * Compares the servers at the newest snapshot.
  * @param logs the names of all public files
  * @throws if a server does not answer, or changes its snapshot meanwhile
  */
-export async function compareChecksums(all: readonly Server[], logs: readonly string[]): Promise<Comparison> {
-  const cuts = await Promise.all(all.map(askCut))
+export async function compareChecksums(all: readonly Server[], logs: readonly string[], at: At): Promise<Comparison> {
+  const cutOf = ({ peer }: Server): Promise<number> => askCut(at(peer))
+  const cuts = await Promise.all(all.map(cutOf))
   const newest = Math.max(...cuts)
   const servers = all.filter((_, index) => cuts[index] === newest)
-  const comparison = await compareFiles(servers, logs)
-  if (comparison.differences.length > 0 && (await Promise.all(servers.map(askCut))).some((cut) => cut !== newest))
+  const comparison = await compareFiles(servers, logs, at)
+  if (comparison.differences.length > 0 && (await Promise.all(servers.map(cutOf))).some((cut) => cut !== newest))
     throw new Error('a server has changed its base')
   return comparison
 }
 
 /** The compaction of a server's snapshot; 0 if it has none, or if its version knows no compactions. */
-const askCut = ({ peer }: Server): Promise<number> =>
-  ask(at(peer), 'base').then(
+const askCut = (to: AskTarget): Promise<number> =>
+  ask(to, 'base').then(
     ({ cut }) => Number(cut),
     (error) => {
       if (error instanceof AskError && ['not_found', 'unknown_service'].includes(error.code)) return 0
@@ -42,7 +44,7 @@ const askCut = ({ peer }: Server): Promise<number> =>
     },
   )
 
-async function compareFiles(servers: readonly Server[], logs: readonly string[]): Promise<Comparison> {
+async function compareFiles(servers: readonly Server[], logs: readonly string[], at: At): Promise<Comparison> {
   const askAll = (lengthOf: (log: string) => number): Promise<Answer[]> => {
     const bytes = Object.fromEntries(logs.map((log) => [log, lengthOf(log)]))
     const askOne = async (peer: string) => CHECKSUMS.parse(await ask(at(peer), 'checksums', { bytes }))

@@ -1,0 +1,45 @@
+/**
+ * E3: whether a cluster continues the backup that a folder holds. A cluster keeps its identity if it is started from an
+ * old copy of its folders, or if only `ref` has kept its disk. The backup may then be the last copy of what is lost.
+ */
+import { BLOCK_BYTES, BlockSums, wrongBlocks } from '../core/records/sums.ts'
+import { StartError } from '../platform/base/start-error.ts'
+import type { RepairSource } from '../store/files/source.ts'
+import type { Backup, BackupFile } from './format.ts'
+
+/**
+ * @returns false if the source cannot show it now
+ * @throws {StartError} if the cluster is another one, or has another past
+ */
+export async function continues(old: Backup, next: Backup, source: RepairSource): Promise<boolean> {
+  const refusal = (why: string): StartError => new StartError(`${old.folder} ${why} — choose a new folder`)
+  const [before, now] = [old.head, next.head]
+  if (before.cluster !== now.cluster)
+    throw refusal(`holds a backup of cluster ${before.cluster}, and this is cluster ${now.cluster}`)
+  const lost = refusal('has lines that the cluster no longer has, although no compaction has removed them')
+  if (now.position < before.position || (now.position === before.position && now.digest !== before.digest)) throw lost
+  // E4: this server has yet to switch to the backup's snapshot.
+  if ((now.base?.cut ?? 0) < (before.base?.cut ?? 0)) return false
+  const later = new Map(next.files.map((file) => [file.name, file]))
+  for (const file of old.files.filter(({ stated }) => stated.bytes > 0)) {
+    const same = later.get(file.name)
+    const isKept = same === undefined ? now.base?.cut !== before.base?.cut : await isPrefix(file, same, source)
+    if (isKept === null) return false
+    if (!isKept) throw lost
+  }
+  return true
+}
+
+/** @returns null if the source no longer has the longer file */
+async function isPrefix(short: BackupFile, long: BackupFile, source: RepairSource): Promise<boolean | null> {
+  const { bytes, sums } = short.stated
+  if (bytes >= long.stated.bytes) return bytes === long.stated.bytes && sums === long.stated.sums
+  const [before, now] = [BlockSums.from(short.stated), BlockSums.from(long.stated)]
+  const blocks = Math.floor(bytes / BLOCK_BYTES)
+  if (before.digest(blocks) !== now.digest(blocks)) return false
+  // The last block has grown, so only its bytes can tell.
+  const at = blocks * BLOCK_BYTES
+  const block = await source.give(long.remote, at, Math.min(at + BLOCK_BYTES, now.length))
+  if (!block?.length || wrongBlocks(now.snapshot(), block, at).length > 0) return null
+  return wrongBlocks(before.snapshot(), block.subarray(0, bytes - at), at).length === 0
+}

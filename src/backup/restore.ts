@@ -1,0 +1,118 @@
+/** Installs a backup in an empty data directory (E5). */
+import { existsSync } from 'node:fs'
+import { lchown, lstat, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
+import { join, relative, sep } from 'node:path'
+import { resetCommand } from '../platform/base/installation.ts'
+import { StartError } from '../platform/base/start-error.ts'
+import type { Config } from '../platform/config/config.ts'
+import { syncPath } from '../platform/disk/atomic.ts'
+import { isFull } from '../platform/disk/full.ts'
+import { lockDirectory } from '../platform/disk/lock.ts'
+import { privateFolder } from '../platform/disk/private-folder.ts'
+import { type ClientKey, KEY_FOLDERS } from '../platform/keys/client-keys.ts'
+import { clusterKeyFile } from '../platform/keys/cluster-key.ts'
+import { ignoreClusterKey, ignoreInGit } from '../platform/keys/git.ts'
+import { megabytes } from '../platform/logger/phrases.ts'
+import { archiveFolder } from '../store/archive/paths.ts'
+import { restoredPath, restoringPath } from '../store/directory/format.ts'
+import { partsOf, type Stage } from './check.ts'
+import { requireEmptyLog, type TargetLog, writeCheckpoint } from './checkpoint.ts'
+import { contentOf, showNames } from './folder.ts'
+import { type Backup, sizeOf } from './format.ts'
+import { requireSameKey, restoreKeys } from './keys.ts'
+
+export type RestoreOptions = Pick<Config, 'dataDir' | 'keysDir'> & {
+  /** Null for the built-in engine. */
+  log: TargetLog | null
+  stage: Stage
+  /** Runs work on the folder of keys, which may belong to another user. */
+  asOwnerOfKeys<T>(work: () => Promise<T>): Promise<T>
+}
+
+/**
+ * @returns the keys that work now
+ * @throws {StartError | LogUnreachable} and errors of the file system
+ */
+export async function restoreBackup(backup: Backup, options: RestoreOptions): Promise<ClientKey[]> {
+  const { dataDir, keysDir, log, asOwnerOfKeys } = options
+  await requireEmpty(options)
+  await asOwnerOfKeys(async () => requireSameKey(keysDir, backup.head))
+  if (log !== null) await requireEmptyLog(backup.head, log)
+  const isNew = !existsSync(dataDir)
+  const lock = await lockDirectory(dataDir)
+  try {
+    if (isNew) ignoreInGit(dataDir, '*')
+    await requireEmpty(options)
+    return await install(backup, options)
+  } finally {
+    await lock.release()
+  }
+}
+
+async function requireEmpty({ dataDir, keysDir }: RestoreOptions): Promise<void> {
+  const allowed = [keysDir, restoringPath(dataDir)].map((path) => relative(dataDir, path).split(sep)[0])
+  const names = (await contentOf(dataDir)).filter((name) => !allowed.includes(name))
+  if (names.length === 0) return
+  const advice = `set DATA_DIR to an empty folder, or move those away; ${resetCommand()} deletes a stopped cluster`
+  throw new StartError(`${dataDir} is not empty: it has ${showNames(names)} — ${advice}`)
+}
+
+/** The staging folder outlasts a failure, so that a script which goes on cannot start an empty cluster. */
+async function install(backup: Backup, options: RestoreOptions): Promise<ClientKey[]> {
+  const { dataDir, keysDir, log, asOwnerOfKeys } = options
+  const staging = restoringPath(dataDir)
+  try {
+    await mkdir(staging, { recursive: true })
+    await syncPath(dataDir)
+    await clear(staging)
+    await copyFiles(backup, staging, options.stage)
+    await writeCheckpoint(staging, backup.head, log)
+    const hadKeys = existsSync(keysDir)
+    const keys = await asOwnerOfKeys(async () => restoreKeys(keysDir, backup.head))
+    ignoreClusterKey(options)
+    await giveToOwnerOf(dataDir, hadKeys ? [staging] : [staging, keysDir])
+    await giveToOwnerOf(keysDir, [clusterKeyFile(keysDir), ...KEY_FOLDERS.map((name) => join(keysDir, name))])
+    await syncPath(dataDir)
+    await rename(staging, restoredPath(dataDir))
+    await syncPath(dataDir)
+    return keys
+  } catch (error) {
+    await clear(staging)
+    if (!isFull(error as Error)) throw error
+    throw new StartError(`the disk of ${dataDir} is full; the backup takes ${megabytes(sizeOf(backup.files))}`)
+  }
+}
+
+async function clear(folder: string): Promise<void> {
+  for (const name of await contentOf(folder)) await rm(join(folder, name), { recursive: true })
+}
+
+async function copyFiles({ folder, head, files }: Backup, directory: string, stage: Stage): Promise<void> {
+  const inner = [privateFolder(directory), ...(head.base === undefined ? [] : [archiveFolder(directory)])]
+  for (const path of inner) await mkdir(path)
+  const advance = stage('restoring', sizeOf(files))
+  for (const file of files) {
+    const handle = await open(join(directory, file.place), 'ax')
+    try {
+      for await (const part of partsOf(folder, file)) {
+        await handle.appendFile(part)
+        advance(part.length)
+      }
+      await handle.sync()
+    } finally {
+      await handle.close()
+    }
+  }
+  for (const path of [...inner, directory]) await syncPath(path)
+}
+
+/** Often only root can read a backup, but the servers run as another user. */
+async function giveToOwnerOf(folder: string, paths: readonly string[]): Promise<void> {
+  const { uid, gid } = await stat(folder)
+  if (process.geteuid?.() !== 0 || uid === 0) return
+  const give = async (path: string): Promise<void> => {
+    if ((await lstat(path)).isDirectory()) for (const name of await readdir(path)) await give(join(path, name))
+    await lchown(path, uid, gid)
+  }
+  for (const path of paths.filter(existsSync)) await give(path)
+}

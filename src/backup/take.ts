@@ -1,0 +1,188 @@
+/** Makes a backup, or brings one up to date (E1 to E4). */
+import { mkdir } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { StartError } from '../platform/base/start-error.ts'
+import { syncPath } from '../platform/disk/atomic.ts'
+import { isFull } from '../platform/disk/full.ts'
+import { lockDirectory } from '../platform/disk/lock.ts'
+import type { ClusterKey } from '../platform/keys/cluster-key.ts'
+import { ignoreInGit } from '../platform/keys/git.ts'
+import { megabytes } from '../platform/logger/phrases.ts'
+import { AskError } from '../platform/net/ask.ts'
+import { NEWEST_LEVEL } from '../protocol/levels.ts'
+import type { Inventory } from '../server/storage/inventory.ts'
+import { fetchManifest } from '../store/archive/fetch.ts'
+import { assemble, wantedFile } from '../store/files/assemble.ts'
+import { checkBackup, type Stage } from './check.ts'
+import { continues } from './continues.ts'
+import { contentOf, keepOnly, requireOwn, shrinkTo } from './folder.ts'
+import {
+  type Backup,
+  type BackupFile,
+  FILES,
+  listFiles,
+  openBackup,
+  pathIn,
+  readHead,
+  sizeOf,
+  writeHead,
+} from './format.ts'
+import { type Answered, chooseSources, connectSource, type Source } from './source.ts'
+
+/** How long a run waits for a server that gives bytes, and for erasures that are under way. */
+const PATIENCE_MS = 30_000
+const PAUSE_MS = 500
+/** A copy that is slower than the cluster's compactions would never end. */
+const MAX_COPIES = 30
+
+/** The cluster cannot be copied now. */
+export class NoSource extends Error {}
+
+export type TakeOptions = {
+  folder: string
+  key: ClusterKey
+  /** Asks all servers for their status. */
+  servers(): Promise<Answered[]>
+  stage: Stage
+  /** Is told why the run takes longer. */
+  note(text: string): void
+}
+
+type Run = TakeOptions & {
+  old: Backup | null
+  time: string
+  /** The position of the first inventory, and until when erasures up to there are waited for. */
+  first: { position: number; waitsUntil: number } | null
+  /** The files of the last attempt, and the length of each file that is complete. */
+  wanted: BackupFile[]
+  complete: Map<string, number>
+  fetched: number
+  fetchedAt: number
+}
+
+/**
+ * @returns the backup, and how many bytes have come over the network
+ * @throws {StartError | NoSource} and errors of the file system. An earlier backup in the folder is then still good.
+ */
+export async function takeBackup(options: TakeOptions): Promise<{ backup: Backup; fetched: number }> {
+  const { folder } = options
+  await requireOwn(folder)
+  const lock = await lockDirectory(folder)
+  try {
+    const old = await openOld(folder)
+    await mkdir(join(folder, FILES), { recursive: true, mode: 0o700 })
+    if (old === null) ignoreInGit(folder, '*')
+    const start = { time: new Date().toISOString(), first: null, fetched: 0, fetchedAt: performance.now() }
+    const run: Run = { ...options, ...start, old, wanted: [], complete: new Map() }
+    const backup = await copyAndCommit(run)
+    await keepOnly(folder, backup.files)
+    return { backup, fetched: run.fetched }
+  } finally {
+    await lock.release()
+  }
+}
+
+async function openOld(folder: string): Promise<Backup | null> {
+  try {
+    return (await readHead(folder)) && (await openBackup(folder))
+  } catch (error) {
+    throw error instanceof StartError ? new StartError(`${error.message} — choose a new folder`) : error
+  }
+}
+
+async function copyAndCommit(run: Run): Promise<Backup> {
+  const { folder } = run
+  try {
+    const backup = await copyFromAny(run)
+    await syncPath(join(folder, FILES))
+    await syncPath(folder)
+    // The user may have no right to read the folder above.
+    await syncPath(dirname(folder)).catch(() => {})
+    await checkBackup(backup, run.stage)
+    writeHead(folder, backup.head)
+    return backup
+  } catch (error) {
+    if (!isFull(error as Error)) throw error
+    // The error may have come just after the new backup.json got its name.
+    await shrinkTo(folder, (await openOld(folder))?.files ?? [])
+    throw new StartError(`the disk of ${folder} is full; the backup takes ${megabytes(sizeOf(run.wanted))}`)
+  }
+}
+
+async function copyFromAny(run: Run): Promise<Backup> {
+  for (let turn = 0, copies = 0; ; turn++, await sleep(PAUSE_MS)) {
+    const { fetched } = run
+    const result = await attempt(run, turn)
+    if (typeof result !== 'string') return result
+    if (run.fetched > fetched) copies++
+    if (copies === MAX_COPIES || performance.now() - run.fetchedAt > PATIENCE_MS) throw new NoSource(result)
+    run.note(`${result}; trying again`)
+    if (run.fetched > fetched) await keepOnly(run.folder, [...(run.old?.files ?? []), ...run.wanted])
+  }
+}
+
+/** @returns the backup, or why this attempt has failed */
+async function attempt(run: Run, turn: number): Promise<Backup | string> {
+  const { sources, after } = chooseSources(await run.servers())
+  if (sources.length === 0) return 'too few servers are ready to tell which writes were confirmed'
+  const source = connectSource(sources[turn % sources.length]!, run.key.credentials)
+  try {
+    const backup = await copyFrom(run, source, await awaitErasures(run, source, after))
+    return backup ?? `a compaction is replacing the files of ${source.name}`
+  } catch (error) {
+    if (!(error instanceof AskError)) throw error
+    if (error.code === 'unknown_service') return `${source.name} has an older version, which gives no backups`
+    if (error.code === 'not_found') return `a compaction is replacing the files of ${source.name}`
+    return `${source.name}: ${error.description}`
+  } finally {
+    source.close()
+  }
+}
+
+/** E4. An erasure that does not end must not keep the cluster from having a backup. */
+async function awaitErasures(run: Run, source: Source, after: number): Promise<Inventory> {
+  for (; ; await sleep(PAUSE_MS)) {
+    const inventory = await source.inventory(after)
+    run.first ??= { position: inventory.position, waitsUntil: performance.now() + PATIENCE_MS }
+    const { position, waitsUntil } = run.first
+    const open = inventory.erasing.find((n) => n <= position)
+    if (open === undefined || performance.now() > waitsUntil) return inventory
+    run.note(`waiting for erasure ${open} to remove its lines`)
+    run.fetchedAt = performance.now()
+  }
+}
+
+/** @returns null if the source no longer has the files of this inventory */
+async function copyFrom(run: Run, source: Source, inventory: Inventory): Promise<Backup | null> {
+  const { folder, old, complete } = run
+  if (inventory.level > NEWEST_LEVEL)
+    throw new StartError(`the cluster is at level ${inventory.level} of the rules — upgrade Compasso on this host`)
+  const stored = inventory.base && (await fetchManifest(inventory.base, { source }))
+  if (stored === null) return null
+  const files = listFiles(inventory, stored ?? null)
+  const backup = { folder, files, head: { time: run.time, ...inventory, secret: run.key.reveal() } }
+  if (old !== null && !(await continues(old, backup, source))) return null
+  run.wanted = files
+  const present = await contentOf(join(folder, FILES))
+  for (const name of complete.keys()) if (!present.includes(name)) complete.delete(name)
+  const due = files.filter(({ name, stated }) => stated.bytes !== (complete.get(name) ?? 0))
+  const onChunk = run.stage('copying', sizeOf(due))
+  const onBytes = (count: number): void => {
+    run.fetched += count
+    run.fetchedAt = performance.now()
+  }
+  for (const { name, remote, stated } of due) {
+    // A segment is often the beginning of an earlier live file.
+    const earlier = present.filter((other) => other !== name && other.startsWith(`${name.split('.')[0]}.after-`))
+    const wanted = wantedFile(
+      remote,
+      stated,
+      earlier.map((other) => pathIn(folder, other)),
+    )
+    if (!(await assemble(pathIn(folder, name), wanted, { source, onBytes, onChunk }))) return null
+    complete.set(name, stated.bytes)
+    run.fetchedAt = performance.now()
+  }
+  return backup
+}

@@ -1,0 +1,79 @@
+/** The work of `compasso restore`: it installs a backup, and says what that brings back. */
+
+import { existsSync } from 'node:fs'
+import type { TargetLog } from '../../../backup/checkpoint.ts'
+import { type Backup, HEAD_FILE, openBackup } from '../../../backup/format.ts'
+import { restoreBackup } from '../../../backup/restore.ts'
+import { LogUnreachable } from '../../../new-log/begin.ts'
+import { commandName } from '../../../platform/base/installation.ts'
+import { StartError } from '../../../platform/base/start-error.ts'
+import { readCompose } from '../../../platform/config/compose.ts'
+import { type Config, loadConfig } from '../../../platform/config/config.ts'
+import { keyOfSecret } from '../../../platform/config/secret.ts'
+import { clusterKeyFile } from '../../../platform/keys/cluster-key.ts'
+import { escapeControls, listed } from '../../../platform/logger/phrases.ts'
+import { loadServices } from '../../../platform/process/plugins.ts'
+import { createApplication, NO_HOST, withInternal } from '../../../services/index.ts'
+import { maskOf } from '../../../store/directory/data-mode.ts'
+import { restoringPath } from '../../../store/directory/format.ts'
+import { asOwnerOfKeys } from '../../cluster/keys.ts'
+import { EXIT, Failure, fileError } from '../../failure.ts'
+import { print, printJson } from '../../terminal/output.ts'
+import { describeBackup, showTime, summaryOf, withProgress } from './report.ts'
+
+export async function restore(folder: string, json: boolean): Promise<void> {
+  const config = loadConfig()
+  const { dataDir, keysDir } = config
+  const mask = process.umask(maskOf(config.dataMode))
+  try {
+    const backup = await openBackup(folder)
+    if (config.secret !== null && keyOfSecret(config)!.toString('hex') !== backup.head.secret)
+      throw new StartError(
+        `the backup's cluster had another secret — give all hosts the "secret" in ${folder}/${HEAD_FILE}`,
+      )
+    const log = await targetLog(config)
+    const keys = await withProgress((stage) => restoreBackup(backup, { dataDir, keysDir, log, stage, asOwnerOfKeys }))
+    const names = keys.map(({ name }) => name)
+    if (json) printJson({ ...summaryOf(backup), dataDir, keys: names })
+    else for (const line of describe(config, backup, names)) print(escapeControls(line))
+  } catch (error) {
+    const why = fileError(error as NodeJS.ErrnoException)
+    if (why === null && !(error instanceof StartError || error instanceof LogUnreachable)) throw error
+    const state = existsSync(restoringPath(dataDir)) ? 'the restore is not finished' : 'nothing was restored'
+    const code = error instanceof LogUnreachable ? EXIT.unreachable : EXIT.failed
+    throw new Failure(`${state}: ${why ?? (error as Error).message}`, code)
+  } finally {
+    process.umask(mask)
+  }
+}
+
+async function targetLog({ logAddress, servicesDir }: Config): Promise<TargetLog | null> {
+  if (logAddress === null) return null
+  const { writes } = await loadServices(servicesDir, (modules) => withInternal(createApplication(NO_HOST, modules)))
+  return { address: logAddress, writes }
+}
+
+function describe({ dataDir, keysDir, logAddress }: Config, backup: Backup, keys: readonly string[]): string[] {
+  const { time, position, erasing } = backup.head
+  const compose = readCompose()
+  const others = [
+    'Any other host needs an empty DATA_DIR, and the same CLUSTER_SECRET or a copy',
+    `of ${clusterKeyFile(keysDir)}.`,
+  ]
+  return [
+    `${compose?.dataDir ?? dataDir} now has ${describeBackup(backup)}.`,
+    `Start all servers${logAddress === null ? '' : ' with this LOG_URL'}, in any order.`,
+    ...(compose === null ? others : []),
+    '',
+    `What was removed after ${showTime(time)} is back. Before you let clients in:`,
+    `- Repeat each erasure with a number above ${position}, with ${commandName()} erase.`,
+    ...(erasing.length > 0 ? [`  Erasure ${listed(erasing)} was under way, and goes on by itself.`] : []),
+    ...(keys.length === 0
+      ? []
+      : [
+          `- These keys work: ${keys.join(', ')}.`,
+          `  Repeat later changes with ${commandName()} keys remove NAME and keys set NAME.`,
+        ]),
+    '- Repeat later changes of passwords and of retention policies.',
+  ]
+}

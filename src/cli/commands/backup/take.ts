@@ -1,0 +1,58 @@
+/** The work of `compasso backup`: it finds the servers and their key, and says what it has copied. */
+import { requireOutsideData } from '../../../backup/folder.ts'
+import type { Answered } from '../../../backup/source.ts'
+import { NoSource, takeBackup } from '../../../backup/take.ts'
+import { commandName } from '../../../platform/base/installation.ts'
+import { type Config, loadConfig } from '../../../platform/config/config.ts'
+import type { Credentials } from '../../../platform/keys/pair.ts'
+import { escapeControls, listed } from '../../../platform/logger/phrases.ts'
+import { askServerStatus } from '../../../platform/net/ask.ts'
+import { shellWord } from '../../../platform/text/shell.ts'
+import type { RefStatus } from '../../../protocol/status.ts'
+import { findContainer } from '../../cluster/docker.ts'
+import { findClusterKey } from '../../cluster/keys.ts'
+import { readRoster } from '../../cluster/status.ts'
+import { EXIT, Failure } from '../../failure.ts'
+import { print, printJson, say } from '../../terminal/output.ts'
+import { showBytes } from '../storage/amounts.ts'
+import { describeBackup, summaryOf, withProgress } from './report.ts'
+
+export async function take(folder: string, json: boolean): Promise<void> {
+  const config = loadConfig()
+  await requireOutsideData(folder, config.dataDir)
+  if ((await findContainer(['ref', 'server'])) !== null) {
+    const run = `docker compose run --rm -v ${shellWord(`${folder}:/backup`)} ref compasso backup /backup`
+    throw new Failure(`the servers are in Docker — run mkdir -p ${shellWord(folder)} && ${run}`, EXIT.unreachable)
+  }
+  const { ref, credentials } = await readRoster(config)
+  const key = await findClusterKey(config)
+  const servers = followServers(config, ref, credentials)
+  // A backup has the cluster's key and the hashes of passwords, whatever DATA_MODE says.
+  const mask = process.umask(0o077)
+  try {
+    const { backup, fetched } = await withProgress((stage, note) => takeBackup({ folder, key, servers, stage, note }))
+    const { erasing, silentBrokers } = backup.head
+    if (erasing.length > 0)
+      say(`the backup still has the lines of erasure ${listed(erasing)} — run it again when that is complete`)
+    if (silentBrokers.length > 0) say(`the list of keys may lack the changes of ${silentBrokers.join(', ')}`)
+    if (json) return printJson({ ...summaryOf(backup), copied: fetched })
+    print(escapeControls(`The backup in ${folder} is complete and checked.`))
+    print(`It has ${describeBackup(backup)}. This run has copied ${showBytes(fetched)}.`)
+  } catch (error) {
+    if (!(error instanceof NoSource)) throw error
+    throw new Failure(`no backup was made: ${error.message} — see ${commandName()} status`, EXIT.unreachable)
+  } finally {
+    process.umask(mask)
+  }
+}
+
+/** If ref is lost during the copy, the servers are still where it has last seen them. */
+function followServers(config: Config, first: RefStatus, credentials: Credentials): () => Promise<Answered[]> {
+  let roster = first
+  return async () => {
+    roster = (await readRoster(config).catch(() => null))?.ref ?? roster
+    const urls = roster.servers.flatMap(({ endpoint }) => endpoint?.peer ?? [])
+    const answers = await Promise.all(urls.map((url) => askServerStatus({ url, port: 'peers', credentials })))
+    return answers.flatMap((status, index) => (status === null ? [] : { url: urls[index]!, status }))
+  }
+}

@@ -1,0 +1,95 @@
+/** The service `inventory`: what a backup must copy to have this server's files at one position. */
+import { randomUUID } from 'node:crypto'
+import { z } from 'zod'
+import { showEntry } from '../../platform/keys/exchange.ts'
+import { brokerExchanges, readList } from '../../platform/net/share-keys.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { type Refusal, refuse } from '../../protocol/errors.ts'
+import { isLogName } from '../../protocol/names.ts'
+import { isCluster, isCount } from '../../protocol/replica.ts'
+import { SNAPSHOT_ID } from '../../store/directory/format.ts'
+import { CHUNK_BYTES } from '../../store/files/source.ts'
+import { hasAllSums } from '../../store/files/sums.ts'
+import { catchUp, type StorageHost } from './host.ts'
+import { requireOpen } from './surveys.ts'
+
+const count = z.int().min(0)
+export const INVENTORY = z.object({
+  cluster: z.string().refine(isCluster),
+  position: count,
+  digest: z.string().regex(/^[0-9a-f]{16}$/),
+  clock: count,
+  /** No origin has a higher number. */
+  views: count,
+  /** The level of rules in force. */
+  level: count,
+  /** The erasures whose lines are still in the files. */
+  erasing: z.array(count),
+  base: SNAPSHOT_ID.optional(),
+  /** The live files. */
+  files: z.record(z.string().refine(isLogName), z.object({ bytes: count, sums: z.string() }).refine(hasAllSums)),
+  /** The list of keys, as brokers exchange it, and the brokers whose changes it may lack. */
+  keys: z.array(z.unknown()),
+  silentBrokers: z.array(z.string()),
+})
+export type Inventory = z.output<typeof INVENTORY>
+
+/** The checksums of large files do not fit into one reply. Such an inventory is kept this long for the next ones. */
+const KEEP_MS = 30_000
+const MAX_KEPT = 4
+
+export function createInventories(host: StorageHost): (data: Data) => Promise<Data | Refusal> {
+  const kept = new Map<unknown, Buffer>()
+  const page = (token: unknown, text: Buffer, from: number): Data => {
+    if (from + CHUNK_BYTES >= text.length) kept.delete(token)
+    return { token, length: text.length, bytes: text.subarray(from, from + CHUNK_BYTES) }
+  }
+  return async ({ after, token, from }) => {
+    if (isCount(from)) {
+      const text = kept.get(token)
+      return text === undefined ? refuse('not_found', 'this inventory is no longer kept') : page(token, text, from)
+    }
+    if (!isCount(after)) return refuse('bad_request', 'inventory needs after: a Lamport clock; or token and from')
+    const text = Buffer.from(JSON.stringify(await takeInventory(host, after)))
+    if (kept.size >= MAX_KEPT) return refuse('unavailable', 'too many backups are in progress; try again', 'overloaded')
+    const made = randomUUID()
+    kept.set(made, text)
+    setTimeout(() => kept.delete(made), KEEP_MS).unref()
+    return page(made, text, 0)
+  }
+}
+
+/** @param after E1 of src/backup: the files have all events up to this clock */
+async function takeInventory(host: StorageHost, after: number): Promise<Inventory> {
+  const keys = await listKeys(host)
+  host.context.clock.merge(after)
+  await catchUp(host)
+  // The rest is read between two steps of the core, so it belongs to one position.
+  const opened = requireOpen(host)
+  const { snapshots, state } = opened
+  const { cluster, position, digest } = host.engine.status()
+  const { base } = snapshots.archive
+  const lingering = state.storage.lingering.filter(({ cut }) => cut > (base?.cut ?? 0))
+  return {
+    cluster: cluster!,
+    position,
+    digest: digest!,
+    clock: host.context.clock.now,
+    views: opened.lastOrigin(),
+    level: state.level,
+    erasing: [...lingering, ...state.storage.open].map(({ n }) => n),
+    ...(base && { base }),
+    files: snapshots.planSurvey().live,
+    ...keys,
+  }
+}
+
+/** A change is confirmed once a broker has it, and reaches this host only a second later. */
+async function listKeys({ config, context }: StorageHost): Promise<Pick<Inventory, 'keys' | 'silentBrokers'>> {
+  const list = readList(config.keysDir)
+  const urls = config.access === 'keys' ? config.brokerUrls : []
+  const brokers = brokerExchanges(list, urls, { credentials: context.clusterKey.clientCredentials })
+  const errors = await Promise.all(brokers.map((broker) => broker.exchange()))
+  const entries = [...list.after(0)].map(({ entry }) => entry).sort((a, b) => a.publicKey.compare(b.publicKey))
+  return { keys: entries.map(showEntry), silentBrokers: urls.filter((_, index) => errors[index] !== null) }
+}

@@ -1,0 +1,115 @@
+/** Restores the fixtures of all formats, whole and spoiled. */
+import assert from 'node:assert/strict'
+import fs from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { checkBackup, type Stage } from '../../../src/backup/check.ts'
+import { BACKUP_FORMAT, openBackup } from '../../../src/backup/format.ts'
+import { restoreBackup } from '../../../src/backup/restore.ts'
+import { readChecked, showChecked } from '../../../src/platform/disk/checked-json.ts'
+import { storeEntry } from '../../../src/platform/keys/client-keys.ts'
+import { makeClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { levelOf } from '../../../src/protocol/levels.ts'
+import { takeRestored } from '../../../src/server/ref/restored.ts'
+import { createApplication, withInternal } from '../../../src/services/index.ts'
+import { loadDirectory } from '../../../src/store/directory/load.ts'
+import { closeFiles } from '../../../src/store/files/check.ts'
+import { unpackBackup } from '../../support/backup.ts'
+import { contentsIn } from '../../support/files.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
+
+const SILENT: Stage = () => () => {}
+
+function prepare(t: TestContext, format = BACKUP_FORMAT) {
+  const [folder, dataDir] = [unpackBackup(format, temporaryFolder(t)), temporaryFolder(t)]
+  const keysDir = join(dataDir, 'keys')
+  const restore = async (stage = SILENT) =>
+    restoreBackup(await openBackup(folder), { dataDir, keysDir, log: null, stage, asOwnerOfKeys: (work) => work() })
+  const take = (rank: number) =>
+    takeRestored({ dataDir, logAddress: null, replicas: 3 }, rank, join(dataDir, `server-${rank}`))
+  const check = async () => checkBackup(await openBackup(folder), SILENT)
+  return { folder, dataDir, keysDir, restore, take, check }
+}
+
+for (let format = 1; format <= BACKUP_FORMAT; format++)
+  test(`a backup of format ${format} becomes the directory of any one rank, which has promised nothing`, async (t) => {
+    const { folder, dataDir, restore, take } = prepare(t, format)
+    fs.mkdirSync(join(dataDir, 'lost+found'))
+    for (const place of [dataDir, folder, join(folder, 'files')])
+      for (const name of ['.gitkeep', '.DS_Store']) fs.writeFileSync(join(place, name), '')
+    await restore()
+    assert.throws(() => take(4), /needs one of the first 3 servers/)
+    assert.deepEqual([take(3), take(1)], [true, false])
+    const { files, damages, recovery } = await loadDirectory(
+      join(dataDir, 'server-3'),
+      3,
+      withInternal(createApplication()),
+    )
+    await closeFiles(files)
+    assert.deepEqual(damages, [])
+    const { checkpoint, state, installed } = recovery!.restored
+    const { position, level } = (await openBackup(folder)).head
+    assert.deepEqual([checkpoint.position, levelOf(state), installed], [position, level, null])
+  })
+
+test('each file that is changed, cut or missing is named', async (t) => {
+  const { folder, check } = prepare(t)
+  for (const name of ['backup.json', ...fs.readdirSync(join(folder, 'files')).map((name) => `files/${name}`)]) {
+    const path = join(folder, name)
+    const good = fs.readFileSync(path)
+    const changed = Buffer.from(good)
+    changed[good.length >> 1]! ^= 1
+    for (const bytes of [changed, good.subarray(0, -1), null]) {
+      if (bytes === null) fs.rmSync(path)
+      else fs.writeFileSync(path, bytes)
+      await assert.rejects(check, new RegExp(`is (damaged|incomplete): .*${name}`))
+    }
+    fs.writeFileSync(path, good)
+  }
+  await check()
+})
+
+test('a newer format or level is refused, and so is a name that leads out of the folder', async (t) => {
+  const { folder, dataDir, restore } = prepare(t)
+  const path = join(folder, 'backup.json')
+  const head = readChecked(fs.readFileSync(path, 'utf8')) as object
+  for (const [change, why] of [
+    [{ format: 99 }, /has format 99.*upgrade/],
+    [{ level: 99 }, /has level 99.*upgrade/],
+    [{ files: { '../x': { bytes: 0, sums: '' } } }, /is invalid/],
+  ] as const) {
+    fs.writeFileSync(path, showChecked({ ...head, ...change }))
+    await assert.rejects(restore(), why)
+  }
+  assert.deepEqual(fs.readdirSync(dataDir), [])
+})
+
+test('no server starts during a restore or after a failed one, and the next run finishes it', async (t) => {
+  const { restore, take } = prepare(t)
+  const failing: Stage = () => () => {
+    assert.throws(() => take(1), /is not finished/)
+    throw new Error('interrupted')
+  }
+  await assert.rejects(restore(failing), /interrupted/)
+  assert.throws(() => take(1), /is not finished/)
+  await restore()
+  assert.ok(take(1))
+})
+
+test('neither files nor another key are overwritten', async (t) => {
+  const { dataDir, keysDir, restore } = prepare(t)
+  makeClusterKey(keysDir)
+  const before = contentsIn(dataDir)
+  await assert.rejects(restore(), /cluster.json is not the key of the backup/)
+  fs.mkdirSync(join(dataDir, 'server-1'))
+  await assert.rejects(restore(), /is not empty: it has server-1/)
+  assert.deepEqual(contentsIn(dataDir), before)
+})
+
+test('a folder of keys that has survived keeps its removals', async (t) => {
+  const { dataDir, keysDir, restore } = prepare(t)
+  const [first, ...others] = await restore()
+  storeEntry(keysDir, { ...first!, removed: true })
+  fs.rmSync(join(dataDir, 'restored'), { recursive: true })
+  assert.deepEqual(await restore(), others)
+})
