@@ -20,6 +20,8 @@ export type World = {
   timesCut: number
   /** The virtual time until which a server is mute (weather/half-installed.ts). */
   muteUntil: number
+  /** The virtual time until which the CPU has work (weather/cpu.ts). */
+  cpu: { busyUntil: number }
   /** The messages of each link, by sender and receiver, to detect when one overtakes another. */
   links: Map<string, Map<string, Link>>
   /** The number of requests and replies on their way, repeated ones included. */
@@ -41,6 +43,7 @@ export function createWorld(schedule: Schedule, random: Random, weather: Weather
     cuts: new Set(),
     timesCut: 0,
     muteUntil: 0,
+    cpu: { busyUntil: 0 },
     links: new Map(),
     underway: 0,
     faults: new Map(),

@@ -2,12 +2,15 @@
  * The simulated broker: the real broker's request table, stamps and repeated dispatch (broker/traffic.ts), between simulated
  * sockets.
  */
+
 import pino from 'pino'
 import type { Request } from '../../src/broker/dispatch.ts'
 import type { Connection } from '../../src/broker/served/served.ts'
 import { type Outlet, Traffic } from '../../src/broker/traffic.ts'
 import { isOfJobs } from '../../src/broker/turns.ts'
+import { Slack } from '../../src/protocol/slack.ts'
 import { SAME_SERVER } from '../weather/batches.ts'
+import { setTimer } from '../weather/cpu.ts'
 import { countFault, note, type World } from '../world.ts'
 import { serve } from './intake.ts'
 import type { Cluster, SimBroker, SimServer } from './types.ts'
@@ -94,15 +97,16 @@ export function createBroker(
     }
     started.outlets.push(outlet)
     traffic = started
+    const slack = new Slack()
     const sweep = (): void => {
       if (life !== mine) return
       const { redispatched } = started.counts
       give()
-      started.sweep(world.schedule.now)
+      started.sweep(world.schedule.now, slack.ms)
       if (!started.served.isIdle) started.served.sweep(world.schedule.now)
       for (let i = redispatched; i < started.counts.redispatched; i++)
         countFault(world, 'request sent again by the broker')
-      world.schedule.after(SWEEP_MS, sweep)
+      setTimer(world, slack, SWEEP_MS, sweep)
     }
     sweep()
   }

@@ -25,6 +25,7 @@ import { replaceAndRestore } from '../weather/restores.ts'
 import { planRot } from '../weather/rot.ts'
 import { scale } from '../weather/scale.ts'
 import { issueStale } from '../weather/stale-issuer.ts'
+import { starve } from '../weather/starved.ts'
 import { isUpgraded, mixVersions } from '../weather/versions.ts'
 import { drawWeather, nameOf, RESTORES_PROFILE, type Weather } from '../weather/weather.ts'
 import { countFault, createWorld, note, type World } from '../world.ts'
@@ -211,6 +212,7 @@ function play(cluster: Whole, seed: number): number {
       : () => true
   crowd(cluster)
   planLoss(cluster)
+  starve(cluster)
   issueStale(cluster)
   planRot(cluster, seed)
   if (weather.mixed) mixVersions(cluster)

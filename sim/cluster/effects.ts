@@ -2,6 +2,7 @@
  * Carries out the core's effects on the simulated network and disk, as server/builtin/effects.ts and store/directory/store.ts do on real
  * ones.
  */
+
 import { byTopic, encodeRawPublications } from '../../src/core/raw/publications.ts'
 import type { Effect, Outcome, RawNotice } from '../../src/core/types.ts'
 import { makeCopied } from '../../src/core/views/copy.ts'
@@ -20,6 +21,7 @@ import {
   readReplicaMessage,
   replicaEnvelope,
 } from '../../src/protocol/replica.ts'
+import { compute } from '../weather/cpu.ts'
 import { checkpointStall } from '../weather/half-installed.ts'
 import { carry } from '../weather/network.ts'
 import { stopForLevel, takePledge } from '../weather/versions.ts'
@@ -159,7 +161,7 @@ export function afterFsync(cluster: Cluster, server: SimServer, action: () => vo
       crashServer(cluster, server, true)
       return restartLater(cluster, server)
     }
-    action()
+    compute(world, 'fsync', () => server.life === life && action())
   })
 }
 
@@ -238,7 +240,7 @@ function checkpoint(cluster: Cluster, server: SimServer, effect: CheckpointEffec
     if (next === undefined) return feed(cluster, server, { type: 'checkpointed', commitId: effect.commitId })
     const act = (): void => {
       steps[next]()
-      go(index + 1)
+      compute(cluster.world, 'step of a checkpoint', () => server.life === life && go(index + 1))
     }
     // Replacing a file takes two fsyncs: of the new file, and of the folder with its name.
     afterFsync(cluster, server, next === 'server' ? () => afterFsync(cluster, server, act) : act)

@@ -2,10 +2,13 @@
  * The simulated `ref`: the real decisions, on a disk that survives restarts unless the weather erases it. Its process may be
  * paused, and then finds the messages that have arrived in the meantime. It may also die in the middle of a step.
  */
+
 import { pauseOf, type RefEffect, type RefInput, refStep } from '../../src/core/ref/ref.ts'
 import { createRefState } from '../../src/core/ref/state.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { type Instance, NO_CLUSTER, sameView, type View } from '../../src/protocol/replica.ts'
+import { Slack } from '../../src/protocol/slack.ts'
+import { setTimer } from '../weather/cpu.ts'
 import { carry } from '../weather/network.ts'
 import { RESTORES_PROFILE } from '../weather/weather.ts'
 import { countFault, note, type World } from '../world.ts'
@@ -56,11 +59,11 @@ export function createRef(world: World, configured: number, cluster: () => Clust
     else run(request)
   }
   /** After a pause, the process finds its timer due and messages waiting, and may take either first. */
-  const tick = (): void => {
+  const tick = (slackMs: number): void => {
     if (ref.pausedUntil > schedule.now) return
     const waiting = inbox
     inbox = []
-    const due: Request = { input: { type: 'tick' } }
+    const due: Request = { input: { type: 'tick', slackMs } }
     const requests = waiting.length > 0 && random.chance(0.5) ? [...waiting, due] : [due, ...waiting]
     for (const request of requests) run(request)
   }
@@ -93,10 +96,11 @@ export function createRef(world: World, configured: number, cluster: () => Clust
       ref.state = createRefState(structuredClone(ref.persisted), configured, schedule.now)
       ref.state.isAllNew = world.weather.profile !== RESTORES_PROFILE
       const mine = ++life
+      const slack = new Slack()
       const again = (): void => {
         if (life !== mine) return
-        tick()
-        schedule.after(ref.state === null ? TICK_MS : pauseOf(ref.state), again)
+        tick(slack.ms)
+        setTimer(world, slack, ref.state === null ? TICK_MS : pauseOf(ref.state), again)
       }
       again()
     },

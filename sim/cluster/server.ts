@@ -1,13 +1,17 @@
 /** A simulated server: the real replica on a simulated disk, with the real recovery at every start. */
+
+import { shortPauseOf } from '../../src/core/acks.ts'
 import { createRawReader } from '../../src/core/raw/batch.ts'
 import { createReplica, step } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
 import { levelOf, NEWEST_LEVEL, type Offer } from '../../src/protocol/levels.ts'
 import { countOf, type Instance, NO_CLUSTER } from '../../src/protocol/replica.ts'
+import { Slack } from '../../src/protocol/slack.ts'
 import { createApplication } from '../../src/services/index.ts'
 import { withOperator } from '../cuts/plan.ts'
 import { withSizes } from '../queues/plan.ts'
 import { createQueueReplies } from '../queues/replies.ts'
+import { setTimer } from '../weather/cpu.ts'
 import { withMoods } from '../weather/moods.ts'
 import { RESTORES_PROFILE } from '../weather/weather.ts'
 import { countFault, note, type World } from '../world.ts'
@@ -20,7 +24,6 @@ import { type Cluster, monotonic, type SimServer } from './types.ts'
 
 export const NEWEST: Offer = { knows: NEWEST_LEVEL, holds: false }
 
-const TICK_MS = 50
 const HEARTBEAT_MS = 1000
 /** The probability that a step takes long, if the weather makes steps take time. */
 const LONG_STEPS = 1 / 1000
@@ -77,20 +80,23 @@ function run(cluster: Cluster, server: SimServer): void {
   cluster.check.stepped(server.rank, server.replica, [])
   note(world, server.name, `starts as ${instance} at position ${restored.checkpoint.position}`)
   if (server.fullUntil > world.schedule.now) feed(cluster, server, { type: 'disk', full: true })
-  const { life } = server
-  const every = (pause: number, action: () => void): void => {
+  const { life, replica } = server
+  const slack = new Slack()
+  const every = (pause: () => number, action: () => void): void => {
     const again = (): void => {
       if (server.life !== life) return
       action()
-      world.schedule.after(pause, again)
+      setTimer(world, slack, pause(), again)
     }
-    world.schedule.after(world.random.between(0, pause), again)
+    world.schedule.after(world.random.between(0, pause()), again)
   }
-  every(TICK_MS, () => {
-    feed(cluster, server, { type: 'tick' })
-    feedDeputy(cluster, server, { type: 'tick' })
-  })
-  every(HEARTBEAT_MS, () => feedDeputy(cluster, server, { type: 'beat' }))
+  const tick = (): void => {
+    feed(cluster, server, { type: 'tick', slackMs: slack.ms })
+    feedDeputy(cluster, server, { type: 'tick', slackMs: slack.ms })
+  }
+  const beat = (): void => feedDeputy(cluster, server, { type: 'beat' })
+  every(() => shortPauseOf(replica), tick)
+  every(() => HEARTBEAT_MS, beat)
 }
 
 /** Ends a server's process. After a kill all its writes remain; after a power cut, those that were not fsynced may be lost. */

@@ -96,7 +96,11 @@ function tick(context: Context, running: Running): void {
   const { world, own } = context
   const { server, machine } = running
   if (server.pausedUntil > world.schedule.now) return
-  const input: TimekeepingInput = { type: 'tick', wall: wallOf(world, server, machine) }
+  const input: TimekeepingInput = {
+    type: 'tick',
+    wall: wallOf(world, server, machine),
+    slackMs: server.replica!.slackMs,
+  }
   const waiting = running.inbox
   running.inbox = []
   const inputs = own.random.chance(0.5) ? [...waiting, input] : [input, ...waiting]

@@ -146,4 +146,12 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
     profile: 'host lost',
     seeds: 5,
   },
+  {
+    name: 'a starved process has no slack',
+    file: 'protocol/slack.js',
+    find: 'return Math.round(this.#ms);',
+    replace: 'return 0;',
+    profile: 'starved',
+    seeds: 5,
+  },
 ]

@@ -1,5 +1,7 @@
 /** The simulated network: delays, loses, repeats and reorders messages, and cuts links for a while. */
+
 import { countFault, type Link, note, type World } from '../world.ts'
+import { compute } from './cpu.ts'
 
 /**
  * `topic`: PUB to SUB. `direct`: between servers, and to and from ref. `request`: from clients through the broker to servers,
@@ -29,14 +31,15 @@ export function carry(
   const arriveAfter = (delay: number): void => {
     const number = ++link.sent
     if (channel === 'request') world.underway++
-    world.schedule.after(delay, () => {
+    const arrive = (): void => {
       if (channel === 'request') world.underway--
       if (number < link.arrived) countFault(world, 'message overtaken')
       else link.arrived = number
       world.trace.received(to, clock)
       recordArrival?.()
       deliver()
-    })
+    }
+    world.schedule.after(delay, weather.cpu === null ? arrive : () => compute(world, 'message', arrive))
   }
   if (!world.raging) return arriveAfter(random.between(1, 3))
   if (world.cuts.has(link.name)) return countFault(world, 'message cut off')

@@ -77,6 +77,8 @@ export type Weather = {
   jump: number
   /** How long a server's step takes for each message, request and event, ms. Now and then a step takes much longer. */
   work: number
+  /** The part of a core that all processes share (cpu.ts); null if they never wait for each other. */
+  cpu: number | null
   /** The probability that an ack is followed by one from a server of another cluster. */
   strangers: number
   /** How many users and channels are created at the beginning (crowd.ts). */
@@ -121,6 +123,7 @@ const CALM: Omit<Weather, 'profile' | 'moods' | 'batches' | 'servers' | 'slowLin
   drift: 0.0001,
   jump: 0,
   work: 0,
+  cpu: null,
   strangers: 0,
   names: 0,
   topic: 0,
@@ -246,6 +249,7 @@ const PROFILES: Record<string, (random: Random) => Drawn> = {
     think: 100,
     options: { ...CALM.options, checkpointBytes: 100_000 },
   }),
+  starved: (r) => ({ cpu: r.pick([0.05, 0.06, 0.08]), servers: 3, rage: 90_000, repair: 8000, think: 1000 }),
   'all down': () => ({ every: { 'all down': 5000, 'several down': 4000, 'power cut': 6000 }, repair: 2500 }),
   blackouts: () => ({
     every: { 'all down': 4000, 'several down': 3000, 'power cut': 2500 },
@@ -416,6 +420,8 @@ export function drawWeather(
   weather.priorities = hasPriorities
   weather.terms = terms === true || forced?.includes(TERMS) === true
   if (weather.scaling > 0) weather.servers = rest.servers ?? 3
+  // These bring more clients, which do not slow down with the cluster.
+  if (weather.cpu !== null && (hasQueues || hasCuts || weather.keys)) weather.cpu *= 2
   if (batches && profile === 'calm') weather.options = { ...weather.options, batchBytes: SPLITTING_BYTES }
   const name = (): string =>
     random.pick(['ref', 'broker', ...Array.from({ length: weather.servers }, (_, i) => `s${i + 1}`)])

@@ -64,6 +64,8 @@ export const MAX_ATTEMPTS = 5
 /** More than a server's time limit (5 s), less than a client's (15 s), so that the client still receives the reason. */
 export const GIVE_UP_MS = 10_000
 export const OVERTAKEN_MS = 100
+/** `redispatchMs` grows by so many times the broker's slack (protocol/slack.ts). */
+export const SLACKS = 4
 /** How often a request may be handed back. After that many times, probably every worker is busy. */
 export const MAX_RETURNS = 4
 /** How many requests may be handed back before any is answered. */
@@ -193,15 +195,16 @@ export class Dispatch {
    * @param isOpen whether a back end can take a request at once; nothing is sent again to a back end with a queue
    * @returns requests to send again, and requests that were given up and must be refused
    */
-  sweep(now: number, isOpen: (backEnd: number) => boolean): { again: Request[]; givenUp: Request[] } {
+  sweep(now: number, isOpen: (backEnd: number) => boolean, slackMs = 0): { again: Request[]; givenUp: Request[] } {
     const again: Request[] = []
     const givenUp: Request[] = []
-    const young = Math.min(this.#limits.redispatchMs, GIVE_UP_MS)
+    const redispatchMs = this.#limits.redispatchMs + SLACKS * slackMs
+    const young = Math.min(redispatchMs, GIVE_UP_MS)
     for (const request of this.#waiting.values()) {
       const age = now - request.cameAt
       if (age < young) break
       if (age >= GIVE_UP_MS) givenUp.push(request)
-      else if (this.#isLost(request, now) && isOpen(request.backEnd)) again.push(request)
+      else if (this.#isLost(request, now, redispatchMs) && isOpen(request.backEnd)) again.push(request)
     }
     for (const request of givenUp) this.remove(request)
     return { again, givenUp }
@@ -237,9 +240,8 @@ export class Dispatch {
     return this.#bytes
   }
 
-  #isLost(request: Request, now: number): boolean {
+  #isLost(request: Request, now: number, redispatchMs: number): boolean {
     const { attempts, sentAt, backEnd } = request
-    const { redispatchMs } = this.#limits
     if (attempts === 0 || attempts >= MAX_ATTEMPTS || now - sentAt < redispatchMs) return false
     const { repliedAt, answeredSentAt, pace } = this.#heard(backEnd)
     const usual = pace.ms(now)

@@ -2,6 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { slackMs } from '../platform/base/own-slack.ts'
 import type { KeyList } from '../platform/keys/list.ts'
 import { clientGate, clusterGate, type Gate } from '../platform/net/gates.ts'
 import { shareKeys } from '../platform/net/share-keys.ts'
@@ -10,6 +11,7 @@ import { createPortLog } from '../platform/net/zmtp/port-log.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import { type BackEnd, type BackEndOptions, createBackEnd } from './backend.ts'
 import { createCallers } from './callers.ts'
+import { SLACKS } from './dispatch.ts'
 import { createKeyExchange } from './key-exchange.ts'
 import { MAX_PARKED, MAX_PARKED_BYTES } from './parking.ts'
 import { whyNotServe } from './served/access.ts'
@@ -71,10 +73,11 @@ export async function startBroker(context: RoleContext): Promise<{ clients: stri
   }
   const sweep = (): void => {
     const now = performance.now()
-    traffic.sweep(now)
+    traffic.sweep(now, slackMs())
     for (const [index, backEnd] of backEnds.entries()) {
       backEnd.forgetDone()
-      for (const worker of backEnd.findStalled(now, config.redispatchMs)) traffic.workerLost(index, worker)
+      for (const worker of backEnd.findStalled(now, config.redispatchMs + SLACKS * slackMs()))
+        traffic.workerLost(index, worker)
     }
     front.resume()
     const { unanswered, parking } = traffic

@@ -362,9 +362,9 @@ export class Traffic {
   }
 
   /** Sends lost requests again and refuses those that nobody answered. */
-  sweep(now: number): void {
+  sweep(now: number, slackMs = 0): void {
     this.parking.sweep(now)
-    const { again, givenUp } = this.#dispatch.sweep(now, (index) => this.outlets[index]!.open)
+    const { again, givenUp } = this.#dispatch.sweep(now, (index) => this.outlets[index]!.open, slackMs)
     this.#sendAgain(again)
     for (const request of givenUp) {
       const outlet = this.outlets[request.backEnd]!

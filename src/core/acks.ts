@@ -32,7 +32,8 @@ function idleAckAt({ acks: { sentAt }, options }: Replica): number {
 export function sendAck(r: Replica): void {
   if (r.origin === null) return
   const silent = r.now - r.acks.sentAt
-  if (!r.acks.due && (silent < BUSY_MS || (r.now < idleAckAt(r) && !isBusy(r)))) return
+  if (!r.acks.due && (silent < BUSY_MS || (r.now < idleAckAt(r) && (silent < BUSY_MS + r.slackMs || !isBusy(r)))))
+    return
   const isNews = r.acks.due && !r.acks.asks
   r.acks.due = false
   r.acks.sentAt = r.now
@@ -62,8 +63,11 @@ export const isBusy = (r: Replica): boolean => r.requests.reads.length > 0 || ne
 /** How long until the next tick, ms. If nothing is waiting, only an ack can be due. */
 export function pauseOf(r: Replica): number {
   const isCalm = r.active && r.flush === null && r.requests.writes.size === 0 && !isBusy(r) && !lacksEvents(r)
-  return isCalm ? idleAckAt(r) + 1 - r.now : TICK_MS
+  return isCalm ? idleAckAt(r) + 1 - r.now : shortPauseOf(r)
 }
+
+/** The same while something may be due. */
+export const shortPauseOf = (r: Replica): number => Math.min(TICK_MS + r.slackMs / 2, IDLE_MS / 2)
 
 /** Takes another member's ack. */
 export function takeAck(r: Replica, ack: AckMessage): void {
@@ -84,7 +88,7 @@ export function takeAck(r: Replica, ack: AckMessage): void {
     hurry(r, ack.rank)
     // If this was promised already, our ack is on its way or lost, so it is repeated only after a while. Otherwise two
     // servers that ask each other would cause a storm of acks.
-    if (r.acks.promised < ack.ask || r.now - r.acks.sentAt >= PROMISE_AGAIN_MS) r.acks.due = true
+    if (r.acks.promised < ack.ask || r.now - r.acks.sentAt >= PROMISE_AGAIN_MS + r.slackMs) r.acks.due = true
   }
   if (ack.ordered === r.position && ack.view !== null && r.active) compareDigest(r, ack)
 }

@@ -72,7 +72,7 @@ export type Input =
   | { type: 'rebased'; base: { checkpoint: Checkpoint; state: unknown; window: Window } | null }
   | { type: 'drain' }
   /** `time` is for the events that the replica makes without a request. */
-  | { type: 'tick'; time?: number }
+  | { type: 'tick'; time?: number; slackMs?: number }
 
 export type Outcome =
   | Unfinished

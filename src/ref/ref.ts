@@ -2,9 +2,11 @@
  * Connects ref's core with its sockets and its disk: requests become steps of the core, whose effects are carried out
  * in order.
  */
+
 import { randomUUID } from 'node:crypto'
 import { type RefEffect, type RefInput, refStep } from '../core/ref/ref.ts'
 import type { Persisted, RefState } from '../core/ref/state.ts'
+import { slackMs } from '../platform/base/own-slack.ts'
 import type { Audit } from '../platform/logger/audit.ts'
 import { type Complain, createComplaints } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
@@ -83,7 +85,7 @@ export class Ref {
 
   /** Call this when the time given by `pauseOf` is over. */
   tick(now: number): void {
-    this.#step({ type: 'tick' }, now)
+    this.#step({ type: 'tick', slackMs: slackMs() }, now)
     this.flush()
     this.#tellPresence()
     this.#tellHeartbeats(now)

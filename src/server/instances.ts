@@ -1,5 +1,7 @@
 /** Finds all brokers or proxies behind a name. In Docker's DNS, a service has one address for each running container. */
+
 import { Resolver } from 'node:dns/promises'
+import { slackMs } from '../platform/base/own-slack.ts'
 import { readUrl } from '../platform/net/zmtp/address.ts'
 
 const EVERY_MS = 500
@@ -36,7 +38,7 @@ export function followInstances(
     const all = [...new Set([...found.values()].flat())].sort()
     if (all.join() !== told) onChange(all)
     told = all.join()
-    timer = setTimeout(look, EVERY_MS).unref()
+    timer = setTimeout(look, EVERY_MS + 2 * slackMs()).unref()
   }
   void look()
   return () => {

@@ -5,6 +5,7 @@
  */
 
 import type { ClientRequest, RawRequest } from '../core/types.ts'
+import { cpuMs, slackMs } from '../platform/base/own-slack.ts'
 import { watchBuffers } from '../platform/process/v8.ts'
 import type { Application } from '../protocol/service.ts'
 import { countOf, handBack } from './clients/hand-back.ts'
@@ -45,6 +46,16 @@ export function nextShare(share: number, taken: number, tookMs: number): number 
   return tookMs > STEP_MS / 2 ? share : Math.min(REQUESTS_PER_STEP, Math.max(share, taken * 2))
 }
 
+/** However little CPU time it has used, a step counts with this part of its duration. */
+const LEAST_WORK = 1 / 25
+
+/**
+ * How much of a step's duration counts on a starved machine. If the wait for the CPU did, steps would shrink to single
+ * requests, each with an fsync and messages of its own.
+ */
+export const workIn = (tookMs: number, usedMs: number): number =>
+  Math.min(tookMs, Math.max(usedMs, LEAST_WORK * tookMs))
+
 export function createSteps<Input, Effect, Request extends ClientRequest | RawRequest = ClientRequest>(
   step: (now: number, inputs: (Input | Requests<Request>)[]) => Effect[],
   app: Application,
@@ -70,13 +81,16 @@ export function createSteps<Input, Effect, Request extends ClientRequest | RawRe
       while (entries < requests.length && taking + countOf(requests[entries]!) <= share)
       taken.push({ type: 'requests', requests: requests.splice(0, entries), time: time.now(), agreed: time.agreed() })
     }
+    const cpuFrom = taking > 0 && slackMs() > 0 ? cpuMs() : null
     const from = performance.now()
     const todo = step(from, taken)
     effects.announce(todo)
     for (const effect of todo) effects.carryOut(effect, follow)
     effects.stepDone()
     freeBuffers(from)
-    if (taking > 0) share = nextShare(share, taking, performance.now() - from)
+    if (taking === 0) return
+    const tookMs = performance.now() - from
+    share = nextShare(share, taking, cpuFrom === null ? tookMs : workIn(tookMs, cpuMs() - cpuFrom))
   }
   const run = (): void => {
     scheduled = false

@@ -215,7 +215,10 @@ class Call:
     def _send(self) -> None:
         connection = self._brokers.connection(self._broker)
         self._copies.append((connection, connection.ask(self._request, partial(self._hear, self._broker))))
-        self._timer = self._loop.after(self._wait + (self._patience or REPEAT_SECONDS), self._miss)
+        # If every broker has a copy already, the cluster is probably slow, and each further one makes it slower.
+        rounds = (len(self._copies) - 1) // len(self._brokers.endpoints)
+        patience = min((self._patience or REPEAT_SECONDS) * 2 ** min(rounds, 10), REPEAT_SECONDS)
+        self._timer = self._loop.after(self._wait + patience, self._miss)
 
     def _repeat(self) -> None:
         if self._is_held():
@@ -272,7 +275,10 @@ class Call:
             if self._brokers.current == failed:
                 self._brokers.current = self._broker
         self._timer = self._loop.after(self._pause * _jitter.uniform(0.5, 1), self._repeat)
-        self._pause = min(2 * self._pause, (self._patience or LONGEST_PAUSE_SECONDS) / len(self._brokers.endpoints))
+        longest = (self._patience or LONGEST_PAUSE_SECONDS) / len(self._brokers.endpoints)
+        if error.reason == "overloaded" and self._patience is None:
+            longest = REPEAT_SECONDS
+        self._pause = min(2 * self._pause, longest)
 
     def _no_reply(self, why: str) -> CallError:
         return CallError("timeout", f"no reply to {self._service}: {why}", True)

@@ -10,6 +10,7 @@ import zmq
 from support import LIMIT_SECONDS, Case
 
 from compasso import Client, Data, Job
+from compasso._calls import Call
 
 HOUR_MS = 3_600_000
 UNAVAILABLE = {"status": "erro", "code": "unavailable", "retriable": True}
@@ -147,6 +148,33 @@ class Rules(Case):
             self.broker.give(late, 1)
             finish = self.broker.next("queue.finish")
             self.assertEqual([finish.data["lease"], finish.data["released"], self.begun], [1, [1], []])
+
+    def pauses_of(self, patience: float | None, copies: int, **answer: Any) -> list[float]:
+        """The pauses that a call plans before its next copies. They pass at once."""
+        pauses: list[float] = []
+        with Client(self.broker.url) as client:
+            call = Call(client._brokers, "echo", {}, patience=patience)
+            after = call._loop.after
+
+            def note(seconds: float, action: Any) -> Any:
+                if action != (call._repeat if answer else call._miss) or len(pauses) == copies:
+                    return after(seconds, action)
+                pauses.append(seconds)
+                return after(0, action)
+
+            with patch.object(call._loop, "after", note), patch("compasso._calls._jitter.uniform", max):
+                call.submit(lambda _: None, LIMIT_SECONDS)
+                for _ in range(copies + 1):
+                    request = self.broker.next("echo")
+                    if answer:
+                        self.broker.answer(request, **answer)
+        return pauses
+
+    def test_an_urgent_call_without_an_answer_is_repeated_less_and_less_often(self) -> None:
+        self.assertEqual(self.pauses_of(1, 4), [1, 2, 4, 4])
+
+    def test_an_overloaded_cluster_is_left_alone_for_longer(self) -> None:
+        self.assertEqual(self.pauses_of(None, 10, **UNAVAILABLE, reason="overloaded")[-3:], [2.56, 4, 4])
 
     def test_a_busy_cluster_is_no_outage(self) -> None:
         with patch("compasso._outage.WARN_SECONDS", 0), patch("compasso._calls.REPEAT_SECONDS", 3600):

@@ -1,4 +1,5 @@
 /** Logs when the cluster stops answering the console, with the cause, and when it answers again. */
+import { slackMs } from '../../platform/base/own-slack.ts'
 import type { Config } from '../../platform/config/config.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
@@ -11,6 +12,8 @@ import { rosterFromRef, rosterFromServers } from './roster.ts'
 const LIMIT_MS = 6000
 /** A cluster that has never answered may be starting for this long, ms. */
 const START_MS = 15_000
+/** Each look for the cause costs handshakes, so the next one waits for so many times the slack. */
+const SLACKS = 20
 
 type Addresses = Pick<Config, 'brokerUrls' | 'refUrl'>
 
@@ -24,6 +27,7 @@ export function createOutageLog(
   let quietUntil = performance.now() + START_MS
   let isAnswering = false
   let isLooking = false
+  let lookedAt = Number.NEGATIVE_INFINITY
   let told: Cause | null = null
   return (why) => {
     if (why === undefined) {
@@ -34,10 +38,11 @@ export function createOutageLog(
       return
     }
     isAnswering = false
-    if (isLooking || performance.now() < quietUntil) return
+    if (isLooking || performance.now() < Math.max(quietUntil, lookedAt + SLACKS * slackMs())) return
     isLooking = true
     void findCause(config, key, processes).then((cause) => {
       isLooking = false
+      lookedAt = performance.now()
       // When a missing process is back, the servers need a moment. That is no new cause.
       if (isAnswering || cause === told || (cause === 'slow' && told !== null)) return
       told = cause

@@ -70,7 +70,7 @@ function continueFrom(state: RefState, before: View | null, view: View, now: num
   }
   if (view.members.some(({ instance }) => !state.servers.has(instance)))
     state.graceUntil = Math.max(state.graceUntil, now + REPORT_MS)
-  for (const { rank } of before?.members ?? []) state.away.set(rank, { since: now, position: null })
+  for (const { rank } of before?.members ?? []) state.away.set(rank, { since: state.steppedAt, position: null })
   for (const { rank } of view.members) state.away.delete(rank)
 }
 

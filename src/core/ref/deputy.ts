@@ -17,6 +17,8 @@ const TRUST_MS = 3000
 const CANDIDATE_MS = 500
 /** The time between two heartbeats of a server that has lost `ref`, or that may soon need a view, ms. */
 const HURRY_MS = 100
+/** The same with much slack. A server without slack must still be able to name this one. */
+const SLOWEST_HURRY_MS = CANDIDATE_MS - HURRY_MS
 /** The issuer's log records that a deputy passes on. */
 const TOLD: readonly string[] = [
   'new view',
@@ -46,7 +48,7 @@ export type Own = { report(): Report; isWorried(): boolean }
 export type DeputyInput =
   /** A heartbeat is due: a second is over, or the server has news. */
   | { type: 'beat' }
-  | { type: 'tick' }
+  | { type: 'tick'; slackMs?: number }
   | { type: 'report'; beat: Beat }
   | { type: 'reach'; server: Instance; isReached: boolean }
   | { type: 'ref answered' }
@@ -72,10 +74,11 @@ export const createDeputy = (self: Instance, name: string, endpoint: Endpoint, n
 })
 
 const hasLostRef = (deputy: Deputy, now: number): boolean => now - deputy.lostAt < TRUST_MS
+const hurryMs = ({ issuer }: Deputy): number => Math.min(HURRY_MS + issuer.slackMs, SLOWEST_HURRY_MS)
 
 /** The longest time until the next tick, ms. Ticks must also come at least twice a second. */
 export const pauseOfDeputy = (deputy: Deputy, now: number): number =>
-  hasLostRef(deputy, now) ? HURRY_MS / 2 : Number.POSITIVE_INFINITY
+  hasLostRef(deputy, now) ? hurryMs(deputy) / 2 : Number.POSITIVE_INFINITY
 
 /** @param nonce random text for the view that this step may issue */
 export function deputyStep(deputy: Deputy, now: number, nonce: string, own: Own, input: DeputyInput): DeputyEffect[] {
@@ -91,7 +94,7 @@ export function deputyStep(deputy: Deputy, now: number, nonce: string, own: Own,
   if (input.type === 'report' && effects.length === 0) remind(deputy.issuer, input.beat.report, effects)
   const named = choose(deputy, now)
   const isHurried =
-    input.type === 'tick' && now - deputy.beatAt >= HURRY_MS && (hasLostRef(deputy, now) || own.isWorried())
+    input.type === 'tick' && now - deputy.beatAt >= hurryMs(deputy) && (hasLostRef(deputy, now) || own.isWorried())
   if (input.type !== 'beat' && named === deputy.named && !isHurried) return effects
   const report = { ...own.report(), deputy: named }
   const beat = { name: deputy.name, endpoint: deputy.endpoint, report }
@@ -104,8 +107,9 @@ export function deputyStep(deputy: Deputy, now: number, nonce: string, own: Own,
 
 function note(deputy: Deputy, now: number, input: DeputyInput): void {
   const { closed, askedAt, issuer } = deputy
+  if (input.type === 'tick') issuer.slackMs = input.slackMs ?? 0
   if (input.type === 'ref closed') deputy.isRefClosed = true
-  if (deputy.isRefClosed || (askedAt !== null && now - askedAt >= ANSWER_MS)) deputy.lostAt = now
+  if (deputy.isRefClosed || (askedAt !== null && now - askedAt >= ANSWER_MS + 3 * issuer.slackMs)) deputy.lostAt = now
   if (input.type === 'ref answered') Object.assign(deputy, { askedAt: null, isRefClosed: false })
   if (input.type === 'reach' && input.isReached) closed.delete(input.server)
   if (input.type === 'reach' && !input.isReached) closed.add(input.server)
@@ -124,7 +128,8 @@ function choose(deputy: Deputy, now: number): Instance | null {
   const heard = [...issuer.servers.values()].filter(({ heard: { report } }) => ranks.includes(report.rank))
   if (heard.length < quorumOf(ranks.length)) return null
   const candidates = byRank(heard).flatMap(({ heard: { report, at } }) => {
-    const isRecent = issuer.steppedAt - issuer.stoodStill - at < CANDIDATE_MS && !closed.has(report.instance)
+    const isRecent =
+      issuer.steppedAt - issuer.stoodStill - at < CANDIDATE_MS + issuer.slackMs && !closed.has(report.instance)
     return report.instance === issuer.self || (isRecent && Boolean(report.deputy)) ? [report.instance] : []
   })
   const isMember = (one: Instance): boolean => issuer.view?.members.some(({ instance }) => instance === one) ?? false

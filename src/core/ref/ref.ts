@@ -44,6 +44,8 @@ const TICK_MS = 100
 const CALM_TICK_MS = 500
 /** A longer gap between two steps means that this process stood still, ms. */
 const STOOD_STILL_MS = 750
+/** With this slack, the issuer's time-outs are twice as long. */
+const HALF_SPEED_SLACK_MS = 1000
 /**
  * A view that is this far above the newest one does not exist. If `ref` accepted such a number, it might have no higher
  * one left.
@@ -57,7 +59,7 @@ export type RefInput =
   | { type: 'forget'; rank: Rank }
   | { type: 'list' }
   | { type: 'status' }
-  | { type: 'tick' }
+  | { type: 'tick'; slackMs?: number }
 
 export type RefEffect =
   | { type: 'persist'; state: Persisted }
@@ -72,13 +74,14 @@ export type RefEffect =
  */
 export function pauseOf(state: RefState): number {
   const { view, servers, rivals, behind, steppedAt, stoodStill } = state
-  if (view === null || behind || rivals.size > 0 || servers.size !== view.members.length) return TICK_MS
+  const shortMs = Math.min(TICK_MS + state.slackMs / 2, CALM_TICK_MS / 2)
+  if (view === null || behind || rivals.size > 0 || servers.size !== view.members.length) return shortMs
   const isWell = ({ instance }: View['members'][number]): boolean => {
     const heard = servers.get(instance)?.heard
     const isHeard = heard !== undefined && steppedAt - stoodStill - heard.at < DEAD_MS - CALM_TICK_MS
     return isHeard && heard.report.silent.length === 0
   }
-  return view.members.every(isWell) && isInstalledByAll(state) ? CALM_TICK_MS : TICK_MS
+  return view.members.every(isWell) && isInstalledByAll(state) ? CALM_TICK_MS : shortMs
 }
 
 /**
@@ -108,11 +111,13 @@ export function refStep(state: RefState, time: number, nonce: string, input: Ref
 
 /**
  * The time for which `ref` has been awake. While its process was stopped or waited for the disk, heartbeats may have
- * arrived that it has not read yet, so that time counts against no server.
+ * arrived that it has not read yet, so that time counts against no server. With slack this clock runs slower, which
+ * stretches all time-outs of the issuer alike.
  */
 function awakeTime(state: RefState, time: number): number {
   const gap = time - state.steppedAt
   if (gap > STOOD_STILL_MS) state.stoodStill += gap
+  else state.stoodStill += (gap * state.slackMs) / (state.slackMs + HALF_SPEED_SLACK_MS)
   state.steppedAt = time
   return time - state.stoodStill
 }
@@ -139,6 +144,7 @@ function take(
     case 'status':
       return {}
     case 'tick':
+      state.slackMs = input.slackMs ?? 0
       return null
   }
 }
@@ -256,7 +262,7 @@ function decide(state: RefState, now: number, nonce: string, effects: RefEffect[
     if (!state.left.has(member.instance)) noteFailure(state, member.rank, now)
   }
   warnOfLoss(state, next.view, effects)
-  effects.push(tellView(state, before, next.view, now))
+  effects.push(tellView(state, before, next.view, state.steppedAt))
   issue(state, next, effects)
 }
 

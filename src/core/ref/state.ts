@@ -85,6 +85,8 @@ export type RefState = {
   steppedAt: number
   /** For how long this process stood still in total, ms. That time counts against no server. */
   stoodStill: number
+  /** The slack of this process (protocol/slack.ts). It comes with ticks. */
+  slackMs: number
   /** There was a saved state at the start, so there may be live servers that have not reported yet. */
   restored: boolean
   /** What was persisted last, as text. */
@@ -121,6 +123,7 @@ export function createRefState(persisted: Persisted | null, configured: number, 
     graceUntil: now + GRACE_MS,
     steppedAt: now,
     stoodStill: 0,
+    slackMs: 0,
     restored: persisted !== null,
     saved: '',
   }

@@ -28,6 +28,8 @@ const ROUND_EVERY_MESSAGES = 10
 const LEAST_BETWEEN_MS = 500
 const UNSETTLED_MS = 1000
 const FIRST_ROUNDS = 3
+/** The shorter pauses grow by so many times the slack. A slow machine measures badly, so its clocks never settle. */
+const SLACKS = 20
 /** How long a round waits for members that do not answer, ms. */
 const ROUND_MS = 600
 /** After this time without an answer, a member is asked again, ms. */
@@ -103,7 +105,7 @@ export function createRounds(self: Rank, others: readonly Rank[], round: number)
 }
 
 /** Lets time pass: begins a round, asks, or concludes. Must be called about every 50 ms. */
-export function tickRounds(r: Rounds, clock: PhysicalClock, now: number): RoundEffect[] {
+export function tickRounds(r: Rounds, clock: PhysicalClock, now: number, slackMs = 0): RoundEffect[] {
   if (clock.epoch !== r.epoch) {
     r.epoch = clock.epoch
     r.unsettled = true
@@ -111,7 +113,7 @@ export function tickRounds(r: Rounds, clock: PhysicalClock, now: number): RoundE
       Object.assign(polled, { sample: null, latest: null, asked: null, answers: 0 })
   }
   if (!r.running) {
-    if (now - r.beganAt < pauseOf(r)) return []
+    if (now - r.beganAt < Math.min(pauseOf(r) + SLACKS * slackMs, ROUND_EVERY_MS)) return []
     Object.assign(r, { running: true, beganAt: now, exchanged: 0, round: r.round + 1 })
     for (const polled of r.members.values()) Object.assign(polled, { answers: 0, asked: null })
   }

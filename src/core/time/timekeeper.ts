@@ -37,7 +37,7 @@ export type TimekeepingInput =
   /** The view that this server has installed; null if it knows a newer one, or is in none. */
   | { type: 'view'; view: View | null }
   | { type: 'message'; from: From; message: TimekeepingMessage }
-  | { type: 'tick'; wall: number }
+  | { type: 'tick'; wall: number; slackMs?: number }
 
 export type TimekeepingEffect =
   | { type: 'send'; to: Instance; message: TimekeepingMessage }
@@ -69,7 +69,7 @@ export function stepTime(k: Timekeeper, now: number, input: TimekeepingInput): T
     case 'view':
       return learnView(k, input.view)
     case 'tick':
-      return tick(k, now, input.wall)
+      return tick(k, now, input.wall, input.slackMs ?? 0)
     case 'message':
       return takeMessage(k, input.from, input.message, now)
   }
@@ -120,12 +120,12 @@ function learnView(k: Timekeeper, view: View | null): TimekeepingEffect[] {
   return [story, { type: 'announce', term: k.term }]
 }
 
-function tick(k: Timekeeper, now: number, wall: number): TimekeepingEffect[] {
+function tick(k: Timekeeper, now: number, wall: number, slackMs: number): TimekeepingEffect[] {
   const jump = noticeWall(k.clock, now, wall)
   const effects = jump === 0 ? [] : [told('warn', "the system's clock was set", { by_ms: Math.round(jump) })]
   if (k.rounds === null) return effects
   const before = courseOf(k.clock, now)
-  return [...effects, ...carryOut(k, tickRounds(k.rounds, k.clock, now), now), ...tellCourse(k, before)]
+  return [...effects, ...carryOut(k, tickRounds(k.rounds, k.clock, now, slackMs), now), ...tellCourse(k, before)]
 }
 
 function takeMessage(k: Timekeeper, from: From, message: TimekeepingMessage, now: number): TimekeepingEffect[] {

@@ -20,6 +20,8 @@ import { hearOfView } from './view-change.ts'
 const COPY_AGAIN_MS = 400
 const LEVEL_AGAIN_MS = 500
 const HELLO_MS = 250
+/** A member without slack forgets a `hello` after twice this time. */
+const LATEST_HELLO_MS = 1000
 /** A joining server that lacks at most this many positions asks to be admitted. The view change copies the rest. */
 const NEARLY_LEVEL = 1000
 
@@ -31,7 +33,7 @@ export function progressCopy(r: Replica): void {
   // A joining server asks for the next piece while the last one is being committed.
   if (r.copying.received !== null && (to !== null || r.copying.early !== null)) return
   const pause = r.level && r.change === null ? LEVEL_AGAIN_MS : COPY_AGAIN_MS
-  if (r.copying.askedAt !== 0 && r.now - r.copying.askedAt < pause) return
+  if (r.copying.askedAt !== 0 && r.now - r.copying.askedAt < pause + 2 * r.slackMs) return
   const givers = r.change !== null ? r.change.givers : [...r.peers.values()].map((peer) => peer.member.instance)
   const others = givers.filter((giver) => giver !== r.instance)
   if (others.length === 0) return
@@ -155,7 +157,7 @@ function absorbReceived(r: Replica): void {
 
 /** A joining server that is level sends `hello`, so that the members can tell `ref` that they hear it. */
 export function sayHello(r: Replica): void {
-  if (r.origin !== null || !r.level || r.now - r.helloAt < HELLO_MS) return
+  if (r.origin !== null || !r.level || r.now - r.helloAt < Math.min(HELLO_MS + r.slackMs, LATEST_HELLO_MS)) return
   r.helloAt = r.now
   r.effects.push({ type: 'broadcast', message: stamp(r, { type: 'hello', ...fitOf(r) }) })
 }

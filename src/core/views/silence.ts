@@ -14,6 +14,16 @@ const UNHEARD_MS = 1500
 /** After these times without the promise, or without any message, a server begins to worry, ms. */
 const WORRIED_MS = 250
 const WORRIED_UNHEARD_MS = 750
+/** All these times grow by so many times the slack: to wait costs less than a needless view. */
+const SLACKS = 4
+/** The same for a member that installs a view. Its checkpoint waits for the CPU dozens of times. */
+const SLACKS_TO_INSTALL = 12
+
+function extraWaitMs(r: Replica, { promise, promisedAt, waitingSince }: OtherMember): number {
+  // Until the next tick, `waitingSince` may be from before the member's first promise in this view.
+  const isSettled = promise > 0 && promisedAt <= waitingSince
+  return (isSettled ? SLACKS : SLACKS_TO_INSTALL) * r.slackMs
+}
 
 /** Updates since when each member has kept this server waiting. */
 export function watchPeers(r: Replica): void {
@@ -43,8 +53,14 @@ export function reportSilence(r: Replica): void {
 /** Whether a view may soon be needed. Then the server sends more heartbeats, to find out in time if `ref` is there. */
 export function isWorried(r: Replica): boolean {
   if (r.origin === null) return false
-  return [...r.peers.values()].some(({ isLost, waitingSince, heardAt }) => {
-    return isLost || (waitingSince !== 0 && r.now - waitingSince > WORRIED_MS) || r.now - heardAt > WORRIED_UNHEARD_MS
+  return [...r.peers.values()].some((peer) => {
+    const { isLost, waitingSince, heardAt } = peer
+    const extraMs = extraWaitMs(r, peer)
+    return (
+      isLost ||
+      (waitingSince !== 0 && r.now - waitingSince > WORRIED_MS + extraMs) ||
+      r.now - heardAt > WORRIED_UNHEARD_MS + SLACKS * r.slackMs
+    )
   })
 }
 
@@ -53,8 +69,8 @@ export function silenceOf(r: Replica): Pick<Report, 'silent' | 'slow'> {
   if (r.origin === null) return { silent: [] }
   const lagging = lagger(r)
   const silent = [...r.peers.values()].filter((peer) => {
-    const waiting = peer.waitingSince !== 0 && r.now - peer.waitingSince > SILENT_MS
-    return waiting || peer.isLost || r.now - peer.heardAt > UNHEARD_MS || peer === lagging
+    const waiting = peer.waitingSince !== 0 && r.now - peer.waitingSince > SILENT_MS + extraWaitMs(r, peer)
+    return waiting || peer.isLost || r.now - peer.heardAt > UNHEARD_MS + SLACKS * r.slackMs || peer === lagging
   })
   const slow = silent.filter((peer) => !peer.isLost && peer !== lagging)
   return slow.length === 0 ? { silent: ranksOf(silent) } : { silent: ranksOf(silent), slow: ranksOf(slow) }

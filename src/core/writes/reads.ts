@@ -27,13 +27,17 @@ export function answerWaiting(r: Replica): void {
   r.requests.reads = []
   for (const item of all) {
     if (item.clock <= level) answer(r, item, false)
-    else if (!('refused' in item) && r.now - item.since >= READ_PATIENCE_MS) answer(r, item, true)
+    else if (!('refused' in item) && r.now - item.since >= READ_PATIENCE_MS + 2 * r.slackMs) answer(r, item, true)
     else rest.push(item)
   }
   // Answering may have put a write back into the queue. It stays behind the older ones.
   r.requests.reads = rest.concat(r.requests.reads)
   const last = rest[rest.length - 1]
-  if (last !== undefined && r.active && (last.clock > r.acks.asked || r.now - r.acks.askedAt >= ASK_AGAIN_MS)) {
+  if (
+    last !== undefined &&
+    r.active &&
+    (last.clock > r.acks.asked || r.now - r.acks.askedAt >= ASK_AGAIN_MS + r.slackMs)
+  ) {
     r.acks.asked = last.clock
     r.acks.askedAt = r.now
     r.acks.asks = true

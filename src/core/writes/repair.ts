@@ -143,13 +143,13 @@ export function lacksEvents(r: Replica): boolean {
 /** Asks for missing events, once it is clear that they will not arrive by themselves. */
 export function fetchMissing(r: Replica): void {
   if (r.origin === null) return
-  const patience = r.change !== null ? 0 : GAP_PATIENCE_MS
+  const patience = r.change !== null ? 0 : GAP_PATIENCE_MS + r.slackMs
   for (const held of r.origins.values()) {
     if (held === r.own || held.wanted <= held.held) {
       held.grewAt = r.now
       continue
     }
-    if (r.now - held.grewAt < patience || r.now - held.askedAt < FETCH_AGAIN_MS) continue
+    if (r.now - held.grewAt < patience || r.now - held.askedAt < FETCH_AGAIN_MS + r.slackMs) continue
     const giver = chooseGiver(r, held)
     if (giver === null) continue
     held.askedAt = r.now
@@ -166,7 +166,7 @@ function chooseGiver(r: Replica, held: OriginEvents): Instance | null {
     if (holds > held.held || peer.member.origin === held.origin) givers.push(peer.member.instance)
   }
   if (givers.length === 0) return null
-  const attempt = Math.floor(r.now / FETCH_AGAIN_MS)
+  const attempt = Math.floor(r.now / (FETCH_AGAIN_MS + r.slackMs))
   return givers[attempt % givers.length]!
 }
 

@@ -111,7 +111,7 @@ function isBehind(r: Replica, own: OriginEvents, making: number): boolean {
 export function hearsQuorum(r: Replica): boolean {
   if (r.installed === null) return false
   let heard = 1
-  for (const peer of r.peers.values()) if (r.now - peer.heardAt <= QUORUM_SILENCE_MS) heard++
+  for (const peer of r.peers.values()) if (r.now - peer.heardAt <= QUORUM_SILENCE_MS + 2 * r.slackMs) heard++
   return heard >= r.installed.view.quorum
 }
 

@@ -3,6 +3,7 @@
  * half a millisecond of CPU time, however little it does. That moment is the clock's full second, so the processes of
  * a cluster wake up together, and their messages find each other awake.
  */
+import { setMeasuredTimeout } from './own-slack.ts'
 import { perProcess } from './per-process.ts'
 
 const SECOND_MS = 1000
@@ -19,7 +20,7 @@ export function untilSecond(leastMs: number): number {
 
 function runJobs(): void {
   const pause = untilSecond(SHORTEST_MS)
-  own.timer = setTimeout(runJobs, pause > SECOND_MS + 2 ? SHORTEST_MS : pause).unref()
+  own.timer = setMeasuredTimeout(runJobs, pause > SECOND_MS + 2 ? SHORTEST_MS : pause).unref()
   for (const one of own.jobs) one()
 }
 
@@ -29,7 +30,7 @@ function runJobs(): void {
  */
 export function everySecond(job: () => void): () => void {
   own.jobs.add(job)
-  own.timer ??= setTimeout(runJobs, untilSecond(0)).unref()
+  own.timer ??= setMeasuredTimeout(runJobs, untilSecond(0)).unref()
   return () => {
     own.jobs.delete(job)
     if (own.jobs.size > 0 || own.timer === null) return

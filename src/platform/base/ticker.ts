@@ -1,5 +1,7 @@
 /** A timer that fires often while something is pending, and rarely while nothing is. */
 
+import { setMeasuredTimeout } from './own-slack.ts'
+
 export type Ticker = {
   /** Call this after each tick, and whenever the next tick may have become due sooner. */
   update(): void
@@ -20,7 +22,7 @@ export function createTicker(pauseOf: () => number, onTick: () => void): Ticker 
       if (next >= pause) return
       pause = next
       clearTimeout(timer)
-      timer = setTimeout(tick, pause)
+      timer = setMeasuredTimeout(tick, pause)
     },
     stop() {
       pause = 0

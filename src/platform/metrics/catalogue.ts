@@ -12,6 +12,7 @@ export const METRICS = {
   uptime_seconds: { type: 'gauge', help: 'Time since the process started.' },
   cpu_seconds_total: { type: 'counter', help: 'CPU time of the process.' },
   memory_bytes: { type: 'gauge', help: 'Resident memory of the process.' },
+  slack_seconds: { type: 'gauge', help: 'How much longer the process waits, because it is short of CPU time.' },
   lamport_time: { type: 'gauge', help: 'The Lamport clock of the process.' },
   connections: { type: 'gauge', label: 'kind', help: 'Open connections.' },
   queue_length: { type: 'gauge', label: 'queue', help: 'What waits in a queue.' },

@@ -2,6 +2,7 @@
  * The metrics of this process. Each part keeps plain numbers, and says here how to read them. They are read only when
  * somebody asks, so an unwatched process does no more than count.
  */
+import { slackMs } from '../base/own-slack.ts'
 import { perProcess } from '../base/per-process.ts'
 import { METRICS, type MetricName } from './catalogue.ts'
 import type { Histogram } from './histogram.ts'
@@ -50,6 +51,7 @@ function read(sources: readonly Source[], isScrape: boolean): Readings {
 export function processReadings(): Readings {
   const { user, system } = process.cpuUsage()
   return {
+    slack_seconds: slackMs() / 1000,
     cpu_seconds_total: (user + system) / 1e6,
     memory_bytes: process.memoryUsage.rss(),
   }

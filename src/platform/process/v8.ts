@@ -1,7 +1,11 @@
 /** The settings of V8 for a process that runs for long. */
+
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { everySecond } from '../base/every-second.ts'
+import { cpuMs, slackMs } from '../base/own-slack.ts'
+
+const isOldV8 = Number.parseInt(process.versions.node, 10) < 22
 
 /** Call this after the modules are loaded. Otherwise V8 optimizes the code that loads them, for nothing. */
 export function tuneV8(): void {
@@ -9,12 +13,35 @@ export function tuneV8(): void {
   // allocates all later ones in the old generation. Everything that they refer to then becomes old too. With small
   // requests, collecting this garbage took a third of a server's time.
   setFlagsFromString('--no-allocation-site-pretenuring')
-  // Makes V8 optimize functions sooner. By default, at a few hundred requests per second, it took 15 s until single
-  // requests were answered as fast as possible.
-  const isOldV8 = Number.parseInt(process.versions.node, 10) < 22
-  setFlagsFromString(isOldV8 ? '--interrupt-budget=10000' : '--invocation-count-for-turbofan=1000')
+  optimizeSoonUnlessStarved()
   // In Node 24, a function that gets hot while the optimizer is off stays without it for good.
   if (isOldV8) optimizeOnlyIfBusy()
+}
+
+/** How hot a function must be before V8 optimizes it. */
+const THRESHOLD = isOldV8
+  ? { soon: '--interrupt-budget=10000', late: '--interrupt-budget=500000' }
+  : { soon: '--invocation-count-for-turbofan=1000', late: '--invocation-count-for-turbofan=20000' }
+/** A process with slack is starved if it gets less than this part of a core. Otherwise it is merely busy. */
+const STARVED_SHARE = 0.25
+
+/**
+ * By default, at a few hundred requests per second, it takes 15 s until single requests are answered as fast as
+ * possible. But in a new server on a starved machine, an eager optimizer takes more than half of the CPU time.
+ * @returns a function that ends this
+ */
+export function optimizeSoonUnlessStarved(slack: () => number = slackMs): () => void {
+  let flag = THRESHOLD.soon
+  let last = { cpuMs: cpuMs(), at: performance.now() }
+  setFlagsFromString(flag)
+  return everySecond(() => {
+    const now = { cpuMs: cpuMs(), at: performance.now() }
+    const isStarved = slack() > 0 && now.cpuMs - last.cpuMs < STARVED_SHARE * (now.at - last.at)
+    const wanted = isStarved ? THRESHOLD.late : THRESHOLD.soon
+    if (wanted !== flag) setFlagsFromString(wanted)
+    flag = wanted
+    last = now
+  })
 }
 
 /** A process counts as idle after so many seconds in which all its threads have used less CPU time than this. */

@@ -102,7 +102,7 @@ export function createMembership(
     const wrong = otherCluster(disk.directory, replica.cluster, config.refUrl, cluster)
     if (wrong !== null) fatal(wrong)
     rivalSince = holder === undefined ? null : (rivalSince ?? performance.now())
-    if (rivalSince !== null && performance.now() - rivalSince > RIVAL_MS)
+    if (rivalSince !== null && performance.now() - rivalSince > RIVAL_MS + 5 * replica.slackMs)
       fatal(
         `${disk.directory}: rank ${replica.rank} belongs to ${quote(holder)}, which is alive, so this server must start again with another rank`,
       )

@@ -71,7 +71,7 @@ export function createTimekeeping(context: ServerContext, parts: ServerParts, re
       return keeper.rounds?.running ?? false
     },
     tick() {
-      run({ type: 'tick', wall: wallClock() })
+      run({ type: 'tick', wall: wallClock(), slackMs: replica.slackMs })
       announce()
     },
     update() {

@@ -99,11 +99,13 @@ export function createQueueReplies(
   measureQueues(state, () => time.agreed())
   const waking = createWaking(rank, options.sharesCommits)
   const completion = createCompletion(files, state)
-  const lookups = createLookups<(upTo: number) => Promise<Data>>(async (complete, upTo) => {
+  const look = async (complete: (upTo: number) => Promise<Data>, upTo: number): Promise<Data> => {
     // The lines of the current step are written first.
     await Promise.resolve()
     return readAgainIfMoved(() => complete(upTo))
-  })
+  }
+  // A take must not wait behind the reads of those who wait for its jobs.
+  const [takes, reads] = [createLookups(look), createLookups(look)]
   const onError = (error: Error): void => {
     if (!(error instanceof MissingLines)) complainOfDamage(complain, error)
   }
@@ -139,6 +141,7 @@ export function createQueueReplies(
     work: (upTo: number) => Promise<Data>,
     park?: () => Park | undefined,
   ): void => {
+    const lookups = replyTo.batch.requests[replyTo.index]!.service === take.name ? takes : reads
     lookups.ask(work, position()).then(
       (found) => {
         if (found !== null && fits(replyTo, found)) return answerFound(replyTo, found, stale, park?.())

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { cachedDataVersionTag } from 'node:v8'
 import { V8_FLAGS } from '../../../src/cluster/launch.ts'
-import { optimizeOnlyIfBusy } from '../../../src/platform/process/v8.ts'
+import { optimizeOnlyIfBusy, optimizeSoonUnlessStarved } from '../../../src/platform/process/v8.ts'
 import { useMockClock } from '../../support/mock-clock.ts'
 
 const skip = !process.version.startsWith('v20.') && 'only Node 20 switches the optimizer off'
@@ -21,6 +21,24 @@ test('V8 stops optimizing after three idle seconds, and goes on after a busy one
     return cachedDataVersionTag() === usual
   })
   assert.deepEqual(isUsual, [true, true, true, true, true, false, false, true])
+})
+
+test('V8 optimizes later only while the process has slack and gets little CPU time', (t) => {
+  const pass = useMockClock(t)
+  let [user, slackMs] = [0, 0]
+  t.mock.method(process, 'cpuUsage', () => ({ user, system: 0 }))
+  t.after(optimizeSoonUnlessStarved(() => slackMs))
+  const usual = cachedDataVersionTag()
+  const isUsual = (share: number, slack: number): boolean => {
+    slackMs = slack
+    for (let second = 0; second < 2; second++) {
+      user += share * 1e6
+      pass(1000)
+    }
+    return cachedDataVersionTag() === usual
+  }
+  const seen = [isUsual(0.05, 0), isUsual(0.9, 500), isUsual(0.05, 500), isUsual(0.05, 0)]
+  assert.deepEqual(seen, [true, true, false, true])
 })
 
 test('unused buffers are freed although they leave the space for young objects almost empty', () => {

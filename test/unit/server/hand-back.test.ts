@@ -6,7 +6,7 @@ import type { ClientRequest, RawRequest } from '../../../src/core/types.ts'
 import type { Application } from '../../../src/protocol/service.ts'
 import { handBack } from '../../../src/server/clients/hand-back.ts'
 import { answerFound, type Batch, type ReplyTo } from '../../../src/server/clients/replies.ts'
-import { createSteps, nextShare } from '../../../src/server/steps.ts'
+import { createSteps, nextShare, workIn } from '../../../src/server/steps.ts'
 import { createTime } from '../../../src/server/time.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { waitFor } from '../../support/wait.ts'
@@ -106,4 +106,10 @@ test('a step takes as many requests as it can finish in time, and soon takes all
   let share = 1
   for (let i = 0; i < 11; i++) share = nextShare(share, share, 1)
   assert.equal(share, 2000)
+})
+
+test('on a starved machine, waiting for the CPU does not make steps smaller, but computing or a long stall does', () => {
+  assert.equal(nextShare(100, 100, workIn(400, 12)), 100)
+  assert.equal(nextShare(100, 100, workIn(400, 400)), 5)
+  assert.equal(nextShare(100, 100, workIn(1000, 0)), 50)
 })

@@ -8,7 +8,7 @@ const NAMES = ['a', 'b'] as Instance[]
 /** A member that has something to wait for sends an ack this often, ms. */
 const ACK_MS = 100
 
-function start({ isOnlyRoute = false, proxies = 1 } = {}) {
+function start({ isOnlyRoute = false, proxies = 1, slackMs = 0 } = {}) {
   let queue: { at: number; to: number; act(): void }[] = []
   const world = {
     now: 1000,
@@ -28,6 +28,7 @@ function start({ isOnlyRoute = false, proxies = 1 } = {}) {
     (name, own) =>
       new Choice({
         isOnlyRoute,
+        slackMs: () => slackMs,
         ping: () => direct(own, () => speak(1 - own)),
         call(to, call) {
           world.calls++
@@ -217,4 +218,28 @@ test('a server whose address is unknown gets messages for as long as it asks for
   world.isDead[1] = true
   run(1100)
   assert.equal(routed()[0], 0)
+})
+
+test('with slack, a slow link causes no calls, but a cut one is still replaced by the proxy', () => {
+  const callsWith = (slackMs: number): number => {
+    const { world, run, routed } = start({ slackMs })
+    world.directMs = 900
+    run(5000)
+    const { calls } = world
+    world.isCut = [true, true]
+    run(5000)
+    assert.deepEqual([routed(), world.lost], [[1, 1], []])
+    return calls
+  }
+  assert.ok(callsWith(0) > 0)
+  assert.equal(callsWith(400), 0)
+})
+
+test('no slack delays the report of a killed server', () => {
+  const { world, run, close } = start({ slackMs: 2000 })
+  world.isDead[1] = true
+  run(5)
+  close(0)
+  run(5)
+  assert.deepEqual(world.lost, ['b'])
 })

@@ -6,6 +6,7 @@
 import type { Socket } from 'node:net'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { everySecond } from '../../base/every-second.ts'
+import { slackMs } from '../../base/own-slack.ts'
 import { perProcess } from '../../base/per-process.ts'
 import type { Framing } from './framing.ts'
 import { type Handshake, KeyRefusal, type Side, shakeHands } from './handshake.ts'
@@ -52,6 +53,8 @@ const MAX_SILENT = 3
  * be queued behind that data.
  */
 const MAX_BUSY = 10
+/** What a machine that is short of CPU time adds to these three limits. */
+const extraSeconds = (): number => Math.round((5 * slackMs()) / 1000)
 /** The number of bytes read ahead while no message is being received. */
 const READ_AHEAD = 64 * 1024
 /**
@@ -145,10 +148,11 @@ export class Peer {
     this.#maxBytes = frameBytes
     this.#gathers = gathers
     this.#events = events
+    const handshakeMs = HANDSHAKE_MS + 1000 * extraSeconds()
     this.#handshakeTimer = setTimeout(() => {
-      if (side.listens && !this.#isDone) this.fail(`it did not finish the handshake within ${HANDSHAKE_MS / 1000} s`)
+      if (side.listens && !this.#isDone) this.fail(`it did not finish the handshake within ${handshakeMs / 1000} s`)
       else socket.destroy()
-    }, HANDSHAKE_MS).unref()
+    }, handshakeMs).unref()
     socket.on('data', (chunk: Buffer) => this.take(chunk))
     socket.on('error', () => {})
     socket.on('close', () => this.#end())
@@ -168,7 +172,7 @@ export class Peer {
     if (!this.#knowsPing) return
     this.#stopBeating = everySecond(() => {
       const isBusy = this.unsent > 0
-      if (++this.#silent > (isBusy ? MAX_BUSY : MAX_SILENT)) this.#socket.destroy()
+      if (++this.#silent > (isBusy ? MAX_BUSY : MAX_SILENT) + extraSeconds()) this.#socket.destroy()
       else if (!isBusy && !this.#hasSpoken) this.#command(PING)
       this.#hasSpoken = false
     })

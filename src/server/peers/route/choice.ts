@@ -43,6 +43,8 @@ const NEVER = Number.POSITIVE_INFINITY
 export type ChoiceOptions = {
   /** Whether there are no direct connections at all. */
   isOnlyRoute: boolean
+  /** The slack of this process (protocol/slack.ts). */
+  slackMs(): number
   ping(to: Instance): void
   call(to: Instance, call: Call): void
   onReach(server: Instance, isReached: boolean): void
@@ -100,7 +102,7 @@ export class Choice {
       if (link.isWatched) continue
       link.isWatched = true
       link.isClosed = this.#options.isOnlyRoute
-      link.doubtAt = link.isClosed ? now : now + OPENING_MS
+      link.doubtAt = link.isClosed ? now : now + OPENING_MS + 2 * this.#extraMs
     }
     this.review(now)
   }
@@ -138,7 +140,7 @@ export class Choice {
     link.absentAt.clear()
     if (call === 'here') this.#takeAnswer(link, now)
     else this.#options.call(server, 'here')
-    if (call === 'use') link.askedUntil = now + LEASE_MS
+    if (call === 'use') link.askedUntil = now + LEASE_MS + this.#extraMs
     this.review(now)
   }
 
@@ -181,17 +183,22 @@ export class Choice {
     this.throughProxy = throughProxy
   }
 
+  /** A slow link must not pass for a broken one, because the second route more than doubles the work. */
+  get #extraMs(): number {
+    return 2 * this.#options.slackMs()
+  }
+
   #reviewLink(link: Link, now: number): void {
     const isInDoubt = now >= link.doubtAt
     if (isInDoubt) link.doubtedAt = now
-    else if (now - link.doubtedAt >= CALM_MS) link.isNeeded = false
+    else if (now - link.doubtedAt >= CALM_MS + this.#extraMs) link.isNeeded = false
     if (!isInDoubt && !link.isNeeded) {
       link.unanswered = 0
       link.callAt = 0
       link.absentAt.clear()
     } else if (now >= link.callAt) {
       link.unanswered++
-      link.callAt = now + CALL_EVERY_MS
+      link.callAt = now + Math.min(CALL_EVERY_MS + this.#extraMs, LEASE_MS - CALL_EVERY_MS)
       this.#options.call(link.server, link.isNeeded ? 'use' : 'probe')
       if (isInDoubt) this.#options.ping(link.server)
       else this.#pingIfQuiet(link, now)
@@ -216,13 +223,13 @@ export class Choice {
     link.unanswered = 0
     if (link.isNeeded || now < link.doubtAt) return
     link.isNeeded = link.isClosed || ++link.answers >= ANSWERS
-    link.callAt = link.isNeeded ? now : now + ANSWERS_PAUSE_MS
+    link.callAt = link.isNeeded ? now : now + ANSWERS_PAUSE_MS + this.#options.slackMs()
     if (link.isNeeded) this.#setReached(link, true)
   }
 
   #pingIfQuiet(link: Link, now: number): void {
-    if (!link.isWatched || link.doubtAt !== NEVER || now - link.heardAt < QUIET_MS) return
-    link.doubtAt = now + PING_MS
+    if (!link.isWatched || link.doubtAt !== NEVER || now - link.heardAt < QUIET_MS + this.#options.slackMs()) return
+    link.doubtAt = now + PING_MS + this.#extraMs
     this.dueAt = Math.min(this.dueAt, link.doubtAt)
     this.#options.ping(link.server)
   }

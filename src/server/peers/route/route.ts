@@ -2,6 +2,7 @@
  * The second route between servers, through the proxy. This file connects the choice of the route with the sockets,
  * the clock and the log. The route only adds to the direct links: whatever can be sent directly still is.
  */
+import { slackMs } from '../../../platform/base/own-slack.ts'
 import type { Instance, Rank } from '../../../protocol/replica.ts'
 import type { ServerContext } from '../../context.ts'
 import { type Carrier, openCarrier, type ProxyAccess } from './carrier.ts'
@@ -35,6 +36,7 @@ export function createRoute(context: ServerContext, options: RouteOptions): Rout
   let isClosed = false
   const choice = new Choice({
     ...options,
+    slackMs,
     call: (to, call) => carrier?.call(to, call),
     onChange(other, isThroughProxy) {
       const fields = { rank: proxies!.rank, other }
