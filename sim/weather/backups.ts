@@ -50,6 +50,13 @@ export function restoreBackup(cluster: Cluster, clients: Clients): void {
   const starts = [ref.start, ...servers.map((server) => () => startServer(cluster, server))]
   while (starts.length > 0 && wait(random.pick(PAUSES_MS))) starts.splice(random.between(0, starts.length - 1), 1)[0]!()
   for (const until = schedule.now + WHOLE_MS; !ref.state?.view && schedule.now < until && wait(10); );
+  if (random.chance(0.5)) {
+    // Another server has lines of the backup, and perhaps no disk has the record of a view yet.
+    const hasLines = ({ replica }: SimServer): boolean => replica?.copying.received != null || replica?.active === true
+    for (const until = schedule.now + WHOLE_MS; !servers.some(hasLines) && schedule.now < until && wait(1); );
+    crashServer(cluster, holder, true)
+    startServer(cluster, holder)
+  }
   for (let kills = random.between(0, MOST_KILLS); kills > 0; kills--)
     if (wait(random.between(0, random.pick(BETWEEN_KILLS_MS)))) restartOne(cluster)
   if (!settle()) return
