@@ -1,4 +1,5 @@
-# One image for every process of the cluster; what a container runs is its command: ref, broker, proxy, server, client, console, amqp, listener.
+# Without a command, a container is a node: see deploy/README.md.
+# A command chooses one process of the cluster: ref, broker, proxy, server, client, console, amqp, listener.
 # The digest is that of the index for all platforms. docs/security.md says how to update it.
 ARG BASE_IMAGE=node:24.21.0-bookworm-slim@sha256:d6aa754f16b3197301076f047b5def2f02ea1dbbc2ca920407d46d7ec7f87b20
 FROM $BASE_IMAGE AS build
@@ -19,7 +20,6 @@ ENV NODE_ENV=production MALLOC_ARENA_MAX=1
 WORKDIR /app
 COPY package.json LICENSE ./
 COPY --from=build /app/production node_modules
-COPY scripts/container.mjs scripts/
 # docker compose exec ref compasso status: with the rights of the data's owner, as everything here.
 RUN printf '#!/bin/sh\nexec node /app/scripts/container.mjs compasso "$@"\n' >/usr/local/bin/compasso \
   && chmod 755 /usr/local/bin/compasso
@@ -27,7 +27,12 @@ RUN printf '#!/bin/sh\nexec node /app/scripts/container.mjs compasso "$@"\n' >/u
 RUN mkdir -m 1777 /locks
 # For the Lab's volume, which only the console can write to.
 RUN mkdir -m 777 /lab
+# A node's volumes get this owner and mode, so they also work with --user.
+RUN install -d -o 1000 -g 1000 -m 1777 /data /backup
+# Commands on the host recognise a node's container by this.
+LABEL org.opencontainers.image.title=Compasso
+HEALTHCHECK --interval=5s --timeout=4s --start-period=5m CMD ["/app/scripts/container/health"]
 COPY --from=build /app/dist/src dist/src
+COPY scripts scripts
 # Starts as root only to become whoever owns /data, see there.
 ENTRYPOINT ["node", "--max-semi-space-size=4", "--heap-growing-percent=100", "--no-concurrent-array-buffer-sweeping", "/app/scripts/container.mjs"]
-CMD ["cluster"]

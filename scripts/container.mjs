@@ -1,43 +1,42 @@
 /**
- * The entry point of a container: node container.mjs <role>, or node container.mjs compasso <arguments>.
+ * The entry point of a container: node container.mjs [role], or node container.mjs compasso <arguments>.
  *
  * The data directory /data belongs to a user of the host, who wants to read and delete the files in it. So this script starts
  * as root, reads the cluster's key, and changes to the owner of /data. If root owns /data, the process stays root,
- * because no other user could write there. A role without a data directory runs as the image's user.
+ * because no other user could write there. A role without a data directory runs as the image's user. A node never
+ * stays root: it takes such a folder over.
  */
 import { resolvePtr } from 'node:dns/promises'
 import { chownSync, existsSync, readdirSync, statSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { resolve } from 'node:path'
+import {
+  DATA,
+  handOverData,
+  IMAGE_USER,
+  isBesideNode,
+  isReadOnly,
+  isSetUpForCluster,
+  openLoneNode,
+  userOfNode,
+} from './container/node.mjs'
 
-const DATA = '/data'
 /** A folder of the checkout. Only its owner matters. */
 const CHECKOUT = '/checkout'
-/** User `node` of the base image. */
-const IMAGE_USER = { uid: 1000, gid: 1000 }
 
-const role = process.argv[2] ?? ''
+const words = process.argv.slice(2)
+if (words[0] === 'compasso' && words[1] === 'node') words.shift()
+if (words[0]?.startsWith('-')) words.unshift('node')
+const role = words.shift() ?? (isSetUpForCluster() ? 'cluster' : 'node')
+const command = role === 'compasso' ? words[0] : undefined
 const path = role === 'compasso' ? 'cli/main.js' : `${role}/main.js`
 const program = new URL(`../dist/src/${path}`, import.meta.url)
-if (!/^[a-z]+$/.test(role) || !existsSync(program)) {
-  process.stderr.write(
-    `compasso: there is no role "${role}"; choose one of ref, broker, proxy, server, client, console, amqp, listener, cluster, compasso\n`,
+if (!/^[a-z]+$/.test(role) || !existsSync(program))
+  fail(
+    `there is no role "${role}"; choose one of node, ref, broker, proxy, server, client, console, amqp, listener, cluster, compasso`,
   )
-  process.exit(1)
-}
-// The keys belong to root, because the containers that share them run as different users.
-const { KEYS_DIR } = process.env
-const resets = role === 'compasso' && process.argv[3] === 'reset'
-if (KEYS_DIR && !resets) await takeClusterKey(resolve(KEYS_DIR))
-const changesKeys = KEYS_DIR && role === 'compasso' && process.argv[3] === 'keys'
-if (process.getuid() === 0 && !changesKeys) {
-  const { uid, gid } = existsSync(DATA) ? ownerOfData() : (ownerOfTlsKey() ?? IMAGE_USER)
-  process.setgroups([gid])
-  process.setgid(gid)
-  // reset deletes the data as its owner, and the keys as root.
-  if (resets) process.seteuid(uid)
-  else process.setuid(uid)
-}
+if (role === 'node' || (role === 'compasso' && command !== 'start' && isBesideNode())) prepareNode()
+else await prepareProcess()
 if (role === 'server' || role === 'console') {
   const number = await containerNumber()
   process.env.COMPOSE_NUMBER = number ?? ''
@@ -46,8 +45,46 @@ if (role === 'server' || role === 'console') {
 // A bot's name follows from this number, because the host name changes whenever the container is made anew.
 if (role === 'client') process.env.BOT_NUMBER ||= (await containerNumber()) ?? ''
 process.title = program.pathname
-process.argv.splice(1, 2, program.pathname)
+process.argv.splice(1, Infinity, program.pathname, ...words)
 await import(program.href)
+
+function prepareNode() {
+  process.env.DATA_DIR ||= DATA
+  if (role === 'node' && isReadOnly(process.env.DATA_DIR))
+    fail(`${process.env.DATA_DIR} is read-only; mount a volume there, as in -v data:${process.env.DATA_DIR}`)
+  if (role === 'node') openLoneNode(words)
+  if (process.getuid() !== 0) return
+  if (role === 'node' || command === 'restore') handOverData()
+  // A command may meet data that no node has taken over.
+  become(role === 'node' || !existsSync(process.env.DATA_DIR) ? userOfNode() : statSync(process.env.DATA_DIR))
+}
+
+async function prepareProcess() {
+  // The keys belong to root, because the containers that share them run as different users.
+  const { KEYS_DIR } = process.env
+  // These two write the data as its owner, and the keys as root.
+  const replacesAll = command === 'reset' || command === 'restore'
+  if (KEYS_DIR && !replacesAll) await takeClusterKey(resolve(KEYS_DIR))
+  if (process.getuid() !== 0 || (KEYS_DIR && command === 'keys')) return
+  const isMounted = statSync(DATA).dev !== statSync('/').dev
+  become(isMounted ? ownerOfData() : (ownerOfTlsKey() ?? IMAGE_USER), replacesAll)
+}
+
+function become({ uid, gid }, mayReturn = false) {
+  try {
+    process.setgroups([gid])
+    process.setgid(gid)
+    if (mayReturn) process.seteuid(uid)
+    else process.setuid(uid)
+  } catch {
+    fail(`this container may not change its user; give it --user ${uid}:${gid}, or the capabilities SETUID and SETGID`)
+  }
+}
+
+function fail(line) {
+  process.stderr.write(`compasso: ${line}\n`)
+  process.exit(1)
+}
 
 /**
  * Docker creates a missing data folder, empty and as root. ref gives such a folder to the owner of the checkout. A
@@ -57,7 +94,7 @@ function ownerOfData() {
   if (statSync(DATA).uid !== 0 || !existsSync(CHECKOUT) || readdirSync(DATA).length > 0) return statSync(DATA)
   const owner = statSync(CHECKOUT)
   try {
-    if (role === 'ref') chownSync(DATA, owner.uid, owner.gid)
+    if (role === 'ref' || command === 'restore') chownSync(DATA, owner.uid, owner.gid)
   } catch {
     // Some shared folders have no owners, and let everybody write.
   }
@@ -78,8 +115,7 @@ async function takeClusterKey(directory) {
     makeClusterKey(directory)
     keepClusterKey(directory)
   } catch (error) {
-    process.stderr.write(`compasso: ${error.message}\n`)
-    process.exit(1)
+    fail(error.message)
   }
 }
 

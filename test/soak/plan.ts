@@ -1,6 +1,6 @@
 /** What a soak does with its time. */
 import { PROFILE_NAMES } from '../../sim/weather/weather.ts'
-import { testFiles } from '../runner/files.ts'
+import { suiteOf, testFiles } from '../runner/files.ts'
 import { hasSoakTests } from '../runner/tiers.ts'
 
 /** The words after `npm run`. */
@@ -32,7 +32,7 @@ export function testSteps(seed: number): TestStep[] {
   const files = testFiles().filter((name) => name !== WEATHER && hasSoakTests(name))
   return [
     ...turned(files).map((name) => ({
-      command: ['test:all', '--', `${name}.test`],
+      command: [suiteOf(name) === 'docker' ? 'test:docker' : 'test:all', '--', `${name}.test`],
       minutes: FILE_MINUTES,
       isAlone: true,
     })),

@@ -1,4 +1,4 @@
-/** Finds the containers of the cluster, if it runs under Docker Compose on this machine. */
+/** Finds the containers of the cluster, if it runs under Docker on this machine. */
 import { execFile } from 'node:child_process'
 import type { Config } from '../../platform/config/config.ts'
 
@@ -28,8 +28,15 @@ export async function findContainers({ brokerUrls, proxyOutUrls }: Config): Prom
   return ofProxy.some((one) => one.service === 'broker' && isRunning(one)) ? [] : ofProxy
 }
 
+/** The name of the container of Compasso's image that publishes the broker's port, unless that is only a broker. */
+export async function findNodeContainer({ brokerUrls }: Config): Promise<string | null> {
+  const own = await listContainers('--filter', 'label=org.opencontainers.image.title=Compasso')
+  const publisher = own?.find(({ ports }) => ports.includes(`:${new URL(brokerUrls[0]!).port}->`))
+  return publisher === undefined || publisher.service.startsWith('broker') ? null : publisher.name
+}
+
 /** All containers of this machine; null if this user may not ask Docker. */
-export function listContainers(): Promise<Container[] | null> {
+export function listContainers(...options: string[]): Promise<Container[] | null> {
   const label = (name: string): string => `.Label "${LABEL}.${name}"`
   const columns = ['.Names', label('project'), label('service'), '.Ports', '.State', label('project.working_dir')]
   const format = columns.map((column) => `{{${column}}}`).join('\t')
@@ -38,7 +45,7 @@ export function listContainers(): Promise<Container[] | null> {
     return { name, project, service, ports, state, folder }
   }
   return new Promise((resolve) => {
-    execFile('docker', ['ps', '--all', '--format', format], { timeout: LIMIT_MS }, (_, out, errors) =>
+    execFile('docker', ['ps', '--all', '--format', format, ...options], { timeout: LIMIT_MS }, (_, out, errors) =>
       resolve(/permission denied/i.test(errors) ? null : (out.match(/.+/g) ?? []).map(read)),
     )
   })

@@ -1,6 +1,6 @@
 /**
  * Under Docker, only the ports for clients are open to the host. A command that needs ref and the servers therefore runs in
- * ref's container, or in a server's if ref is down.
+ * ref's container, or in a server's if ref is down, or in a node's.
  */
 
 import { ConfigError, loadConfig } from '../../platform/config/config.ts'
@@ -9,7 +9,7 @@ import { EXIT, Failure } from '../failure.ts'
 import { handOver } from '../terminal/hand-over.ts'
 import { say } from '../terminal/output.ts'
 import { isWatching } from '../terminal/watch.ts'
-import { findContainers, isRunning } from './containers.ts'
+import { findContainers, findNodeContainer, isRunning } from './containers.ts'
 import { isLocal, probe } from './probe.ts'
 
 /** For each such command, the services in whose containers it can run, the best first. */
@@ -47,5 +47,6 @@ export async function findContainer(services: readonly string[]): Promise<string
   if ((await probe(refUrl)) !== 'refused') return null
   if ((await probe(brokerUrls[0]!)) !== 'there' && (await probe(proxyOutUrls[0]!)) !== 'there') return null
   const running = (await findContainers(config))?.filter(isRunning) ?? []
-  return services.flatMap((service) => running.filter((one) => one.service === service))[0]?.name ?? null
+  const [best] = services.flatMap((service) => running.filter((one) => one.service === service))
+  return best?.name ?? findNodeContainer(config)
 }

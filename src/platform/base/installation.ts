@@ -1,5 +1,6 @@
 /** How this copy of Compasso was installed, so that every hint names a command that works and a file that exists. */
 import { existsSync, readFileSync, realpathSync } from 'node:fs'
+import { hostname } from 'node:os'
 import { delimiter, dirname, join, relative, sep } from 'node:path'
 import { shellWord } from '../text/shell.ts'
 import { packageRoot } from './version.ts'
@@ -12,18 +13,25 @@ export type Installation = {
 }
 
 /** Where a copy is, and where its user stands. `path` is the variable PATH. */
-export type InstallLocation = { root: string; cwd: string; path: string }
+export type InstallLocation = {
+  root: string
+  cwd: string
+  path: string
+  /** Absent in the containers of docker-compose.yml. */
+  host?: { name: string; isPod: boolean }
+}
 
 const NPX = 'npx compasso'
 const NPM_START = 'npm start'
 const COMPOSE_UP = 'docker compose up'
+const DOCKER_RUN = 'docker run compasso'
 const LOCAL_LINKS = join('node_modules', '.bin')
 
-export function findInstallation({ root, cwd, path }: InstallLocation): Installation {
+export function findInstallation({ root, cwd, path, host }: InstallLocation): Installation {
   const program = join(root, 'bin', 'compasso.mjs')
   // The image has another entry point. Its user stands on the host, in the checkout.
   if (!existsSync(program) && existsSync(join(root, 'scripts', 'container.mjs')))
-    return { command: `docker compose exec ${service()} compasso`, start: COMPOSE_UP, folder: '' }
+    return { ...commandsOfImage(host), folder: '' }
   const around = foldersAround(cwd)
   const folder = around.includes(root) || foldersAround(root).includes(cwd) ? relative(cwd, root) : root
   if (around.includes(root) && existsSync(join(root, 'compasso')))
@@ -43,6 +51,14 @@ export function findInstallation({ root, cwd, path }: InstallLocation): Installa
   return { command, start: `${command} start`, folder }
 }
 
+function commandsOfImage(host: InstallLocation['host']): Omit<Installation, 'folder'> {
+  if (host === undefined) return { command: `docker compose exec ${service()} compasso`, start: COMPOSE_UP }
+  if (host.isPod) return { command: `kubectl exec -it ${host.name} -- compasso`, start: 'kubectl apply' }
+  // The host name is the container's id, unless somebody has chosen one.
+  const container = /^[\da-f]{12}$/.test(host.name) ? host.name : 'CONTAINER'
+  return { command: `docker exec -it ${container} compasso`, start: DOCKER_RUN }
+}
+
 /** A folder and all folders above it, the nearest first. */
 const foldersAround = (folder: string): string[] =>
   dirname(folder) === folder ? [folder] : [folder, ...foldersAround(dirname(folder))]
@@ -56,7 +72,12 @@ function service(): string {
 let found: Installation | undefined
 
 function installation(): Installation {
-  found ??= findInstallation({ root: packageRoot(), cwd: currentFolder(), path: process.env.PATH ?? '' })
+  found ??= findInstallation({
+    root: packageRoot(),
+    cwd: currentFolder(),
+    path: process.env.PATH ?? '',
+    ...(!process.env.COMPOSE_DATA_DIR && { host: { name: hostname(), isPod: 'KUBERNETES_PORT' in process.env } }),
+  })
   return found
 }
 
@@ -76,8 +97,10 @@ export const commandName = (): string => installation().command
 export const startCommand = (): string => installation().start
 
 /** What a person types to wipe a stopped cluster, which has no container in which to `exec`. */
-export const resetCommand = ({ command, start }: Installation = installation()): string =>
-  `${start === COMPOSE_UP ? 'docker compose run --rm ref compasso' : command} reset`
+export function resetCommand({ command, start }: Installation = installation()): string {
+  if (start === DOCKER_RUN) return 'docker run --rm -it -v VOLUME:/data compasso compasso reset'
+  return `${start === COMPOSE_UP ? 'docker compose run --rm ref compasso' : command} reset`
+}
 
 /** Where a person finds a file of the package, such as `docs/http.md` or `.env.example`. */
 export const packageFile = (name: string): string => join(installation().folder, name)
@@ -86,12 +109,13 @@ const WRITTEN = /((?:\b[A-Z_]+=\S+ )*)\.\/compasso|npm start(?: --(?= ))?|docs\/
 
 /** Adapts a help text that is written for the checkout. It is only for fixed texts, never for text from users. */
 export function adaptHelp(text: string, { command, start, folder }: Installation = installation()): string {
-  const isInDocker = start === COMPOSE_UP
+  const isInDocker = start === COMPOSE_UP || start === DOCKER_RUN
   // Compose has no options for the cluster, only variables.
   const possible = isInDocker ? text.replace(/^ *npm start -- .*\n/gm, '') : text
   return possible.replace(WRITTEN, (written, variables: string | undefined) => {
     if (written.startsWith(NPM_START)) return start === NPM_START ? written : start
     if (variables === undefined) return join(folder, written)
+    if (variables && command.startsWith('kubectl ')) return command.replace('-- ', () => `-- env ${variables}`)
     if (!isInDocker) return variables + command
     return command.replace('exec ', () => `exec ${variables.replace(/\S+/g, '-e $&')}`)
   })

@@ -64,6 +64,15 @@ test("hints in a container use the host's commands, and help follows the install
   assert.equal(adaptHelp(help, { command: './compasso', start: 'npm start', folder: '' }), help)
 })
 
+test('hints in other containers than those of docker-compose.yml name the container or the pod', (t) => {
+  const root = layOut(t, 'scripts/container.mjs')
+  const hint = (name: string, isPod: boolean): string =>
+    adaptHelp('A=1 ./compasso top', findInstallation({ root, cwd: root, path: '', host: { name, isPod } }))
+  assert.equal(hint('0c837873136c', false), 'docker exec -e A=1 -it 0c837873136c compasso top')
+  assert.equal(hint('queue', false), 'docker exec -e A=1 -it CONTAINER compasso top')
+  assert.equal(hint('compasso-1', true), 'kubectl exec -it compasso-1 -- env A=1 compasso top')
+})
+
 test('hints in a container give a reset that works while no container runs', (t) => {
   const root = layOut(t, 'scripts/container.mjs')
   const inDocker = findInstallation({ root, cwd: root, path: '' })

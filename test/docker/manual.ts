@@ -1,0 +1,37 @@
+/** Runs the steps of deploy/README.md, as a reader would type them. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { DEPLOY } from '../support/hosts.ts'
+
+export const PASSWORD = 'hush-hush-one'
+const LIMIT_MS = 6 * 60_000
+
+/** The one block of commands that has this text. A command that asks for a password gets `PASSWORD`. */
+export function stepsWith(text: string): string {
+  const blocks = readFileSync(join(DEPLOY, 'README.md'), 'utf8').match(/(?<=```sh\n).*?(?=```)/gs)!
+  const found = blocks.filter((block) => block.includes(text))
+  assert.equal(found.length, 1, `blocks with ${text}`)
+  return found[0]!.replace(/.* password ana/, (line) => `echo ${PASSWORD} | ${line.replace(' -it ', ' -i ')}`)
+}
+
+type ScriptOptions = {
+  /** The words that run a program in another place. */
+  prefix?: readonly string[]
+  cwd?: string
+  env?: NodeJS.ProcessEnv
+  input?: string
+}
+
+/** @returns the script's output @throws at the first command that fails */
+export async function runScript(
+  script: string,
+  { prefix = [], input, ...options }: ScriptOptions = {},
+): Promise<string> {
+  const [program, ...words] = [...prefix, 'bash', '-e', '-o', 'pipefail', '-c', script]
+  const running = promisify(execFile)(program!, words, { ...options, timeout: LIMIT_MS, maxBuffer: 64 << 20 })
+  running.child.stdin!.on('error', () => {}).end(input)
+  return (await running).stdout.trim()
+}

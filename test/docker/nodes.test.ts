@@ -1,0 +1,47 @@
+/** Three nodes with deploy/compose.yml and the steps of the manual. */
+import assert from 'node:assert/strict'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { connect } from '../../src/client/client.ts'
+import { DEPLOY } from '../support/hosts.ts'
+import { freePorts } from '../support/ports.ts'
+import { leftToSoak } from '../support/soak.ts'
+import { runScript, stepsWith } from './manual.ts'
+import { createProject, MINUTE_MS } from './project.ts'
+
+const { name, dataDir: cwd, env, compose } = await createProject('nodes')
+const shell = (script: string): Promise<string> => runScript(script, { cwd, env })
+
+test('three nodes keep their jobs through a lost volume, and through a restore', { skip: leftToSoak }, async (t) => {
+  await compose('build', 'ref')
+  const ports = await freePorts(12)
+  const file = readFileSync(join(DEPLOY, 'compose.yml'), 'utf8').replace(
+    /(?<=127\.0\.0\.1:)\d+/g,
+    () => `${ports.pop()}`,
+  )
+  writeFileSync(join(cwd, 'compose.yml'), file)
+  await assert.rejects(shell('docker compose up --detach'), /CLUSTER_SECRET.*openssl rand/)
+  t.after(() => shell('docker compose down --volumes'))
+  await shell(stepsWith('CLUSTER_SECRET='))
+
+  const broker = file.match(/127\.0\.0\.1:\d+(?=:5555')/g)!.map((address) => `tcp://${address}`)
+  const client = connect({ broker, proxy: [], key: join(cwd, 'ana.key') })
+  t.after(() => client.close(0))
+  const patient = { deadlineMs: MINUTE_MS }
+  const add = (payload: string): Promise<unknown> => client.call('enqueue', { channel: 'orders', payload }, patient)
+  await client.call('queue.set', { queue: 'orders' }, patient)
+  await add('tea')
+  await shell(`docker rm --force ${name}-node-1-1; docker volume rm ${name}_data-1`)
+  await add('milk')
+  await shell('docker compose up --detach --wait')
+
+  await shell(stepsWith('node-1 compasso backup'))
+  await add('too late')
+  await shell(stepsWith('docker compose down --volumes'))
+  const { items } = await client.call('history', { channel: 'orders' }, patient)
+  assert.deepEqual(
+    items.map(({ payload }) => payload),
+    ['tea', 'milk'],
+  )
+})
