@@ -28,6 +28,8 @@ import { nodeVariables } from './place.ts'
 import { createRoles, type NodeRole, type RoleEvents } from './roles.ts'
 import { explainWaits, type Identity } from './waiting.ts'
 
+const IDLE_FACTOR = 3
+
 /**
  * The node then runs until SIGTERM or SIGINT.
  * @throws {ConfigError | StartError} for what is wrong before there is a log
@@ -104,12 +106,14 @@ export async function runNode(given: Environment): Promise<void> {
   })
   // Only the server reports the memory and the CPU time of the process, so that sums are right.
   measure(processReadings)
-  void explainWaits(config, identity, logger, waitsFor)
   const { startCore } = await import('./core.ts')
   startCore(roles, {
     hasRef: own.includes('ref'),
     onBound() {
-      void edge.start().then(tuneV8)
+      void edge.start().then(() => {
+        tuneV8(IDLE_FACTOR)
+        return explainWaits(config, identity, logger, waitsFor)
+      })
       return {}
     },
   }).catch(fail)

@@ -7,15 +7,18 @@ import { cpuMs, slackMs } from '../base/own-slack.ts'
 
 const isOldV8 = Number.parseInt(process.versions.node, 10) < 22
 
-/** Call this after the modules are loaded. Otherwise V8 optimizes the code that loads them, for nothing. */
-export function tuneV8(): void {
+/**
+ * Call this after the modules are loaded. Otherwise V8 optimizes the code that loads them, for nothing.
+ * @param idleFactor how much more CPU time than a single role this process needs while it is idle
+ */
+export function tuneV8(idleFactor = 1): void {
   // This optimization harms servers. If objects of some kind once lived long, for example while the disk was slow, V8
   // allocates all later ones in the old generation. Everything that they refer to then becomes old too. With small
   // requests, collecting this garbage took a third of a server's time.
   setFlagsFromString('--no-allocation-site-pretenuring')
   optimizeSoonUnlessStarved()
   // In Node 24, a function that gets hot while the optimizer is off stays without it for good.
-  if (isOldV8) optimizeOnlyIfBusy()
+  if (isOldV8) optimizeOnlyIfBusy(idleFactor)
 }
 
 /** How hot a function must be before V8 optimizes it. */
@@ -51,13 +54,13 @@ const IDLE = { seconds: 3, microseconds: 40_000 }
  * V8 would go on optimizing the code of heartbeats for many minutes, which costs more than running it.
  * @returns a function that ends this
  */
-export function optimizeOnlyIfBusy(): () => void {
+export function optimizeOnlyIfBusy(idleFactor = 1): () => void {
   let last = 0
   let idleSeconds = 0
   return everySecond(() => {
     const { user, system } = process.cpuUsage()
     const wasIdle = idleSeconds >= IDLE.seconds
-    idleSeconds = user + system - last < IDLE.microseconds ? idleSeconds + 1 : 0
+    idleSeconds = user + system - last < idleFactor * IDLE.microseconds ? idleSeconds + 1 : 0
     last = user + system
     if (wasIdle !== idleSeconds >= IDLE.seconds) setFlagsFromString(wasIdle ? '--turbofan' : '--no-turbofan')
   })
