@@ -13,9 +13,12 @@ const HOUR_MS = 3_600_000
 const anyServer = ({ cluster, random }: Stage): Process => random.pick(cluster.servers).process
 const anyListener = ({ cluster, random }: Stage): Process => (cluster.active ?? random.pick(cluster.listeners)).process
 const anyNative = ({ natives, random }: Stage): Process | undefined => random.pick([...natives.keys()])
+const anyBroker = ({ cluster: { brokers }, random }: Stage): Process =>
+  brokers.length === 1 ? brokers[0]! : random.pick([brokers[0]!, ...brokers])
 
-/** One direction of the connections between the broker and another process. */
-function linkTo({ cluster: { network, broker }, random }: Stage, other: Process): VirtualSocket[] {
+/** One direction of the connections between a broker and another process. */
+function linkTo(stage: Stage, other: Process): VirtualSocket[] {
+  const [{ network }, { random }, broker] = [stage.cluster, stage, anyBroker(stage)]
   return random.chance(0.6) ? network.between(broker, other) : network.between(other, broker)
 }
 
@@ -34,14 +37,15 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'link to a server stalls': (stage, ms) => linkTo(stage, anyServer(stage)).map((socket) => socket.stall(ms)),
   /** The broker repeats it on another server, so the first copy comes when the listener has gone on. */
   async 'write of a listener is late'(stage, ms) {
-    const [{ network, broker, servers }, service] = [
+    const [{ network, brokers, servers }, service] = [
       stage.cluster,
       stage.random.pick(['queue.take', 'queue.take', '.delete']),
     ]
     let isSent = false
     network.onSend = (socket, bytes) => {
       isSent ||= bytes.includes(service)
-      if (!isSent || socket.owner !== broker || !servers.some(({ process }) => process === socket.peer!.owner)) return
+      if (!isSent || !brokers.includes(socket.owner) || !servers.some(({ process }) => process === socket.peer!.owner))
+        return
       socket.stall(1000 + ms)
       network.onSend = null
     }
@@ -52,11 +56,17 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'link to a server breaks': (stage) => linkTo(stage, anyServer(stage)).map((socket) => socket.reset()),
   'link to a listener stalls': (stage, ms) => linkTo(stage, anyListener(stage)).map((socket) => socket.stall(ms)),
   'link to a listener breaks': (stage) => linkTo(stage, anyListener(stage)).map((socket) => socket.reset()),
-  'broker is paused': ({ cluster }, ms) => cluster.broker.pause(ms),
-  async 'broker is killed'({ cluster }, ms) {
-    cluster.broker.kill()
+  'broker is paused': (stage, ms) => anyBroker(stage).pause(ms),
+  async 'broker is killed'(stage, ms) {
+    const { brokers, listeners } = stage.cluster
+    const index = brokers.indexOf(anyBroker(stage))
+    // In a node, the listener dies with the broker.
+    const listener = brokers.length > 1 && stage.random.chance(0.5) ? listeners[index]?.process : undefined
+    brokers[index]!.kill()
+    listener?.kill()
     await sleep(ms)
-    if (cluster.broker.isDead) cluster.startBroker()
+    if (brokers[index]!.isDead) stage.cluster.startBroker(index)
+    if (listener !== undefined) await restartListener(stage, listener, 0)
   },
   'listener is paused': (stage, ms) => anyListener(stage).pause(ms),
   'listener is killed'(stage, ms) {

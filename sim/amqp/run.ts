@@ -16,6 +16,9 @@ import { Stage } from './stage.ts'
 /** Such a run begins at level 10 of the rules. */
 const MIXED = ', mixed'
 const MIXED_EVERY = 5
+/** Such a run has three brokers and three listeners, as a cluster of nodes does. */
+const NODES = ', nodes'
+const NODES_EVERY = 3
 const BUSY_MS = 8000
 /** The time that clients and leases need to find each other again after the last fault. */
 const RECOVERY_MS = 2000
@@ -59,8 +62,14 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
   const [cluster, ledger] = [new Cluster(seed), new Ledger()]
   const [stage, judge] = [new Stage(cluster, ledger), new LineJudge(ledger)]
   const isMixed = profile === 'amqp' ? seed % MIXED_EVERY === 0 : profile.endsWith(MIXED)
-  const options = { ...drawCluster(stage.random), ...(isMixed && { level: LEVELS.terms }) }
-  const programs = programsOf(profile.replace(MIXED, ''), stage.random)
+  const hasNodes = profile === 'amqp' ? seed % NODES_EVERY === 0 : profile.includes(NODES)
+  const options = {
+    ...drawCluster(stage.random),
+    ...(isMixed && { level: LEVELS.terms }),
+    ...(hasNodes && { brokers: 3, listeners: 3 }),
+  }
+  if (hasNodes) stage.favoured.push('broker is killed', 'link to a listener breaks')
+  const programs = programsOf(profile.replace(MIXED, '').replace(NODES, ''), stage.random)
   cluster.log.onLine = (line) => {
     cluster.note(describe(line))
     judge.take(line)
@@ -79,7 +88,7 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
     .catch((thrown: Error) => thrown)
   const { now } = cluster.scheduler
   return {
-    profile: `amqp ${programs.join('+')}${isMixed ? MIXED : ''}`,
+    profile: `amqp ${programs.join('+')}${hasNodes ? NODES : ''}${isMixed ? MIXED : ''}`,
     servers: cluster.servers.length,
     failures: error ? [error instanceof Violation ? error.message : String(error.stack ?? error)] : [],
     crashed: error !== undefined && !(error instanceof Violation),

@@ -39,7 +39,7 @@ export type Batch = {
   deadline: number
   /** Whether its calls have been sent again in a newer batch. */
   stale: boolean
-  /** For a call that waits in the broker: whether the connection has ended since it was sent. */
+  /** Whether it must be sent again because its connection has ended. */
   isCut: boolean
 }
 

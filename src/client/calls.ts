@@ -7,7 +7,8 @@
  *
  * A call without a reply is sent again with the same id, so it has only one effect. Age alone is rarely the reason: a call
  * counts as lost when later batches are answered, or when the broker is silent. If replies take long at present, the client
- * waits longer, so that it does not add to the load of a busy cluster.
+ * waits longer, so that it does not add to the load of a busy cluster. When a connection ends, its calls go at once to
+ * another broker that is connected.
  *
  * A call that waits in the broker travels alone. Until its wait is over, it counts as lost only if its connection ends.
  */
@@ -71,6 +72,8 @@ export class CallTable {
   /** Services whose replies were too large for a batch. Their calls are sent in bodies of their own from then on. */
   readonly #large = new Set<string>()
   #current = 0
+  /** Whether the connection to the current broker has ended since the last flush. */
+  #isCurrentLost = false
   #lastBatch = 0
   #pending = 0
   /** The calls that wait in a broker. */
@@ -105,6 +108,7 @@ export class CallTable {
     const calls = this.#gathered.filter((call) => !call.settled)
     this.#gathered = []
     if (calls.length === 0) return
+    if (this.#isCurrentLost) this.#changeTo(this.#connectedFrom(this.#current) ?? this.#current)
     const timestamp = this.#options.timestamp(now)
     const stamp = (piece: Call[]): void => {
       const clock = this.#options.clock.tick()
@@ -163,12 +167,12 @@ export class CallTable {
     this.flush(now)
   }
 
-  /** Records that the connection to a broker has ended, which makes it drop the calls that wait there. */
+  /** Records that the connection to a broker has ended, so that no batch that was sent on it will be answered. */
   connectionLost(broker: number): void {
-    for (const call of this.waiting) {
-      const batch = this.#batches.get(call.batch)
-      if (batch?.broker === broker) Object.assign(batch, { isCut: true, dueAt: 0 })
-    }
+    if (broker === this.#current) this.#isCurrentLost = true
+    const hasOther = (this.#connectedFrom(broker + 1) ?? broker) !== broker
+    const cut = hasOther ? this.#batches.values() : [...this.waiting].map((call) => this.#batches.get(call.batch))
+    for (const batch of cut) if (batch?.broker === broker) Object.assign(batch, { isCut: true, dueAt: 0 })
   }
 
   /** Ends the wait of a call. It gets its answer soon, or fails: at once if no answer can be on its way. */
@@ -309,8 +313,9 @@ export class CallTable {
 
   #isLost({ calls, broker, sentAt, isCut }: Batch, now: number): boolean {
     const { waitUntil } = calls[0]!
+    if (isCut) return true
     if (waitUntil === undefined) return isOverdue(this.#brokers[broker]!, sentAt, now)
-    if (isCut || this.#options.isConnected?.(broker) === false) return true
+    if (this.#options.isConnected?.(broker) === false) return true
     return now >= waitUntil + FIRST_WAIT_MS && isOverdue(this.#brokers[broker]!, Math.max(sentAt, waitUntil), now)
   }
 
@@ -319,15 +324,27 @@ export class CallTable {
     // The broker may have got it late, and must not keep it beside its repetition.
     if (batch.calls[0]!.waitUntil !== undefined) this.#options.withdraw?.(batch.broker, number)
     const isGone = batch.isCut || isSilent(this.#brokers[batch.broker]!, now)
-    if (isGone && batch.broker === this.#current && this.#brokers.length > 1) {
-      this.#current = (this.#current + 1) % this.#brokers.length
-      this.#options.onFailover?.(batch.broker, this.#current)
+    if (isGone && batch.broker === this.#current) {
+      const next = (this.#current + 1) % this.#brokers.length
+      this.#changeTo(this.#connectedFrom(next) ?? next)
     }
     for (const call of batch.calls) {
       if (call.settled || call.batch !== number) continue
       call.attempts++
       this.#gathered.push(call)
     }
+  }
+
+  /** The first broker with a connection, beginning at this one and going round. */
+  #connectedFrom(first: number): number | undefined {
+    const inTurn = this.#brokers.map((_, step) => (first + step) % this.#brokers.length)
+    return inTurn.find((broker) => this.#options.isConnected?.(broker))
+  }
+
+  #changeTo(broker: number): void {
+    if (broker !== this.#current) this.#options.onFailover?.(this.#current, broker)
+    this.#current = broker
+    this.#isCurrentLost = false
   }
 
   #backOff(first: number, attempts: number): number {

@@ -1,4 +1,4 @@
-/** A cluster in virtual time: the real broker, servers on one log, and real listeners. */
+/** A cluster in virtual time: real brokers, servers on one log, and real listeners. */
 import '../../virtual/seam.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
 import pino from 'pino'
@@ -24,10 +24,13 @@ import { type Server, startServer } from './server.ts'
 const CONFIG = loadConfig({})
 export const KEY = new ClusterKey(Buffer.alloc(32))
 const FIRST_PORT = 5672
+const BROKER_CONFIGS = [0, 100, 200].map((offset) => loadConfig({ PORT_OFFSET: String(offset) }))
 
 export type ClusterOptions = {
   servers?: number
   listeners?: number
+  /** Up to 3. Servers and clients know all of them. */
+  brokers?: number
   sizes?: Partial<Sizes>
   /** They replace those of the listener during the run. */
   limits?: { [Name in keyof typeof LISTENER_LIMITS]?: unknown }
@@ -56,7 +59,8 @@ export class Cluster {
   /** What has happened, with the warnings of all processes. */
   readonly trace: string[] = []
   servers: Server[] = []
-  broker!: Process
+  readonly brokers: Process[] = []
+  #config = CONFIG
   #access: Partial<Config> = {}
 
   constructor(seed: number) {
@@ -87,18 +91,19 @@ export class Cluster {
 
   /** A client of the library, for the running process. */
   connect(): Client {
-    return connect({ broker: CONFIG.brokerUrls, log: this.#role().logger })
+    return connect({ broker: this.#config.brokerUrls, log: this.#role().logger })
   }
 
-  startBroker(): void {
-    this.broker = this.scheduler.spawn('broker', () => startBroker(this.#role()))
+  startBroker(index = 0): void {
+    const config = BROKER_CONFIGS[index]!
+    this.brokers[index] = this.scheduler.spawn(`broker-${index + 1}`, () => startBroker({ ...this.#role(), config }))
   }
 
   /** Starts a listener, or starts it again after its death. */
   startListener(index: number): void {
     const [name, port, stoppers] = [`listener-${index + 1}`, FIRST_PORT + index, [] as (() => unknown)[]]
     const process = this.scheduler.spawn(name, async () => {
-      const config = { ...CONFIG, ...this.#access, name, amqpPort: port }
+      const config = { ...this.#config, ...this.#access, name, amqpPort: port }
       started.counters = counts.dropped
       started.listener = await startListener({ ...this.#role(), config, onStop: (one) => void stoppers.unshift(one) })
     })
@@ -111,11 +116,20 @@ export class Cluster {
     this.listeners[index] = started
   }
 
-  async #start({ servers = 1, listeners = 1, sizes, level = NEWEST_LEVEL }: ClusterOptions): Promise<void> {
+  async #start({
+    servers = 1,
+    listeners = 1,
+    brokers = 1,
+    sizes,
+    level = NEWEST_LEVEL,
+  }: ClusterOptions): Promise<void> {
     const { log, rules, scheduler } = this
     const ranks = Array.from({ length: servers }, (_, index) => index + 1)
-    const common = { ranks, log, rules, level, brokerUrl: CONFIG.brokerBackUrls[0]!, sizes: { ...SIZES, ...sizes } }
-    this.startBroker()
+    const configs = BROKER_CONFIGS.slice(0, brokers)
+    this.#config = { ...CONFIG, brokerUrls: configs.flatMap((one) => one.brokerUrls) }
+    const brokerUrls = configs.flatMap((one) => one.brokerBackUrls)
+    const common = { ranks, log, rules, level, brokerUrls, sizes: { ...SIZES, ...sizes } }
+    for (const index of configs.keys()) this.startBroker(index)
     this.servers = await Promise.all(
       ranks.map((rank) =>
         new Process(scheduler, `server-${rank}`).run(() => startServer(this.#role(), { ...common, rank })),
@@ -132,7 +146,7 @@ export class Cluster {
   #role(): RoleContext {
     const write = (line: string): void => this.note(line.trimEnd())
     return {
-      config: CONFIG,
+      config: this.#config,
       logger: withTell(pino({ level: 'warn', base: null, timestamp: false }, { write })),
       messages: null,
       clusterKey: KEY,

@@ -37,7 +37,7 @@ const NO_SUBSCRIBERS = { wanted: () => false, flush() {} }
 export type ServerOptions = {
   rank: number
   ranks: number[]
-  brokerUrl: string
+  brokerUrls: string[]
   log: Log
   sizes: Sizes
   level: number
@@ -61,7 +61,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
   const context = { ...role, time, clock, complain, jobsInMemory: LIMITS.jobsInMemory } as unknown as ServerContext
   const onRequests = (requests: readonly ClientRequest[]): void =>
     steps.request(requests.filter((request) => !answerAsStale(follower, request)))
-  const intake = createIntake(context, { urls: [options.brokerUrl], app, onRequests, onExchange() {} })
+  const intake = createIntake(context, { urls: options.brokerUrls, app, onRequests, onExchange() {} })
   const [files, lines] = [new MemoryFiles(), [] as Line[]]
   const parts = { app, rank, intake, publisher: NO_SUBSCRIBERS } as unknown as ServerParts
   const canWrite = (): boolean => stateOf(follower) === 'following'

@@ -249,7 +249,7 @@ virtualTest(
     await sleep(700)
     channel.publish('amq.fanout', '', Buffer.from('keeps the queues'))
     await sleep(50)
-    cluster.broker.pause(3000)
+    cluster.brokers[0]!.pause(3000)
     await sleep(500)
     const { memory } = vhost()
     const add = memory.add.bind(memory)

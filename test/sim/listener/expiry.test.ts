@@ -20,7 +20,7 @@ virtualTest('a delay queue loses nothing if the broker stands still beyond its x
   const { cluster, declare, send, drain, exists } = scene
   await declare({ due: {}, delay: DELAY })
   await send('delay', ...range(10))
-  cluster.broker.pause(4000)
+  cluster.brokers[0]!.pause(4000)
   await sleep(8000)
   assert.deepEqual([await drain('due'), exists('delay')], [range(10), false])
 })

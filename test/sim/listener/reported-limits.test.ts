@@ -31,7 +31,7 @@ for (const strategy of STRATEGIES)
       assert.ok((await moved()) < 500 * (wave + 1))
       client = await scene.restart(async () => {
         if (wave % 2 === 0) return
-        cluster.broker.kill()
+        cluster.brokers[0]!.kill()
         cluster.startBroker()
       })
     }

@@ -28,6 +28,7 @@ const pathOf = (command: Command): string =>
 const NO_JSON = new Set([
   '',
   'start',
+  'node',
   'menu',
   'serve',
   'work',
@@ -93,7 +94,7 @@ test('every file that adds a command is in the list of commands', async () => {
   const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((path) =>
     /^(?:([\w-]+)[\\/]\1|[\w-]+)\.js$/.test(path),
   )
-  const added = new Set<string>(['start', 'help'])
+  const added = new Set<string>(['start', 'node', 'help'])
   for (const path of paths)
     for (const [name, add] of Object.entries(await import(pathToFileURL(join(folder, path)).href))) {
       if (!/^add[A-Z]/.test(name)) continue

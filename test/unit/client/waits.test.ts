@@ -6,12 +6,12 @@ import type { Envelope } from '../../../src/protocol/envelope.ts'
 import { createClock } from '../../../src/protocol/lamport.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 
-function start() {
+function start(brokers = 2) {
   const events: string[] = []
-  const connected = [true, true]
+  const connected = Array(brokers).fill(true)
   const table = new CallTable({
     clock: createClock(),
-    brokers: 2,
+    brokers,
     random: () => 0.5,
     onLateTake: (_, { lease }) => events.push(`late lease ${lease}`),
     timestamp: (now) => now,
@@ -79,6 +79,23 @@ test('when its connection ends, a call goes to the next broker with its id and t
   connected[0] = false
   table.connectionLost(0)
   assert.deepEqual(sweep(10_050, 20_000), ['take as 2 to 1, wait 19950'])
+})
+
+test('when a connection ends, unanswered and new calls go at once to a broker that is connected', () => {
+  const { table, connected, add, sweep } = start(3)
+  add('sent', 0)
+  connected.fill(false, 0, 2)
+  table.connectionLost(0)
+  add('new', 10)
+  assert.deepEqual(sweep(50).slice(1), ['new as 2 to 2, wait undefined', 'sent as 3 to 2, wait undefined'])
+})
+
+test('without another connection, a call is not repeated sooner because its own has ended', () => {
+  const { table, connected, add, sweep } = start()
+  add('sent', 0)
+  connected.fill(false)
+  table.connectionLost(0)
+  assert.deepEqual(sweep(50, 450), ['sent as 1 to 0, wait undefined'])
 })
 
 test('a call does not wait for a broker that was never there', () => {

@@ -32,7 +32,7 @@ test('two concurrent attempts to create the key yield the same key', async (t) =
   const [one, other] = await Promise.all([race(), race()])
   for (let round = 0; round < ROUNDS; round++) {
     assert.deepEqual(one[round], { made: !other[round].made, secret: other[round].secret })
-    assert.deepEqual(readdirSync(join(folder, String(round))), ['cluster.json'])
+    assert.deepEqual(readdirSync(join(folder, String(round))), ['cluster.json', 'cluster.json.unused'])
   }
   assert.notEqual(one[0].secret, one[1].secret)
 })

@@ -110,7 +110,7 @@ test('processes agree on one cluster key in a folder without hard links and with
     console.log((await import('node:fs')).readFileSync(clusterKeyFile(folder), 'utf8'))`
   const all = await Promise.all([1, 2, 3].map(() => run(script, ['no links', 'no fsync of folders'])))
   const [name, ...others] = readdirSync(shared)
-  assert.deepEqual(others, [])
+  assert.deepEqual(others, [`${name}.unused`])
   assert.equal(statSync(join(shared, name!)).mode & 0o777, 0o600)
   for (const { said } of all) assert.equal(said, readFileSync(join(shared, name!), 'utf8').trim())
 })
