@@ -16,7 +16,9 @@ const skip = leftToSoak
 const VOLUME = `-v ${name}:/data`
 const ROOTS_VOLUME = `-v ${name}:/data:nocopy`
 const CONSOLE = `http://127.0.0.1:${env.HTTP_HOST_PORT}`
-const PORTS = [`${env.AMQP_HOST_PORT}:5672`, `${env.HTTP_HOST_PORT}:8080`, `${env.BROKER_HOST_PORT}:5555`]
+/** The first port for AMQP is where a command with this offset looks for ref. */
+const AMQP_PORT = env.AMQP2_HOST_PORT
+const PORTS = [`${AMQP_PORT}:5672`, `${env.HTTP_HOST_PORT}:8080`, `${env.BROKER_HOST_PORT}:5555`]
 
 const shell = (script: string): Promise<string> => runScript(script, { cwd })
 const log = (): Promise<string> => shell(`docker logs ${name} 2>&1`)
@@ -50,7 +52,7 @@ async function stop(): Promise<void> {
 
 function pika(line: string): Promise<string> {
   const input = `import pika
-with pika.BlockingConnection(pika.ConnectionParameters('127.0.0.1', ${env.AMQP_HOST_PORT}, stack_timeout=90)) as connection:
+with pika.BlockingConnection(pika.ConnectionParameters('127.0.0.1', ${AMQP_PORT}, stack_timeout=90)) as connection:
     channel = connection.channel()
     channel.confirm_delivery()
     channel.queue_declare('orders', durable=True)
