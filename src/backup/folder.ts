@@ -10,9 +10,9 @@ import { hasMarker } from '../store/directory/marker.ts'
 import { serversIn } from '../store/files/folder.ts'
 import { type BackupFile, FILES, HEAD_FILE, isFileName, pathIn } from './format.ts'
 
-/** What file systems, git and file managers leave in a folder, and Compasso's locks. */
+/** What file systems, git and file managers leave in a folder, and Compasso's locks and note of peers. */
 const NO_CONTENT =
-  /^(?:lost\+found|\.git(?:keep|ignore)|\.DS_Store|\._.+|Thumbs\.db|desktop\.ini|\.?lock-[0-9a-z]{9}-[0-9a-f]{8}(?:\.json)?)$/
+  /^(?:lost\+found|\.git(?:keep|ignore)|\.peers|\.DS_Store|\._.+|Thumbs\.db|desktop\.ini|\.?lock-[0-9a-z]{9}-[0-9a-f]{8}(?:\.json)?)$/
 const SHOWN_NAMES = 3
 
 /** The names that keep a folder from being empty. */

@@ -7,6 +7,7 @@ import type { Config } from '../platform/config/config.ts'
 import { DirectoryInUse, type DirectoryLock, lockDirectory } from '../platform/disk/lock.ts'
 import { ignoreInGit } from '../platform/keys/git.ts'
 import { AMQP_PORT_IN_USE } from '../platform/process/open-ports.ts'
+import { requireNoPeers } from './peers-note.ts'
 import { type ProcessPlan, portsOf } from './plan.ts'
 
 /**
@@ -23,6 +24,7 @@ export async function prepare(config: Config, plans: readonly ProcessPlan[]): Pr
   }
   const lock = await takeData(config.dataDir)
   try {
+    requireNoPeers(config.dataDir)
     await checkPorts(config, plans)
   } catch (error) {
     await lock.release()

@@ -1,6 +1,7 @@
 /** Starts a node: its log and health port, the roles of the main thread, and the thread of listener and console. */
 import { existsSync } from 'node:fs'
 import { createOutput } from '../cluster/output.ts'
+import { notePeers } from '../cluster/peers-note.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { type Config, type Environment, envWarnings, loadConfig } from '../platform/config/config.ts'
 import { showPeer } from '../platform/config/peers.ts'
@@ -42,6 +43,7 @@ export async function runNode(given: Environment): Promise<void> {
   const isNew = !existsSync(config.dataDir)
   const clusterKey = installKey(config)
   if (isNew) ignoreInGit(config.dataDir, '*')
+  notePeers(config)
 
   const own = rolesOf(config)
   const nameOf = (role: NodeRole): string => (role === 'server' ? config.name : role)
