@@ -3,13 +3,14 @@
  * ref's container, or in a server's if ref is down, or in a node's.
  */
 
-import { ConfigError, loadConfig } from '../../platform/config/config.ts'
+import { type Config, ConfigError, loadConfig } from '../../platform/config/config.ts'
 import { shellWord } from '../../platform/text/shell.ts'
 import { EXIT, Failure } from '../failure.ts'
 import { handOver } from '../terminal/hand-over.ts'
 import { say } from '../terminal/output.ts'
 import { isWatching } from '../terminal/watch.ts'
 import { findContainers, findNodeContainer, isRunning } from './containers.ts'
+import { adviceForContainer, hasFilesHere, USING_FILES } from './node-files.ts'
 import { isLocal, probe } from './probe.ts'
 
 /** For each such command, the services in whose containers it can run, the best first. */
@@ -22,13 +23,15 @@ const PLACES = new Map<string, readonly string[]>([
 /** Runs a command in a container if that is needed, and sets `process.exitCode`. @returns whether it has */
 export async function runInDocker(words: readonly string[]): Promise<boolean> {
   const services = PLACES.get(words[0] ?? '')
-  if (services === undefined || words.includes('--help') || words.includes('-h')) return false
-  const container = await findContainer(services).catch((error: unknown) => {
+  if (words.includes('--help') || words.includes('-h')) return false
+  const search = services === undefined ? findHolderOfFiles(words) : findContainer(services)
+  const container = await search.catch((error: unknown) => {
     // The command reports an invalid variable itself.
     if (error instanceof ConfigError) return null
     throw error
   })
   if (container === null) return false
+  if (services === undefined) throw new Failure(adviceForContainer(words, container), EXIT.unreachable)
   const isTerminal = process.stdin.isTTY && process.stdout.isTTY
   const args = ['exec', ...(isTerminal ? ['-it'] : []), container, 'compasso', ...words]
   // Without a terminal, Docker does not pass on Ctrl-C, and the command would stay in the container for ever.
@@ -42,11 +45,21 @@ export async function runInDocker(words: readonly string[]): Promise<boolean> {
 /** A running container of one of these services; null if there is none, or the cluster is not in Docker. */
 export async function findContainer(services: readonly string[]): Promise<string | null> {
   const config = loadConfig()
-  const { refUrl, refPort, brokerUrls, proxyOutUrls } = config
-  if (refUrl !== `tcp://127.0.0.1:${refPort}` || !isLocal(brokerUrls[0]!)) return null
-  if ((await probe(refUrl)) !== 'refused') return null
-  if ((await probe(brokerUrls[0]!)) !== 'there' && (await probe(proxyOutUrls[0]!)) !== 'there') return null
+  if (!(await hasOnlyClientPorts(config))) return null
   const running = (await findContainers(config))?.filter(isRunning) ?? []
   const [best] = services.flatMap((service) => running.filter((one) => one.service === service))
   return best?.name ?? findNodeContainer(config)
+}
+
+/** The container of a node whose files this command needs, and does not find on the host. */
+async function findHolderOfFiles(words: readonly string[]): Promise<string | null> {
+  if (!USING_FILES.includes(words[0] ?? '')) return null
+  const config = loadConfig()
+  return !hasFilesHere(words, config) && (await hasOnlyClientPorts(config)) ? findNodeContainer(config) : null
+}
+
+async function hasOnlyClientPorts({ refUrl, refPort, brokerUrls, proxyOutUrls }: Config): Promise<boolean> {
+  if (refUrl !== `tcp://127.0.0.1:${refPort}` || !isLocal(brokerUrls[0]!)) return false
+  if ((await probe(refUrl)) !== 'refused') return false
+  return (await probe(brokerUrls[0]!)) === 'there' || (await probe(proxyOutUrls[0]!)) === 'there'
 }

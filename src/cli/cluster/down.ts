@@ -2,8 +2,9 @@
 import { startCommand } from '../../platform/base/installation.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { EXIT, Failure } from '../failure.ts'
-import { type Container, findContainers, isRunning } from './containers.ts'
+import { type Container, findContainers, findNodeContainer, isRunning } from './containers.ts'
 import { type Absence, type Cause, describeAbsence, inOneLine, isLocal, type Presence, probeAny } from './probe.ts'
+import { hasNodes } from './starting.ts'
 
 const PROCESSES = {
   broker: { variable: 'BROKER_URL', what: 'the broker is down: no request reaches the servers' },
@@ -32,7 +33,7 @@ export async function whyAbsent(who: Process, presence: Absence, config: Config)
   // In Docker, only containers can reach ref.
   if (who === 'ref' && presence === 'refused' && (await presenceOf('broker', config)) === 'there')
     return { what: `no ref at ${where}, although the broker answers`, advice: `set REF_URL; ${IN_A_CONTAINER}` }
-  return describeAbsence(presence, who, where)
+  return describeAbsence(presence, who, where, config)
 }
 
 /** Null if nothing shows that the rest of the cluster runs without this process. */
@@ -47,6 +48,15 @@ export async function whyDown(who: Process, presence: Presence, config: Config):
   )
   if (!(await Promise.all(others.map((other) => presenceOf(other, config)))).includes('there')) return null
   if (isInCompose) return { what, advice: `run docker compose start ${who}` }
+  if (hasNodes(config) && who === 'ref') return { what, advice: `start the first node, which runs ref at ${url}` }
+  const node = isLocal(url) ? await findNodeContainer(config) : null
+  // A node's container runs all roles, and never publishes the port of ref.
+  if (node !== null && who === 'ref') return null
+  if (node !== null && who === 'proxy')
+    return {
+      what: `the container ${node} does not publish the proxy's port at ${url}`,
+      advice: `run it with -p 127.0.0.1:${new URL(url).port}:5558, or set ${variable}`,
+    }
   const containers = isLocal(url) ? await findContainers(config) : []
   if (containers === null && who === 'ref') return null
   if (containers === null || containers.length === 0)

@@ -4,9 +4,10 @@
  */
 
 import { connect } from 'node:net'
-import { commandName, startCommand } from '../../platform/base/installation.ts'
+import { commandName } from '../../platform/base/installation.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { EXIT, Failure } from '../failure.ts'
+import { hasNodes, startAdvice } from './starting.ts'
 
 /**
  * What is at an endpoint: `there`, a program that speaks ZeroMQ; `other`, a program that speaks something else; `refused`,
@@ -73,11 +74,11 @@ export const inOneLine = ({ what, advice }: Cause): string => `${what} — ${adv
 
 export type Absence = Exclude<Presence, 'there'>
 
-export function describeAbsence(absence: Absence, who: string, where: string): Cause {
+export function describeAbsence(absence: Absence, who: string, where: string, config?: Config): Cause {
   const doctor = `see ${commandName()} doctor`
   switch (absence) {
     case 'refused':
-      return { what: `no ${who} at ${where}`, advice: `is the cluster running? Start it with ${startCommand()}` }
+      return { what: `no ${who} at ${where}`, advice: startAdvice(config) }
     case 'silent':
       return { what: `no answer from the ${who} at ${where} within ${LIMIT_MS / 1000} s`, advice: doctor }
     case 'other':
@@ -85,7 +86,10 @@ export function describeAbsence(absence: Absence, who: string, where: string): C
     case 'unknown':
       return {
         what: `the host name of the ${who} ${where} does not exist`,
-        advice: 'check the environment variable and your network',
+        // The name of a container or pod ends with it.
+        advice: hasNodes(config)
+          ? 'start that node, or check PEERS'
+          : 'check the environment variable and your network',
       }
   }
 }

@@ -96,6 +96,10 @@ export const commandName = (): string => installation().command
 /** What a person types to start the cluster. */
 export const startCommand = (): string => installation().start
 
+/** What a person types to start a node, which is the image's default command. */
+export const nodeCommand = ({ command, start }: Installation = installation()): string =>
+  /^(docker|kubectl) /.test(start) ? start : `${command} node`
+
 /** What a person types to wipe a stopped cluster, which has no container in which to `exec`. */
 export function resetCommand({ command, start }: Installation = installation()): string {
   if (start === DOCKER_RUN) return 'docker run --rm -it -v VOLUME:/data compasso compasso reset'

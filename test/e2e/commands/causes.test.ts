@@ -86,6 +86,22 @@ test("while the container of ref is down, status runs in a server's, and forget 
   await fails('forget 2', /^compasso: forget needs ref, which is down — run docker start c-ref-1\n$/)
 })
 
+test("commands that need the files of a node's container say how to run them there", async () => {
+  showContainers(['node', 'running', cluster.config.brokerPort])
+  const advice = async (line: string): Promise<string> =>
+    (await compasso(line.split(' '), { ...env, DATA_DIR: join(tools, 'none') })).errors
+  assert.match(await advice('backup b'), /run docker exec c-node-0 compasso backup \/backup\/last/)
+  assert.match(await advice('keys add ana'), /run docker exec c-node-0 compasso keys add ana --out - >FILE\n/)
+  assert.match(await advice('verify'), /run docker exec c-node-0 compasso verify\n/)
+  assert.match((await run('verify')).out, /logins.jsonl/)
+})
+
+test('with peers, the advice is to start a node', async () => {
+  showContainers()
+  const { errors } = await compasso(['status'], { ...env, PEERS: `127.0.0.1:${cluster.portOffset}` })
+  assert.match(errors, /start the first node/)
+})
+
 test('the error names a missing broker, and status still finds the container of ref', async () => {
   await lose('broker')
   showContainers(['proxy', 'running', cluster.config.proxyOutPort], ['broker', 'exited'], ['ref', 'running'])

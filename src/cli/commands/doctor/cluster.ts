@@ -1,7 +1,7 @@
 /** The checks of `doctor` that concern the cluster: which processes can be reached, answers, versions, clocks. */
 
 import { type Client, connect } from '../../../client/client.ts'
-import { commandName, startCommand } from '../../../platform/base/installation.ts'
+import { commandName } from '../../../platform/base/installation.ts'
 import { StartError } from '../../../platform/base/start-error.ts'
 import { version } from '../../../platform/base/version.ts'
 import type { Config } from '../../../platform/config/config.ts'
@@ -13,6 +13,7 @@ import { type Process, whyDown } from '../../cluster/down.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { describeAbsence, gatewayUrl, isLocal, type Presence, probe } from '../../cluster/probe.ts'
+import { hasNodes, starterOf } from '../../cluster/starting.ts'
 import { describeStandstill, isServing, lacksMajority, readStatus, type Status, stateOf } from '../../cluster/status.ts'
 import { Failure } from '../../failure.ts'
 import { checkOwnClock, checkServerClock, offsetOfCluster, type TimedReply } from './clocks.ts'
@@ -34,19 +35,21 @@ export async function probeAll(config: Config): Promise<{ present: ReadonlySet<s
   if (!found.includes('there') && found[0] === 'refused')
     return {
       present: new Set(),
-      findings: [wrong('cluster', `not running: there is no broker at ${all[0]!.url}`, `start it: ${startCommand()}`)],
+      findings: [
+        wrong('cluster', `not running: there is no broker at ${all[0]!.url}`, `start it: ${starterOf(config)}`),
+      ],
     }
   const present = new Set(all.filter((_, index) => found[index] === 'there').map(({ who }) => who))
   const findings = all.map(async ({ who, url }, index) => {
     const down = who === 'gateway' || present.has(who) ? null : await whyDown(who as Process, found[index]!, config)
-    return down === null ? presenceFinding(who, url, found[index]!) : wrong(who, down.what, down.advice)
+    return down === null ? presenceFinding(who, url, found[index]!, config) : wrong(who, down.what, down.advice)
   })
   return { present, findings: await Promise.all(findings) }
 }
 
-function presenceFinding(who: string, url: string, presence: Presence): Finding {
+function presenceFinding(who: string, url: string, presence: Presence, config: Config): Finding {
   if (presence === 'there') return fine(who, `answers at ${url}`)
-  const { what, advice } = describeAbsence(presence, who, url)
+  const { what, advice } = describeAbsence(presence, who, url, config)
   if (presence === 'refused' || presence === 'unknown') return wrong(who, what, advice)
   // The other commands send people here in these cases.
   const owner = isLocal(url) ? portOwner(Number(new URL(url).port)) : null
@@ -98,7 +101,7 @@ async function askServers(
   try {
     const status = await readStatus(config)
     const clocks = status.rows.flatMap((row) => row.status?.time ?? [])
-    return { servers: [...checkServers(status), ...checkRules(status.rows)], clocks }
+    return { servers: [...checkServers(status, config), ...checkRules(status.rows)], clocks }
   } catch (error) {
     if (error instanceof Failure && !present.has('ref')) {
       const next = 'start ref; if servers are running, set HEALTH_ADDRESSES to their health ports'
@@ -111,7 +114,7 @@ async function askServers(
   }
 }
 
-export function checkServers({ ref, rows, isRefAway }: Status): Finding[] {
+export function checkServers({ ref, rows, isRefAway }: Status, config?: Config): Finding[] {
   const followsLog = ref.engine === 'log'
   // Without a majority, the last view still has the servers that are gone.
   const view = lacksMajority(ref) ? null : ref.view
@@ -119,14 +122,13 @@ export function checkServers({ ref, rows, isRefAway }: Status): Finding[] {
   const counted = followsLog
     ? `${members} of ${ref.total} servers follow the log`
     : `${members} of ${ref.total} servers are members, ${ref.view?.quorum ?? 'a majority'} needed`
+  const remedy = hasNodes(config)
+    ? 'start an empty node in its place'
+    : `${isRefAway ? 'start ref and ' : ''}remove it: ${commandName()} forget RANK`
   const findings = [
     members === ref.total
       ? fine('servers', counted)
-      : warning(
-          'servers',
-          counted,
-          `see ${commandName()} status; if a server is gone for good, ${isRefAway ? 'start ref and ' : ''}remove it: ${commandName()} forget RANK`,
-        ),
+      : warning('servers', counted, `see ${commandName()} status; if a server is gone for good, ${remedy}`),
   ]
   if (followsLog && members === 0)
     findings.push(
@@ -136,7 +138,9 @@ export function checkServers({ ref, rows, isRefAway }: Status): Finding[] {
     findings.push(
       wrong(
         'servers',
-        'no majority of the servers is running, so writes are refused',
+        lacksMajority(ref)
+          ? 'no majority of the servers is running, so writes are refused'
+          : 'there is no view yet, so writes are refused; a new or restored cluster waits for all its servers, any other for a majority',
         `start the missing servers; ${commandName()} status lists them`,
       ),
     )
@@ -177,13 +181,7 @@ async function checkAnswers(client: Client, clocks: readonly ClockStatus[]): Pro
       versions.set(String(reply.version), servers.add(String(reply.server)))
     }
   } catch (error) {
-    return [
-      wrong(
-        'answers',
-        (error as Error).message,
-        `see ${commandName()} status; the output of ${startCommand()} may say more`,
-      ),
-    ]
+    return [wrong('answers', (error as Error).message, `see ${commandName()} status; the servers' log may say more`)]
   }
   return [
     fine('answers', `in ${Math.min(...replies.map(({ tripMs }) => tripMs)).toFixed(1)} ms`),

@@ -1,12 +1,13 @@
 /** The checks of `doctor` that concern the AMQP listeners: their standing, their port and their certificates. */
 import { tryPort } from '../../../cluster/checks.ts'
-import { commandName, startCommand } from '../../../platform/base/installation.ts'
+import { commandName } from '../../../platform/base/installation.ts'
 import { readCompose } from '../../../platform/config/compose.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { inspectCertificate } from '../../../platform/net/tls-files.ts'
 import { isLoopback } from '../../../platform/process/open-ports.ts'
 import type { CertificateState } from '../../../protocol/listener-health.ts'
 import { type FoundListener, findListeners } from '../../cluster/listeners.ts'
+import { starterOf } from '../../cluster/starting.ts'
 import { describeListener } from '../status/listeners.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 import { busyPort } from './machine.ts'
@@ -27,7 +28,7 @@ export async function checkListeners(config: Config, present: ReadonlySet<string
   // Without a cluster, the check of all ports covers this one.
   if (present.size === 0) return checkSettings(config)
   const code = await tryPort(config.bindHost, port)
-  const next = `start it, or restart the cluster with this AMQP_PORT: ${startCommand()}`
+  const next = `start it, or restart the cluster with this AMQP_PORT: ${starterOf(config)}`
   const absent = (found.some(({ state }) => state === 'active') ? warning : wrong)(
     'listener',
     `none runs at ${own}`,

@@ -12,6 +12,7 @@ import { readSpace } from '../../../platform/disk/space.ts'
 import { pluginWarnings } from '../../../platform/process/plugin-sources.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
+import { hasNodes, starterOf } from '../../cluster/starting.ts'
 import { type Finding, fine, MAKE_ROOM, warning, wrong } from './finding.ts'
 
 /** Accepts the same versions as package.json. */
@@ -47,26 +48,27 @@ const LEAST_MIB = 200
 const COMFORTABLE_MIB = 1024
 
 /** @param present the processes of a cluster that answer at the ports of this configuration */
-export async function checkData({ dataDir }: Config, present: ReadonlySet<string>): Promise<Finding[]> {
+export async function checkData(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
+  const { dataDir } = config
   if (!existsSync(dataDir)) {
     const parent = firstThere(dataDir)
     return [
-      fine('data', `${dataDir} does not exist yet; ${startCommand()} creates it`),
-      ...(await checkRights(parent, `${startCommand()} cannot create the data directory here`)),
+      fine('data', `${dataDir} does not exist yet; ${starterOf(config)} creates it`),
+      ...(await checkRights(parent, `${starterOf(config)} cannot create the data directory here`)),
       ...(await checkSpace(parent)),
     ]
   }
   const holder = await holderOf(dataDir)
   const servers = (await readdir(dataDir)).filter((name) => /^server-\d+$/.test(name))
   const use = holder === null ? '' : `, in use by ${startCommand()} (${holder})`
-  const about = `${dataDir} holds ${servers.length} servers' files${use}`
+  const about = `${dataDir} holds ${servers.length} ${servers.length === 1 ? "server's" : "servers'"} files${use}`
   const elsewhere = holder !== null && present.size === 0
   const finding = elsewhere
     ? warning('data', about, `that cluster uses other ports: set PORT_OFFSET to the value that ${startCommand()} had`)
     : fine('data', about)
   const folders = [dataDir, ...servers.map((name) => join(dataDir, name))]
   const findings = await Promise.all(
-    folders.map((folder) => checkRights(folder, `${startCommand()} cannot write there`)),
+    folders.map((folder) => checkRights(folder, `${starterOf(config)} cannot write there`)),
   )
   return [finding, ...findings.flat(), ...(await checkSpace(dataDir))]
 }
@@ -104,7 +106,8 @@ function firstThere(path: string): string {
  * @param present the processes that can be reached
  */
 export async function checkPorts(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
-  if (present.size > 0) return []
+  // A node has other ports than the separate processes, and names a busy one when it starts.
+  if (present.size > 0 || hasNodes(config)) return []
   const ports = portsOf(config, planCluster(config, readEnvironment()))
   const findings: Finding[] = []
   for (const { port, owner } of ports) {

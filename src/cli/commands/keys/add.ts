@@ -14,7 +14,7 @@ import { quote } from '../../../protocol/errors.ts'
 import { KEY_LIMITS, KEY_RIGHTS } from '../../../protocol/rights.ts'
 import { isServedName, SERVED_NAME_FORM } from '../../../protocol/served.ts'
 import { isLocal } from '../../cluster/probe.ts'
-import { Failure, misuse } from '../../failure.ts'
+import { Failure, fileError, misuse } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
 import { PATTERNS_HELP, type RightsOptions, rightsOf, tellRights, withRights, withRightsOptions } from './rights.ts'
 import { describeKey, NEEDS_ACCESS, nextVersion, openList } from './shared-list.ts'
@@ -64,7 +64,7 @@ async function add(name: string, options: Options): Promise<void> {
   const addresses = addressesFor(config, options)
   const { text, publicKey } = http ? makeToken(clusterKey) : makeFile(clusterKey, name, addresses)
   const key = withRights({ name, publicKey, ...role, ...(http && { http }), version: nextVersion() }, rights)
-  if (out !== '-') writeFileSync(out, text, { mode: 0o600, flag: 'wx' })
+  if (out !== '-') writeKey(out, text)
   await change([key])
   if (config.access !== 'keys') say(NEEDS_ACCESS)
   if (out === '-' && http && json) return printJson({ ...describeKey(key), token: text.trim() })
@@ -78,6 +78,16 @@ async function add(name: string, options: Options): Promise<void> {
   const command =
     role.serves !== undefined ? `serve ${role.serves} -- cat` : rights === undefined ? 'channels' : `call ${KEY_RIGHTS}`
   if (!http) print(`try it: KEY_FILE=${shellWord(out)} ${commandName()} ${command}`)
+}
+
+/** In a container, and as the user of a service, the current folder is seldom writable. */
+function writeKey(file: string, text: string): void {
+  try {
+    writeFileSync(file, text, { mode: 0o600, flag: 'wx' })
+  } catch (error) {
+    const why = fileError(error as NodeJS.ErrnoException) ?? (error as Error).message
+    throw new Failure(`${why} — no key was made; choose another file with --out, or print the key with --out -`)
+  }
 }
 
 function makeFile({ credentials: { serverKey } }: ClusterKey, name: string, to: Omit<KeyFile, 'credentials'>): Secret {

@@ -44,7 +44,7 @@ export async function wipe(isConfirmed: boolean): Promise<void> {
 }
 
 async function requireStopped({ dataDir, brokerUrls, proxyOutUrls }: Config, where: string): Promise<void> {
-  const advice = 'stop the cluster first: Ctrl-C, or docker compose down'
+  const advice = 'stop the cluster first: Ctrl-C, systemctl stop, docker stop or docker compose down'
   for (const place of await lockedPlaces(dataDir)) {
     const holder = await holderOf(place)
     if (holder !== null) throw new Failure(`${where} is in use (${holder}), so nothing was deleted — ${advice}`)

@@ -159,7 +159,8 @@ export function describeStatus(refUrl: string, { ref, rows, isRefAway, security,
 function summary({ view, total, engine, servers }: RefStatus): string {
   const of = `of ${total} servers`
   if (engine === 'log') return `${servers.filter(({ member }) => member).length} ${of} follow the log`
-  if (view === null) return `no view yet, a majority ${of} must be running first`
+  if (view === null)
+    return `no view yet; a new or restored cluster waits for all ${total} servers, any other for a majority`
   const members = view.members.map(({ rank }) => rank).sort((a, b) => a - b)
   return `view ${view.number}, members ${members.join(', ')} ${of}, quorum ${view.quorum}`
 }

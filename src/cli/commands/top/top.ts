@@ -1,13 +1,13 @@
 /** `compasso top`: shows what the cluster is doing now. It asks only the console, whose port Docker publishes too. */
 
 import { type Command, Option } from 'commander'
-import { startCommand } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { getJson } from '../../../platform/net/http.ts'
 import type { Summary } from '../../../protocol/console/summary.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import { gatewayUrl } from '../../cluster/probe.ts'
+import { startAdvice } from '../../cluster/starting.ts'
 import { findMonitoringToken } from '../../cluster/tokens.ts'
 import { EXIT, Failure, misuse } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
@@ -70,10 +70,7 @@ function tokenFor(url: string): string | undefined {
 async function readSummary(url: string): Promise<Summary> {
   const answer = await getJson(new URL('/summary', url).href, LIMIT_MS, tokenFor(url)).catch((error: unknown) => {
     if (error instanceof SyntaxError) return null
-    throw new Failure(
-      `no console answers at ${url} — is the cluster running? Start it with ${startCommand()}, or use --url`,
-      EXIT.unreachable,
-    )
+    throw new Failure(`no console answers at ${url} — ${startAdvice(loadConfig())}, or use --url`, EXIT.unreachable)
   })
   if (isMap(answer) && Array.isArray(answer.servers) && Array.isArray(answer.others)) return answer as Summary
   const why = isMap(answer) && typeof answer.error === 'string' ? answer.error : 'another program may use this port'
