@@ -22,4 +22,7 @@ jobs:
       # As in ci.yml, the tests need root.
       - run: sudo chown -R root .
       - run: sudo env "PATH=$PATH" CI=true .ci/tools
+      - run: sudo env "PATH=$PATH" .ci/kubernetes
+        # Without Kubernetes, the soak runs the rest, and says what it has skipped.
+        continue-on-error: true
       - run: sudo env "PATH=$PATH" CI=true npm run soak -- --minutes 240

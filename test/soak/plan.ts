@@ -23,17 +23,20 @@ export const TESTS_SHARE = 0.5
 
 /** This file alone would take a quarter of an hour, so each profile is a step. */
 const WEATHER = 'sim/weather'
+/** Only this file tests the manifests, so every soak that has the time begins with it. */
+const KUBERNETES = 'docker/kubernetes'
+const KUBERNETES_MINUTES = 12
 const FILE_MINUTES = 3
 const PROFILE_MINUTES = 0.4
 
 /** The tests that CI leaves out. @param seed turns the list, so that short soaks do not always reach the same ones */
 export function testSteps(seed: number): TestStep[] {
   const turned = <T>(list: readonly T[]): T[] => list.map((_, index) => list[(index + seed) % list.length]!)
-  const files = testFiles().filter((name) => name !== WEATHER && hasSoakTests(name))
+  const files = testFiles().filter((name) => name !== WEATHER && name !== KUBERNETES && hasSoakTests(name))
   return [
-    ...turned(files).map((name) => ({
+    ...[KUBERNETES, ...turned(files)].map((name) => ({
       command: [suiteOf(name) === 'docker' ? 'test:docker' : 'test:all', '--', `${name}.test`],
-      minutes: FILE_MINUTES,
+      minutes: name === KUBERNETES ? KUBERNETES_MINUTES : FILE_MINUTES,
       isAlone: true,
     })),
     ...turned(PROFILE_NAMES).map((profile) => ({
@@ -73,6 +76,12 @@ export const typed = (command: Command): string =>
 export const repeatsIn = (output: string): string[] => [
   ...new Set(output.match(/npm run (?:sim|fuzz) -- [^\n]*--seed \d+[^\n]*/g)),
 ]
+
+/** The tests and suites that Node's runner has skipped, each with its reason. A filter by name does not count. */
+export const skipsIn = (output: string): string[] =>
+  [...output.matchAll(/^ *[﹣▶✔] (.*) \([\d.]+ms\) # (?!test name does not match|TODO)(.*)$/gm)].map(
+    ([, name, why]) => `${name}: ${why}`,
+  )
 
 /**
  * Whether a step that was interrupted had found a failure by then. Chaos still gives its verdict, and Node's runner has

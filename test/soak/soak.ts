@@ -1,5 +1,5 @@
 /** Runs steps within a budget of time, and collects the commands that repeat their failures. */
-import { type Command, hasFailure, repeatsIn, type Search, TESTS_SHARE, type TestStep, typed } from './plan.ts'
+import { type Command, hasFailure, repeatsIn, type Search, skipsIn, TESTS_SHARE, type TestStep, typed } from './plan.ts'
 
 export type Soak = {
   minutes: number
@@ -23,6 +23,7 @@ const LEAST_MINUTES = 0.05
 export async function soak(given: Soak): Promise<string[]> {
   const { minutes, seed, tests, searches, signal, now, print } = given
   const repeats: string[] = []
+  const skipped: string[] = []
   const step = async (command: Command): Promise<void> => {
     const from = now()
     print(`… ${typed(command)}`)
@@ -31,13 +32,20 @@ export async function soak(given: Soak): Promise<string[]> {
     if (!passed && signal.aborted && !hasFailure(output)) return print(`- ${typed(command)}: interrupted`)
     if (!passed) print(output)
     if (!passed) repeats.push(...(named.length > 0 ? named : [typed(command)]))
+    const skips = skipsIn(output)
+    skipped.push(...skips.map((skip) => `${typed(command)}: ${skip}`))
     const seeds = /^\d+ seeds, \d+ failed/m.exec(output) ?? []
-    print(`${passed ? '✔' : '✖'} ${typed(command)} (${[...seeds, `took ${(now() - from).toFixed(1)} min`].join(', ')})`)
+    const notes = [...seeds, ...(skips.length > 0 ? [`${skips.length} skipped`] : [])]
+    const mark = !passed ? '✖' : /^ℹ pass 0$/m.test(output) ? '-' : '✔'
+    print(`${mark} ${typed(command)} (${[...notes, `took ${(now() - from).toFixed(1)} min`].join(', ')})`)
   }
 
   let leftOut = 0
   const runTests = async (waiting: Iterable<TestStep>): Promise<void> => {
     for (const test of waiting) {
+      const least = test.minutes / TESTS_SHARE
+      if (test === tests[0] && least >= minutes)
+        skipped.push(`${typed(test.command)}: this needs a soak of more than ${least} min`)
       if (signal.aborted || now() + test.minutes > minutes * TESTS_SHARE) leftOut++
       else await step(test.command)
     }
@@ -52,5 +60,6 @@ export async function soak(given: Soak): Promise<string[]> {
     const shares = searches.slice(index).reduce((sum, { share }) => sum + share, 0)
     await step(search.command(Math.max(((minutes - now()) * search.share) / shares, LEAST_MINUTES), seed))
   }
+  if (skipped.length > 0) print(`\nThese tests were skipped:\n  ${skipped.join('\n  ')}`)
   return repeats
 }

@@ -83,3 +83,17 @@ test('another seed gives the same tests in another order, with a step for each w
   assert.equal(one.filter((command) => command.includes('sim/weather')).length, PROFILE_NAMES.length)
   assert.ok(one.includes(`npm run test:all -- sim/weather.test '--test-name-pattern="no ref"'`))
 })
+
+test('a soak begins with Kubernetes, or says that it is too short for that', async () => {
+  for (const seed of [1, 2]) assert.match(typed(testSteps(seed)[0]!.command), /docker\/kubernetes/)
+  const { printed } = await runSoak({ tests: testSteps(1).slice(0, 1) })
+  assert.match(printed.at(-1)!, /kubernetes.test: this needs a soak of more than 24 min/)
+})
+
+test('a soak ends with the tests that were skipped, and their reasons', async () => {
+  const output = '﹣ pods (0.5ms) # this needs root\n﹣ calm (0.1ms) # test name does not match pattern\nℹ pass 0\n'
+  const run: Soak['run'] = async ([name]) => ({ passed: true, output: name === 'a' ? output : '' })
+  const { printed } = await runSoak({ run })
+  assert.equal(printed[1], '- npm run a 4 (1 skipped, took 0.0 min)')
+  assert.equal(printed.at(-1), '\nThese tests were skipped:\n  npm run a 4: pods: this needs root')
+})
