@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { ADD_CUSTOMER, orderAndKill } from '../support/orders.ts'
+import { leftToSoak } from '../support/soak.ts'
 import { createProject } from './project.ts'
 
 const { name, env, docker, compose, containers } = await createProject('orders', {
@@ -11,7 +12,7 @@ const { name, env, docker, compose, containers } = await createProject('orders',
 })
 after(() => docker('image', 'rm', '--force', `${name}-orders`).catch(() => {}))
 
-test('an order is shipped once although the container of its worker is killed', async () => {
+test('an order is shipped once although the container of its worker is killed', { skip: leftToSoak }, async () => {
   await compose('up', '--build', '--detach', '--wait')
   assert.equal((await containers('worker')).length, 3)
   const token = await compose('exec', '-T', 'ref', 'compasso', ...ADD_CUSTOMER)

@@ -138,8 +138,7 @@ def application(environ, start):
 
 class Threads(Case):
     def test_more_handlers_and_callers_run_at_once_than_files_may_be_open(self) -> None:
-        # The largest concurrency needs more CPU time than the other tests of CI leave.
-        count = 150 if os.environ.get("LEAVE_TO_SOAK") == "1" else 1000
+        count = int(os.environ["MANY_THREADS"])
         self.fill()
         source = f"""
             from concurrent.futures import ThreadPoolExecutor

@@ -8,6 +8,7 @@ import { test } from 'node:test'
 import { startCluster } from '../../support/cluster.ts'
 import { compasso } from '../../support/command.ts'
 import { CHECKOUT, PYTHON, PYTHON_ENV, packageIsMissing } from '../../support/python-package.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { watch } from '../processes/broker-harness.ts'
 import { crossLanguages } from './python-workflow.ts'
@@ -35,7 +36,9 @@ test('the Python package passes its tests', { skip: packageIsMissing(), concurre
   const cwd = join(CHECKOUT, 'clients/python/tests')
   const run = (file: string) =>
     t.test(file, async (t) => {
-      const env = { ...PYTHON_ENV, ...files, HELD_BROKER: held.config.brokerUrls[0] }
+      // The largest concurrency needs more CPU time than the other tests of CI leave.
+      const MANY_THREADS = leftToSoak ? '150' : '1000'
+      const env = { ...PYTHON_ENV, ...files, MANY_THREADS, HELD_BROKER: held.config.brokerUrls[0] }
       const options = { cwd, env, timeout: 300_000 }
       const { child, output } = watch(spawn(PYTHON, ['-m', 'unittest', '--verbose', file], options))
       const [code] = await once(child, 'close')

@@ -7,7 +7,7 @@ import { rabbitIsMissing, startRabbit } from '../../support/rabbitmq.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { clearSequence, runSequence } from './sequences.ts'
 
-const [FIRST, LAST] = (process.env.SEEDS ?? (leftToSoak ? '1-30' : '1-100')).split('-').map(Number) as [number, number]
+const [FIRST, LAST] = (process.env.SEEDS ?? (leftToSoak ? '1-16' : '1-100')).split('-').map(Number) as [number, number]
 const AT_ONCE = 8
 const MAX_ATTEMPTS = 20
 
