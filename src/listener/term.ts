@@ -1,6 +1,7 @@
 /** The listener's term: it makes every request to the cluster in that term, keeps it alive, and notices its end. */
 import { CallError } from '../client/error.ts'
 import type { Requests, WaitOptions } from '../client/requests.ts'
+import { untilSecond } from '../platform/base/every-second.ts'
 import { pause } from '../platform/base/waiting.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { LEVELS } from '../protocol/levels.ts'
@@ -143,7 +144,8 @@ export class Term {
 
   async #watch(): Promise<void> {
     try {
-      do await pause(Math.min(LOOK_MS, this.#leaseMs / 4), this.ended)
+      // Idle servers wake up at full and half seconds anyway.
+      do await pause(Math.min(untilSecond(0) % LOOK_MS || LOOK_MS, this.#leaseMs / 4), this.ended)
       while (await this.#look())
     } catch {
       // The term has ended, or the cluster no longer accepts this listener's key.
