@@ -33,7 +33,7 @@ import {
 } from './works.ts'
 
 type Name = keyof Setting
-type Results = { rows: Row[]; engines?: boolean; versions?: Record<string, string> }
+type Results = { rows: Row[]; engines?: boolean; nodes?: boolean; versions?: Record<string, string> }
 
 const DOCS = join(root, 'docs')
 const USUAL: Setting = { servers: 3, history: 0, bytes: 100 }
@@ -67,7 +67,7 @@ const results = files.map((file) => JSON.parse(readFileSync(file, 'utf8')) as Re
 /** The page is about this version, so it leaves out the one of `--against`, which is named after its commit. */
 const ownRows = ({ rows }: Results): Row[] => rows.filter(({ system }) => !/^[0-9a-f]{7,}$/.test(system))
 /** A run with `--engines` gives only the table of engines, one of which has the name of a peer. */
-const runs = results.filter(({ engines }) => engines !== true).map(ownRows)
+const runs = results.filter(({ engines, nodes }) => engines !== true && nodes !== true).map(ownRows)
 const measuredOnEngines = results.filter(({ engines }) => engines === true).map(ownRows)
 
 const usualFor = ({ work }: Row): Setting => ({ ...USUAL, bytes: ownBytesOf(work) ?? USUAL.bytes })
@@ -189,6 +189,25 @@ function engines(): string {
   )
 }
 
+/** Nodes beside separate processes, from all runs with `--nodes`. */
+function nodes(): string {
+  const lines = results.flatMap(({ nodes: hasNodes, rows }) =>
+    (hasNodes ? worksIn(rows) : []).map((work) => {
+      const pair = ['nodes', 'this'].map((name) => rows.find((row) => row.work === work && row.system === name)!)
+      const [own, separate] = pair as [Row, Row]
+      const { servers, rounds } = own
+      return [
+        titled(own),
+        `${servers}`,
+        `**${shown(own)}**`,
+        `${shown(separate)} (${advantage(own, separate)})`,
+        `${rounds.length}`,
+      ]
+    }),
+  )
+  return table(['workload', 'servers', 'nodes', 'separate processes', 'rounds'], lines)
+}
+
 function whereCpuGoes(groups: readonly Row[][]): string {
   const lines = groups.flatMap((group) => {
     const [row] = group
@@ -225,6 +244,7 @@ const sections = {
   backlog: backlog(),
   retention: retention(),
   engines: engines(),
+  nodes: nodes(),
   cpu: whereCpuGoes(compared),
 }
 const path = join(DOCS, 'performance.md')
