@@ -1,20 +1,21 @@
 /** Installs a backup in an empty data directory (E5). */
 import { existsSync } from 'node:fs'
 import { lchown, lstat, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
-import { join, relative, sep } from 'node:path'
+import { basename, join, relative, sep } from 'node:path'
 import { resetCommand } from '../platform/base/installation.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import type { Config } from '../platform/config/config.ts'
 import { syncPath } from '../platform/disk/atomic.ts'
 import { isFull } from '../platform/disk/full.ts'
 import { lockDirectory } from '../platform/disk/lock.ts'
+import { ifMissing } from '../platform/disk/missing.ts'
 import { privateFolder } from '../platform/disk/private-folder.ts'
 import { type ClientKey, KEY_FOLDERS } from '../platform/keys/client-keys.ts'
 import { clusterKeyFile } from '../platform/keys/cluster-key.ts'
 import { ignoreClusterKey, ignoreInGit } from '../platform/keys/git.ts'
 import { megabytes } from '../platform/logger/phrases.ts'
 import { archiveFolder } from '../store/archive/paths.ts'
-import { restoredPath, restoringPath } from '../store/directory/format.ts'
+import { FOLLOWER_FILE, restoredPath, restoringPath, SAVED_FILE } from '../store/directory/format.ts'
 import { partsOf, type Stage } from './check.ts'
 import { requireEmptyLog, type TargetLog, writeCheckpoint } from './checkpoint.ts'
 import { contentOf, showNames } from './folder.ts'
@@ -50,11 +51,20 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions): Pr
 }
 
 async function requireEmpty({ dataDir, keysDir }: RestoreOptions): Promise<void> {
-  const allowed = [keysDir, restoringPath(dataDir)].map((path) => relative(dataDir, path).split(sep)[0])
+  const staging = restoringPath(dataDir)
+  const own = (await isLeftByRestore(staging)) ? [keysDir, staging] : [keysDir]
+  const allowed = own.map((path) => relative(dataDir, path).split(sep)[0])
   const names = (await contentOf(dataDir)).filter((name) => !allowed.includes(name))
   if (names.length === 0) return
   const advice = `set DATA_DIR to an empty folder, or move those away; ${resetCommand()} deletes a stopped cluster`
   throw new StartError(`${dataDir} is not empty: it has ${showNames(names)} — ${advice}`)
+}
+
+/** The staging folder gets cleared, and a user may have given its name to another one, even to the backup. */
+async function isLeftByRestore(staging: string): Promise<boolean> {
+  if (!(await lstat(staging).catch(ifMissing(null)))?.isDirectory()) return false
+  const written = [basename(privateFolder(staging)), basename(archiveFolder(staging)), SAVED_FILE, FOLLOWER_FILE]
+  return (await contentOf(staging)).every((name) => written.includes(name) || name.endsWith('.jsonl'))
 }
 
 /** The staging folder outlasts a failure, so that a script which goes on cannot start an empty cluster. */

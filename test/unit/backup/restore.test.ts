@@ -113,3 +113,26 @@ test('a folder of keys that has survived keeps its removals', async (t) => {
   fs.rmSync(join(dataDir, 'restored'), { recursive: true })
   assert.deepEqual(await restore(), others)
 })
+
+test("a user's own folder or link named restoring is not cleared", async (t) => {
+  const { dataDir, restore } = prepare(t)
+  const [staging, linked] = [join(dataDir, 'restoring'), temporaryFolder(t)]
+  fs.mkdirSync(staging)
+  const before = contentsIn(unpackBackup(BACKUP_FORMAT, staging))
+  await assert.rejects(restore(), /is not empty: it has restoring /)
+  assert.deepEqual(contentsIn(staging), before)
+
+  fs.rmSync(staging, { recursive: true })
+  fs.writeFileSync(join(linked, 'logins.jsonl'), 'mine')
+  fs.symlinkSync(linked, staging)
+  await assert.rejects(restore(), /is not empty: it has restoring /)
+  assert.deepEqual(fs.readdirSync(linked), ['logins.jsonl'])
+})
+
+test('a restore that was killed just before its end is repeated', async (t) => {
+  const { dataDir, restore, take } = prepare(t)
+  await restore()
+  fs.renameSync(join(dataDir, 'restored'), join(dataDir, 'restoring'))
+  await restore()
+  assert.ok(take(1))
+})
