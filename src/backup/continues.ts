@@ -1,6 +1,7 @@
 /**
  * E3: whether a cluster continues the backup that a folder holds. A cluster keeps its identity if it is started from an
  * old copy of its folders, or if only `ref` has kept its disk. The backup may then be the last copy of what is lost.
+ * Files that a compaction has replaced since cannot be compared.
  */
 import { BLOCK_BYTES, BlockSums, wrongBlocks } from '../core/records/sums.ts'
 import { StartError } from '../platform/base/start-error.ts'

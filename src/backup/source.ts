@@ -15,7 +15,9 @@ export type Answered = { url: string; status: ServerReply }
 
 /** E1: the servers that may be asked, and the clock up to which they must have ordered. None without a quorum. */
 export function chooseSources(all: readonly Answered[]): { sources: Answered[]; after: number } {
-  const members = all.filter(({ status }) => status.state === 'installed')
+  const installed = all.filter(({ status }) => status.state === 'installed')
+  // A server answers twice if it has got the address of a dead one that ref still lists.
+  const members = [...new Map(installed.map((one) => [one.status.rank, one])).values()]
   const isInQuorum = ({ status: { view } }: Answered): boolean =>
     members.filter(({ status }) => sameView(status.view, view)).length >= view!.quorum
   const sources = [...members.filter(isInQuorum), ...all.filter(({ status }) => status.state === 'following')]

@@ -2,6 +2,7 @@
 import { mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { packageFile } from '../platform/base/installation.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { syncPath } from '../platform/disk/atomic.ts'
 import { isFull } from '../platform/disk/full.ts'
@@ -58,7 +59,10 @@ type Run = TakeOptions & {
   wanted: BackupFile[]
   complete: Map<string, number>
   fetched: number
-  fetchedAt: number
+  /** When the run last made progress. */
+  advancedAt: number
+  /** The addresses of the servers whose version gives no inventory. */
+  outdated: Set<string>
 }
 
 /**
@@ -73,8 +77,8 @@ export async function takeBackup(options: TakeOptions): Promise<{ backup: Backup
     const old = await openOld(folder)
     await mkdir(join(folder, FILES), { recursive: true, mode: 0o700 })
     if (old === null) ignoreInGit(folder, '*')
-    const start = { time: new Date().toISOString(), first: null, fetched: 0, fetchedAt: performance.now() }
-    const run: Run = { ...options, ...start, old, wanted: [], complete: new Map() }
+    const start = { time: new Date().toISOString(), first: null, fetched: 0, advancedAt: performance.now() }
+    const run: Run = { ...options, ...start, old, wanted: [], complete: new Map(), outdated: new Set() }
     const backup = await copyAndCommit(run)
     await keepOnly(folder, backup.files)
     return { backup, fetched: run.fetched }
@@ -116,7 +120,7 @@ async function copyFromAny(run: Run): Promise<Backup> {
     const result = await attempt(run, turn)
     if (typeof result !== 'string') return result
     if (run.fetched > fetched) copies++
-    if (copies === MAX_COPIES || performance.now() - run.fetchedAt > PATIENCE_MS) throw new NoSource(result)
+    if (copies === MAX_COPIES || performance.now() - run.advancedAt > PATIENCE_MS) throw new NoSource(result)
     run.note(`${result}; trying again`)
     if (run.fetched > fetched) await keepOnly(run.folder, [...(run.old?.files ?? []), ...run.wanted])
   }
@@ -124,17 +128,24 @@ async function copyFromAny(run: Run): Promise<Backup> {
 
 /** @returns the backup, or why this attempt has failed */
 async function attempt(run: Run, turn: number): Promise<Backup | string> {
-  const { sources, after } = chooseSources(await run.servers())
+  const servers = await run.servers()
+  if (servers.length > 0 && servers.every(({ url }) => run.outdated.has(url))) {
+    const advice = `upgrade one, or copy a stopped server's folder as ${packageFile('docs/backup.md')} says`
+    throw new StartError(`no backup was made: the running servers are too old to give one — ${advice}`)
+  }
+  const { sources, after } = chooseSources(servers)
   if (sources.length === 0) return 'too few servers are ready to tell which writes were confirmed'
-  const source = connectSource(sources[turn % sources.length]!, run.key.credentials)
+  const chosen = sources[turn % sources.length]!
+  const source = connectSource(chosen, run.key.credentials)
+  const replacing = `a compaction is replacing the files of ${source.name}`
   try {
-    const backup = await copyFrom(run, source, await awaitErasures(run, source, after))
-    return backup ?? `a compaction is replacing the files of ${source.name}`
+    return (await copyFrom(run, source, await awaitErasures(run, source, after))) ?? replacing
   } catch (error) {
     if (!(error instanceof AskError)) throw error
-    if (error.code === 'unknown_service') return `${source.name} has an older version, which gives no backups`
-    if (error.code === 'not_found') return `a compaction is replacing the files of ${source.name}`
-    return `${source.name}: ${error.description}`
+    if (error.code === 'not_found') return replacing
+    if (error.code !== 'unknown_service') return `${source.name}: ${error.description}`
+    run.outdated.add(chosen.url)
+    return `${source.name} has an older version, which gives no backups`
   } finally {
     source.close()
   }
@@ -149,7 +160,7 @@ async function awaitErasures(run: Run, source: Source, after: number): Promise<I
     const open = inventory.erasing.find((n) => n <= position)
     if (open === undefined || performance.now() > waitsUntil) return inventory
     run.note(`waiting for erasure ${open} to remove its lines`)
-    run.fetchedAt = performance.now()
+    run.advancedAt = performance.now()
   }
 }
 
@@ -170,7 +181,7 @@ async function copyFrom(run: Run, source: Source, inventory: Inventory): Promise
   const onChunk = run.stage('copying', sizeOf(due))
   const onBytes = (count: number): void => {
     run.fetched += count
-    run.fetchedAt = performance.now()
+    run.advancedAt = performance.now()
   }
   for (const { name, remote, stated } of due) {
     // A segment is often the beginning of an earlier live file.
@@ -182,7 +193,7 @@ async function copyFrom(run: Run, source: Source, inventory: Inventory): Promise
     )
     if (!(await assemble(pathIn(folder, name), wanted, { source, onBytes, onChunk }))) return null
     complete.set(name, stated.bytes)
-    run.fetchedAt = performance.now()
+    run.advancedAt = performance.now()
   }
   return backup
 }
