@@ -6,6 +6,7 @@
  * A process learns its slack from how late its own timers fire, so no other process can change it.
  *
  * - There is no slack while timers are on time, or after a single pause, however long.
+ * - No rule of safety may depend on it: leases and the listeners' terms have none.
  * - It never exceeds MAX_SLACK_MS, and ends by itself.
  * - It never delays a first attempt, a regular sign of life, or the report of a closed connection.
  */

@@ -8,6 +8,7 @@
 
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
 import { NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
+import { commonCluster } from './ranks.ts'
 import { conflictAmong, isRestored } from './restoring.ts'
 import { GRACE_MS, type RefState, reportsOf } from './state.ts'
 
@@ -43,10 +44,15 @@ export function tellOnce(state: RefState, text: string | null, effects: { push(e
 
 function whyNotFounded(state: RefState): string | null {
   const missing = missingRanks(state).map((rank) => `server-${rank}`)
-  if (missing.length > 0)
-    return `waiting for ${missing.join(' and ')}: a first start needs all servers, because one may have a backup`
+  const why =
+    commonCluster([...state.servers.values()]) === NO_CLUSTER
+      ? 'a first start needs all servers, because one may have a backup'
+      : "too few servers with the cluster's data have reported"
+  if (missing.length > 0) return `waiting for ${missing.join(' and ')}: ${why}`
   const unused = unusedDisk(state)
   if (unused === undefined) return null
   const { finder, rank } = unused
-  return `the host of ${finder} has the data of server-${rank}; move that folder to its own host, and restart both`
+  // If the finder restarted while the other server still ran empty, a new cluster would be founded.
+  const advice = `stop both servers, put that folder in place of server-${rank}'s empty one, and only then start them`
+  return `the host of ${finder} has the data of server-${rank}; ${advice}`
 }

@@ -1,7 +1,7 @@
 /**
  * Which servers are in the next view. R3: a view needs a quorum of members that kept their disks. V7: only `ref`
  * changes N, by one at most, on top of a view that all members have installed, and with a quorum of the old and the new
- * N.
+ * N. Only a single server needs no quorum of the new N.
  *
  * Pure: `nextView` looks at the reports and returns the view to issue, if any. `ref.ts` keeps the state.
  */

@@ -2,8 +2,8 @@
  * Which server has which rank. A rank belongs to a disk: the directory `server-<rank>` has what its server
  * acknowledged. So a server tells `ref` which directories it finds, and gets the rank of its own directory, even if
  * `ref` has lost its state or lists this rank under another name. No other server gets the rank of a disk that exists,
- * except that an empty `server-N` takes the place of a lost one. That is safe even if the old disk returns: the empty
- * one counts for no quorum until it has installed a view, and from then on the old one is below its rank's mark (V5).
+ * except that an empty `server-N` takes the place of a lost one. The empty one counts for no quorum until it has
+ * installed a view. From then on the old disk is a set-back one, which an issuer notices by the rank's mark (V5).
  */
 
 import type { Data } from '../../protocol/envelope.ts'
@@ -63,7 +63,7 @@ export function assignRank(state: RefState, now: number, request: RankRequest): 
   const known = state.names.get(name)
   if (own === undefined && known === undefined && now - state.startedAt < REPORTS_MS) {
     // Live servers have disks. If `ref` has no saved state and no disk was found, there are none to wait for.
-    if (state.restored || found.length > 0)
+    if (state.hadSavedState || found.length > 0)
       return refuse('unavailable', 'ref has just started and waits for live servers to report; try again')
   }
   // If the disks of other live servers are found here, all servers share one folder. A disk that is missing there does

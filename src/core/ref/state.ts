@@ -65,6 +65,7 @@ export type RefState = {
   found: Map<string, Rank[]>
   /** All servers run on this machine, and no cluster has used its key. So no other host can have a backup. */
   isAllNew: boolean
+  /** The last reason that was logged for not founding a cluster. */
   toldFounding: string | null
   installedBy: Set<Instance>
   /** The instances that said that they are leaving, and when. */
@@ -88,7 +89,7 @@ export type RefState = {
   /** The slack of this process (protocol/slack.ts). It comes with ticks. */
   slackMs: number
   /** There was a saved state at the start, so there may be live servers that have not reported yet. */
-  restored: boolean
+  hadSavedState: boolean
   /** What was persisted last, as text. */
   saved: string
 }
@@ -124,7 +125,7 @@ export function createRefState(persisted: Persisted | null, configured: number, 
     steppedAt: now,
     stoodStill: 0,
     slackMs: 0,
-    restored: persisted !== null,
+    hadSavedState: persisted !== null,
     saved: '',
   }
   state.saved = JSON.stringify(persistedOf(state))
@@ -203,8 +204,8 @@ export const markOf = (state: RefState, rank: Rank): number =>
   Math.max(state.installed.get(rank) ?? 0, state.base?.marks?.[rank] ?? 0)
 
 /**
- * Whether a server's disk counts for no quorum, because it is new, lost or damaged, or has an older state (a restored
- * backup).
+ * Whether a server's disk counts for no quorum, because it is new, lost or damaged, or has an older state (a set-back
+ * folder).
  */
 export const isFresh = (state: RefState, { fresh, rank, recorded }: Report): boolean =>
   fresh || recorded < markOf(state, rank)

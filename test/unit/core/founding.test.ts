@@ -39,3 +39,8 @@ test('an operator who lowers REPLICAS gets a cluster without the missing server'
   wait(ref, [1, 2])
   assert.deepEqual(members(ref.view), [1, 2])
 })
+
+test('a ref without state does not speak of a first start while a server has the data of a cluster', () => {
+  const told = wait(createRefState(null, 3, 0), [2], { cluster: 'old', known: { number: 5, nonce: 'n' } }).join()
+  assert.match(told, /waiting for server-1 and server-3: too few/)
+})
