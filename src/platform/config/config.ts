@@ -159,6 +159,8 @@ function withDefaultsOfNodes(values: Given, isSet: (name: keyof Given) => boolea
 
 /** In a malformed URL, nobody can tell where the password is. */
 function shown(name: string, value: string): string {
+  if (name.endsWith('_PORT') && /^tcp:\/\/[\d.]+:\d+$/.test(value))
+    return `, got ${quote(value)}; if Kubernetes has set it for a service, give the pod enableServiceLinks: false`
   if (!NAMES.secrets.includes(name)) return `, got ${quote(withoutPassword(value))}`
   return '; in a password, write # as %23, / as %2F, ? as %3F and @ as %40'
 }

@@ -1,10 +1,11 @@
 /** Asks the processes of the cluster over HTTP. It does not use `fetch`, which is slow to load. */
 import { Agent, get, type IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
+import { sharedLookup } from './names.ts'
 
 const LIMIT_MS = 3000
 /** With `NODE_USE_ENV_PROXY`, the global agent would send the tokens to the proxy of the environment. */
-const agent = new Agent({ keepAlive: true, timeout: 5000 })
+const agent = new Agent({ keepAlive: true, timeout: 5000, lookup: sharedLookup })
 
 /** The headers that carry a token, if there is one. */
 export const bearer = (token: string | undefined): Record<string, string> =>

@@ -2,7 +2,6 @@
  * Learns from the servers what ref would say about the cluster. A tool needs this while ref is away. It finds the
  * servers at their health ports, which answer even if no broker runs and no server is in a view.
  */
-import { lookup } from 'node:dns/promises'
 import {
   type ListedServer,
   type RefStatus,
@@ -12,12 +11,13 @@ import {
 } from '../../protocol/status.ts'
 import { type AskTarget, ask } from './ask.ts'
 import { getJson } from './http.ts'
+import { ipv4Of } from './names.ts'
 
 /** The URLs behind `host:port` of a health port. A host name stands for all its addresses. */
 export async function healthUrlsOf(address: string): Promise<string[]> {
   const [host, port] = address.split(':')
-  const all = await lookup(host!, { all: true, family: 4 }).catch(() => [])
-  return all.map(({ address }) => `http://${address}:${port}`).sort()
+  const all = await ipv4Of(host!)
+  return all.map((one) => `http://${one}:${port}`).sort()
 }
 
 /** Asks health ports where their servers' peer ports are. Those that do not answer as a server are left out. */

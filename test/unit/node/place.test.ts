@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { serverFor } from '../../../src/node/folder.ts'
 import { nodeVariables } from '../../../src/node/place.ts'
 import { type Environment, loadConfig } from '../../../src/platform/config/config.ts'
+import { fakeDns } from '../../support/fake-dns.ts'
 
 const place = async (env: Environment) => loadConfig(await nodeVariables(env))
 const PEERS = '203.0.113.1, 203.0.113.2,203.0.113.3:100'
@@ -33,6 +34,14 @@ test('a node finds itself by its offset, its address, its host name or the name 
     assert.equal((await place(env)).name, 'server-2', JSON.stringify(env))
 })
 
+test('a node waits for its own name, and refuses one that leads past its BIND_HOST', async (t) => {
+  const { names } = fakeDns(t)
+  t.mock.method(process.stderr, 'write', () => names.set('two.test', ['127.0.1.1']))
+  const env = { PEERS: 'one.test,two.test' }
+  assert.equal((await place(env)).name, 'server-2')
+  await assert.rejects(place({ ...env, PEER_NAME: 'two', BIND_HOST: '203.0.113.2' }), /cannot reach itself/)
+})
+
 test('a wrong list or name is refused with its cause', async () => {
   for (const [env, why] of [
     [{ PEERS: 'a,b,A' }, /names each node once/],
@@ -44,6 +53,7 @@ test('a wrong list or name is refused with its cause', async () => {
     [{ PEERS: '127.0.0.2,127.0.0.3' }, /are all on this host/],
     [{ PEERS, PEER_NAME: 'd' }, /must be one of the peers/],
     [{ PEERS, PEER_NAME: '203.0.113.1', BIND_HOST: '127.0.0.1' }, /cannot reach/],
+    [{ BROKER_PORT: 'tcp://203.0.113.1:5555' }, /enableServiceLinks/],
     [{ PEER_NAME: 'a' }, /no peers/],
     [{ BIND_HOST: '0.0.0.0' }, /set ACCESS/],
   ] as const)

@@ -1,6 +1,6 @@
 /** ZeroMQ's addresses for node:net. An address must lead to the same place here as with the library's sockets. */
-import { lookup } from 'node:dns'
-import { isIPv6, type LookupFunction, type NetConnectOpts } from 'node:net'
+import { isIPv6, type NetConnectOpts, type Socket } from 'node:net'
+import { addressesOf, mayMove, RECHECK_MS, sharedLookup } from '../names.ts'
 
 /** `tcp://host:port`, perhaps with `source:port;` before the host. An IPv6 address may be in brackets. */
 const TCP = /^tcp:\/\/(?:\[?([^;\]]+)\]?:(\d+|\*);)?\[?([^;\]]*)\]?:(\d+|\*)$/
@@ -18,8 +18,21 @@ export function readUrl(url: string): { host: string; port: number } {
 /** Whether the host is an IPv6 address. The library reaches one only if its socket has the option `ipv6`. */
 export const needsIpv6 = (url: string): boolean => isIPv6(TCP.exec(url)?.[3] ?? '')
 
-/** The library takes the IPv4 address of a name, while `localhost` is `::1` first on many machines. */
-const ipv4First: LookupFunction = (host, options, done) => lookup(host, { ...options, order: 'ipv4first' }, done)
+/**
+ * Ends a connection when its host's name has other addresses. Hosts may swap their addresses before DNS knows of it,
+ * and a connection to the wrong one would stay open for ever.
+ */
+export function closeWhenMoved(socket: Socket, url: string): void {
+  const host = TCP.exec(url)?.[3]
+  if (host === undefined || !mayMove(host)) return
+  const timer = setInterval(async () => {
+    const { remoteAddress } = socket
+    if (remoteAddress === undefined) return
+    const found = await addressesOf(host).catch(() => null)
+    if (found?.every(({ address }) => address !== remoteAddress)) socket.destroy()
+  }, RECHECK_MS).unref()
+  socket.once('close', () => clearInterval(timer))
+}
 
 /** The options of `connect` for an address. @throws as `readUrl` */
 export function routeTo(url: string): NetConnectOpts {
@@ -29,7 +42,7 @@ export function routeTo(url: string): NetConnectOpts {
   const [, source, sourcePort] = TCP.exec(url) ?? []
   return {
     ...readUrl(url),
-    lookup: ipv4First,
+    lookup: sharedLookup,
     ...(source !== undefined && { localPort: portOf(sourcePort!) }),
     ...(source !== undefined && source !== '*' && { localAddress: source }),
   }

@@ -10,7 +10,7 @@ import { everySecond } from '../../base/every-second.ts'
 import type { Credentials } from '../../keys/pair.ts'
 import type { Gate } from '../gates.ts'
 import { isStray, PORT_NAMES, type Port } from '../ports.ts'
-import { readUrl, routeTo } from './address.ts'
+import { closeWhenMoved, readUrl, routeTo } from './address.ts'
 import { type OnFailed, Peer, type PeerOptions } from './peer.ts'
 import type { PortLog } from './port-log.ts'
 import type { Frames, Kind } from './wire.ts'
@@ -245,6 +245,8 @@ export function dial(
   }
   const open = (): void => {
     const socket = openSocket(url, (bytes) => made.copy(bytes))
+    // A client needs no particular broker, and the name of a load balancer may change its addresses all the time.
+    if (port === 'peers' || port === 'servers') closeWhenMoved(socket, url)
     const made = new Peer(socket, options, events)
     peer = made
   }
