@@ -4,7 +4,8 @@
  */
 
 import { onAbort } from '../platform/base/waiting.ts'
-import { retryWhenRefused } from '../platform/net/libzmq/retry.ts'
+import { hasName } from '../platform/net/libzmq/named.ts'
+import { keepConnected } from '../platform/net/libzmq/retry.ts'
 import { connectSocket, createSocket, readLoop } from '../platform/net/libzmq/sockets.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { quote } from '../protocol/errors.ts'
@@ -57,15 +58,17 @@ export function createSubscriptions(urls: string[], shared: Shared, refusal: Pro
   const closed = new AbortController()
   const socket = createSocket('sub', { receiveHighWaterMark: READ_AHEAD })
   const confirmations = createConfirmations(socket, closed.signal)
-  if (credentials !== undefined)
-    retryWhenRefused(
-      socket,
-      () => (refusal.limited.aborted ? [] : urls),
-      async (proxy) => {
-        if (!(await refusal.isForLimits()) && !closed.signal.aborted) complain('a proxy refused the key', { proxy })
-      },
-    )
-  connectSocket(socket, urls, credentials)
+  const onRefused = async (proxy: string): Promise<void> => {
+    if (credentials === undefined || (await refusal.isForLimits()) || closed.signal.aborted) return
+    complain('a proxy refused the key', { proxy })
+  }
+  // `keepConnected` needs a monitor, which takes two more of the library's sockets.
+  if (credentials === undefined && !urls.some(hasName)) connectSocket(socket, urls, undefined)
+  else {
+    const use = keepConnected(socket, credentials, onRefused, undefined, false)
+    use(urls)
+    onAbort(refusal.limited, () => use([]))
+  }
   void readLoop(socket, receive)
 
   function receive(frames: Buffer[]): void {

@@ -8,6 +8,7 @@ import { createHmac } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
 import { onAbort } from '../platform/base/waiting.ts'
 import { isSameSecret } from '../platform/keys/tokens.ts'
+import { sharedLookup } from '../platform/net/names.ts'
 import type { Term } from './term.ts'
 
 const BEAT_MS = 150
@@ -30,7 +31,8 @@ function connectTo(address: string): Socket {
   const port = Number(address.slice(colon + 1))
   // Any client with all rights can have stored the address. No connection to port 0 succeeds.
   const isPort = Number.isInteger(port) && port > 0 && port < 65_536
-  return connect({ host: address.slice(0, colon), port: isPort ? port : 0, noDelay: true }).on('error', () => {})
+  const host = address.slice(0, colon)
+  return connect({ host, port: isPort ? port : 0, noDelay: true, lookup: sharedLookup }).on('error', () => {})
 }
 
 /** The active listener's side of the connection. It ends with the term. */

@@ -5,7 +5,8 @@ import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { endedBy, pause } from '../../../platform/base/waiting.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
-import { connectSocket, createSocket, watchPeers } from '../../../platform/net/libzmq/sockets.ts'
+import { keepConnected } from '../../../platform/net/libzmq/retry.ts'
+import { createSocket } from '../../../platform/net/libzmq/sockets.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { probeAny } from '../../cluster/probe.ts'
 import { mayRead, ownRights } from '../../cluster/rights.ts'
@@ -142,8 +143,8 @@ export async function watchProxy(signal: AbortSignal): Promise<void> {
   }
   // A connection notices a proxy that dies and is back at once. The probes notice one that hangs.
   const socket = createSocket('sub')
-  watchPeers(socket, (count) => report(count > 0))
-  connectSocket(socket, proxyOutUrls, clientCredentials(config))
+  const onProxies = (count: number): void => report(count > 0)
+  keepConnected(socket, clientCredentials(config), () => {}, onProxies, false)(proxyOutUrls)
   for (;;) {
     await pause(WATCH_MS, signal)
     if (signal.aborted) return socket.close()

@@ -4,6 +4,10 @@
  */
 import { ipv4Of, mayMove, RECHECK_MS } from '../names.ts'
 
+const TCP = /^tcp:\/\/([\w.-]+):(\d+)$/
+
+export const hasName = (url: string): boolean => TCP.test(url) && mayMove(TCP.exec(url)![1]!)
+
 export type Named = {
   /** What to connect to; null until the name has had an address. */
   readonly target: string | null
@@ -25,7 +29,7 @@ export function followName(
   url: string,
   { pauseMs, followsMoves, isConnected, isClosed, onChange }: NamedOptions,
 ): Named {
-  const [, host, port] = /^tcp:\/\/([\w.-]+):(\d+)$/.exec(url) ?? []
+  const [, host, port] = TCP.exec(url) ?? []
   if (host === undefined || !mayMove(host)) return { target: url, onFailed() {}, stop() {} }
   let target: string | null = null
   let hasFailed = false

@@ -13,11 +13,11 @@ const PAUSE_MS = 1000
  * @param urls returns the addresses to which the socket is connected
  * @param onEvent as in `monitorSocket`, which can be called only once for a socket
  */
-export function retryWhenRefused(
+function retryWhenRefused(
   socket: Socket,
   urls: () => readonly string[],
   onRefused: (address: string) => void,
-  onEvent?: (type: Event['type'], address: string) => void,
+  onEvent: (type: Event['type'], address: string) => void,
 ): void {
   const connectAgain = async (address: string): Promise<void> => {
     for (const url of urls()) {
@@ -29,7 +29,7 @@ export function retryWhenRefused(
   void monitorSocket(socket, (event) => {
     if (!('address' in event)) return
     const { type, address } = event
-    onEvent?.(type, address)
+    onEvent(type, address)
     if (type !== 'handshake:error:auth' && type !== 'handshake:error:protocol') return
     onRefused(address)
     setTimeout(connectAgain, PAUSE_MS, address).unref()
