@@ -1,6 +1,6 @@
 /** Makes the cluster's key from CLUSTER_SECRET or CLUSTER_SECRET_FILE. No error shows any part of the secret. */
 import { scryptSync } from 'node:crypto'
-import { statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { hexOfKeyFile } from '../keys/cluster-key.ts'
 import { KEY_BYTES } from '../keys/pair.ts'
 import { readText, TextError } from '../text/decode.ts'
@@ -26,9 +26,21 @@ export function keyOfSecret({ secret }: Pick<Config, 'secret'>): Buffer | null {
   const given = 'file' in secret ? readSecret(secret.file) : secret.read()
   // base64 breaks long lines, and each system ends them in its own way.
   const text = hexOfKeyFile(given) ?? given.replaceAll(/\s/g, '').normalize()
+  const mistake = /^[0-9a-f]+$/i.test(text) ? null : mistakeIn(given.trim())
+  if (mistake !== null) throw new ConfigError(`${source} ${mistake}`)
   if (text.length < MIN_LENGTH || new Set(text).size < MIN_DISTINCT)
     throw new ConfigError(`${source} is too weak: it needs ${MIN_LENGTH} random characters, as from ${MAKE_SECRET}`)
   return /^[0-9a-f]{64}$/i.test(text) ? Buffer.from(text, 'hex') : scryptSync(text, SALT, KEY_BYTES, COST)
+}
+
+/** Any long text gives a key, so these would quietly give another one, or one that can be guessed. */
+function mistakeIn(given: string): string | null {
+  if (given === '') return `is empty; make one with ${MAKE_SECRET}`
+  if (existsSync(given)) return 'is a path; give the path of the secret in CLUSTER_SECRET_FILE'
+  if (/^(\$\(.*\)|\$\{.*\}|\{\{.*\}\})$/.test(given)) return 'is a command or a placeholder that nothing has replaced'
+  if (/^(# |\/\/ |```|CLUSTER_SECRET=)|["'][0-9a-f]{64}["']/im.test(given))
+    return 'has quotes, a comment or other text around it; give only the secret, or an unchanged cluster.json'
+  return null
 }
 
 function readSecret(file: string): string {

@@ -30,6 +30,12 @@ test('a weak, missing or double secret is refused', (t) => {
   for (const [env, why] of [
     [{ CLUSTER_SECRET: 'change-me' }, /too weak/],
     [{ CLUSTER_SECRET: 'ab'.repeat(32) }, /too weak/],
+    [{ CLUSTER_SECRET: '\n' }, /is empty/],
+    [{ CLUSTER_SECRET: import.meta.filename }, /is a path/],
+    [{ CLUSTER_SECRET: '$(cat /etc/compasso/the-cluster-secret)' }, /nothing has replaced/],
+    [{ CLUSTER_SECRET: `"${HEX}"` }, /text around it/],
+    [{ CLUSTER_SECRET: `{"secret":"${HEX}",}` }, /text around it/],
+    [{ CLUSTER_SECRET: '# Put the secret of the production cluster here.' }, /text around it/],
     [{ CLUSTER_SECRET_FILE: join(folder, 'none') }, /does not exist/],
     [{ CLUSTER_SECRET_FILE: folder }, /not a file/],
     [{ CLUSTER_SECRET: HEX, CLUSTER_SECRET_FILE: folder }, /only one/],
