@@ -298,7 +298,15 @@ const PROFILES: Record<string, (random: Random) => Drawn> = {
   'growing from one': (r) => ({
     servers: 1,
     scaling: 1,
-    every: { kill: 2000, 'power cut': 3000, 'crash point': 2000, 'ref restart': 4000, 'cut from ref': 4000 },
+    every: {
+      kill: 2000,
+      'power cut': 3000,
+      'crash point': 2000,
+      'ref restart': 4000,
+      'ref state lost': 3000,
+      'cut from ref': 4000,
+      cut: 4000,
+    },
     rage: 15_000,
     repair: 1000,
     fsync: r.pick([3, 120]),
