@@ -71,7 +71,7 @@ async function verify(dataDir: string, config: Config | null, json: boolean): Pr
   const hosts = await askHosts(config, servers)
   if (json) printJson({ dataDir, servers, prefixes, ...flaw, changed, files: logs, ...(hosts && { hosts }) })
   else {
-    show(dataDir, servers, logs, differing, flaw, changed.length > 0)
+    show(dataDir, servers, logs, differing, flaw, changed.length > 0, config !== null && hosts === null)
     for (const line of advice(changed, differing > 0 || flaw?.damage !== undefined)) print(line)
     if (hosts !== null)
       for (const line of (await import('./verify-hosts.ts')).describeHosts(hosts)) print(escapeControls(line))
@@ -116,6 +116,7 @@ function show(
   differing: number,
   flaw: Flaw | null,
   isChanged: boolean,
+  hasAllServers: boolean,
 ): void {
   const folder = escapeControls(dataDir)
   if (servers.length === 0)
@@ -131,8 +132,8 @@ function show(
   const archived = logs.filter(({ file }) => file.startsWith(`${ARCHIVE}/`))
   const listed = logs.filter((log) => !archived.includes(log) || log.servers.some(({ result }) => result === 'differs'))
   const rows = [...listed, ...sumOf(archived, servers)].flatMap(rowsOf)
-  // A single copy is compared with nothing, so it has no result.
-  const isAlone = servers.length === 1 && differing === 0
+  // One copy of several is compared with nothing here, so it has no result.
+  const isAlone = servers.length === 1 && !hasAllServers && differing === 0
   const columns = isAlone ? -1 : HEAD.length
   printTable(
     HEAD.slice(0, columns),

@@ -63,6 +63,7 @@ test('a node alone serves all kinds of clients, and outlives a crash of its list
     for (let text = ''; !text.includes(message); ) text += (await stream.read()).value ?? assert.fail(text)
   }
   await hear('first')
+  assert.match(await run(node, 'verify'), /all files are identical/)
 
   writeFileSync(trigger, '')
   await waitFor(() => !existsSync(trigger) && node.log().includes('being started again'), node.log)
