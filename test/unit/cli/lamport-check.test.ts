@@ -68,6 +68,10 @@ test('the check finds a record without a clock, and ignores text that no process
   assert.deepEqual(wrong(['d', { level: 40, msg: 'Warning: what Node says' }], ['d', { level: 20, pid: 7 }]), [])
 })
 
+test("a node's own records need no clock, because only its roles have one", () => {
+  assert.deepEqual(wrong(['d', { level: 30, pid: 7, role: 'node', msg: 'stopping' }]), [])
+})
+
 test('the check fails if it had too little to examine', () => {
   assert.equal(check([]).violations.length, REQUIRED.length)
   for (const link of REQUIRED) {

@@ -65,7 +65,8 @@ export class LamportChecker {
     const { link, message, carried, clock }: { [Name in keyof Passages['received']]?: unknown } = record
     if (!isCount(clock)) {
       // Only records with a process id come from a logger. Other lines of JSON need no clock.
-      if (Number(level) >= INFO && typeof pid === 'number') process.unstamped++
+      // A node has no clock besides those of its roles.
+      if (Number(level) >= INFO && typeof pid === 'number' && record.role !== 'node') process.unstamped++
       return
     }
     if (typeof link !== 'string' || typeof message !== 'string') return
