@@ -1,6 +1,6 @@
 /**
- * A node notes its peers in DATA_DIR, so that the launcher does not take that folder for a whole cluster. Its empty servers
- * would replace the peers, and then two clusters with one identity would accept writes.
+ * A node notes its peers in DATA_DIR, so that the launcher does not take that folder for a whole cluster. Its empty
+ * servers would replace the peers, and then two clusters with one identity would accept writes.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
