@@ -1,4 +1,4 @@
-/** Batches the calls to a peer by the rules of Compasso's client (src/client/batches.ts). */
+/** Batches the calls to a peer by the rules of Compasso's client (src/client/calls/batches.ts). */
 
 /** A batch has a third of the calls in flight, so that each of three workers gets one, within these limits. */
 const SHARE = 3

@@ -3,8 +3,8 @@ import type { Mutant } from './mutant.ts'
 
 type Row = [name: string, program: string, file: string, find: string, replace: string]
 
-const QUEUES = 'listener/queues'
-const CHANNELS = 'listener/channels'
+const QUEUES = 'amqp/listener/queues'
+const CHANNELS = 'amqp/listener/channels'
 const FENCES = 'services/queues/listeners/fences.js'
 
 const ROWS: readonly Row[] = [
@@ -34,7 +34,7 @@ const ROWS: readonly Row[] = [
   [
     'the clock that is furthest ahead decides a TTL',
     'polling',
-    'listener/ages.js',
+    'amqp/listener/ages.js',
     'Math.min(this.#ownOffset, ...',
     'Math.max(this.#ownOffset, ...',
   ],
@@ -64,7 +64,7 @@ const ROWS: readonly Row[] = [
   [
     'a channel gets a message for each of its queues',
     'sharedChannel',
-    'listener/vhost.js',
+    'amqp/listener/vhost.js',
     'queues.length < 2',
     'true',
   ],
@@ -84,7 +84,7 @@ const ROWS: readonly Row[] = [
   [
     'one channel may hold all unacked bytes',
     'hungConsumer',
-    'listener/budget.js',
+    'amqp/listener/budget.js',
     'held < this.#limit - this.#used',
     'this.#used < this.#limit / 2',
   ],

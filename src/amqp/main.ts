@@ -7,7 +7,7 @@ import { loadServices } from '../platform/process/plugins.ts'
 import { runRole } from '../platform/process/role.ts'
 import { createMethods } from '../rpc/methods.ts'
 import { createApplication, NO_HOST } from '../services/index.ts'
-import { runAmqpGateway } from './gateway.ts'
+import { runAmqpGateway } from './gateway/gateway.ts'
 
 /** When the process stops, requests in progress get this long. RabbitMQ delivers the unfinished ones again. */
 const GRACE_MS = 1000

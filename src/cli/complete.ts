@@ -1,6 +1,6 @@
 /** Finds the words that Tab offers, in a shell and at the prompt. Names come from the running cluster. */
 import type { Command, Option } from 'commander'
-import { escapeControls } from '../platform/logger/phrases.ts'
+import { escapeControls } from '../platform/text/controls.ts'
 import { inOrder } from './cluster/fields.ts'
 import { allServices } from './cluster/services.ts'
 import { defaultUser, withClient } from './cluster/session.ts'

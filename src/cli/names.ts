@@ -1,6 +1,6 @@
 /** Reads the names that a cluster knows: users, channels, tracks, playlists and queues. */
 import type { CallOptions, Client } from '../client/client.ts'
-import { exists, type NameKind } from '../client/spelling.ts'
+import { exists, type NameKind } from '../client/subscriptions/spelling.ts'
 
 /**
  * Reads all names that were added after a given one.

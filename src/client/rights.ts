@@ -1,7 +1,7 @@
 /** Asks the servers for the rights of the client's key. */
 import { KEY_RIGHTS, type Rights } from '../protocol/rights.ts'
+import type { Requests } from './calls/requests.ts'
 import { CallError } from './error.ts'
-import type { Requests } from './requests.ts'
 import type { CallOptions } from './types.ts'
 
 /** @returns null if the key has all rights */

@@ -2,8 +2,8 @@
 
 import type { Config } from '../platform/config/config.ts'
 import { createLogStream, type LogStream } from '../platform/logger/logger.ts'
-import { escapeControls } from '../platform/logger/phrases.ts'
 import { COLOURS, coloured } from '../platform/text/colours.ts'
+import { escapeControls } from '../platform/text/controls.ts'
 
 export type Output = {
   /** Prints a log record, which is one line of JSON. */

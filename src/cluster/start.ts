@@ -11,8 +11,8 @@ import {
   loadConfig,
   readEnvironment,
 } from '../platform/config/config.ts'
-import { escapeControls } from '../platform/logger/phrases.ts'
 import { pluginWarnings } from '../platform/process/plugin-sources.ts'
+import { escapeControls } from '../platform/text/controls.ts'
 
 type Options = { servers?: string; bots?: string; temporary?: true; listener?: true }
 

@@ -1,5 +1,5 @@
 /** The errors with which a rule reports that the broker breaks it, or that it does not apply. */
-import { escapeControls } from '../platform/logger/phrases.ts'
+import { escapeControls } from '../platform/text/controls.ts'
 
 /** The broker breaks the rule. `expected` and `got` describe the difference. */
 export class Deviation extends Error {

@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import { StartError } from '../platform/base/start-error.ts'
 import { ConfigError, readEnvironment } from '../platform/config/config.ts'
-import { escapeControls } from '../platform/logger/phrases.ts'
+import { escapeControls } from '../platform/text/controls.ts'
 
 type Options = { peers?: string; name?: string }
 

@@ -1,6 +1,7 @@
 /** Turns JSON-RPC calls into requests to the cluster. */
+
+import { waitOf } from '../client/calls/waits.ts'
 import { CallError, type CallOptions, type Client, type Data } from '../client/client.ts'
-import { waitOf } from '../client/waits.ts'
 import { isAboutPassword } from '../protocol/envelope.ts'
 import { type ErrorCode, isRetriable, type Reason, readCode, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'

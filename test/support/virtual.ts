@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Message, Options } from 'amqplib'
 import { Cluster, type ClusterOptions } from '../../sim/amqp/cluster/cluster.ts'
 import { amqplib } from '../../sim/virtual/seam.ts'
-import { counts } from '../../src/listener/counts.ts'
+import { counts } from '../../src/amqp/listener/counts.ts'
 
 /** A test that waits for longer hangs. */
 const LONGEST_MS = 300_000

@@ -1,4 +1,4 @@
-import { escapeControls } from '../../platform/logger/phrases.ts'
+import { escapeControls } from '../../platform/text/controls.ts'
 import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
 import {
   findChangedNumber,
@@ -9,8 +9,8 @@ import {
   withAllDigits,
 } from '../../protocol/msgpack/json-input.ts'
 import { stringify } from '../../protocol/payload/text.ts'
+import { DECIMAL, type Refuse, readDuration, splitUnit } from '../arguments/units.ts'
 import { misuse } from '../failure.ts'
-import { DECIMAL, type Refuse, readDuration, splitUnit } from './units.ts'
 
 export type Field = {
   name: string

@@ -5,8 +5,8 @@ import { InvalidArgumentError } from 'commander'
 import type { CallError } from '../../client/error.ts'
 import { commandName } from '../../platform/base/installation.ts'
 import { shellWord } from '../../platform/text/shell.ts'
+import { secondsBetween } from '../arguments/numbers.ts'
 import { EXIT, Failure, Unanswered } from '../failure.ts'
-import { secondsBetween } from './numbers.ts'
 
 const DAY_SECONDS = 86_400
 

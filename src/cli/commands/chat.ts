@@ -1,9 +1,9 @@
 /** The commands for the chat: `publish`, `message`, `channel`, `channels`, `users`. */
 
 import type { Command } from 'commander'
-import type { NameKind } from '../../client/spelling.ts'
+import type { NameKind } from '../../client/subscriptions/spelling.ts'
 import { commandName } from '../../platform/base/installation.ts'
-import { escapeControls } from '../../platform/logger/phrases.ts'
+import { escapeControls } from '../../platform/text/controls.ts'
 import { whyEmpty } from '../cluster/rights.ts'
 import { request, withClient } from '../cluster/session.ts'
 import { namesAfter } from '../names.ts'

@@ -3,7 +3,7 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { commandName } from '../../platform/base/installation.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { wholeBetween } from '../cluster/numbers.ts'
+import { wholeBetween } from '../arguments/numbers.ts'
 import { type Items, readItems } from '../cluster/pages.ts'
 import { withClient } from '../cluster/session.ts'
 import { misuse } from '../failure.ts'

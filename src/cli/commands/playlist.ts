@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import type { Data } from '../../client/client.ts'
 import { commandName } from '../../platform/base/installation.ts'
-import { escapeControls } from '../../platform/logger/phrases.ts'
+import { escapeControls } from '../../platform/text/controls.ts'
 import { request, userOption, withClient } from '../cluster/session.ts'
 import { JSON_OPTION, print, printJson, printTable, say } from '../terminal/output.ts'
 import { timeOf } from '../terminal/reply.ts'

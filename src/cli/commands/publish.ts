@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import type { Data } from '../../client/client.ts'
 import { CallError } from '../../client/error.ts'
-import { wholeBetween } from '../cluster/numbers.ts'
+import { wholeBetween } from '../arguments/numbers.ts'
 import { DEADLINE_OPTION, ID_OPTION, inMs, newId, undecided } from '../cluster/repeat.ts'
 import { userOption, withClient } from '../cluster/session.ts'
 import { type Failure, misuse } from '../failure.ts'

@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { ARCHIVE } from '../../compaction/manifest.ts'
 import { type Config, loadConfig } from '../../platform/config/config.ts'
-import { escapeControls } from '../../platform/logger/phrases.ts'
+import { escapeControls } from '../../platform/text/controls.ts'
 import { type ChangedFile, fileOf, findChangedFiles } from '../../store/directory/audit.ts'
 import { wayOut } from '../../store/directory/changes.ts'
 import { compareServers, type FileReport, type LogReport } from '../../store/files/compare.ts'

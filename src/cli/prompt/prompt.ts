@@ -3,7 +3,7 @@
 import { join } from 'node:path'
 import type { AsyncCompleter, CompleterResult } from 'node:readline'
 import { version } from '../../platform/base/version.ts'
-import { escapeControls } from '../../platform/logger/phrases.ts'
+import { escapeControls } from '../../platform/text/controls.ts'
 import { defaultUser, interrupt } from '../cluster/session.ts'
 import { complete } from '../complete.ts'
 import { EXIT } from '../failure.ts'

@@ -1,8 +1,8 @@
 /** Formats a message as one line. */
 
 import type { Data } from '../../client/client.ts'
-import { escapeControls } from '../../platform/logger/phrases.ts'
 import { COLOURS, coloured, isColorSupported } from '../../platform/text/colours.ts'
+import { escapeControls } from '../../platform/text/controls.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { readTimestamp } from '../../protocol/time.ts'
 

@@ -3,7 +3,7 @@
  * could contain control codes for the terminal, so tables and JSON are escaped here.
  */
 
-import { escapeControls } from '../../platform/logger/phrases.ts'
+import { escapeControls } from '../../platform/text/controls.ts'
 import { wrapAt } from '../../platform/text/wrap.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { Payload } from '../../protocol/payload/payload.ts'

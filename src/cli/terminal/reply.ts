@@ -1,6 +1,6 @@
 /** Prints the reply of a service so that people can read it: field by field, with lists of maps as tables. */
 import type { Data } from '../../client/client.ts'
-import { escapeControls } from '../../platform/logger/phrases.ts'
+import { escapeControls } from '../../platform/text/controls.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import { stringify } from '../../protocol/payload/text.ts'

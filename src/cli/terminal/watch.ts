@@ -2,8 +2,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { StartError } from '../../platform/base/start-error.ts'
-import { escapeControls } from '../../platform/logger/phrases.ts'
 import { AskError } from '../../platform/net/ask.ts'
+import { escapeControls } from '../../platform/text/controls.ts'
 import { wrapAt } from '../../platform/text/wrap.ts'
 import { Failure } from '../failure.ts'
 import { print, printJsonLine } from './output.ts'

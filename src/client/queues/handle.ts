@@ -1,9 +1,9 @@
 /** `client.queue(name)`: one declaration that types the sender, the worker and the result. It only makes calls. */
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
+import { asRefusal } from '../calls/fields.ts'
+import type { Requests } from '../calls/requests.ts'
 import { CallError } from '../error.ts'
-import { asRefusal } from '../fields.ts'
-import type { Requests } from '../requests.ts'
 import type { Client } from '../types.ts'
 import type { Adding } from './adding.ts'
 import { checkOptions, JOB_OPTIONS } from './options.ts'

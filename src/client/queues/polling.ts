@@ -2,9 +2,9 @@
 import { perProcess } from '../../platform/base/per-process.ts'
 import { pause } from '../../platform/base/waiting.ts'
 import type { Data } from '../../protocol/envelope.ts'
+import type { Requests, WaitOptions } from '../calls/requests.ts'
+import { createUlids } from '../calls/ulid.ts'
 import { CallError } from '../error.ts'
-import type { Requests, WaitOptions } from '../requests.ts'
-import { createUlids } from '../ulid.ts'
 
 const ids = perProcess(() => ({ next: createUlids() }))
 export const nextId = (now: number): string => ids.next(now)

@@ -7,7 +7,7 @@
  * for at most a second. If the reader has not read a whole page by then, the rest is requested again later.
  */
 
-import type { Page } from '../../client/pages.ts'
+import type { Page } from '../../client/subscriptions/pages.ts'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { pause } from '../../platform/base/waiting.ts'
 import type { Turns } from '../../rpc/turns.ts'

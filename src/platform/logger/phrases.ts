@@ -1,6 +1,7 @@
 /** The parts from which the sentences of the log are made, and the sentence for a record that has none of its own. */
-import { escapeJson, escapeUnit } from '../../protocol/escape.ts'
+
 import type { LogFields, LogMessage } from '../../protocol/log-messages.ts'
+import { escapeControls } from '../text/controls.ts'
 import { truncate } from '../text/width.ts'
 
 export type LogRecord = Record<string, unknown>
@@ -24,13 +25,6 @@ export function byMessage<Line>(tellers: { [M in LogMessage]?: Teller<Told<M>, L
       return null
     }
   }
-}
-
-const SHORT: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' }
-
-/** Escapes every character that could forge or reorder a line. */
-export function escapeControls(text: string): string {
-  return escapeJson(text.toWellFormed().replace(/\p{Cc}/gu, (c) => SHORT[c] ?? escapeUnit(c)))
 }
 
 export const isList = (value: unknown): value is number[] => Array.isArray(value) && value.length > 0

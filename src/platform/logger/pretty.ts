@@ -7,8 +7,9 @@ import { createRequire } from 'node:module'
 import { stripVTControlCharacters } from 'node:util'
 import type { PrettyOptions } from 'pino-pretty'
 import { isColorSupported } from '../text/colours.ts'
+import { escapeControls } from '../text/controls.ts'
 import { terminalWidth, wrapAt } from '../text/wrap.ts'
-import { escapeControls, type LogRecord } from './phrases.ts'
+import type { LogRecord } from './phrases.ts'
 import { Story } from './story.ts'
 
 type Colors = { gray(text: string): string; red(text: string): string; reset(text: string): string }

@@ -8,6 +8,7 @@ import type { LogLevel, Sentence } from '../../protocol/console/summary.ts'
 import type { FaultKind } from '../../protocol/faults.ts'
 import { describeRules } from '../../protocol/levels.ts'
 import type { Cause } from '../../protocol/log-messages.ts'
+import { escapeControls } from '../text/controls.ts'
 import { OwnStory } from './own-story.ts'
 import type { LogRecord, Told } from './phrases.ts'
 import {
@@ -15,7 +16,6 @@ import {
   byMessage,
   count,
   cut,
-  escapeControls,
   isList,
   listed,
   megabytes,

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { connectRabbit } from '../../../src/amqp/connect.ts'
+import { connectRabbit } from '../../../src/amqp/gateway/connect.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import {
   type Certificates,

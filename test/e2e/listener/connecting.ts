@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { connect as connectTo } from 'node:net'
 import type { TestContext } from 'node:test'
 import { connect, type Message } from 'amqplib'
-import { FrameReader, PROTOCOL_HEADER } from '../../../src/listener/wire/frames.ts'
-import { methodFrame, readMethod } from '../../../src/listener/wire/methods.ts'
+import { FrameReader, PROTOCOL_HEADER } from '../../../src/amqp/listener/wire/frames.ts'
+import { methodFrame, readMethod } from '../../../src/amqp/listener/wire/methods.ts'
 import { waitFor } from '../../support/wait.ts'
 
 export async function open(t: TestContext, url: string, options: object = {}) {

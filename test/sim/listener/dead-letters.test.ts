@@ -3,21 +3,21 @@ import assert from 'node:assert/strict'
 import { connect } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { askServer } from '../../../sim/amqp/cluster/compaction.ts'
-import { LISTENER_LIMITS } from '../../../src/listener/limits.ts'
+import { LISTENER_LIMITS } from '../../../src/amqp/listener/limits.ts'
 import {
   contentFrames,
   FRAME,
   FrameReader,
   PROTOCOL_HEADER,
   readContentHeader,
-} from '../../../src/listener/wire/frames.ts'
-import { methodFrame } from '../../../src/listener/wire/methods.ts'
+} from '../../../src/amqp/listener/wire/frames.ts'
+import { methodFrame } from '../../../src/amqp/listener/wire/methods.ts'
 import {
   plainProperties,
   propertiesOf,
   readProperties,
   writeProperties,
-} from '../../../src/listener/wire/properties.ts'
+} from '../../../src/amqp/listener/wire/properties.ts'
 import {
   AT_LEAST_ONCE,
   deadTo,

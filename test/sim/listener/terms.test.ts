@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Requests } from '../../../src/client/requests.ts'
-import { LAST_WRITES_MS } from '../../../src/listener/listener.ts'
-import { Term } from '../../../src/listener/term.ts'
-import { Vhost } from '../../../src/listener/vhost.ts'
+import { LAST_WRITES_MS } from '../../../src/amqp/listener/listener.ts'
+import { Term } from '../../../src/amqp/listener/term.ts'
+import { Vhost } from '../../../src/amqp/listener/vhost.ts'
+import type { Requests } from '../../../src/client/calls/requests.ts'
 import { deadTo, range, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
 virtualTest('a client that comes during a takeover waits for it', { listeners: 2 }, async (scene) => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { namesAfter } from '../../../src/cli/names.ts'
 import { CallError, type Client } from '../../../src/client/client.ts'
-import { exists } from '../../../src/client/spelling.ts'
+import { exists } from '../../../src/client/subscriptions/spelling.ts'
 
 /** Gives two names at a time. */
 function clientWith(channels: readonly string[]): Client {

@@ -1,7 +1,7 @@
 /** Numbers of the command line: which are accepted, and that an error names the whole range. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { secondsBetween, wholeBetween } from '../../../src/cli/cluster/numbers.ts'
+import { secondsBetween, wholeBetween } from '../../../src/cli/arguments/numbers.ts'
 
 test('a number within the range is accepted, including both ends', () => {
   assert.deepEqual(['1', '07', '100'].map(wholeBetween(1, 100)), [1, 7, 100])

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import pino from 'pino'
 import { runBot } from '../../../src/client/bot/bot.ts'
 import { CallError, type Client, type Data, type Subscription } from '../../../src/client/client.ts'
-import { createStream, type Stream } from '../../../src/client/stream.ts'
+import { createStream, type Stream } from '../../../src/client/subscriptions/stream.ts'
 import { withTell } from '../../../src/platform/logger/logger.ts'
 
 type Line = Record<string, unknown> & { msg: string }

@@ -1,6 +1,6 @@
 /** A call table whose messages a test sees and answers. */
-import type { Call } from '../../../src/client/call.ts'
-import { CallTable } from '../../../src/client/calls.ts'
+import type { Call } from '../../../src/client/calls/call.ts'
+import { CallTable } from '../../../src/client/calls/calls.ts'
 import { CallError } from '../../../src/client/error.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import { createClock } from '../../../src/protocol/lamport.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connectBroker } from '../../../src/client/link.ts'
+import { connectBroker } from '../../../src/client/calls/link.ts'
 import { bindSocket, readLoop, SocketWriter } from '../../../src/platform/net/libzmq/sockets.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
 import { createRouter } from '../../support/router.ts'

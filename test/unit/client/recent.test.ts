@@ -1,7 +1,7 @@
 /** The bounded set of ids that the client has seen recently. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRecent } from '../../../src/client/recent.ts'
+import { createRecent } from '../../../src/client/subscriptions/recent.ts'
 
 test('recent ids are remembered, and old ones are forgotten', () => {
   const recent = createRecent(100)

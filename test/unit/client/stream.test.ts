@@ -1,7 +1,7 @@
 /** The bounded queue between a subscription and its reader. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createStream } from '../../../src/client/stream.ts'
+import { createStream } from '../../../src/client/subscriptions/stream.ts'
 
 test('a stream yields items pushed before and during reading, and ends', async () => {
   const stream = createStream<number>()

@@ -1,7 +1,7 @@
 /** The ids that the client gives to its requests. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createUlids } from '../../../src/client/ulid.ts'
+import { createUlids } from '../../../src/client/calls/ulid.ts'
 import { checkId } from '../../../src/protocol/names.ts'
 
 test('ULIDs are well-formed, unique, sorted, and valid as request ids', () => {

@@ -1,7 +1,7 @@
 /** Calls that wait in the broker, in the table of calls. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CallTable } from '../../../src/client/calls.ts'
+import { CallTable } from '../../../src/client/calls/calls.ts'
 import type { Envelope } from '../../../src/protocol/envelope.ts'
 import { createClock } from '../../../src/protocol/lamport.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'

@@ -1,9 +1,9 @@
 /** Logging in, channels, consumers and closing, as a client sees them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { createLogins, warnOfGuest } from '../../../src/amqp/listener/access/logins.ts'
+import { REPLY_TO } from '../../../src/amqp/listener/channels/context.ts'
 import { CallError, type CallOptions, type Client } from '../../../src/client/client.ts'
-import { createLogins, warnOfGuest } from '../../../src/listener/access/logins.ts'
-import { REPLY_TO } from '../../../src/listener/channels/context.ts'
 import { connectInMemory } from './in-memory.ts'
 
 test('after close-ok, the client has 3 s to close the socket', async (t) => {

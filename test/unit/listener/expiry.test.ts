@@ -1,8 +1,8 @@
 /** The states of a queue's expiry, with a clock that the test controls. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type ExpiringQueue, Expiry } from '../../../src/listener/queues/expiry.ts'
-import type { Entry, Head } from '../../../src/listener/queues/store.ts'
+import { type ExpiringQueue, Expiry } from '../../../src/amqp/listener/queues/expiry.ts'
+import type { Entry, Head } from '../../../src/amqp/listener/queues/store.ts'
 
 /** The queue begins with one message for each TTL. */
 function setUp(t: TestContext, ...ttls: number[]) {

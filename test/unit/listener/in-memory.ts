@@ -2,14 +2,14 @@
 import { Duplex } from 'node:stream'
 import type { TestContext } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import type { Admit } from '../../../src/listener/access/logins.ts'
-import { Connection } from '../../../src/listener/connection.ts'
-import type { Term } from '../../../src/listener/term.ts'
-import { Vhost } from '../../../src/listener/vhost.ts'
-import { contentFrames, FRAME, FrameReader, PROTOCOL_HEADER } from '../../../src/listener/wire/frames.ts'
-import { methodFrame, readMethod } from '../../../src/listener/wire/methods.ts'
-import { writeProperties } from '../../../src/listener/wire/properties.ts'
-import { type Table, tableField } from '../../../src/listener/wire/tables.ts'
+import type { Admit } from '../../../src/amqp/listener/access/logins.ts'
+import { Connection } from '../../../src/amqp/listener/connection.ts'
+import type { Term } from '../../../src/amqp/listener/term.ts'
+import { Vhost } from '../../../src/amqp/listener/vhost.ts'
+import { contentFrames, FRAME, FrameReader, PROTOCOL_HEADER } from '../../../src/amqp/listener/wire/frames.ts'
+import { methodFrame, readMethod } from '../../../src/amqp/listener/wire/methods.ts'
+import { writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
+import { type Table, tableField } from '../../../src/amqp/listener/wire/tables.ts'
 
 type Options = { admit?: Admit; channelMax?: number; product?: string }
 

@@ -1,10 +1,10 @@
 /** A message as a job and back. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { jobOf, messageOf } from '../../../src/listener/queues/jobs.ts'
-import { methodFrame, readMethod } from '../../../src/listener/wire/methods.ts'
-import { type Properties, plainProperties, writeProperties } from '../../../src/listener/wire/properties.ts'
-import { fieldOf, type Table, tableField } from '../../../src/listener/wire/tables.ts'
+import { jobOf, messageOf } from '../../../src/amqp/listener/queues/jobs.ts'
+import { methodFrame, readMethod } from '../../../src/amqp/listener/wire/methods.ts'
+import { type Properties, plainProperties, writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
+import { fieldOf, type Table, tableField } from '../../../src/amqp/listener/wire/tables.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 

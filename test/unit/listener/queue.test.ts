@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Budget } from '../../../src/listener/budget.ts'
-import { MemoryStore } from '../../../src/listener/queues/memory-store.ts'
-import { Queue } from '../../../src/listener/queues/queue.ts'
-import { Unread } from '../../../src/listener/unread.ts'
-import { propertiesOf, writeProperties } from '../../../src/listener/wire/properties.ts'
+import { Budget } from '../../../src/amqp/listener/budget.ts'
+import { MemoryStore } from '../../../src/amqp/listener/queues/memory-store.ts'
+import { Queue } from '../../../src/amqp/listener/queues/queue.ts'
+import { Unread } from '../../../src/amqp/listener/unread.ts'
+import { propertiesOf, writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
 import { waitFor } from '../../support/wait.ts'
 
 function inMemory(budget = new Budget(1 << 20), given = {}, retire = async () => {}) {

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { Binding } from '../../../src/listener/routing/exchange.ts'
-import { BUILT_IN, Exchanges } from '../../../src/listener/routing/exchanges.ts'
-import { type Destination, Trie } from '../../../src/listener/routing/trie.ts'
-import type { Arguments } from '../../../src/listener/wire/methods.ts'
-import { propertiesOf } from '../../../src/listener/wire/properties.ts'
+import type { Binding } from '../../../src/amqp/listener/routing/exchange.ts'
+import { BUILT_IN, Exchanges } from '../../../src/amqp/listener/routing/exchanges.ts'
+import { type Destination, Trie } from '../../../src/amqp/listener/routing/trie.ts'
+import type { Arguments } from '../../../src/amqp/listener/wire/methods.ts'
+import { propertiesOf } from '../../../src/amqp/listener/wire/properties.ts'
 
 const bindingOf = (source: string, destination: string, key: string, given: Arguments = {}): Binding => ({
   source,

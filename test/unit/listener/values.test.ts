@@ -1,8 +1,15 @@
 /** Routing looks at names and values as the client has sent them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { methodFrame } from '../../../src/listener/wire/methods.ts'
-import { type Field, fieldOf, lengthOf, listField, type Table, tableField } from '../../../src/listener/wire/tables.ts'
+import { methodFrame } from '../../../src/amqp/listener/wire/methods.ts'
+import {
+  type Field,
+  fieldOf,
+  lengthOf,
+  listField,
+  type Table,
+  tableField,
+} from '../../../src/amqp/listener/wire/tables.ts'
 import { connectInMemory } from './in-memory.ts'
 
 const field = (type: string, hex: string): Field => ({ type, bytes: Buffer.from(hex, 'hex') })

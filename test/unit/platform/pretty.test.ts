@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { escapeControls } from '../../../src/platform/logger/phrases.ts'
 import { createPretty } from '../../../src/platform/logger/pretty.ts'
+import { escapeControls } from '../../../src/platform/text/controls.ts'
 import { escapeJson } from '../../../src/protocol/escape.ts'
 
 const pretty = createPretty(false)

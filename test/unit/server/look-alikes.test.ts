@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { toPublished } from '../../../src/client/pages.ts'
+import { toPublished } from '../../../src/client/subscriptions/pages.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
 import { checkActor, findUser } from '../../../src/services/actors.ts'

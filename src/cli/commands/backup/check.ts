@@ -1,7 +1,7 @@
 /** The work of `compasso verify` on a backup. */
 import { checkBackup } from '../../../backup/check.ts'
 import { openBackup } from '../../../backup/format.ts'
-import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { describeBackup, summaryOf, withProgress } from './report.ts'
 

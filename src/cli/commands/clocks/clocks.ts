@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { type Config, loadConfig } from '../../../platform/config/config.ts'
 import { isColorSupported } from '../../../platform/text/colours.ts'
-import { readInterval } from '../../cluster/numbers.ts'
+import { readInterval } from '../../arguments/numbers.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
 import { type Clocks, readClocks } from './read.ts'

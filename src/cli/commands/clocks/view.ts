@@ -1,8 +1,8 @@
 /** Draws the clocks as text: a table of all processes, and a plot of the servers' offsets over time. Has no side effects. */
 
 import { type Color, plot } from 'simple-ascii-chart'
-import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { coloured } from '../../../platform/text/colours.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
 import { table, withCommas } from '../../../platform/text/table.ts'
 import { terminalWidth } from '../../../platform/text/wrap.ts'
 import type { Room } from '../../terminal/watch.ts'

@@ -1,6 +1,6 @@
 /** The checks of `doctor` that concern clocks. */
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
-import { DAY } from '../../cluster/units.ts'
+import { DAY } from '../../arguments/units.ts'
 import { type Finding, fine, warning } from './finding.ts'
 
 /** A clock that is off by this many ms or more is reported. */

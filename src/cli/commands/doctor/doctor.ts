@@ -2,8 +2,8 @@
 
 import type { Command } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
-import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { coloured } from '../../../platform/text/colours.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
 import { wrapAt } from '../../../platform/text/wrap.ts'
 import { EXIT } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'

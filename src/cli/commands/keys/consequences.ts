@@ -25,7 +25,7 @@ const DEADLINE_MS = 3000
 
 type Queue = { queue: string; channel: string }
 type Schedule = { schedule: string; channel: string; owner?: { name: string; key?: string } }
-/** The fields of listener/saved.ts that matter here. */
+/** The fields of amqp/listener/saved.ts that matter here. */
 type Route = Owned &
   (
     | ({ kind: 'binding' } & BindingEnds)

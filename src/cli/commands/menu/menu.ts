@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { CallError } from '../../../client/error.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
-import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
 import { requireProcess } from '../../cluster/down.ts'
 import { allServices } from '../../cluster/services.ts'
 import { defaultUser, withClient } from '../../cluster/session.ts'

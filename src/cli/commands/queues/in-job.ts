@@ -1,11 +1,11 @@
 /** `compasso progress` and `compasso step`, for a command that `compasso work` runs. Its environment names the job. */
 
 import type { Command } from 'commander'
+import type { Requests } from '../../../client/calls/requests.ts'
 import type { Job } from '../../../client/client.ts'
 import type { CallError } from '../../../client/error.ts'
 import type { Attempt } from '../../../client/queues/job.ts'
 import type { Parent } from '../../../client/queues/steps/step.ts'
-import type { Requests } from '../../../client/requests.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import { hasOutlivedCommand } from '../../child/processes.ts'

@@ -2,9 +2,9 @@
 
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Data } from '../../../client/client.ts'
-import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
-import type { JobStory } from '../../../services/queues/story.ts'
+import type { JobStory } from '../../../services/queues/reads/story.ts'
 import { mayRead, ownRights } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'

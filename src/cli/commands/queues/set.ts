@@ -1,8 +1,8 @@
 /** `compasso queue set`: makes a queue, or changes its settings. */
 import { type Command, InvalidArgumentError } from 'commander'
-import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { secondsBetween, wholeBetween } from '../../cluster/numbers.ts'
+import { secondsBetween, wholeBetween } from '../../arguments/numbers.ts'
 import { request } from '../../cluster/session.ts'
 import { JSON_OPTION, print, printJson } from '../../terminal/output.ts'
 import { readAge } from '../storage/amounts.ts'

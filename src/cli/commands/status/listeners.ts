@@ -1,5 +1,5 @@
 /** Says which AMQP listener is active, and what the others do. */
-import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
 import type { FoundListener } from '../../cluster/listeners.ts'
 
 const STATES: Readonly<Record<FoundListener['state'], string>> = {

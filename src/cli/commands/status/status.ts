@@ -3,8 +3,8 @@ import type { Command } from 'commander'
 import { type Config, loadConfig } from '../../../platform/config/config.ts'
 import { describeRules } from '../../../protocol/levels.ts'
 import type { RefStatus } from '../../../protocol/status.ts'
+import { readInterval } from '../../arguments/numbers.ts'
 import type { FoundListener } from '../../cluster/listeners.ts'
-import { readInterval } from '../../cluster/numbers.ts'
 import {
   describeStandstill,
   furthest,

@@ -2,7 +2,7 @@
 import { count } from '../../../platform/logger/phrases.ts'
 import { type RetentionPolicy, STORAGE_LIMITS } from '../../../protocol/storage.ts'
 import type { Amount } from '../../../protocol/storage-tools.ts'
-import { DAY, HOUR, MINUTE, type Refuse, readDuration, splitUnit, YEAR } from '../../cluster/units.ts'
+import { DAY, HOUR, MINUTE, type Refuse, readDuration, splitUnit, YEAR } from '../../arguments/units.ts'
 import { misuse } from '../../failure.ts'
 
 const MOST_MS = 100 * YEAR

@@ -1,6 +1,6 @@
 /** What `keep` and `erase` do before they destroy anything: they refuse doubtful options, say what would go, and ask. */
 import { InvalidArgumentError } from 'commander'
-import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
 import type { Preview } from '../../../protocol/storage-tools.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'

@@ -3,8 +3,8 @@
  * channels there are. Live publications only signal that there is something to read; regular polls find everything else.
  */
 import type { Client, Data } from '../../../client/client.ts'
-import { HISTORY_DEADLINE_MS, read, readNewest } from '../../../client/ordered.ts'
-import { type Page, watchFloor } from '../../../client/pages.ts'
+import { HISTORY_DEADLINE_MS, read, readNewest } from '../../../client/subscriptions/ordered.ts'
+import { type Page, watchFloor } from '../../../client/subscriptions/pages.ts'
 import { createBell, pause } from '../../../platform/base/waiting.ts'
 import { say } from '../../terminal/output.ts'
 

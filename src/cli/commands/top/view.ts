@@ -1,5 +1,5 @@
 /** The screen of `compasso top`. It fits 80 columns, and what is wrong comes first, so that a short terminal shows it. */
-import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
 import type { ProcessSummary, ServerSummary, Summary, Trouble } from '../../../protocol/console/summary.ts'
 
 const COLUMNS = 80

@@ -1,6 +1,6 @@
 /** A job's story. Its payload and result are shown as the JSON text of the files, so no digit is lost. */
 import { useLayoutEffect, useRef } from 'preact/hooks'
-import type { Steps as FoundSteps, JobEvent, JobStory } from '../../../services/queues/story.ts'
+import type { Steps as FoundSteps, JobEvent, JobStory } from '../../../services/queues/reads/story.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { call } from '../api.ts'
 import type { Message } from '../messages/composer.tsx'

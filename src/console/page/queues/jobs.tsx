@@ -1,6 +1,6 @@
 /** A page of a queue's open or finished jobs. */
 import { useRef, useState } from 'preact/hooks'
-import type { JobPage } from '../../../services/queues/reads.ts'
+import type { JobPage } from '../../../services/queues/reads/reads.ts'
 import type { FinishedJob, OpenJob, OpenState } from '../../../services/queues/view.ts'
 import { ApiError, call } from '../api.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'

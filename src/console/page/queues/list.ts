@@ -1,4 +1,4 @@
-import type { QueuePage } from '../../../services/queues/reads.ts'
+import type { QueuePage } from '../../../services/queues/reads/reads.ts'
 import { ApiError, call } from '../api.ts'
 import type { Answer } from '../reading.tsx'
 import { t } from '../words.ts'

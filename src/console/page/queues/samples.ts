@@ -1,5 +1,5 @@
 /** The counts of the queues, as this browser has read them in the last two minutes. No server keeps them. */
-import type { QueuePage } from '../../../services/queues/reads.ts'
+import type { QueuePage } from '../../../services/queues/reads/reads.ts'
 
 type View = QueuePage['queues'][number]
 

@@ -1,4 +1,4 @@
-import type { JobStory } from '../../../services/queues/story.ts'
+import type { JobStory } from '../../../services/queues/reads/story.ts'
 import { type Outlook, outlookOf, stateNamed, toneOf } from './words.ts'
 
 /** A job's state in a table, with its progress or its last error. The progress is the text of its JSON. */

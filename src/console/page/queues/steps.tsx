@@ -1,6 +1,6 @@
 /** The steps of a workflow. Each is a job of another queue, and only those on the screen are read. */
 import { useState } from 'preact/hooks'
-import type { FoundStep, JobStory } from '../../../services/queues/story.ts'
+import type { FoundStep, JobStory } from '../../../services/queues/reads/story.ts'
 import { call } from '../api.ts'
 import { type Answer, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'

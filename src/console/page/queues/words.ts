@@ -1,5 +1,5 @@
 /** The words for jobs and their states. */
-import type { JobEvent, JobStory } from '../../../services/queues/story.ts'
+import type { JobEvent, JobStory } from '../../../services/queues/reads/story.ts'
 import type { OpenState, QueueView } from '../../../services/queues/view.ts'
 import { ageOf, number, t, timeOf } from '../words.ts'
 import type { SeenQueue } from './list.ts'

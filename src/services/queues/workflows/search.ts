@@ -5,7 +5,7 @@
 
 import type { Data } from '../../../protocol/envelope.ts'
 import { readStepDedupe } from '../../../protocol/steps.ts'
-import type { FoundStep } from '../story.ts'
+import type { FoundStep } from '../reads/story.ts'
 
 /** @returns null unless the message is a step of that job */
 export function stepIn({ n, channel, dedupe }: Data, queue: string, parent: number): FoundStep | null {

@@ -1,0 +1,140 @@
+/** Who may log in: a user with a password, the name of a key with its token, and `guest` until it has a password. */
+import { createHmac, randomBytes } from 'node:crypto'
+import { CallError, type CallOptions, type Client, type Data } from '../../../client/client.ts'
+import { commandName } from '../../../platform/base/installation.ts'
+import type { Config } from '../../../platform/config/config.ts'
+import type { ClusterKey } from '../../../platform/keys/cluster-key.ts'
+import type { KeyList } from '../../../platform/keys/list.ts'
+import type { Credentials } from '../../../platform/keys/pair.ts'
+import { credentialsOfToken, isKeyToken } from '../../../platform/keys/tokens.ts'
+import type { Audit } from '../../../platform/logger/audit.ts'
+import { isLoopback } from '../../../platform/process/open-ports.ts'
+import { ownerOf } from '../../../protocol/forwarding.ts'
+import { isPasswordLogin } from '../../../rpc/calls.ts'
+import { LISTENER_LIMITS } from '../limits.ts'
+import { refuse } from '../wire/refusal.ts'
+import { Guard } from './rights.ts'
+
+export type Login = {
+  user: string
+  /** Null for all rights. */
+  guard: Guard | null
+  /** For a key: what it declares works only while it has the rights. */
+  owner?: string
+  /** It makes the calls that the user sends to `compasso.rpc` or to an old queue. */
+  client: Client
+  /** Aborted when the key is changed or removed. */
+  revoked?: AbortSignal
+}
+
+/** @returns null if the password is wrong  @throws {Refusal} if that cannot be told now */
+export type Admit = (user: string, password: string) => Promise<Login | null>
+
+export type LoginOptions = {
+  client: Client
+  audit: Audit
+  /** Null if clients need no keys. */
+  keys: { list: KeyList; clusterKey: ClusterKey; connectWith(credentials: Credentials): Client } | null
+}
+
+/** Clients connect often, and each check of a password is a hash and an event. */
+const REMEMBERED = { ms: 60_000, count: 10_000 }
+
+const isGuest = (user: string, password: string): boolean => user === 'guest' && password === 'guest'
+
+export function createLogins({ client, audit, keys }: LoginOptions): Admit {
+  const isPassword = createPasswordCheck(client)
+  const admitKey = keys && createKeyLogins(keys, audit)
+  const forPasswords = keys === null ? client : withoutClaims(client)
+  return async (user, password) => {
+    if (admitKey !== null && isKeyToken(password)) return admitKey(user, password)
+    if (keys !== null && isGuest(user, password)) return null
+    return (await isPassword(user, password)) ? { user, guard: null, client: forPasswords } : null
+  }
+}
+
+/** RabbitMQ admits `guest` only from its own machine, and operators may expect that. It waits for the cluster. */
+export async function warnOfGuest(
+  client: Client,
+  { bindHost, access }: Pick<Config, 'bindHost' | 'access'>,
+  warn: (line: string) => void,
+): Promise<void> {
+  if (isLoopback(bindHost) || access === 'keys') return
+  const account = await client.call('account', { user: 'guest' }, { deadlineMs: Infinity }).catch(() => null)
+  if (account === null) return
+  warn(
+    `everybody who reaches the AMQP port on ${bindHost} can log in as guest, with all rights; run ${commandName()} password guest, or set ACCESS=keys`,
+  )
+}
+
+/** As over HTTP, a user cannot give a name its first password, which would let others in. */
+function withoutClaims(client: Client): Client {
+  const call = (service: string, data: Data, options?: CallOptions): Promise<Data> =>
+    client.call(service, isPasswordLogin(service, data) ? { ...data, claim: false } : data, options)
+  return Object.create(client, { call: { value: call } })
+}
+
+function createPasswordCheck(client: Client): (user: string, password: string) => Promise<boolean> {
+  const secret = randomBytes(32)
+  const checks = new Map<string, { until: number; isRight: Promise<boolean> }>()
+  const ask = async (user: string, password: string): Promise<boolean> => {
+    try {
+      const options = { deadlineMs: LISTENER_LIMITS.loginMs }
+      // `account` refuses a name that has a password. Without `claim`, `login` would give a name its first one.
+      if (isGuest(user, password)) await client.call('account', { user }, options)
+      else await client.call('login', { user, password, claim: false }, options)
+      return true
+    } catch (error) {
+      if (!(error instanceof CallError)) throw error
+      return error.retriable && refuse('CONNECTION_FORCED', `the password cannot be checked now: ${error.description}`)
+    }
+  }
+  return async (user, password) => {
+    // For `login`, an empty password is none, and it would create the user.
+    if (password === '') return false
+    const id = createHmac('sha256', secret)
+      .update(JSON.stringify([user, password]))
+      .digest('base64')
+    const known = checks.get(id)
+    if (known !== undefined && performance.now() < known.until) return known.isRight
+    checks.delete(id)
+    if (checks.size >= REMEMBERED.count) checks.delete(checks.keys().next().value!)
+    const isRight = ask(user, password)
+    checks.set(id, { until: performance.now() + REMEMBERED.ms, isRight })
+    const forget = (): boolean => checks.delete(id)
+    isRight.then((was) => was || forget(), forget)
+    return isRight
+  }
+}
+
+function createKeyLogins(
+  { list, clusterKey, connectWith }: NonNullable<LoginOptions['keys']>,
+  audit: Audit,
+): (name: string, token: string) => Login | null {
+  /** By public key. */
+  const logins = new Map<string, { login: Login; end(): void }>()
+  list.onChange(({ publicKey }) => {
+    logins.get(publicKey.toString('hex'))?.end()
+    logins.delete(publicKey.toString('hex'))
+  })
+  return (name, token) => {
+    const credentials = credentialsOfToken(clusterKey, token)
+    const key = list.find(credentials.publicKey)
+    if (key?.name !== name) {
+      audit('token_refused', 'refused the token of a key over AMQP')
+      return null
+    }
+    const hex = key.publicKey.toString('hex')
+    if (!logins.has(hex)) {
+      const [client, revoking] = [connectWith(credentials), new AbortController()]
+      const end = (): void => {
+        revoking.abort()
+        void client.close(0)
+      }
+      const guard = key.rights === undefined ? null : new Guard(name, key.rights, audit)
+      const owner = ownerOf(key.publicKey)
+      logins.set(hex, { login: { user: name, guard, owner, client, revoked: revoking.signal }, end })
+    }
+    return logins.get(hex)!.login
+  }
+}

@@ -1,0 +1,56 @@
+/** The keys that may own forwardings (protocol/forwarding.ts), with the rights that they have now. */
+import { isDoneWithin } from '../../../platform/base/done-within.ts'
+import { type ClientKey, isRemoved } from '../../../platform/keys/client-keys.ts'
+import type { SharedKeys } from '../../../platform/net/share-keys.ts'
+import { isAllowed, type Owned, ownerOf } from '../../../protocol/forwarding.ts'
+import type { Needs } from '../../../protocol/rights.ts'
+
+/** How long a listener waits for a broker's list before it goes by its host's folder. */
+const FIRST_LIST_MS = 5000
+
+/** The owner for which a client declares; undefined for a client without a key. */
+export type Declarer = string | undefined
+
+export const ownedBy = (declarer: Declarer): Owned => (declarer === undefined ? {} : { owners: [declarer] })
+
+export class Owners {
+  /** How often a key has changed. */
+  changes = 0
+  /** The virtual host of the current term sets this. */
+  onChange: (() => void) | null = null
+  readonly #keys = new Map<string, ClientKey>()
+  /** With the removed keys. */
+  readonly #known = new Set<string>()
+  readonly #answered: Promise<void>
+
+  constructor({ list, answered }: SharedKeys) {
+    this.#answered = answered
+    for (const key of list.keys) this.#keys.set(ownerOf(key.publicKey), key)
+    for (const { entry } of list.after(0)) this.#known.add(ownerOf(entry.publicKey))
+    // A binding serves the whole cluster, and would drop messages if it stopped for a file that this host has lost.
+    list.onEntry((key) => {
+      if (isRemoved(key)) this.#keys.delete(ownerOf(key.publicKey))
+      else this.#keys.set(ownerOf(key.publicKey), key)
+      this.#known.add(ownerOf(key.publicKey))
+      this.changes++
+      this.onChange?.()
+    })
+  }
+
+  /** This host's folder may lack a new key, whose bindings would then miss messages. So that wait has no limit. */
+  async untilKnown(owners: readonly string[], ended: AbortSignal): Promise<void> {
+    while (!(await isDoneWithin(this.#answered, FIRST_LIST_MS)))
+      if (ended.aborted || owners.every((owner) => this.#known.has(owner))) return
+  }
+
+  allow(owned: Owned, needs: Needs): boolean {
+    return isAllowed(owned, needs, this.#keys)
+  }
+
+  /** The owners after a repeated declaration; the same list if it changes nothing. Removed keys make room. */
+  after({ owners }: Owned, needs: Needs, declarer: Declarer): Owned['owners'] {
+    if (owners === undefined || declarer === undefined) return undefined
+    if (owners.includes(declarer) || !this.allow(ownedBy(declarer), needs)) return owners
+    return [...owners.filter((owner) => this.#keys.has(owner)), declarer].sort()
+  }
+}

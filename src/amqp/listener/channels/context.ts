@@ -1,0 +1,100 @@
+/** What the parts of a channel share. */
+
+import type { Right } from '../../../protocol/rights.ts'
+import { RPC_QUEUE } from '../../services/rpc-handler.ts'
+import type { Login } from '../access/logins.ts'
+import type { Guard } from '../access/rights.ts'
+import type { Budget } from '../budget.ts'
+import type { Message } from '../message.ts'
+import { Pending } from '../pending.ts'
+import type { Queue } from '../queues/queue.ts'
+import type { Exchange } from '../routing/exchange.ts'
+import type { Vhost } from '../vhost.ts'
+import { type Refusal, refuse } from '../wire/refusal.ts'
+
+/** The name under which a client consumes direct replies. The queue behind it has a suffix. */
+export const REPLY_TO = 'amq.rabbitmq.reply-to'
+
+/** What a channel needs of its connection. The object itself owns exclusive queues. */
+export type Link = {
+  readonly vhost: Vhost
+  readonly login: Login
+  /** Whether the client understands a `basic.cancel` from the server. */
+  readonly hearsCancels: boolean
+  /** Whether the client means `global` when it sets a prefetch without it on a channel that has consumers. */
+  readonly mayOmitGlobal: boolean
+  /** Whether the client has so much to read that it gets no deliveries. */
+  readonly isFull: boolean
+  /** For its publishes that are not stored yet. */
+  readonly unconfirmed: Budget
+  /** Its publishes to replicated queues that have no answer yet. */
+  readonly storing: Pending
+  /** @returns a promise if the next message must wait: for memory, or so that other connections get their turn */
+  throttle(): Promise<unknown> | null
+  send(channel: number, name: string, fields?: object, message?: Message): void
+  /** Count what the connection's channels hold together. @throws {Refusal} beyond a limit */
+  holdUnfinished(bytes: number): void
+  addConsumers(count: number): void
+}
+
+export class ChannelContext {
+  readonly link: Link
+  readonly vhost: Vhost
+  readonly guard: Guard | null
+  /** Closes the channel because of work that has failed after its method. */
+  readonly fail: (refusal: Refusal) => void
+  /** The publishes and outcomes that have no answer yet. */
+  readonly work = new Pending()
+  /** Whether a publish without confirms was not stored. The acks that wait for it then do not count. */
+  hasLostPublish = false
+  /** It stands for a queue whose name is left empty. */
+  lastQueue: string | null = null
+  /** The queue for direct replies, while the channel consumes them. */
+  replyQueue: string | null = null
+  /** Whether the client has asked to close it. It then gets no deliveries, but still its last confirms. */
+  isClosing = false
+  isClosed = false
+  readonly #id: number
+
+  constructor(link: Link, id: number, fail: (refusal: Refusal) => void) {
+    this.link = link
+    this.vhost = link.vhost
+    this.guard = link.login.guard
+    this.fail = fail
+    this.#id = id
+  }
+
+  send(name: string, fields?: object, message?: Message): void {
+    if (!this.isClosed) this.link.send(this.#id, name, fields, message)
+  }
+
+  queueName(given: string): string {
+    return given === '' ? (this.lastQueue ?? refuse('NOT_FOUND', 'no previously declared queue')) : withoutBreaks(given)
+  }
+
+  /**
+   * @returns undefined if there is no such queue
+   * @throws {Refusal} without the right, or if the queue belongs to another connection
+   */
+  findQueue(given: string, right: Right | 'any'): Queue | undefined {
+    const name = this.queueName(given)
+    if (name === RPC_QUEUE) refuse('ACCESS_REFUSED', `queue '${name}' is Compasso's own, and only takes requests`)
+    const queue = this.vhost.queues.get(name)
+    this.guard?.demandOnQueue(right, name, queue)
+    return queue === undefined || queue.owner === null || queue.owner === this.link ? queue : refuseLocked(queue)
+  }
+
+  queue(given: string, right: Right | 'any'): Queue {
+    return this.findQueue(given, right) ?? refuse('NOT_FOUND', `no queue '${this.queueName(given)}' in vhost '/'`)
+  }
+
+  exchange(name: string): Exchange {
+    return this.vhost.exchanges.get(name) ?? refuse('NOT_FOUND', `no exchange '${name}' in vhost '/'`)
+  }
+}
+
+/** RabbitMQ drops these from names. */
+export const withoutBreaks = (name: string): string => name.replace(/[\r\n]/g, '')
+
+export const refuseLocked = ({ name }: Queue): never =>
+  refuse('RESOURCE_LOCKED', `cannot obtain exclusive access to locked queue '${name}' in vhost '/'`)

@@ -1,0 +1,186 @@
+/** The methods that declare, bind and delete. Each returns the fields of its reply. */
+import { randomBytes } from 'node:crypto'
+import {
+  alternateForwarding,
+  bindingForwarding,
+  deadLetterForwarding,
+  EVENTS_EXCHANGE,
+} from '../../../protocol/forwarding.ts'
+import { RPC_QUEUE } from '../../services/rpc-handler.ts'
+import type { Guard } from '../access/rights.ts'
+import { checkArguments } from '../arguments.ts'
+import { comparable, isReplicated, type QueueSettings, readSettings } from '../queues/settings.ts'
+import { type Binding, EXCHANGE_TYPES, type ExchangeSettings } from '../routing/exchange.ts'
+import { readBindingArguments } from '../routing/headers.ts'
+import type { Vhost } from '../vhost.ts'
+import type { Arguments, Methods } from '../wire/methods.ts'
+import { refuse } from '../wire/refusal.ts'
+import { type ChannelContext, REPLY_TO, refuseLocked, withoutBreaks } from './context.ts'
+
+export const uniqueName = (prefix: string): string => prefix + randomBytes(16).toString('base64url')
+
+function checkSame(what: string, known: Arguments, given: Arguments): void {
+  const name = Object.keys(known).find((one) => known[one] !== given[one])
+  if (name === undefined) return
+  const [current, received] = [known[name], given[name]].map((value) => (value == null ? 'none' : `'${value}'`))
+  refuse(
+    'PRECONDITION_FAILED',
+    `inequivalent arg '${name}' for ${what} in vhost '/': received ${received} but current is ${current}`,
+  )
+}
+
+function checkNotReserved(what: string, name: string): void {
+  if (name.startsWith('amq.')) refuse('ACCESS_REFUSED', `${what} name '${name}' contains reserved prefix 'amq.*'`)
+}
+
+function exchangeName(given: string): string {
+  return withoutBreaks(given) || refuse('ACCESS_REFUSED', 'operation not permitted on the default exchange')
+}
+
+function readExchange({
+  type,
+  durable,
+  autoDelete,
+  internal,
+  arguments: given,
+}: Methods['ExchangeDeclare']): ExchangeSettings {
+  const { 'alternate-exchange': alternate = null } = given
+  checkArguments('exchange', given)
+  if (alternate !== null && (typeof alternate !== 'string' || Buffer.byteLength(alternate) > 255))
+    refuse('PRECONDITION_FAILED', 'alternate-exchange: must be the name of an exchange')
+  return { type, durable, auto_delete: autoDelete, internal, alternate }
+}
+
+export async function declareExchange(channel: ChannelContext, fields: Methods['ExchangeDeclare']): Promise<void> {
+  const { vhost, guard } = channel
+  if (!fields.passive && !EXCHANGE_TYPES.includes(fields.type))
+    refuse('COMMAND_INVALID', `unknown exchange type '${fields.type}'; Compasso has ${EXCHANGE_TYPES.join(', ')}`)
+  const name = exchangeName(fields.exchange)
+  if (fields.passive || vhost.exchanges.get(name) !== undefined) guard?.demandAny(name)
+  if (fields.passive) return void channel.exchange(name)
+  const settings = readExchange(fields)
+  if (vhost.exchanges.get(name) === undefined) {
+    checkNotReserved('exchange', name)
+    guard?.demand('manage', name)
+    if (settings.alternate !== null) guard?.demandAll(alternateForwarding(name, settings.alternate).needs)
+  }
+  const { owner } = channel.link.login
+  const exchange = await vhost.declareExchange(name, settings, owner)
+  checkSame(`exchange '${name}'`, exchange.settings, settings)
+  if (exchange.owners !== undefined) await vhost.shareExchange(exchange, owner)
+}
+
+export async function deleteExchange(
+  { vhost, guard }: ChannelContext,
+  fields: Methods['ExchangeDelete'],
+): Promise<void> {
+  const name = exchangeName(fields.exchange)
+  guard?.demand('manage', name)
+  if (name.startsWith('amq.') || name === EVENTS_EXCHANGE)
+    refuse('ACCESS_REFUSED', `deletion of system exchange '${name}' in vhost '/' not allowed`)
+  const exchange = vhost.exchanges.get(name)
+  if (exchange === undefined) return
+  if (fields.ifUnused && exchange.bindings.size > 0)
+    refuse('PRECONDITION_FAILED', `exchange '${name}' in vhost '/' in use`)
+  await vhost.deleteExchange(exchange)
+}
+
+async function checkMayDeclare(vhost: Vhost, guard: Guard, name: string, settings: QueueSettings): Promise<void> {
+  const known = vhost.queues.get(name)
+  if (known !== undefined) return guard.demandOnQueue('any', name, known)
+  if (settings.exclusive) guard.demandOnQueue('manage', name, undefined)
+  else guard.demand('manage', name)
+  guard.demandAll(deadLetterForwarding(name, settings, vhost.sendNames)?.needs ?? {})
+  const channel = isReplicated(settings) ? await vhost.sharedChannelOf(name) : undefined
+  if (channel !== undefined) guard.demand('manage', channel)
+}
+
+export async function declareQueue(channel: ChannelContext, fields: Methods['QueueDeclare']): Promise<object> {
+  const { vhost, link } = channel
+  // A server asks so whether the client that waits for its reply is still there.
+  if (fields.queue.startsWith(`${REPLY_TO}.`) && !vhost.queues.has(fields.queue)) channel.queue(fields.queue, 'any')
+  if (fields.queue.startsWith(REPLY_TO) || withoutBreaks(fields.queue) === RPC_QUEUE)
+    return { queue: fields.queue, messageCount: 0, consumerCount: 1 }
+  const known = vhost.queues.get(fields.passive ? channel.queueName(fields.queue) : withoutBreaks(fields.queue))
+  // The count comes first, because it makes the listener forget a queue that a native client has deleted.
+  const counted = known?.store.isShared || known?.isDeleting ? await channel.queue(known.name, 'any').declare() : null
+  let queue = fields.passive ? channel.queue(fields.queue, 'any') : null
+  if (queue === null) {
+    const settings = readSettings(fields)
+    const given = withoutBreaks(fields.queue)
+    checkNotReserved('queue', vhost.queues.has(given) ? '' : given)
+    const name = given || uniqueName('amq.gen-')
+    if (channel.guard !== null) await checkMayDeclare(vhost, channel.guard, name, settings)
+    queue = await vhost.declareQueue(name, settings, link, link.login.owner)
+    if (queue.owner !== (settings.exclusive ? link : null)) refuseLocked(queue)
+    checkSame(`queue '${queue.name}'`, comparable(queue.settings), comparable(settings))
+    if (queue.owners !== undefined) await vhost.shareQueue(queue, link.login.owner)
+  }
+  channel.lastQueue = queue.name
+  const messageCount = (queue === known ? counted : null) ?? (await queue.declare())
+  return { queue: queue.name, messageCount, consumerCount: queue.consumers.size }
+}
+
+export async function purgeQueue(channel: ChannelContext, fields: Methods['QueuePurge']): Promise<object> {
+  return { messageCount: await channel.queue(fields.queue, 'manage').purge() }
+}
+
+export async function deleteQueue(channel: ChannelContext, fields: Methods['QueueDelete']): Promise<object> {
+  const queue = channel.findQueue(fields.queue, 'manage')
+  if (queue === undefined) return { messageCount: 0 }
+  const result = await queue.delete(fields)
+  if (typeof result === 'string') refuse('PRECONDITION_FAILED', `queue '${queue.name}' in vhost '/' ${result}`)
+  return { messageCount: result }
+}
+
+type BindFields = Methods['QueueBind'] | Methods['ExchangeBind']
+
+function bindingOf(channel: ChannelContext, fields: BindFields): Binding {
+  const rest = { key: fields.routingKey, ...readBindingArguments(fields.arguments, fields.table) }
+  if ('source' in fields)
+    return {
+      source: exchangeName(fields.source),
+      to: 'exchange',
+      destination: exchangeName(fields.destination),
+      ...rest,
+    }
+  const destination = channel.queueName(fields.queue)
+  // Without a queue and a key, the last queue's name is the key too.
+  if (fields.queue === '' && rest.key === '') rest.key = destination
+  return { source: exchangeName(fields.exchange), to: 'queue', destination, ...rest }
+}
+
+export async function bind(channel: ChannelContext, fields: BindFields): Promise<void> {
+  const binding = bindingOf(channel, fields)
+  checkBinding(channel, binding)
+  const queue = binding.to === 'queue' ? channel.vhost.queues.get(binding.destination) : undefined
+  if (!queue?.store.isShared) return channel.vhost.bind(binding, channel.link.login.owner)
+  // The client cannot use the queue while it waits for the cluster.
+  await queue.disuse.during(async () => {
+    // The count makes the listener forget a queue that a native client has deleted.
+    await queue.count()
+    checkBinding(channel, binding)
+    await channel.vhost.bind(binding, channel.link.login.owner)
+  })
+}
+
+/** @throws {Refusal} without the rights, or if an end is missing */
+function checkBinding(channel: ChannelContext, binding: Binding): void {
+  const { source, to, destination } = binding
+  const exchange = channel.vhost.exchanges.get(source)
+  const isWorking = exchange?.find(binding).some((one) => !exchange.isStopped(one))
+  if (!isWorking) channel.guard?.demandAll(bindingForwarding(binding, channel.vhost.sendNames).needs)
+  channel.exchange(source)
+  if (to === 'queue') channel.queue(destination, isWorking ? 'any' : 'send')
+  else {
+    channel.guard?.demandAny(destination)
+    channel.exchange(destination)
+  }
+}
+
+export function unbind(channel: ChannelContext, fields: BindFields): Promise<void> {
+  const binding = bindingOf(channel, fields)
+  if (binding.to === 'queue') channel.findQueue(binding.destination, 'manage')
+  else channel.guard?.demand('manage', binding.destination)
+  return channel.vhost.unbind(binding)
+}

@@ -1,0 +1,130 @@
+/**
+ * Copies the publications of all channels to the exchange `compasso.events`, in order and at least once. It reads them
+ * only while that exchange has a binding, and saves its position only while a binding outlives the term.
+ */
+
+import type { Client } from '../../../client/client.ts'
+import { type Item, type Page, readPage, watchFloor } from '../../../client/subscriptions/pages.ts'
+import { pause } from '../../../platform/base/waiting.ts'
+import { EVENTS_EXCHANGE } from '../../../protocol/forwarding.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { eventOf, POLL_MS } from '../../services/events.ts'
+import type { Message } from '../message.ts'
+import { isFromListener } from '../queues/jobs.ts'
+import type { Saved, SavedRoutes } from '../saved.ts'
+import type { Term } from '../term.ts'
+import { propertiesOf, writeProperties } from '../wire/properties.ts'
+import type { OwnHost } from './host.ts'
+
+/** After a listener's death, the events of about this time come again. */
+const SAVE_MS = 1000
+
+type Position = Extract<Saved, { kind: 'position' }>
+const positionAt = (n: number): Position => ({ kind: 'position', name: EVENTS_EXCHANGE, n })
+
+export class EventCopier {
+  readonly #vhost: OwnHost
+  readonly #term: Term
+  readonly #saved: SavedRoutes
+  readonly #client: Client
+  /** Null while it does not copy. It resolves when the first position is known. */
+  #begun: Promise<void> | null = null
+  /** Everything up to here is copied. */
+  #position = 0
+  #isSaved = false
+
+  constructor(vhost: OwnHost, term: Term, saved: SavedRoutes, client: Client) {
+    this.#client = client
+    this.#vhost = vhost
+    this.#term = term
+    this.#saved = saved
+  }
+
+  /** Goes on where an earlier term has stopped. Call it when the bindings are loaded. */
+  resume(all: readonly Saved[]): void {
+    const saved = all.find((one) => one.kind === 'position')
+    if (saved === undefined && !this.#isWanted) return
+    this.#isSaved = saved !== undefined
+    void this.#begin(saved?.n).catch(() => {})
+  }
+
+  /** Call this after a binding was added. When it resolves, every later publication will be copied. */
+  async noteBinding(): Promise<void> {
+    await (this.#begun ?? this.#begin())
+    if (!this.#isSaved) await this.#save()
+  }
+
+  get #isWanted(): boolean {
+    return this.#vhost.exchanges.get(EVENTS_EXCHANGE)!.bindings.size > 0
+  }
+
+  #begin(position?: number): Promise<void> {
+    const begin = async (): Promise<void> => {
+      this.#position = position ?? readPage(await this.#term.readFresh('publications', { limit: 1 }), null).upTo
+      void this.#copy()
+    }
+    this.#begun = begin()
+    this.#begun.catch(() => {
+      this.#begun = null
+    })
+    return this.#begun
+  }
+
+  async #copy(): Promise<void> {
+    const [{ ended }, { complain }] = [this.#term, this.#vhost]
+    const checkFloor = watchFloor((after, floor) =>
+      complain(`some publications have expired before they were copied to ${EVENTS_EXCHANGE}`, { after, floor }),
+    )
+    let [pollMs, savedAt, isBehind]: [number, number, boolean] = [POLL_MS.soonest, 0, false]
+    while (!ended.aborted && (this.#isWanted || this.#isSaved)) {
+      try {
+        const page = await this.#read()
+        checkFloor(page, this.#position)
+        await Promise.all(page.items.filter(isNative).map((item) => this.#publish(item)))
+        this.#position = page.upTo
+        isBehind ||= page.items.length > 0
+        if (!this.#isWanted || (isBehind && performance.now() - savedAt > SAVE_MS)) {
+          await this.#save()
+          ;[savedAt, isBehind] = [performance.now(), false]
+        }
+        pollMs = page.items.length > 0 ? POLL_MS.soonest : Math.min(2 * pollMs, POLL_MS.latest)
+        if (!page.more) await pause(pollMs, ended)
+      } catch (error) {
+        if (!ended.aborted) complain(`cannot copy to ${EVENTS_EXCHANGE}`, { why: (error as Error).message })
+        await pause(POLL_MS.latest, ended)
+      }
+    }
+    this.#begun = null
+  }
+
+  async #read(): Promise<Page> {
+    await this.#vhost.memory.untilRoom(this.#term.ended)
+    const request = { after: this.#position, limit: LIMITS.historyItems }
+    const options = { deadlineMs: Infinity, signal: this.#term.ended }
+    return readPage(await this.#client.call('publications', request, options), this.#position)
+  }
+
+  async #save(): Promise<void> {
+    const wasSaved = this.#isSaved
+    this.#isSaved = this.#vhost.hasSavedBinding(EVENTS_EXCHANGE)
+    if (this.#isSaved) await this.#saved.set(positionAt(this.#position))
+    else if (wasSaved) await this.#saved.remove([positionAt(0)])
+  }
+
+  #publish(item: Item): Promise<unknown> {
+    const { routingKey, text, contentType, messageId } = eventOf(item)
+    const properties = propertiesOf({ content_type: contentType, message_id: messageId, delivery_mode: 2 })
+    const raw = writeProperties(properties)
+    const message: Message = { exchange: EVENTS_EXCHANGE, routingKey, properties, raw, body: Buffer.from(text) }
+    const copies = this.#vhost.route(message, [routingKey]).map(async (queue) => {
+      const why = await new Promise<string | null>((resolve) => queue.put(message, resolve))
+      if (why === null || this.#term.ended.aborted) return
+      const fields = { queue: queue.name, first: item.n, last: item.n, why }
+      this.#vhost.complain(`a queue that is bound to ${EVENTS_EXCHANGE} has refused events`, fields)
+    })
+    return Promise.all(copies)
+  }
+}
+
+/** Messages that came through a listener are left out. Otherwise a bound queue would feed itself. */
+const isNative = (item: Item): boolean => !isFromListener(item)

@@ -1,0 +1,101 @@
+/** Reports the outcomes of one turn of the event loop in few requests, together with their dead letters. */
+import { setImmediate as turn } from 'node:timers/promises'
+import type { Data } from '../../../protocol/envelope.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { isRefused } from '../term.ts'
+import type { Ending } from './store.ts'
+
+/** The follow-ups are sent if and only if the outcome counts. With `held`, the job stays leased. */
+export type Outcome = {
+  n: number
+  made: number
+  ending: Ending | { how: 'held' }
+  followUps?: readonly Data[]
+  /** About what the follow-ups take in the files. */
+  bytes?: number
+  /** The finisher sets this if the outcome does not count. */
+  error?: unknown
+}
+
+/** The limit of the cluster is for the lines, whose length is only estimated here. */
+export const REQUEST_BYTES = 0.9 * LIMITS.chainBytes
+
+type Finish = (made: number, fields: Data, bytes: number) => Promise<unknown>
+
+export class Finisher {
+  readonly #finish: Finish
+  readonly #onAnswered: (outcomes: readonly Outcome[]) => void
+  #gathered: Outcome[] = []
+  #sent: Promise<void> | null = null
+  /** The last request with follow-ups. The next one waits for it, so that dead letters keep their order. */
+  #lastLetters: Promise<void> = Promise.resolve()
+
+  constructor(finish: Finish, onAnswered: (outcomes: readonly Outcome[]) => void) {
+    this.#finish = finish
+    this.#onAnswered = onAnswered
+  }
+
+  /** Resolves when the outcome is stored or refused. The outcomes of one turn share their promise. */
+  add(outcome: Outcome): Promise<void> {
+    this.#gathered.push(outcome)
+    this.#sent ??= this.#sendGathered()
+    return this.#sent
+  }
+
+  async #sendGathered(): Promise<void> {
+    await turn()
+    const all = this.#gathered.splice(0)
+    this.#sent = null
+    const sends = partsOf(all).map((part) => {
+      if (!part.some(({ followUps }) => followUps?.length)) return this.#send(part)
+      this.#lastLetters = this.#lastLetters.then(() => this.#send(part))
+      return this.#lastLetters
+    })
+    await Promise.all(sends)
+    this.#onAnswered(all)
+  }
+
+  /** A request is all or nothing. So after a refusal it is halved, until only the outcomes that cause it are left. */
+  async #send(outcomes: readonly Outcome[]): Promise<void> {
+    try {
+      await this.#finish(
+        outcomes[0]!.made,
+        fieldsOf(outcomes),
+        outcomes.reduce((sum, { bytes = 0 }) => sum + bytes, 0),
+      )
+    } catch (error) {
+      const half = outcomes.length >> 1
+      if (half > 0 && isRefused(error, 'too_large', 'unknown_channel', 'bad_request', 'lease_lost')) {
+        await this.#send(outcomes.slice(0, half))
+        await this.#send(outcomes.slice(half))
+      } else for (const outcome of outcomes) outcome.error = error
+    }
+  }
+}
+
+function partsOf(outcomes: readonly Outcome[]): Outcome[][] {
+  const parts: Outcome[][] = []
+  let [count, bytes] = [0, 0]
+  for (const outcome of outcomes) {
+    const [part, ownCount, ownBytes] = [parts.at(-1), outcome.followUps?.length || 1, outcome.bytes ?? 0]
+    count += ownCount
+    bytes += ownBytes
+    if (part?.[0]?.made === outcome.made && count <= LIMITS.leaseJobs && bytes <= REQUEST_BYTES) part.push(outcome)
+    else {
+      parts.push([outcome])
+      ;[count, bytes] = [ownCount, ownBytes]
+    }
+  }
+  return parts
+}
+
+function fieldsOf(outcomes: readonly Outcome[]): Data {
+  const [done, failed, send, released, held]: [Data[], Data[], Data[], number[], number[]] = [[], [], [], [], []]
+  for (const { n, ending, followUps } of outcomes) {
+    if (ending.how === 'done') done.push(ending.result === undefined ? { n } : { n, result: ending.result })
+    else if (ending.how === 'requeued') failed.push({ n, error: 'requeued', delay_ms: 0 })
+    else (ending.how === 'held' ? held : released).push(n)
+    if (followUps !== undefined) send.push(...followUps)
+  }
+  return held.length === 0 ? { done, failed, released, send } : { done, failed, released, send, held }
+}

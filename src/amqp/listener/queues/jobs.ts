@@ -1,0 +1,170 @@
+/**
+ * A message as a native job, and back. The body is the `payload`, and all else is in `meta`, where `grep` finds it. If
+ * that would not give the same properties again, `meta.raw` has their bytes too.
+ */
+import { isUtf8 } from 'node:buffer'
+import { type Data, isMap } from '../../../protocol/envelope.ts'
+import { checkJson, type JsonLimits } from '../../../protocol/json-values.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { encodeExactly } from '../../../protocol/msgpack/codec.ts'
+import { asExact } from '../../../protocol/msgpack/payload-values.ts'
+import { KEEP, type ReadPayload } from '../../../protocol/msgpack/split-payloads.ts'
+import { toPayload } from '../../../protocol/msgpack/to-json.ts'
+import { isTextType } from '../../../protocol/msgpack/values.ts'
+import type { Payload } from '../../../protocol/payload/payload.ts'
+import { bytesOfJson, stringify } from '../../../protocol/payload/text.ts'
+import { LISTENER_LIMITS } from '../limits.ts'
+import type { Message } from '../message.ts'
+import { type Properties, plainProperties, propertiesOf, readProperties, writeProperties } from '../wire/properties.ts'
+import { Refusal } from '../wire/refusal.ts'
+
+/** No byte of a text takes more as JSON. */
+const GROWTH = 6
+/** Up to this size, `meta` has the headers as a map. The rest of its limit is for `withNotes`. */
+const PLAIN_BYTES = 200 * 1024
+/** MessagePack's types for bytes. */
+const BINARY_TYPES = [0xc4, 0xc5, 0xc6]
+
+/** All of a message but its body. */
+type Head = Omit<Message, 'body'>
+
+/**
+ * The last conversion in each direction. A message for several queues is converted once, and many publishers send the
+ * same properties again and again. Nobody changes the results, so messages can share them.
+ */
+let lastJob: { message: Message; job: Data; hasFences: boolean } | null = null
+let lastHead: { meta: Data; head: Head } | null = null
+
+/** @param hasFences whether the cluster takes a listener's larger `meta`  @returns the job, or why there is none */
+export function jobOf(message: Message, hasFences = true): Data | string {
+  if (lastJob?.hasFences !== hasFences) lastJob = null
+  if (lastJob?.message === message) return lastJob.job
+  const job = convert(message, hasFences ? LIMITS.listenerMeta : LIMITS.meta)
+  if (typeof job !== 'string') lastJob = { message, job, hasFences }
+  return job
+}
+
+function convert(message: Message, limits: JsonLimits): Data | string {
+  const { body, payload } = message
+  const most = LISTENER_LIMITS.replicatedBytes
+  if (body.length > most && payload === undefined)
+    return `the body has ${body.length} bytes, and a replicated queue takes at most ${most}`
+  const meta = lastJob !== null && isSameHead(lastJob.message, message) ? lastJob.job.meta : metaOf(message, limits)
+  if (meta === null)
+    return `the properties do not fit into ${limits.bytes} bytes; more need level ${LEVELS.fences} of the rules`
+  if (payload !== undefined) return { meta, payload }
+  const text = isUtf8(body) ? body.toString() : null
+  const fits = body.length * GROWTH < LIMITS.payloadBytes || Buffer.byteLength(stringify(text)) <= LIMITS.payloadBytes
+  return { meta, payload: text !== null && fits ? text : body }
+}
+
+/** Adds what only some queues need: the listener's time, for a TTL (ages.ts), and what routes a dead letter. */
+export function withNotes(
+  job: Data,
+  acceptedAt: number | undefined,
+  { hiddenKeys, oldDeaths }: Pick<Message, 'hiddenKeys' | 'oldDeaths'>,
+): Data {
+  if ((acceptedAt ?? hiddenKeys ?? oldDeaths) === undefined) return job
+  const meta: Data = { ...(job.meta as Data) }
+  if (acceptedAt !== undefined) meta.accepted_at = acceptedAt
+  // As JSON, a key could grow sixfold.
+  if (hiddenKeys !== undefined) meta.bcc = hiddenKeys.map((key) => Buffer.from(key).toString('base64'))
+  if (oldDeaths !== undefined) meta.old_deaths = oldDeaths
+  return { meta, payload: job.payload }
+}
+
+export const isFromListener = ({ meta }: Data): boolean => isMap(meta) && 'exchange' in meta && 'routing_key' in meta
+
+export function acceptedAtOf(job: Data): number | undefined {
+  const time = isFromListener(job) ? (job.meta as Data).accepted_at : undefined
+  return typeof time === 'number' ? time : undefined
+}
+
+/** The length of a job's payload in its line, to within a few bytes. */
+export const bytesOfPayloadIn = ({ payload }: Data): number =>
+  payload instanceof Uint8Array ? Math.ceil((4 * payload.length) / 3) : bytesOfJson({ payload })
+
+export const isSameHead = (a: Head, b: Head): boolean =>
+  a.exchange === b.exchange && a.routingKey === b.routingKey && a.raw.equals(b.raw)
+
+function metaOf({ exchange, routingKey, properties, raw }: Head, limits: JsonLimits): Data | null {
+  const meta: Data = { exchange, routing_key: routingKey, ...plainProperties(properties) }
+  if (!writeProperties(propertiesOf(meta)).equals(raw)) meta.raw = raw.toString('base64')
+  if (checkJson('meta', meta, { ...limits, bytes: Math.min(limits.bytes, PLAIN_BYTES) }) === null) return meta
+  // Headers that are too deep, or too large to be there twice.
+  const { headers: _, ...rest } = meta
+  rest.raw = raw.toString('base64')
+  return checkJson('meta', rest, limits) === null ? rest : null
+}
+
+/**
+ * If a native producer added the job, its `meta` becomes the message's headers. A payload of text or bytes becomes the
+ * body unchanged, and any other payload is written as JSON.
+ * @param queue the routing key for a native producer's job
+ */
+export function messageOf({ meta, payload, message }: Data, queue: string): Message {
+  const value = payload === undefined ? message : payload
+  const isJson = typeof value !== 'string' && !(value instanceof Uint8Array)
+  const { exchange, routingKey, properties, raw, hiddenKeys, oldDeaths } = headOf(meta, isJson, queue)
+  const body = Buffer.from(isJson ? jsonOf(value) : (value as string))
+  const made: Message = { exchange, routingKey, properties, raw, body }
+  if (hiddenKeys !== undefined) made.hiddenKeys = hiddenKeys
+  if (oldDeaths !== undefined) made.oldDeaths = oldDeaths
+  if (body.length > LISTENER_LIMITS.replicatedBytes) made.payload = value
+  return made
+}
+
+/** Texts and bytes become values, which is fastest. All else stays exact, so that `1.0` does not become `1`. */
+export const readJobPayload: ReadPayload = (bytes, start, end) =>
+  isTextType(bytes[start]!) || BINARY_TYPES.includes(bytes[start]!) ? KEEP : asExact(bytes, start, end)
+
+function headOf(meta: unknown, isJson: boolean, queue: string): Head {
+  if (!isJson && lastHead !== null && isSame(lastHead.meta, meta)) return lastHead.head
+  const type = isJson ? 'application/json' : undefined
+  if (!isMap(meta) || !isShort(meta.exchange) || !isShort(meta.routing_key)) {
+    const properties = propertiesOf({ content_type: type, headers: meta, delivery_mode: 2 })
+    return { exchange: '', routingKey: queue, properties, raw: writeProperties(properties) }
+  }
+  const properties = rawIn(meta) ?? propertiesOf(isJson ? { content_type: type, ...meta } : meta)
+  const head = {
+    exchange: meta.exchange,
+    routingKey: meta.routing_key,
+    properties,
+    raw: writeProperties(properties),
+    hiddenKeys: hiddenKeysIn(meta),
+    oldDeaths: typeof meta.old_deaths === 'number' && meta.old_deaths >= 1 ? meta.old_deaths : undefined,
+  }
+  if (!isJson) lastHead = { meta, head }
+  return head
+}
+
+/** The order of a map's keys counts, because the bytes of headers keep it. */
+function isSame(a: unknown, b: unknown): boolean {
+  if (Array.isArray(a)) return Array.isArray(b) && a.length === b.length && a.every((one, at) => isSame(one, b[at]))
+  if (!isMap(a) || !isMap(b)) return Object.is(a, b)
+  const [keys, others] = [Object.keys(a), Object.keys(b)]
+  return keys.length === others.length && keys.every((key, at) => key === others[at] && isSame(a[key], b[key]))
+}
+
+const isShort = (text: unknown): text is string => typeof text === 'string' && Buffer.byteLength(text) <= 255
+
+function hiddenKeysIn({ bcc }: Data): string[] | undefined {
+  if (!Array.isArray(bcc) || bcc.length > LISTENER_LIMITS.furtherKeys) return undefined
+  return bcc.flatMap((key) => (typeof key === 'string' ? Buffer.from(key, 'base64').toString() : [])).filter(isShort)
+}
+
+function rawIn({ raw }: Data): Properties | null {
+  try {
+    return typeof raw === 'string' ? readProperties(Buffer.from(raw, 'base64')) : null
+  } catch (error) {
+    if (error instanceof Refusal) return null
+    throw error
+  }
+}
+
+/** The JSON that the job's line has, also for large integers and bytes. */
+function jsonOf(value: unknown): string {
+  const packed = encodeExactly(value)
+  return (toPayload(packed, 0, packed.length) as Payload).text
+}

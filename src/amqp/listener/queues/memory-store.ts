@@ -1,0 +1,140 @@
+/** The messages of a queue that lives only in the listener. */
+import { Heap } from '../../../services/queues/heap.ts'
+import type { Budget } from '../budget.ts'
+import { type Message, sizeOf, ttlOf, unpooled } from '../message.ts'
+import {
+  DELETED,
+  type Ending,
+  type Entry,
+  type Head,
+  priorityOf,
+  type Store,
+  type Stored,
+  type StoreEvents,
+  type TakeOptions,
+} from './store.ts'
+
+/** What a message takes in each further queue. */
+const ENTRY_BYTES = 256
+
+/** All queues to which a message is routed share its bytes. */
+type Shared = { message: Message; queues: number }
+type Kept = Entry & { shared: Shared; at: number }
+
+/** A message goes to its queues one after the other. */
+let last: { given: Message; shared: Shared } | null = null
+
+/** Whether the bytes of a message that is taken from memory stay for other queues. */
+export const isInOtherQueues = (entry: Entry): boolean => (entry as Kept).shared.queues > 1
+
+export class MemoryStore implements Store {
+  readonly isShared = false
+  readonly settled = null
+  readonly #budget: Budget
+  readonly #events: Pick<StoreEvents, 'onArrived'>
+  readonly #mostPriority: number
+  readonly #taken = new Map<number, Kept>()
+  #ready = this.#createHeap()
+  #last = 0
+  #isGone = false
+
+  constructor(budget: Budget, mostPriority: number, events: Pick<StoreEvents, 'onArrived'>) {
+    this.#budget = budget
+    this.#events = events
+    this.#mostPriority = mostPriority
+  }
+
+  get length(): number {
+    return this.#ready.size
+  }
+
+  whyNot(): null {
+    return null
+  }
+
+  put(given: Message, then: Stored): void {
+    if (this.#isGone) return then(DELETED)
+    if (last?.given !== given) last = { given, shared: { message: unpooled(given), queues: 0 } }
+    const { shared } = last
+    const { message } = shared
+    this.#budget.add(shared.queues++ === 0 ? sizeOf(message) : ENTRY_BYTES)
+    this.#ready.add({
+      n: ++this.#last,
+      time: performance.now(),
+      ttl: ttlOf(message),
+      message,
+      attempt: 0,
+      shared,
+      at: 0,
+    })
+    this.#events.onArrived(message)
+    then(null)
+  }
+
+  putDeadLetter(message: Message, then: Stored): void {
+    this.put(message, then)
+  }
+
+  async take(max: number, { leave = 0 }: TakeOptions = {}): Promise<Entry[]> {
+    const entries: Entry[] = []
+    while (this.length > leave && entries.length < max) {
+      const next = this.#ready.first!
+      this.#ready.remove(next)
+      this.#taken.set(next.n, next)
+      next.attempt++
+      entries.push(next)
+    }
+    return entries
+  }
+
+  async finish({ n }: Entry, ending: Ending): Promise<void> {
+    const kept = this.#taken.get(n)
+    if (kept === undefined) return
+    this.#taken.delete(n)
+    if (ending.how === 'released') kept.attempt--
+    if (ending.how === 'done' || this.#isGone) this.#free(kept)
+    else this.#ready.add(kept)
+  }
+
+  async head(): Promise<Head | null> {
+    const { first } = this.#ready
+    return first === undefined ? null : { n: first.n, time: first.time, earliest: first.time, ttl: first.ttl }
+  }
+
+  async count(): Promise<number> {
+    return this.length
+  }
+
+  /** Nothing needs it, because these messages end with their listener. */
+  async canTakeTried(): Promise<boolean> {
+    return false
+  }
+
+  confirmLength(): null {
+    return null
+  }
+
+  async wasUsedNatively(): Promise<boolean> {
+    return false
+  }
+
+  async purge(): Promise<void> {
+    this.#ready.upTo(0, (kept) => this.#free(kept))
+    this.#ready = this.#createHeap()
+  }
+
+  async destroy(): Promise<boolean> {
+    this.#isGone = true
+    // The messages that are taken still count, because their channels keep them.
+    await this.purge()
+    return true
+  }
+
+  #createHeap(): Heap<Kept> {
+    return new Heap(({ message }) => -priorityOf(message, this.#mostPriority))
+  }
+
+  #free({ shared, message }: Kept): void {
+    this.#budget.add(--shared.queues === 0 ? -sizeOf(message) : -ENTRY_BYTES)
+  }
+}

@@ -1,0 +1,101 @@
+/** Finds or makes the native queue of a replicated one. */
+import { createHash } from 'node:crypto'
+import type { Data } from '../../../protocol/envelope.ts'
+import { checkName } from '../../../protocol/names.ts'
+import { type Keeps, LISTENER_POLICY } from '../../../protocol/storage.ts'
+import type { ListenerView, QueueView } from '../../../services/queues/view.ts'
+import { isRefused, type Term } from '../term.ts'
+import { refuse } from '../wire/refusal.ts'
+
+export type Native = { queue: string; channel: string }
+/** What the cluster says about a queue. `n` is the position at which it was made. */
+export type NativeView = QueueView & Partial<ListenerView> & { n: number; ready: number }
+type Opened = { view: NativeView; isNew: boolean }
+
+const SETTINGS = { from: 'last', attempts: 0, backoff_ms: 0 }
+const PREFIX = 'amqp.'
+
+/** Two such names are never two spellings of one. */
+const isPlain = (name: string): boolean =>
+  name === name.normalize() && /^[\p{Script=Latin}!-~]+( [\p{Script=Latin}!-~]+)*$/u.test(name)
+
+const keepsName = (name: string): boolean =>
+  checkName(name, 'name') === null && isPlain(name) && !name.startsWith(PREFIX)
+
+function hashed(name: string): string {
+  const hash = createHash('sha256').update(name).digest('hex').slice(0, 16)
+  return `${PREFIX}${name.replace(/[^!-~]/g, '_').slice(0, 42)}~${hash}`
+}
+
+/** Under an operator's default policy no channel can be deleted, so policies may run out. The default then applies. */
+async function makeQueue(term: Term, queue: string): Promise<Data> {
+  try {
+    return await term.write('queue.set', { queue, ...SETTINGS, ...LISTENER_POLICY })
+  } catch (error) {
+    if (!isRefused(error, 'too_large')) throw error
+    return term.write('queue.set', { queue, ...SETTINGS })
+  }
+}
+
+async function readViews(term: Term, request: Data): Promise<{ views: NativeView[]; next: unknown }> {
+  const { queues, next } = await term.readFresh('queues', { ...request, listener: true })
+  const views = queues as NativeView[]
+  for (const view of views) {
+    // Older servers do not know `listener`.
+    view.ready ??= view.waiting
+    term.ages.notePosition(view.changed ?? 0)
+  }
+  return { views, next }
+}
+
+export async function listNative(term: Term): Promise<NativeView[]> {
+  const all: NativeView[] = []
+  for (let after: unknown; after !== null; ) {
+    const { views, next } = await readViews(term, { after })
+    all.push(...views)
+    after = next
+  }
+  return all
+}
+
+export async function findNative(term: Term, queue: string): Promise<NativeView | undefined> {
+  return (await readViews(term, { queue })).views[0]
+}
+
+/**
+ * @throws {CallError} if the cluster has no room for another queue
+ * @throws {Refusal} if a queue on another channel has the hashed name
+ */
+export async function openNative(term: Term, name: string): Promise<Opened> {
+  const own = keepsName(name) ? await tryName(term, name) : null
+  if (own !== null) return own
+  const queue = hashed(name)
+  const existing = await findNative(term, queue)
+  if (existing === undefined) await makeQueue(term, queue)
+  return { view: await findOnOwnChannel(term, queue), isNew: existing === undefined }
+}
+
+/** A key's rights are checked for the name in AMQP, so they say nothing about another channel. */
+async function findOnOwnChannel(term: Term, queue: string): Promise<NativeView> {
+  const view =
+    (await findNative(term, queue)) ?? refuse('NOT_FOUND', `the native queue '${queue}' was deleted just now`)
+  return view.channel === queue
+    ? view
+    : refuse('PRECONDITION_FAILED', `the native queue '${queue}' reads another channel`)
+}
+
+/** @returns null if the name belongs to a channel without this queue, so that a chat never turns into jobs */
+async function tryName(term: Term, queue: string): Promise<Opened | null> {
+  const existing = await findNative(term, queue)
+  if (existing !== undefined) return { view: existing, isNew: false }
+  try {
+    const { keeps } = await makeQueue(term, queue)
+    const view = await findOnOwnChannel(term, queue)
+    // A request for a policy succeeds on a channel for which an operator has set one.
+    if ((keeps as Keeps | undefined)?.by !== 'operator') return { view, isNew: true }
+    await term.write('queue.delete', term.hasFences ? { queue, made: view.n, if_unused: true } : { queue })
+  } catch (error) {
+    if (!isRefused(error, 'bad_request', 'already_exists')) throw error
+  }
+  return null
+}

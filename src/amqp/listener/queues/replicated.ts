@@ -1,0 +1,193 @@
+/**
+ * Makes the native queues of replicated ones, and keeps their routes. The changes for one name happen one after
+ * the other.
+ *
+ * A deleted queue leaves its channel at first. Deleting that closes the name until a compaction has read all files,
+ * which a client that declares the queue again would have to wait for. So channels are deleted later, many together.
+ * A channel stays if a native program has had it first, or has written its last message.
+ */
+import { pause } from '../../../platform/base/waiting.ts'
+import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { Data } from '../../../protocol/envelope.ts'
+import type { Owned } from '../../../protocol/forwarding.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { LISTENER_LIMITS } from '../limits.ts'
+import type { Saved, SavedRoutes } from '../saved.ts'
+import { isRefused, type Term } from '../term.ts'
+import { isFromListener } from './jobs.ts'
+import { listNative, type Native, type NativeView, openNative } from './native.ts'
+import type { QueueSettings } from './settings.ts'
+
+/** The channels of deleted queues go early when there are so many. */
+const MOST_DELETED = 200
+/** A `publish` is answered before it is ordered, so the servers get this long to hear that a channel is closed. */
+const CLOSING_MS = 2000
+
+type Route = Extract<Saved, { kind: 'queue' }>
+type Loaded = Route & { view: NativeView }
+type Deleted = Extract<Saved, { kind: 'deleted' }>
+/** The last message of a channel. */
+type Last = Data | 'none' | 'no channel'
+
+/** A native job may look like a listener's, but a listener writes nothing after its queue is `deleted`. */
+function isNative(last: Last, deleted: Deleted | undefined): boolean {
+  if (typeof last === 'string') return false
+  return deleted === undefined || !isFromListener(last) || (last.n as number) > (deleted.last ?? Infinity)
+}
+
+export class ReplicatedQueues {
+  readonly #term: Term
+  readonly #saved: SavedRoutes
+  readonly #complain: Complain
+  readonly #changes = new Map<string, Promise<unknown>>()
+  readonly #deleted = new Map<string, Deleted>()
+  readonly #routes = new Map<string, Route>()
+  #sweepNow = (): void => {}
+
+  constructor(term: Term, saved: SavedRoutes, complain: Complain) {
+    this.#term = term
+    this.#saved = saved
+    this.#complain = complain
+  }
+
+  /** Takes what an earlier term has saved. @returns the queues whose native ones still exist */
+  async load(all: readonly Saved[]): Promise<Loaded[]> {
+    const views = new Map((await listNative(this.#term)).map((view) => [view.queue, view]))
+    const loaded: Loaded[] = []
+    for (const saved of all) {
+      if (saved.kind === 'deleted') this.#deleted.set(saved.name, saved)
+      if (saved.kind !== 'queue') continue
+      this.#routes.set(saved.name, saved)
+      const view = views.get(saved.queue)
+      if (view?.channel === saved.channel) loaded.push({ ...saved, view })
+      else await this.forget(saved.name, saved)
+    }
+    void this.#sweepRegularly()
+    return loaded
+  }
+
+  /** @throws {CallError | Refusal} */
+  create(name: string, settings: QueueSettings, owned: Owned): Promise<NativeView> {
+    return this.#inTurn(name, async () => {
+      const { view, isNew } = await openNative(this.#term, name)
+      const { queue, channel } = view
+      const isOwn = isNew && !isNative(await this.#lastMessage(channel, view.n), this.#deleted.get(name))
+      await this.#save({
+        kind: 'queue',
+        name,
+        settings,
+        queue,
+        channel,
+        ...(!isOwn && { keepsChannel: true }),
+        ...owned,
+      })
+      this.#deleted.delete(name)
+      return view
+    })
+  }
+
+  /** @throws {CallError} */
+  saveOwners(name: string, owners: Owned['owners']): Promise<void> {
+    return this.#inTurn(name, async () => {
+      if (!this.#routes.has(name)) return
+      const { owners: _, ...route } = this.#routes.get(name)!
+      await this.#save({ ...route, ...(owners && { owners }) })
+    })
+  }
+
+  async #save(route: Route): Promise<void> {
+    await this.#saved.set(route, route.channel)
+    this.#routes.set(route.name, route)
+  }
+
+  /** Call this when the native queue is gone. If the listener dies in between, the next one finds it missing. */
+  forget(name: string, { queue, channel }: Native): Promise<void> {
+    return this.#inTurn(name, async () => {
+      const deleted: Deleted = { kind: 'deleted', name, channel }
+      const isOwn = !this.#routes.get(name)?.keepsChannel && channel === queue
+      this.#routes.delete(name)
+      const last = isOwn ? await this.#lastMessage(channel) : 'no channel'
+      // The name of a channel that was erased must not be written again.
+      if (last === 'no channel') return this.#saved.remove([deleted])
+      deleted.last = last === 'none' ? 0 : (last.n as number)
+      await this.#saved.set(deleted, channel)
+      if (this.#deleted.set(name, deleted).size >= MOST_DELETED) this.#sweepNow()
+    })
+  }
+
+  async #lastMessage(channel: string, before?: unknown): Promise<Last> {
+    try {
+      const { items, next } = await this.#term.readFresh('history', { channel, before, limit: 1 })
+      const [last] = items as Data[]
+      return last ?? (next === null ? 'none' : await this.#lastMessage(channel, next))
+    } catch (error) {
+      if (isRefused(error, 'unknown_channel', 'expired')) return error.code === 'expired' ? 'none' : 'no channel'
+      throw error
+    }
+  }
+
+  #inTurn<Result>(name: string, change: () => Promise<Result>): Promise<Result> {
+    const result = (this.#changes.get(name) ?? Promise.resolve()).then(change)
+    const forget = (): unknown => this.#changes.get(name) === settled && this.#changes.delete(name)
+    const settled: Promise<unknown> = result.then(forget, forget)
+    this.#changes.set(name, settled)
+    return result
+  }
+
+  async #sweepRegularly(): Promise<void> {
+    const { ended } = this.#term
+    while (!ended.aborted) {
+      await pause(LISTENER_LIMITS.sweepMs, ended, (release) => {
+        this.#sweepNow = release
+      })
+      if (!this.#term.hasFences) continue
+      await this.#sweep([...this.#deleted.values()].slice(0, LIMITS.leaseJobs)).catch(
+        ({ message }: Error) =>
+          ended.aborted || this.#complain('cannot delete the channel of a queue', { why: message }),
+      )
+    }
+  }
+
+  /**
+   * The channels are closed first, so that no message comes between the look at the last one and the deletion. That
+   * needs fences.
+   */
+  async #sweep(all: readonly Deleted[]): Promise<void> {
+    const close = (closing: string[]): Promise<unknown> => this.#term.write('listener.hold', { closing })
+    const each = (change: (deleted: Deleted) => Promise<unknown>): Promise<unknown> =>
+      Promise.all(
+        all.map((one) => this.#inTurn(one.name, async () => this.#deleted.get(one.name) === one && change(one))),
+      )
+    await each((deleted) => this.#leaveIfUsed(deleted))
+    const unused = all.filter(({ name }) => this.#deleted.has(name))
+    if (unused.length === 0) return
+    try {
+      await close(unused.map(({ channel }) => channel))
+      await pause(CLOSING_MS, this.#term.ended)
+      await each(async (deleted) => (await this.#leaveIfUsed(deleted)) || this.#deleteChannel(deleted))
+    } finally {
+      await close([])
+    }
+  }
+
+  /** @returns whether the channel now belongs to the native program that has written to it */
+  async #leaveIfUsed(deleted: Deleted): Promise<boolean> {
+    if (!isNative(await this.#lastMessage(deleted.channel), deleted)) return false
+    await this.#saved.remove([deleted])
+    return this.#deleted.delete(deleted.name)
+  }
+
+  async #deleteChannel(deleted: Deleted): Promise<void> {
+    try {
+      // This removes the route too.
+      await this.#term.write('channel.delete', { channel: deleted.channel })
+    } catch (error) {
+      // The channel is somebody else's, or an operator wants to keep it.
+      if (!isRefused(error, 'unauthorised', 'already_exists', 'unknown_channel')) throw error
+      if (error.code === 'unauthorised')
+        this.#complain('the channel of a deleted queue stays', { why: error.description })
+      await this.#saved.remove([deleted])
+    }
+    this.#deleted.delete(deleted.name)
+  }
+}

@@ -1,0 +1,112 @@
+/** What the listener tells of itself, in its log, its health and its metrics. */
+import { everySecond } from '../../platform/base/every-second.ts'
+import { createComplaints } from '../../platform/logger/complaints.ts'
+import type { Logger } from '../../platform/logger/logger.ts'
+import { measure, type Readings } from '../../platform/metrics/measure.ts'
+import { inspectCertificate } from '../../platform/net/tls-files.ts'
+import type { RoleContext } from '../../platform/process/role.ts'
+import type { ListenerHealth } from '../../protocol/listener-health.ts'
+import type { AmqpCounts } from '../../protocol/log-messages.ts'
+import { counts } from './counts.ts'
+import { LISTENER_LIMITS } from './limits.ts'
+import type { Listener, Standing } from './listener.ts'
+import { isReplicated } from './queues/settings.ts'
+
+/** How often the health looks at the files of the certificate. */
+const CERTIFICATE_MS = 10_000
+
+/** @returns a function to call with each new standing */
+export function createReport(context: RoleContext, listener: Listener): (standing: Standing) => void {
+  const logStanding = createStandingLog(context.logger, listener.standing)
+  const showHealth = (): void => {
+    const health = healthOf(context, listener.standing)
+    context.setHealth(health.standing !== undefined, health)
+  }
+  showHealth()
+  if (context.config.listenerTls !== undefined) setInterval(showHealth, CERTIFICATE_MS).unref()
+  measure(() => readingsOf(listener))
+  const logActivity = createActivityLog(context.logger, listener)
+  let wasCutOff = false
+  everySecond(() => {
+    logActivity()
+    if (isCutOff(listener.standing) !== wasCutOff) showHealth()
+    wasCutOff = isCutOff(listener.standing)
+  })
+  context.onStop(logActivity)
+  return (standing) => {
+    logStanding(standing)
+    showHealth()
+  }
+}
+
+function createStandingLog(logger: Logger, first: Standing): (standing: Standing) => void {
+  const complain = createComplaints(logger)
+  let last = first
+  return (standing) => {
+    if (standing.is === 'active')
+      logger.tell('info', 'the listener is active', { term: standing.term.n, queues: standing.vhost.queues.size })
+    else if (standing.is === 'standby')
+      logger.tell('info', 'the listener stands by', { active: standing.active.name, address: standing.active.address })
+    else if (last.is === 'active') logger.tell('info', 'the term has ended', { term: last.term.n, why: standing.why })
+    else if (last.is === 'standby' || last.why !== standing.why)
+      complain('the listener takes no new clients', { why: standing.why })
+    last = standing
+  }
+}
+
+/** @returns a function that logs what has happened since its last call, if anything has */
+function createActivityLog(logger: Logger, { connections, relays }: Listener): () => void {
+  let reported: AmqpCounts = { ...counts.total }
+  let passedOn = 0
+  return () => {
+    const news = { ...reported }
+    for (const name of Object.keys(news) as (keyof AmqpCounts)[]) news[name] = counts.total[name] - reported[name]
+    if (Object.values(news).some((count) => count > 0))
+      logger.tell('info', 'served AMQP clients', { ...news, connections: connections.size })
+    if (relays.size !== passedOn) logger.tell('info', 'passing on AMQP clients', { connections: relays.size })
+    reported = { ...counts.total }
+    passedOn = relays.size
+  }
+}
+
+const isCutOff = (standing: Standing): boolean => standing.is === 'active' && standing.term.isCutOff
+
+/** An active listener that is cut off is not ready, so that a load balancer prefers another. */
+function healthOf({ config }: RoleContext, given: Standing): ListenerHealth & { name?: string } {
+  const standing: Standing = isCutOff(given) ? { is: 'waiting', why: 'the cluster does not answer it' } : given
+  return {
+    // The console calls a process by this name, or else by its role. Other names are those of a host or its server.
+    ...(config.name.startsWith('listener') && { name: config.name }),
+    listener: config.name,
+    address: `${config.advertiseHost}:${config.amqpPort}`,
+    ...(standing.is === 'waiting' ? { why: standing.why } : { standing: standing.is }),
+    term: standing.is === 'active' ? standing.term.n : undefined,
+    certificate: config.listenerTls && inspectCertificate(config.listenerTls),
+  }
+}
+
+function readingsOf({ standing, connections, relays }: Listener): Readings {
+  const vhost = standing.is === 'active' ? standing.vhost : null
+  const queues = [...(vhost?.queues.values() ?? [])]
+  const replicated = queues.filter(({ settings }) => isReplicated(settings)).length
+  const { published, delivered, acked, returned } = counts.total
+  const { memoryBytes, unackedBytes, bufferBytes } = LISTENER_LIMITS
+  return {
+    listener_active: Number(vhost !== null),
+    connections: { served: connections.size, passed_on: relays.size },
+    listener_consumers: counts.now.consumers,
+    listener_queues: { replicated, memory: queues.length - replicated },
+    listener_messages_total: { published, delivered, acked, returned, demoted: counts.demoted },
+    listener_dropped_total: counts.dropped,
+    listener_held_dead_letters: counts.now.heldDeadLetters,
+    listener_blocked_publishers: counts.now.blocked,
+    ...(vhost !== null && {
+      queue_length: {
+        message_bytes: vhost.memory.used,
+        unacked_bytes: vhost.unacked.used,
+        socket_bytes: vhost.buffers.used,
+      },
+      queue_limit: { message_bytes: memoryBytes, unacked_bytes: unackedBytes, socket_bytes: bufferBytes },
+    }),
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * What passes between listeners. A standby *follows* the active one on a connection on which that repeats a proof of
+ * its term, and meanwhile passes its own clients' bytes to it, unopened. It passes on no new client without such a
+ * connection, so two standbys never send a client in a circle.
+ */
+
+import { createHmac } from 'node:crypto'
+import { connect, type Socket } from 'node:net'
+import { onAbort } from '../../platform/base/waiting.ts'
+import { isSameSecret } from '../../platform/keys/tokens.ts'
+import { sharedLookup } from '../../platform/net/names.ts'
+import type { Term } from './term.ts'
+
+const BEAT_MS = 150
+/** A standby challenges a listener that is silent for this long. If that one lives, the challenge costs two events. */
+const SILENCE_MS = 500
+
+/** `address` is `host:port`. */
+export type Active = { term: number; name: string; address: string }
+
+const signed = (secret: Buffer, text: string): string => createHmac('sha256', secret).update(text).digest('base64url')
+
+/** What a standby sends first. */
+export const greetingOf = (secret: Buffer): Buffer => Buffer.from(`standby ${signed(secret, 'standby')}`)
+
+/** Any client with all rights can get a term. Without the secret, it gets none of the standbys' clients. */
+const proofOf = (secret: Buffer, term: number): string => `${signed(secret, `term ${term}`)}\n`
+
+function connectTo(address: string): Socket {
+  const colon = address.lastIndexOf(':')
+  const port = Number(address.slice(colon + 1))
+  // Any client with all rights can have stored the address. No connection to port 0 succeeds.
+  const isPort = Number.isInteger(port) && port > 0 && port < 65_536
+  const host = address.slice(0, colon)
+  return connect({ host, port: isPort ? port : 0, noDelay: true, lookup: sharedLookup }).on('error', () => {})
+}
+
+/** The active listener's side of the connection. It ends with the term. */
+export function letFollow(socket: Socket, term: Term, secret: Buffer): void {
+  const proof = proofOf(secret, term.n)
+  // A listener that is cut off falls silent, so that another may try.
+  const beat = (): unknown => term.isCutOff || socket.writableNeedDrain || socket.write(proof)
+  const timer = setInterval(beat, BEAT_MS)
+  const forget = onAbort(term.ended, () => socket.destroy())
+  socket.resume().once('close', () => {
+    clearInterval(timer)
+    forget()
+  })
+  beat()
+}
+
+/**
+ * Follows until the active listener is silent or gone, or the signal is aborted.
+ * @param onReached called when it first proves its term
+ * @returns whether it has done so
+ */
+export function follow(active: Active, secret: Buffer, signal: AbortSignal, onReached: () => void): Promise<boolean> {
+  const socket = connectTo(active.address)
+  let [isReached, heardAt] = [false, 0]
+  // After a pause of this process, the timer comes before the beats that have arrived meanwhile.
+  const timer = setTimeout(
+    () => setImmediate(() => performance.now() - heardAt < SILENCE_MS / 2 || socket.destroy()),
+    SILENCE_MS,
+  )
+  const forget = onAbort(signal, () => socket.destroy())
+  const proof = proofOf(secret, active.term)
+  let first = ''
+  socket.write(greetingOf(secret))
+  socket.on('data', (chunk: Buffer) => {
+    heardAt = performance.now()
+    timer.refresh()
+    if (isReached) return
+    first += chunk.toString('latin1')
+    if (first.length < proof.length) return
+    if (!isSameSecret(first.slice(0, proof.length), proof)) return void socket.destroy()
+    isReached = true
+    onReached()
+  })
+  return new Promise((resolve) =>
+    socket.once('close', () => {
+      clearTimeout(timer)
+      forget()
+      resolve(isReached)
+    }),
+  )
+}
+
+/** The clients that a standby has passed on. */
+export class Relays {
+  /** Each with the term of the listener that it has reached. */
+  readonly #all = new Map<Socket, number>()
+
+  get size(): number {
+    return this.#all.size
+  }
+
+  add(client: Socket, { term, address }: Active): void {
+    const upstream = connectTo(address)
+    this.#all.set(upstream, term)
+    client.pipe(upstream).pipe(client)
+    // What one side has sent before it closed still reaches the other.
+    client.once('close', () => upstream.resume().destroySoon())
+    upstream.once('close', () => {
+      this.#all.delete(upstream)
+      client.resume().destroySoon()
+    })
+  }
+
+  /** A listener that is paused or cut off cannot close its connections when its term has ended. */
+  keepOnly(term: number | null): void {
+    for (const [upstream, its] of this.#all) if (its !== term) upstream.destroy()
+  }
+}

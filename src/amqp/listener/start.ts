@@ -1,0 +1,90 @@
+/** Starts the listener: its clients of the cluster, its logins and its port. */
+import type { AddressInfo } from 'node:net'
+import { type Client, connect } from '../../client/client.ts'
+import { PAYLOAD_READER } from '../../client/payload-reader.ts'
+import { SHARED_CLOCK } from '../../client/shared-clock.ts'
+import type { Credentials } from '../../platform/keys/pair.ts'
+import { createComplaints } from '../../platform/logger/complaints.ts'
+import { ownClock } from '../../platform/net/ask.ts'
+import { shareKeys } from '../../platform/net/share-keys.ts'
+import { AMQP_PORT_IN_USE, isLoopback } from '../../platform/process/open-ports.ts'
+import { loadServices } from '../../platform/process/plugins.ts'
+import type { RoleContext } from '../../platform/process/role.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { createMethods } from '../../rpc/methods.ts'
+import { createApplication, NO_HOST } from '../../services/index.ts'
+import { createLogins, warnOfGuest } from './access/logins.ts'
+import { Owners } from './access/owners.ts'
+import { Listener } from './listener.ts'
+import { createAnswers } from './own/requests.ts'
+import { createTls, openPort } from './port.ts'
+import { readJobPayload } from './queues/jobs.ts'
+import { createReport } from './report.ts'
+import { greetingOf } from './standby.ts'
+
+/** Whoever moves from RabbitMQ reads the log to learn all that is refused. */
+const MOST_REASONS = 20
+
+/** @param onBound gets the URL for clients */
+export async function startListener(context: RoleContext, onBound?: (url: string) => void): Promise<Listener> {
+  const { config, logger, clientKey, clusterKey, audit, onStop, setClock, fatal } = context
+  const { bindHost: host, listenerTls } = config
+  const wanted = config.amqpPort ?? fatal('AMQP_PORT must be set, for example to 5672')
+  if (config.access === 'keys' && !isLoopback(host) && listenerTls === undefined)
+    fatal(`with ACCESS=keys and BIND_HOST=${host}, set LISTENER_CERT_FILE, or passwords would travel in the clear`)
+  const complain = createComplaints(logger, MOST_REASONS)
+  const open = listenerTls && createTls(listenerTls, complain)
+  const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
+  const options = { broker: config.brokerUrls, log: logger, [SHARED_CLOCK]: ownClock }
+  const forQueues = { ...options, key: clientKey, [PAYLOAD_READER]: readJobPayload }
+  const client = connect(forQueues)
+  // The calls of users have clients of their own, because JSON-RPC passes payloads on as they are.
+  const connectWith = (key: Credentials | undefined): Client => connect({ ...options, key, exactPayloads: true })
+  const forUsers = connectWith(clientKey)
+  setClock(() => client.clock)
+  const keys = await shareKeys(context, 'listener')
+
+  const secret = clusterKey.secretFor('listeners')
+  const server = await openPort({
+    host,
+    port: wanted,
+    hasTls: listenerTls !== undefined,
+    greeting: greetingOf(secret),
+    complain,
+    onClient: (socket) => listener.acceptClient(socket),
+    onStandby: (socket) => listener.acceptStandby(socket),
+  }).catch((error: NodeJS.ErrnoException) =>
+    error.code === 'EADDRINUSE' ? fatal(`address ${host}:${wanted} ${AMQP_PORT_IN_USE}`) : Promise.reject(error),
+  )
+  // A temporary cluster lets the system choose the port.
+  const port = wanted || (server.address() as AddressInfo).port
+  const address = `${config.advertiseHost}:${port}`
+  const listener: Listener = new Listener({
+    call: client.call,
+    // Two listeners on one machine differ in their ports.
+    name: `${config.name.slice(0, LIMITS.nameLength - 6)}:${port}`,
+    address,
+    secret,
+    open: open ?? ((socket) => socket),
+    admit: createLogins({
+      client: forUsers,
+      audit,
+      keys: keys ? { list: keys.list, clusterKey, connectWith } : null,
+    }),
+    ...(keys && { owners: new Owners(keys) }),
+    answers: createAnswers(forUsers, createMethods(app.services), clusterKey.secretFor('amqp ids'), complain),
+    complain,
+    onChange: (standing) => report(standing),
+  })
+  const report = createReport(context, listener)
+  const url = `${listenerTls ? 'amqps' : 'amqp'}://${address}`
+  logger.tell('info', 'taking AMQP clients', { url })
+  onBound?.(url)
+  void warnOfGuest(forUsers, config, (line) => logger.warn(line))
+  listener.start()
+  onStop(async () => {
+    server.close()
+    await listener.stop()
+  })
+  return listener
+}

@@ -1,0 +1,360 @@
+/**
+ * The virtual host `/` during one term: its queues, exchanges and bindings. A change takes effect in memory at once, and
+ * its method is answered when the part that must outlive the listener is saved.
+ */
+import { setImmediate as turn } from 'node:timers/promises'
+import type { Complain } from '../../platform/logger/complaints.ts'
+import { EVENTS_EXCHANGE, type Owned, type SendNames, sendNameOf } from '../../protocol/forwarding.ts'
+import { Forwardings } from './access/forwardings.ts'
+import { type Declarer, type Owners, ownedBy } from './access/owners.ts'
+import { sendNamesOf } from './access/rights.ts'
+import { Budget } from './budget.ts'
+import { Buffers } from './buffers.ts'
+import { LISTENER_LIMITS } from './limits.ts'
+import type { Message } from './message.ts'
+import { EventCopier } from './own/events.ts'
+import { type Answers, OWN_QUEUES, OwnRequests } from './own/requests.ts'
+import { ClusterStore } from './queues/cluster-store.ts'
+import { expireInheritedMessages } from './queues/inherited.ts'
+import { MemoryStore } from './queues/memory-store.ts'
+import type { Native, NativeView } from './queues/native.ts'
+import { watchForNativeChanges } from './queues/native-changes.ts'
+import { Queue, type QueueHost } from './queues/queue.ts'
+import { ReplicatedQueues } from './queues/replicated.ts'
+import { isReplicated, type QueueSettings } from './queues/settings.ts'
+import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
+import { BINDINGS_PER_TURN, BUILT_IN, Exchanges, type Removed } from './routing/exchanges.ts'
+import { type Saved, SavedRoutes } from './saved.ts'
+import { isRefused, type Term } from './term.ts'
+import { Unread } from './unread.ts'
+import { Refusal, refuse } from './wire/refusal.ts'
+
+/** The listener takes jobs under its `name`. `owners` is missing if clients need no keys. */
+export type VhostOptions = { name: string; complain: Complain; answers: Answers; owners?: Owners }
+
+export class Vhost {
+  readonly exchanges = new Exchanges()
+  readonly queues = new Map<string, Queue>()
+  /** For the messages in memory queues, and those on their way to the cluster. */
+  readonly memory = new Budget(LISTENER_LIMITS.memoryBytes)
+  /** For unacked messages of replicated queues, which are kept if they may become dead letters. */
+  readonly unacked = new Budget(LISTENER_LIMITS.unackedBytes)
+  readonly buffers = new Buffers()
+  readonly unread = new Unread()
+  readonly requests: OwnRequests
+  readonly complain: Complain
+  readonly term: Term
+  readonly sendNames: SendNames = (name) => sendNamesOf(name, this.queues.get(name))
+  readonly #worker: string
+  readonly #forwardings: Forwardings | undefined
+  readonly #saved: SavedRoutes
+  readonly #replicated: ReplicatedQueues
+  readonly #events: EventCopier
+  readonly #host: QueueHost
+  readonly #creating = new Map<string, Promise<Queue>>()
+  /** The deleted queues that still have bindings. */
+  readonly #unbinding = new Map<string, Promise<void>>()
+  /** The settings of the replicated queues on each channel. */
+  readonly #readers = new Map<unknown, Set<QueueSettings>>()
+  readonly #owned = new Map<object, Set<Queue>>()
+  /** The bindings that are routes too. */
+  readonly #savedBindings = new WeakSet<Binding>()
+  #memoryQueues = 0
+  /** How often a queue has come or gone. */
+  #queueChanges = 0
+
+  constructor(term: Term, { name: worker, complain, answers, owners }: VhostOptions) {
+    this.complain = complain
+    this.term = term
+    this.#worker = worker
+    this.#forwardings = owners && new Forwardings(this, owners, term.ended)
+    this.#saved = new SavedRoutes(term)
+    this.#replicated = new ReplicatedQueues(term, this.#saved, complain)
+    this.requests = new OwnRequests(this, answers, term.ended)
+    this.#events = new EventCopier(this, term, this.#saved, answers.client)
+    this.exchanges.add(EVENTS_EXCHANGE, { type: 'topic', ...BUILT_IN })
+    // A count ends the long poll of each queue, which has no fences and could last for many seconds.
+    term.onFences = () => {
+      for (const queue of this.queues.values()) queue.countSoon()
+    }
+    this.#host = {
+      ended: term.ended,
+      memory: this.memory,
+      unacked: this.unacked,
+      unread: this.unread,
+      complain,
+      keepsQueues: false,
+      dropping: 0,
+      targetsOf: ({ message, keys, mayEnter }, source) =>
+        // A letter for a queue on the channel of its source enters the source too.
+        this.route(message, keys).filter((queue) =>
+          mayEnter(channelOf(queue) === channelOf(source) ? source.name : queue.name),
+        ),
+      forget: (queue) => this.#forgetQueue(queue),
+      whyStopped: (source) => this.#forwardings?.whyNoDeadLetters(source) ?? null,
+      routingVersion: () =>
+        (this.#forwardings?.changes ?? 0) + this.#queueChanges + this.exchanges.changes + Number(term.hasFences),
+    }
+  }
+
+  /** Reads what earlier terms have saved. */
+  async load(): Promise<void> {
+    await this.term.readStanding()
+    const all = await this.#saved.read()
+    if (this.#forwardings !== undefined)
+      await this.#forwardings.untilKeysAreKnown(all.flatMap((saved) => ('owners' in saved && saved.owners) || []))
+    const queues = await this.#replicated.load(all)
+    for (const saved of all) if (saved.kind === 'exchange') this.#addExchange(saved.name, saved.settings, saved)
+    const [byName, dangling] = [new Map(queues.map((queue) => [queue.name, queue])), [] as Saved[]]
+    for (const [index, saved] of all.entries()) {
+      if ((index + 1) % BINDINGS_PER_TURN === 0) await turn()
+      if (saved.kind !== 'binding') continue
+      const hasDestination =
+        saved.to === 'queue' ? byName.has(saved.destination) : this.exchanges.get(saved.destination)
+      if (hasDestination && this.exchanges.get(saved.source) && this.exchanges.bind(saved)) {
+        this.#savedBindings.add(saved)
+        this.#forwardings?.reviewBinding(saved, (name) => [sendNameOf(name, byName.get(name))])
+      } else dangling.push(saved)
+    }
+    this.term.ended.throwIfAborted()
+    // The queues are added last and in one turn, because a queue may begin with dead letters for others.
+    for (const { name, settings, view, owners } of queues) this.#addReplicated(name, settings, view, { owners })
+    this.#forwardings?.watch()
+    this.#events.resume(all)
+    void watchForNativeChanges(this.term, this.queues)
+    void expireInheritedMessages([...this.queues.values()], this.term.ended)
+    await this.#saved.remove(dangling)
+  }
+
+  /** Call this before the listener closes its connections, so that no durable queue goes with its last consumer. */
+  keepQueues(): void {
+    this.#host.keepsQueues = true
+  }
+
+  /** For the end of the term. */
+  close(): void {
+    for (const queue of this.queues.values()) queue.close()
+  }
+
+  /** Of the queues that read one channel, it gives only the fullest, because a job in the channel is in all of them. */
+  route(message: Message, keys: readonly string[]): Queue[] {
+    const queues = [...this.exchanges.route(message, keys)].flatMap((name) => this.queues.get(name) ?? [])
+    if (queues.length < 2) return queues
+    const byChannel = new Map<unknown, Queue>()
+    for (const queue of queues) {
+      const chosen = byChannel.get(channelOf(queue))
+      if (chosen === undefined || chosen.isDeleting || (!queue.isDeleting && queue.room < chosen.room))
+        byChannel.set(channelOf(queue), queue)
+    }
+    return [...byChannel.values()]
+  }
+
+  /** The names of the queues for a message that Compasso answers itself. */
+  ownQueuesOf({ exchange }: Message, keys: readonly string[]): string[] {
+    const isOwn = (key: string, at: number): boolean =>
+      OWN_QUEUES.has(key) && !this.queues.has(key) && keys.indexOf(key) === at
+    return exchange === '' ? keys.filter(isOwn) : []
+  }
+
+  /** The channel of the native queue that a replicated one with this name would share, if there is one. */
+  async sharedChannelOf(name: string): Promise<string | undefined> {
+    const { queues } = await this.term.readFresh('queues', { queue: name }).catch((error) => {
+      if (isRefused(error, 'bad_request', 'too_large')) return { queues: [] }
+      throw error
+    })
+    return (queues as Native[])[0]?.channel
+  }
+
+  hasSavedBinding(source: string): boolean {
+    return [...this.exchanges.get(source)!.bindings.values()].some((binding) => this.#savedBindings.has(binding))
+  }
+
+  /** @returns the queue with this name, which may have other settings, or else a new one */
+  async declareQueue(name: string, settings: QueueSettings, connection: object, by?: Declarer): Promise<Queue> {
+    if (this.#unbinding.has(name)) await this.#unbinding.get(name)
+    const known = this.queues.get(name) ?? this.#creating.get(name)
+    if (known !== undefined) return known
+    const owned = 'x-dead-letter-exchange' in settings.arguments ? ownedBy(by) : {}
+    if (!isReplicated(settings)) return this.#addInMemory(name, settings, settings.exclusive ? connection : null, owned)
+    const creating = this.#replicated
+      .create(name, settings, owned)
+      .then((view) => this.#addReplicated(name, settings, view, owned), asRefusal)
+      .finally(() => this.#creating.delete(name))
+    this.#creating.set(name, creating)
+    return creating
+  }
+
+  /** Call this after a declaration that agrees with the queue's settings. */
+  async shareQueue(queue: Queue, by: Declarer): Promise<void> {
+    const save = (): Promise<void> | false =>
+      queue.store.isShared && !queue.isGone && this.#replicated.saveOwners(queue.name, queue.owners)
+    await this.#forwardings?.shareDeadLetters(queue, by, save).catch(asRefusal)
+  }
+
+  async #forgetQueue(queue: Queue): Promise<void> {
+    const { name, store, owner } = queue
+    if (this.queues.get(name) !== queue) return
+    this.queues.delete(name)
+    this.#queueChanges++
+    queue.close()
+    if (owner !== null) this.#owned.get(owner)?.delete(queue)
+    if (!store.isShared) this.#memoryQueues--
+    const readers = this.#readers.get(channelOf(queue))
+    if (readers?.delete(queue.settings) && readers.size === 0) this.#readers.delete(channelOf(queue))
+    const route = store instanceof ClusterStore && this.#replicated.forget(name, store.native)
+    const unbound = this.#removeInTurns(() => this.exchanges.unbindQueue(name, BINDINGS_PER_TURN))
+    this.#unbinding.set(name, unbound)
+    await Promise.all([route, unbound.finally(() => this.#unbinding.delete(name))])
+  }
+
+  /** Deletes the exclusive queues of a connection that has closed. */
+  async deleteQueuesOf(connection: object): Promise<void> {
+    const queues = [...(this.#owned.get(connection) ?? [])]
+    this.#owned.delete(connection)
+    await Promise.all(queues.map((queue) => queue.delete()))
+  }
+
+  /** @returns the exchange with this name, which may have other settings, or else a new one */
+  async declareExchange(name: string, settings: ExchangeSettings, by?: Declarer): Promise<Exchange> {
+    const known = this.exchanges.get(name)
+    const exchange = known ?? this.#addExchange(name, settings, settings.alternate === null ? {} : ownedBy(by))
+    if (!exchange.settings.durable) return exchange
+    if (known !== undefined) await this.#saved.written
+    else await this.#save(routeOf(exchange), undefined, () => this.exchanges.delete(exchange))
+    return exchange
+  }
+
+  /** Call this after a declaration that agrees with the exchange's settings. */
+  async shareExchange(exchange: Exchange, by: Declarer): Promise<void> {
+    const isSaved = exchange.settings.durable && this.exchanges.get(exchange.name) === exchange
+    await this.#forwardings
+      ?.shareAlternate(exchange, by, () => isSaved && this.#saved.set(routeOf(exchange)))
+      .catch(asRefusal)
+  }
+
+  #addExchange(name: string, settings: ExchangeSettings, { owners }: Owned): Exchange {
+    const exchange = this.exchanges.add(name, settings)
+    exchange.owners = owners
+    this.#forwardings?.reviewAlternate(exchange)
+    return exchange
+  }
+
+  deleteExchange(exchange: Exchange): Promise<void> {
+    return this.#removeInTurns(() => this.exchanges.delete(exchange, BINDINGS_PER_TURN))
+  }
+
+  /** Both ends must exist. */
+  async bind(binding: Binding, by?: Declarer): Promise<void> {
+    await this.#bind(binding, by)
+    if (binding.source === EVENTS_EXCHANGE) await this.#events.noteBinding()
+  }
+
+  async #bind(given: Binding, by: Declarer): Promise<void> {
+    const { to, destination } = given
+    const source = this.exchanges.get(given.source)!
+    const store = to === 'queue' ? this.queues.get(destination)!.store : null
+    const isLasting = store === null ? this.exchanges.get(destination)!.settings.durable : store.isShared
+    const isSaved = isLasting && source.settings.durable
+    const channel = store instanceof ClusterStore ? store.native.channel : undefined
+    const [known] = source.find(given)
+    // The exact twin of a loose binding repeats one that has no owners.
+    const binding = { ...given, ...(known === undefined && ownedBy(by)) }
+    if (!this.exchanges.bind(binding)) {
+      const save = (): Promise<unknown> | false => isSaved && this.#saved.set({ kind: 'binding', ...known! }, channel)
+      if (known!.owners !== undefined) await this.#forwardings?.shareBinding(known!, by, save).catch(asRefusal)
+      if (isSaved) await this.#saved.written
+      return
+    }
+    this.#forwardings?.reviewBinding(binding)
+    if (!isSaved) return
+    this.#savedBindings.add(binding)
+    await this.#save({ kind: 'binding', ...binding }, channel, () => this.exchanges.unbind(binding))
+  }
+
+  unbind(binding: Binding): Promise<void> {
+    return this.#forget(this.exchanges.unbind(binding))
+  }
+
+  async #save(saved: Saved, channel: string | undefined, undo: () => Removed): Promise<void> {
+    try {
+      await this.#saved.set(saved, channel)
+    } catch (error) {
+      await this.#forget(undo())
+      asRefusal(error)
+    }
+  }
+
+  async #removeInTurns(removeSome: () => Removed): Promise<void> {
+    for (; ; await turn()) {
+      const removed = removeSome()
+      await this.#forget(removed)
+      if (removed.bindings.length < BINDINGS_PER_TURN) return
+    }
+  }
+
+  async #forget({ exchanges, bindings }: Removed): Promise<void> {
+    const routes: Saved[] = [
+      ...bindings.filter((one) => this.#savedBindings.has(one)).map((one): Saved => ({ kind: 'binding', ...one })),
+      ...exchanges.filter(({ settings }) => settings.durable).map(routeOf),
+    ]
+    if (routes.length > 0) await this.#saved.remove(routes)
+  }
+
+  #addInMemory(name: string, settings: QueueSettings, owner: object | null, owned: Owned): Queue {
+    const most = LISTENER_LIMITS.memoryQueues
+    if (this.#memoryQueues >= most) refuse('PRECONDITION_FAILED', `Compasso allows at most ${most} queues in memory`)
+    const mostPriority = settings.arguments['x-max-priority'] ?? 0
+    const queue = new Queue(
+      this.#host,
+      { name, settings, owner, ...owned },
+      (events) => new MemoryStore(this.memory, mostPriority, events),
+    )
+    this.#memoryQueues++
+    if (owner !== null) this.#owned.set(owner, (this.#owned.get(owner) ?? new Set<Queue>()).add(queue))
+    this.queues.set(name, queue)
+    this.#queueChanges++
+    return queue
+  }
+
+  #addReplicated(name: string, settings: QueueSettings, view: NativeView, owned: Owned): Queue {
+    const readers = (this.#readers.get(view.channel) ?? new Set<QueueSettings>()).add(settings)
+    this.#readers.set(view.channel, readers)
+    const options = {
+      term: this.term,
+      budget: this.memory,
+      complain: this.complain,
+      worker: this.#worker,
+      name,
+      view,
+      isSaved: async () => (await this.#saved.read()).some((one) => one.kind === 'queue' && one.name === name),
+      settings,
+      readers,
+    }
+    const queue = new Queue(
+      this.#host,
+      { name, settings, owner: null, ...owned },
+      (events) => new ClusterStore(options, events),
+    )
+    this.queues.set(name, queue)
+    this.#queueChanges++
+    return queue
+  }
+}
+
+const routeOf = ({ name, settings, owners }: Exchange): Saved => ({
+  kind: 'exchange',
+  name,
+  settings,
+  ...(owners && { owners }),
+})
+
+/** A queue in memory has no channel, so its store stands for one. */
+const channelOf = ({ store }: Pick<Queue, 'store'>): unknown =>
+  store instanceof ClusterStore ? store.native.channel : store
+
+/** A limit of the cluster closes only the channel. */
+function asRefusal(error: unknown): never {
+  throw isRefused(error, 'too_large', 'full', 'bad_request')
+    ? new Refusal('PRECONDITION_FAILED', error.description)
+    : error
+}

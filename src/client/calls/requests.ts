@@ -1,0 +1,258 @@
+/** Connects the table of calls with the connections to the brokers and with timers. */
+
+import { onAbort } from '../../platform/base/waiting.ts'
+import type { Credentials } from '../../platform/keys/pair.ts'
+import type { Complain } from '../../platform/logger/complaints.ts'
+import type { MessageLog } from '../../platform/logger/message-log.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import type { Clock } from '../../protocol/lamport.ts'
+import { firstClock, lastClock } from '../../protocol/msgpack/carried.ts'
+import type { ReadPayload } from '../../protocol/msgpack/split-payloads.ts'
+import { WITHDRAW } from '../../protocol/park.ts'
+import { SHARED_NAMES } from '../../protocol/shared-names.ts'
+import { CallError, keyRefused } from '../error.ts'
+import type { CallOptions } from '../types.ts'
+import type { Call } from './call.ts'
+import { CallTable } from './calls.ts'
+import { captureFields } from './fields.ts'
+import { connectBroker } from './link.ts'
+import { createUlids } from './ulid.ts'
+import { LONGEST_TIMER_MS, releaseOf, waitOf } from './waits.ts'
+
+export type WaitOptions = CallOptions & {
+  /** Aborting it ends a call's wait in the broker. Unlike with `signal`, the caller still gets the answer. */
+  hurry?: AbortSignal | undefined
+  /** Whether the data is the library's own copy, which needs no second one. */
+  isCopy?: boolean
+}
+
+export type Requests = {
+  call(service: string, data: Data, options?: WaitOptions): Promise<Data>
+  /**
+   * Hands the calls made so far to the kernel now, for a caller that is about to block the event loop. A connection has
+   * one write under way at a time, so what follows an earlier write of the same event waits for the next tick.
+   */
+  flush(): void
+  /** Whether there is a connection to any broker. */
+  isConnected(): boolean
+  /** Accepts no more calls, ends those that wait in a broker, gives the others `graceMs`, and disconnects. */
+  close(graceMs: number): Promise<void>
+}
+
+const DEADLINE_MS = 15_000
+const SWEEP_MS = 50
+/** A sweep looks at every call. While all wait in a broker, and are so many, only every eighth sweep is made. */
+const MANY_WAITING = 200
+/** The most calls of one client that may wait for an answer. Further calls fail at once. */
+export const MAX_PENDING = 100_000
+export const tooManyError = (): CallError =>
+  new CallError('unavailable', `more than ${MAX_PENDING} calls wait for an answer`, true, 'overloaded')
+export const closedError = (): CallError => new CallError('unavailable', 'the client is closed', false)
+
+/** What the calls and the subscriptions of one client have in common. */
+export type Shared = {
+  credentials: Credentials | undefined
+  clock: Clock
+  complain: Complain
+  messages: MessageLog | null
+  readPayload: ReadPayload
+}
+
+export function createRequests(urls: readonly string[], shared: Shared): Requests {
+  const { credentials, clock, complain, messages, readPayload } = shared
+  const nextUlid = createUlids()
+  const table = new CallTable({
+    clock,
+    brokers: urls.length,
+    readPayload,
+    transmit(broker, batch, body) {
+      messages?.sent('client>broker', body, clock.now)
+      links[broker]!.send(batch, body)
+    },
+    withdraw(broker, batch) {
+      if (links[broker]!.isConnected()) links[broker]!.send(batch, WITHDRAW)
+    },
+    isConnected: (broker) => links.some((link, index) => (broker ?? index) === index && link.isConnected()),
+    timestamp: () => Date.now(),
+    random: Math.random,
+    onLateTake: giveBack,
+    onFailover: (from, to) => complain('a broker is silent, trying another', { from: urls[from], to: urls[to] }),
+  })
+  const links = urls.map((url, broker) =>
+    connectBroker(url, {
+      credentials,
+      onHandshake: (refusal) => noteHandshake(broker, refusal),
+      onLost: () => table.connectionLost(broker),
+      isWanted: (batch) => table.isWanted(batch),
+      onReply: (batch, body) => receive(broker, batch, body),
+    }),
+  )
+  // A steady clock, so that deadlines do not move when the machine's clock is set.
+  const now = (): number => performance.now()
+  const schedule = createSchedule(table, now)
+
+  const refusing = new Set<number>()
+  /** If all brokers refuse the key, waiting for the deadline would only hide the reason. */
+  function noteHandshake(broker: number, refusal: string | null): void {
+    if (refusal === null) return void refusing.delete(broker)
+    complain('a broker refused the connection', { broker: urls[broker], why: refusal })
+    if (refusing.add(broker).size < urls.length) return
+    table.abort(keyRefused(urls[broker]!, refusal))
+    schedule.settled()
+  }
+
+  function receive(broker: number, batch: number, body: Buffer): void {
+    let wrong: string | null
+    // By Lamport's rule, the clock counts even if nobody waits for the reply any more.
+    const carried = lastClock(body, 'clock') ?? firstClock(body)
+    clock.merge(carried)
+    messages?.received('broker>client', body, carried, clock.now)
+    try {
+      wrong = table.receive(broker, batch, body, now())
+    } catch (error) {
+      wrong = error instanceof Error ? error.message : String(error)
+    }
+    if (wrong !== null) complain('a reply could not be read', { broker: urls[broker], wrong })
+    schedule.settled()
+  }
+  let closed = false
+  return {
+    call(service, data, options) {
+      if (options?.signal?.aborted) return Promise.reject(options.signal.reason)
+      return closed ? Promise.reject(closedError()) : start(service, data, options)
+    },
+    flush() {
+      table.flush(now())
+      for (const link of links) link.flush()
+      schedule.settled()
+    },
+    isConnected: () => links.some((link) => link.isConnected()),
+    async close(graceMs) {
+      closed = true
+      for (const call of [...table.waiting]) abandon(call, closedError())
+      await schedule.idle(graceMs)
+      for (const link of links) link.close()
+    },
+  }
+
+  function start(service: string, given: Data, options: WaitOptions = {}): Promise<Data> {
+    const { id, deadlineMs = DEADLINE_MS, signal, hurry, alone = false, onRetry } = options
+    const data = options.isCopy ? { timestamp: 0, clock: 0, ...given } : captureFields(service, given)
+    if (data instanceof CallError) return Promise.reject(data)
+    const waitMs = waitOf(service, data)
+    if ((waitMs > 0 ? table.waiting.size : table.pending - table.waiting.size) >= MAX_PENDING)
+      return Promise.reject(tooManyError())
+    if (typeof deadlineMs !== 'number' || !(deadlineMs >= 0))
+      return Promise.reject(new CallError('bad_request', 'deadlineMs must be a number of milliseconds', false))
+    return new Promise((resolve, reject) => {
+      const envelope: Call['envelope'] = { service, id: id ?? nextUlid(Date.now()), data }
+      if (options.builtIn && SHARED_NAMES.has(service)) envelope.builtin = true
+      const waitUntil = now() + waitMs
+      const call: Call = {
+        envelope,
+        deadline: Math.min(waitUntil + deadlineMs, Number.MAX_SAFE_INTEGER),
+        attempts: 0,
+        batch: 0,
+        settled: false,
+        alone: alone || waitMs > 0,
+        hadNoRoom: false,
+        error: null,
+        refusal: undefined,
+        waitUntil: waitMs > 0 ? waitUntil : undefined,
+        onRetry,
+        resolve,
+        reject,
+      }
+      table.add(call)
+      schedule.added()
+      if (signal !== undefined) whilePending(call, signal, () => abandon(call, signal.reason))
+      if (hurry !== undefined) whilePending(call, hurry, () => table.withdraw(call, now()))
+    })
+  }
+
+  /** Rejects a call. A take that waits stays until its answer has come, so that any jobs in it are given back. */
+  function abandon(call: Call, reason: unknown): void {
+    if (call.waitUntil === undefined) return table.cancel(call, reason)
+    const { service, data } = call.envelope
+    call.reject(reason)
+    call.onRetry = undefined
+    call.resolve = (reply) => giveBack(data, reply)
+    table.withdraw(call, now())
+    if (service !== 'queue.take') table.cancel(call, reason)
+  }
+
+  function giveBack(take: Data, reply: Data): void {
+    const release = releaseOf(take, reply)
+    // If this fails, the jobs come back when the lease ends.
+    if (release !== null) start('queue.finish', release).catch(() => {})
+  }
+
+  /** Calls the listener if the signal is aborted before the call has ended. */
+  function whilePending(call: Call, signal: AbortSignal, listener: () => void): void {
+    const { resolve, reject } = call
+    const forget = onAbort(signal, () => {
+      listener()
+      schedule.settled()
+    })
+    call.resolve = (data) => {
+      forget()
+      resolve(data)
+    }
+    call.reject = (reason) => {
+      forget()
+      reject(reason)
+    }
+  }
+}
+
+/** Decides when the table is flushed and swept. One timer serves all calls, because one for each would cost more. */
+function createSchedule(table: CallTable, now: () => number) {
+  let scheduled = false
+  let sweeper: NodeJS.Timeout | null = null
+  let onIdle = (): void => {}
+
+  const settled = (): void => {
+    if (table.pending === 0) onIdle()
+  }
+  const flush = (): void => {
+    scheduled = false
+    table.flush(now())
+    settled()
+  }
+  let sweeps = 0
+  const sweep = (): void => {
+    if (table.pending === table.waiting.size && table.pending > MANY_WAITING && ++sweeps % 8 !== 0) return
+    table.sweep(now())
+    settled()
+    if (table.pending === 0) stop()
+  }
+  const stop = (): void => {
+    if (sweeper !== null) clearInterval(sweeper)
+    sweeper = null
+  }
+  return {
+    settled,
+    added(): void {
+      // All calls made in this turn of the event loop are sent together.
+      if (!scheduled) {
+        scheduled = true
+        setImmediate(flush)
+      }
+      sweeper ??= setInterval(sweep, SWEEP_MS)
+    },
+    /** Resolves when no call waits any more. Calls that still wait after `graceMs` are rejected. */
+    async idle(graceMs: number): Promise<void> {
+      if (table.pending === 0) return stop()
+      const giveUp = (): void => {
+        table.abort(new CallError('timeout', 'the client was closed before the reply came', true))
+        settled()
+      }
+      const timer = setTimeout(giveUp, Math.min(graceMs, LONGEST_TIMER_MS))
+      await new Promise<void>((resolve) => {
+        onIdle = resolve
+      })
+      clearTimeout(timer)
+      stop()
+    },
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * Finds out when subscriptions are active. The proxy answers a subscription to a welcome topic with a publication on
+ * it, once the servers know the earlier subscriptions of that connection. One question is open at a time, and its
+ * answer confirms all subscriptions before it, however many there are.
+ */
+import { randomBytes } from 'node:crypto'
+import { onAbort, pause } from '../../platform/base/waiting.ts'
+import type { SocketKinds } from '../../platform/net/libzmq/sockets.ts'
+import { WELCOME_TOPIC } from '../../protocol/welcome.ts'
+
+/** The wait for an answer before the question is asked again. It doubles each time. */
+const ASK_AGAIN_MS = 1000
+const ASK_AGAIN_MAX_MS = 30_000
+
+export type Confirmations = {
+  /** Resolves when all subscriptions made so far are active, or when the signal is aborted. */
+  confirm(signal: AbortSignal): Promise<void>
+  /** Takes the topic of a publication that may be an answer. */
+  hear(topic: string): void
+}
+
+/** @param closed aborted when the socket is closed */
+export function createConfirmations(socket: SocketKinds['sub'], closed: AbortSignal): Confirmations {
+  const prefix = `${WELCOME_TOPIC}/${randomBytes(8).toString('hex')}.`
+  let asked = 0
+  let open: { topic: string; answered(): void } | null = null
+  /** Those who wait for a question that has not been asked yet. */
+  let next = new Set<() => void>()
+  let isAsking = false
+
+  /** Asks until there is an answer, or nobody waits for one. */
+  async function ask(waiting: ReadonlySet<unknown>): Promise<void> {
+    let isAnswered = false
+    for (let ms = ASK_AGAIN_MS; !isAnswered && waiting.size > 0; ms = Math.min(2 * ms, ASK_AGAIN_MAX_MS)) {
+      if (closed.aborted) return
+      const topic = `${prefix}${++asked}`
+      await pause(ms, closed, (release) => {
+        const answered = (): void => {
+          isAnswered = true
+          release()
+        }
+        open = { topic, answered }
+        socket.subscribe(topic)
+      })
+      open = null
+      if (!closed.aborted) socket.unsubscribe(topic)
+    }
+  }
+
+  async function askForAll(): Promise<void> {
+    while (next.size > 0) {
+      const waiting = next
+      next = new Set()
+      // On a new connection, ZeroMQ repeats all subscriptions in an order of its own, so the first question may
+      // overtake some. The second one is behind them all.
+      await ask(waiting)
+      await ask(waiting)
+      for (const done of waiting) done()
+    }
+    isAsking = false
+  }
+
+  return {
+    confirm: (signal) =>
+      new Promise((resolve) => {
+        const waiting = next
+        let forget = (): void => {}
+        const done = (): void => {
+          waiting.delete(done)
+          forget()
+          resolve()
+        }
+        waiting.add(done)
+        forget = onAbort(signal, done)
+        if (isAsking) return
+        isAsking = true
+        queueMicrotask(askForAll)
+      }),
+    hear(topic) {
+      if (topic === open?.topic) open.answered()
+    },
+  }
+}

@@ -1,0 +1,28 @@
+/** What `queues` adds with `details`: why the jobs of a queue do not move. */
+
+import { heldBy } from '../jobs.ts'
+import { hasRunOut } from '../outages.ts'
+import { nextAllowed } from '../pace.ts'
+import type { Queue } from '../types.ts'
+import type { QueueDetails } from '../view.ts'
+import { freeSince, type QueueView } from '../view.ts'
+
+export function detailsOf(queue: Queue, view: QueueView, now: number): QueueDetails {
+  return { ...whyWaiting(queue, view, now), ...oldestLease(queue, now) }
+}
+
+function whyWaiting(queue: Queue, { paused, waiting, leased, concurrency }: QueueView, now: number): QueueDetails {
+  const free = freeSince(queue)
+  if (paused || waiting === 0 || free > now) return {}
+  if (concurrency !== undefined && leased >= concurrency) return { limited_by: 'concurrency' }
+  // Leases that have run out fill the concurrency until a worker comes, so that is no limit.
+  const allowedAt = nextAllowed(queue, now)
+  if (allowedAt > now && Number.isFinite(allowedAt)) return { limited_by: 'rate' }
+  return leased > 0 ? {} : { untaken_ms: Math.max(0, now - Math.max(free, ...queue.workers.values())) }
+}
+
+function oldestLease(queue: Queue, now: number): QueueDetails {
+  for (const lease of queue.leases.values())
+    if (!hasRunOut(queue, lease, now)) return { oldest_lease: { lease: lease.n, job: heldBy(lease)[0]!.n } }
+  return {}
+}

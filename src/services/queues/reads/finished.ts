@@ -1,0 +1,35 @@
+/** The finished jobs of a queue, from the lines of `queues.jsonl` that have closed them. A purge names no jobs. */
+
+import type { Data } from '../../../protocol/envelope.ts'
+import type { FinishedJob } from '../view.ts'
+
+/** Only the job's own line has the rest. */
+export type Closed = Omit<FinishedJob, 'timestamp' | 'priority' | 'preview'>
+
+/** A line may close 1,000 jobs. So `older` has a line's position, and how many of its jobs were listed. */
+export const OLDER = /^(\d{1,15})\.(\d{1,4})$/
+
+/**
+ * The jobs that were closed last, newest first.
+ * @param lines those of `finish` and `drop`, oldest first, up to the position in `older`
+ * @returns `older` only if these lines have further jobs
+ */
+export function closedIn(lines: Data[], older: string | null, limit: number): { jobs: Closed[]; older: string | null } {
+  const [position, listed] = (older ?? '0.0').split('.').map(Number)
+  const jobs: Closed[] = []
+  for (const line of lines.toReversed())
+    for (const [index, job] of closedBy(line).reverse().entries()) {
+      if (line.n === position && index < listed!) continue
+      if (jobs.length === limit) return { jobs, older: `${line.n}.${index}` }
+      jobs.push(job)
+    }
+  return { jobs, older: null }
+}
+
+function closedBy({ op, jobs = [], done = [], now, worker }: Data): Closed[] {
+  const ended = now as number
+  if (op === 'drop') return (jobs as number[]).map((n) => ({ n, state: 'dropped', ended }))
+  const by = typeof worker === 'string' ? { worker } : {}
+  const entries = done as { n: number; attempt?: number }[]
+  return entries.map(({ n, attempt = 1 }) => ({ n, state: 'done', ended, attempt, ...by }))
+}

@@ -1,0 +1,178 @@
+/** Questions about queues and jobs. The server adds what only the files have: results, errors and a job's story. */
+
+import { z } from 'zod'
+import { quote, refuse } from '../../../protocol/errors.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { allows, noRight } from '../../../protocol/rights.ts'
+import type { Refused } from '../../../protocol/service.ts'
+import { NOTHING, readService } from '../../define.ts'
+import { name, omissible, oneOf, optional, optionalText } from '../../schema.ts'
+import { findDedupe, isBehind } from '../feed.ts'
+import { findQueue, flag, jobField, lacksQueue, queueField, waitField } from '../fields.ts'
+import { headOf, viewForListener } from '../listeners/fences.ts'
+import type { QueueState } from '../types.ts'
+import type { FinishedJob, ListenerView, QueueDetails } from '../view.ts'
+import { OPEN_STATES, type OpenJob, type QueueView, viewJob, viewQueue } from '../view.ts'
+import { detailsOf } from './details.ts'
+import { OLDER } from './finished.ts'
+import type { JobStory } from './story.ts'
+
+/** So many queues with all their workers fit into a frame, and so many jobs with their errors. */
+const MOST_IN_PAGE = 100
+const limitField = (what: string) =>
+  optional(1, LIMITS.historyItems, `the maximum number of ${what}; a page has at most ${MOST_IN_PAGE}`)
+const pageSize = (limit: number | null | undefined): number => Math.min(limit ?? MOST_IN_PAGE, MOST_IN_PAGE)
+
+export type QueuePage = {
+  queues: (QueueView & QueueDetails & Partial<ListenerView>)[]
+  next: string | null
+  entries: number
+  /** With `details`: whether all servers keep a stack apart from its error (protocol/job-error.ts). */
+  stacks?: boolean
+}
+
+export const listQueues = readService({
+  name: 'queues',
+  summary: 'The queues, with their settings and the numbers of their jobs, in pages.',
+  schema: z.object({
+    limit: limitField('queues'),
+    after: omissible(name('after', 'the value of `next` in the previous page')),
+    queue: omissible(name('queue', 'only this queue')),
+    details: flag('whether each queue says why its jobs wait, and how old its oldest lease is'),
+    listener: flag('whether each queue has what a listener needs to follow it'),
+  }),
+  needs: NOTHING,
+  read({ limit, after, queue: only, details, listener }, state: QueueState, now, rights): { data: QueuePage } {
+    const all = state.queues
+    const asked = only == null ? [...all.byName.keys()] : [findQueue(state, only)?.name ?? []].flat()
+    const isShown = (one: string): boolean => rights === undefined || allows(rights, 'read', one)
+    const names = asked.filter((one) => (after == null || one > after) && isShown(one)).sort()
+    const page = names.slice(0, pageSize(limit))
+    const queues = page.map((one) => {
+      const queue = all.byName.get(one)!
+      const view = { ...viewQueue(queue, now), ...(listener && viewForListener(queue, now)) }
+      return details ? { ...view, ...detailsOf(queue, view, now) } : view
+    })
+    const data = { queues, next: names.length > page.length ? page.at(-1)! : null, entries: all.entries }
+    return { data: details ? { ...data, stacks: state.level >= LEVELS.fullJobs } : data }
+  },
+})
+
+/** A page that has looked at so many jobs ends early, with `next`. */
+const MOST_LOOKS = 25_000
+/** The most jobs in a page for which the server reads their lines, each of which may have a quarter of a megabyte. */
+const MOST_READ = 25
+
+type PageRequest = { [Field in 'previews' | 'meta' | 'finished']?: boolean | null | undefined } & {
+  limit?: number | null | undefined
+}
+
+export const jobsInPage = ({ limit, previews, meta, finished }: PageRequest): number =>
+  Math.min(pageSize(limit), previews || meta || finished ? MOST_READ : MOST_IN_PAGE)
+
+/** With `finished`, `jobs` is empty, and the server adds the last two fields. */
+export type JobPage = { jobs: OpenJob[]; next: number | null; finished?: FinishedJob[]; older?: string | null }
+
+export const listJobs = readService({
+  name: 'queue.jobs',
+  summary: 'The open jobs of a queue, oldest first, in pages. The far end of a long backlog is not listed.',
+  largeReplies: true,
+  schema: z
+    .object({
+      queue: queueField,
+      state: oneOf(OPEN_STATES, 'only jobs in this state'),
+      limit: limitField('jobs'),
+      after: optional(
+        0,
+        Number.MAX_SAFE_INTEGER,
+        'only jobs with a higher number, such as `next` of the previous page',
+      ),
+      previews: flag(`whether each job has the beginning of its payload; a page then has at most ${MOST_READ}`),
+      finished: flag('whether to list the done and dropped jobs instead, newest first'),
+      older: optionalText(20, 'with finished: the value of `older` in the previous page').refine(
+        (older) => older == null || OLDER.test(older),
+        'must be the value of `older` in the previous page',
+      ),
+      meta: flag(`whether each open job has its meta; a page then has at most ${MOST_READ}`),
+      head: flag('whether to list only the job that is handed out next; `next` is 0 while that is being loaded'),
+    })
+    .refine(({ finished, state, after }) => !finished || (state ?? after) == null, 'finished takes no state or after')
+    .refine(({ finished, older }) => finished || older == null, 'older needs finished'),
+  // A payload is a message of the channel.
+  needs: ({ queue, previews, meta }, state: QueueState) => ({
+    read: previews || meta ? [queue, findQueue(state, queue)?.channel.name ?? queue] : [queue],
+  }),
+  read(request, state: QueueState, now, rights): { data: JobPage } | Refused {
+    const queue = findQueue(state, request.queue)
+    if (queue === undefined) return lacksQueue(request.queue)
+    // `needs` may have seen an earlier state, in which the queue was missing or had another channel.
+    if ((request.previews || request.meta) && rights !== undefined && !allows(rights, 'read', queue.channel.name))
+      return { refusal: noRight(`the key lacks the right --read for ${JSON.stringify(queue.channel.name)}`) }
+    if (request.finished) return { data: { jobs: [], next: null } }
+    if (request.head) {
+      const head = headOf(queue, now)
+      return { data: { jobs: head ? [viewJob(queue, head, now)] : [], next: !head && isBehind(queue) ? 0 : null } }
+    }
+    const jobs: OpenJob[] = []
+    let [looks, last] = [0, 0]
+    for (const n of queue.jobs.numbersAfter(request.after ?? 0)) {
+      const job = queue.jobs.get(n)
+      const seen = job && viewJob(queue, job, now)
+      const isWanted = seen !== undefined && (request.state == null || seen.state === request.state)
+      if (looks++ === MOST_LOOKS || (isWanted && jobs.length === jobsInPage(request)))
+        return { data: { jobs, next: last } }
+      if (isWanted) jobs.push(seen)
+      last = n
+    }
+    return { data: { jobs, next: null } }
+  },
+})
+
+export const noJob = (queue: string, n: number): string => `queue ${quote(queue)} has no job ${n}`
+
+export const readJob = readService({
+  name: 'queue.job',
+  summary: 'The state of a job, with its result or its last error, and all its attempts.',
+  largeReplies: true,
+  schema: z
+    .object({
+      queue: queueField,
+      n: omissible(jobField),
+      dedupe: optionalText(LIMITS.keyLength, "instead of n: the sender's name for the job"),
+      wait_ms: waitField('until the job is done, dead or dropped'),
+      steps_after: optional(0, Number.MAX_SAFE_INTEGER, 'look for its steps after this position; begin with 0'),
+    })
+    .refine(({ n, dedupe }) => (n == null) !== (dedupe == null), 'give either n or dedupe'),
+  needs: ({ queue }) => ({ read: [queue] }),
+  read(request, state: QueueState, now) {
+    const queue = findQueue(state, request.queue)
+    if (queue === undefined) return lacksQueue(request.queue)
+    const n = request.n ?? findDedupe(state.queues, queue.channel.name, request.dedupe!)
+    if (n === 0)
+      return {
+        refusal: refuse(
+          'not_found',
+          `queue ${quote(queue.name)} knows no job with the dedupe ${quote(request.dedupe)}`,
+        ),
+      }
+    const job = queue.jobs.get(n)
+    const channel = queue.channel.name
+    // For a job that is not in memory, only the files can tell whether there is such a job, and how it was closed.
+    if (job === undefined)
+      return {
+        data: {
+          n,
+          channel,
+          state: n > queue.loaded && !queue.cancelled.has(n) ? 'waiting' : 'done',
+          attempt: 0,
+        } as JobStory,
+      }
+    // A reply has a timestamp of its own.
+    const { timestamp: _, ...seen } = viewJob(queue, job, now)
+    return { data: { ...seen, channel, history: [] } as JobStory }
+  },
+})
+
+/** Whether an answer of `queue.job` is about a job that was not in memory. Its state is then only a guess. */
+export const isGuess = (seen: JobStory): boolean => seen.history === undefined
