@@ -1,7 +1,7 @@
 /** Starts the clusters of Compasso that are compared, and gives them a history. */
 
 import { connect } from '../src/client/client.ts'
-import { ENGINES, type TestLog } from '../test/support/engines.ts'
+import { ENGINES, type TestLog } from '../test/support/cluster/engines.ts'
 import { atEnd } from './cleanup.ts'
 import { type Cluster, createCluster, type Version } from './cluster.ts'
 import { flood } from './flood.ts'

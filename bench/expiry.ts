@@ -6,8 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { type ConfirmChannel, connect as connectAmqp, type Options } from 'amqplib'
 import { type Client, connect } from '../src/client/client.ts'
-import { startCluster } from '../test/support/cluster.ts'
-import { startActiveListener } from '../test/support/listener.ts'
+import { startCluster } from '../test/support/cluster/cluster.ts'
+import { startActiveListener } from '../test/support/cluster/listener.ts'
 
 const AT_ONCE = 5000
 const TTL_MS = 1000

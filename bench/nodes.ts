@@ -1,7 +1,7 @@
 /** Runs a cluster of nodes for the benchmark, each as `compasso node` does, with console and listener. */
 import { join } from 'node:path'
 import { HEALTH_OFFSETS } from '../src/protocol/ports.ts'
-import { planNodes, type TestNode } from '../test/support/nodes.ts'
+import { planNodes, type TestNode } from '../test/support/cluster/nodes.ts'
 import { atEnd } from './cleanup.ts'
 import { areFilesEqual, type Cluster, type Version } from './cluster.ts'
 import { until } from './until.ts'

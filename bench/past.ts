@@ -5,7 +5,7 @@
 import { connect } from '../src/client/client.ts'
 import type { Readings } from '../src/platform/metrics/measure.ts'
 import type { Past } from '../src/protocol/console/past.ts'
-import { startCluster } from '../test/support/cluster.ts'
+import { startCluster } from '../test/support/cluster/cluster.ts'
 
 const EVENTS = 1_000_000
 const AT_ONCE = 2000

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../src/client/client.ts'
-import { startCluster } from '../test/support/cluster.ts'
+import { startCluster } from '../test/support/cluster/cluster.ts'
 import { spreadOf } from './statistics.ts'
 
 const NUMBERS = Array.from({ length: 10_000 }, (_, index) => index)

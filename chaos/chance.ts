@@ -1,5 +1,5 @@
 /** Random choices that follow from a seed. */
-import { random } from '../test/support/garbage.ts'
+import { random } from '../test/support/clients/garbage.ts'
 
 export type Chance = {
   /** A number in [0, 1). */

@@ -2,10 +2,11 @@
  * One chaos run: starts a cluster and clients, and injects faults. Then all faults are ended, the cluster must become whole,
  * and its files are compared with what the clients were told.
  */
+
+import { type Load, startLoad } from '../test/support/clients/load.ts'
+import { atFullSpeed } from '../test/support/clients/pace.ts'
 import { linesOf, type PublicFiles } from '../test/support/files.ts'
 import type { Hostile } from '../test/support/hostile/hostile.ts'
-import { type Load, startLoad } from '../test/support/load.ts'
-import { atFullSpeed } from '../test/support/pace.ts'
 import { createChance } from './chance.ts'
 import type { Fault } from './fault.ts'
 import { search, wholeFilesOf } from './forgetting/directories.ts'

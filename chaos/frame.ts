@@ -1,7 +1,7 @@
 /** What every kind of run has: a cluster for its faults, a log, and an ending in which the cluster must be whole. */
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Cluster } from '../test/support/cluster.ts'
+import type { Cluster } from '../test/support/cluster/cluster.ts'
 import { areEqual, type PublicFiles } from '../test/support/files.ts'
 import { type Hostile, startHostile } from '../test/support/hostile/hostile.ts'
 import { waitFor } from '../test/support/wait.ts'

@@ -1,6 +1,7 @@
 /** The verdict: compares what the clients were told with the files of all servers. */
+
+import { assertOrder, compare, type Findings, type Operation, orderedLines } from '../test/support/clients/history.ts'
 import { areEqual, type PublicFiles } from '../test/support/files.ts'
-import { assertOrder, compare, type Findings, type Operation, orderedLines } from '../test/support/history.ts'
 import { isOfForgetting } from './forgetting/ledger.ts'
 import { isOfPipeline } from './pipeline/outputs.ts'
 

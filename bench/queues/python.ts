@@ -1,7 +1,7 @@
 /** Whole jobs in a Python program, which has the sender and the worker. A byte asks it for a job, or ends one. */
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
-import { PYTHON, PYTHON_ENV } from '../../test/support/python-package.ts'
+import { PYTHON, PYTHON_ENV } from '../../test/support/clients/python-package.ts'
 import type { Connection } from '../driver.ts'
 import { root as here } from '../revision.ts'
 import { payloadsOf } from './jobs.ts'

@@ -7,7 +7,7 @@
  * - A4. The messages of a closed channel or a dead listener come back in one event.
  * - A5. No line of an old term has an effect.
  */
-import type { Line } from '../../test/support/history.ts'
+import type { Line } from '../../test/support/clients/history.ts'
 import {
   bodyOf,
   type ConsumerChannel,

@@ -1,8 +1,8 @@
 /** Two listeners beside a cluster, and the faults that kill and pause them. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hasEnded } from '../../test/support/child.ts'
-import type { Cluster } from '../../test/support/cluster.ts'
-import { startListener, type TestListener } from '../../test/support/listener.ts'
+import type { Cluster } from '../../test/support/cluster/cluster.ts'
+import { startListener, type TestListener } from '../../test/support/cluster/listener.ts'
 import { waitFor } from '../../test/support/wait.ts'
 import { type Fault, READY_LIMIT_MS, seconds } from '../fault.ts'
 

@@ -4,7 +4,7 @@
  */
 import type { Data } from '../../src/protocol/envelope.ts'
 import { LIMITS } from '../../src/protocol/limits.ts'
-import type { Line } from '../../test/support/history.ts'
+import type { Line } from '../../test/support/clients/history.ts'
 
 export type Stored = { n: number; body: string; term: number }
 

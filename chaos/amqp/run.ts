@@ -1,6 +1,6 @@
 /** A chaos run with AMQP clients, two brokers and two listeners. checks.ts says what must hold. */
 import { type Client, connect } from '../../src/client/client.ts'
-import { orderedLines } from '../../test/support/history.ts'
+import { orderedLines } from '../../test/support/clients/history.ts'
 import { waitFor } from '../../test/support/wait.ts'
 import { createChance } from '../chance.ts'
 import type { ChaosOptions } from '../chaos.ts'

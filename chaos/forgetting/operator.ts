@@ -4,9 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { AskError } from '../../src/platform/net/ask.ts'
 import { askStorage } from '../../src/platform/net/ask-storage.ts'
 import type { StorageTools } from '../../src/protocol/storage-tools.ts'
+import { TEST_KEY } from '../../test/support/cluster/keys.ts'
+import { peerPortOf } from '../../test/support/cluster/peer-port.ts'
 import type { Hostile } from '../../test/support/hostile/hostile.ts'
-import { TEST_KEY } from '../../test/support/keys.ts'
-import { peerPortOf } from '../../test/support/peer-port.ts'
 
 /** @throws if the request is refused for good, or no server answers for minutes */
 export type Operator = <Service extends keyof StorageTools>(

@@ -1,6 +1,6 @@
 /** Workers that nobody disturbs, with jobs that outlast their lease. No such job may lose an attempt to an outage. */
 import type { Client } from '../../src/client/client.ts'
-import { packageIsMissing } from '../../test/support/python-package.ts'
+import { packageIsMissing } from '../../test/support/clients/python-package.ts'
 import { LIVING } from './outputs.ts'
 import { supervise } from './supervised.ts'
 import { spawnWorker } from './workers.ts'

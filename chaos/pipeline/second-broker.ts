@@ -2,8 +2,8 @@
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { testKeysDir } from '../../test/support/keys.ts'
-import { freePorts } from '../../test/support/ports.ts'
+import { testKeysDir } from '../../test/support/cluster/keys.ts'
+import { freePorts } from '../../test/support/cluster/ports.ts'
 import { type Fault, seconds } from '../fault.ts'
 import { supervise } from './supervised.ts'
 

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { DEPLOY } from '../support/hosts.ts'
+import { DEPLOY } from '../support/cluster/hosts.ts'
 
 export const PASSWORD = 'hush-hush-one'
 const LIMIT_MS = 6 * 60_000

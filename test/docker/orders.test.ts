@@ -1,7 +1,7 @@
 /** examples/orders with Compose, as its README runs it. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { ADD_CUSTOMER, orderAndKill } from '../support/orders.ts'
+import { ADD_CUSTOMER, orderAndKill } from '../support/clients/orders.ts'
 import { leftToSoak } from '../support/soak.ts'
 import { createProject } from './project.ts'
 

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after } from 'node:test'
 import { promisify } from 'node:util'
-import { freeOffset } from '../support/ports.ts'
+import { freeOffset } from '../support/cluster/ports.ts'
 import { waitFor } from '../support/wait.ts'
 
 export const MINUTE_MS = 60_000

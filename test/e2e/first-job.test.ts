@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../src/client/client.ts'
-import { areEqual, linesOf, startCluster, waitFor } from '../support/cluster.ts'
+import { areEqual, linesOf, startCluster, waitFor } from '../support/cluster/cluster.ts'
 
 test('a real cluster does a job although a server is killed meanwhile, and all files become equal', async (t) => {
   const cluster = await startCluster({ asShipped: true })

@@ -34,7 +34,7 @@ export type RunOptions = {
 /** @returns whether all tests passed */
 export async function runTests(names: readonly string[], { options, leavesToSoak }: RunOptions): Promise<boolean> {
   const isLong = names.filter((name) => suiteOf(name) === 'e2e').length >= WORTH_BUNDLING
-  if (isLong && !(await runNode([join(DIST, 'test', 'support', 'bundle-main.js')])))
+  if (isLong && !(await runNode([join(DIST, 'test', 'support', 'programs', 'bundle-main.js')])))
     throw new Error('the programs could not be bundled; the errors are above')
   const suites: Suite[] = names.map(suiteOf)
   const limit = Math.max(...suites.map((suite) => LIMIT_MS[suite]))

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import type { Cluster } from './cluster.ts'
-import { compasso } from './command.ts'
+import { compasso } from './clients/command.ts'
+import type { Cluster } from './cluster/cluster.ts'
 
 type Env = Record<string, string>
 

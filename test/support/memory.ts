@@ -1,7 +1,7 @@
 /** Reads from /proc how much memory processes have used. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import type { Cluster } from './cluster.ts'
+import type { Cluster } from './cluster/cluster.ts'
 
 /** The largest resident memory that a process has ever had, MiB. */
 export const peakOf = (pid: number): number => memoryOf(pid, 'VmHWM')

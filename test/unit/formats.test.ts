@@ -21,7 +21,7 @@ import { FORMAT } from '../../src/store/directory/format.ts'
 import { pledgeOf } from '../../src/store/directory/marker.ts'
 import { loadWindow } from '../../src/store/directory/window.ts'
 import { filesOf } from '../support/files.ts'
-import { ETCD_FOLDER, KEY_FILE, oldData, unpackData } from '../support/old-data.ts'
+import { ETCD_FOLDER, KEY_FILE, oldData, unpackData } from '../support/fixtures/old-data.ts'
 import { logger, newDirectory, open, removeDirectories } from './store/store-harness.ts'
 
 after(removeDirectories)

@@ -5,7 +5,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { compileFunction } from 'node:vm'
-import { CHECKOUT } from '../support/python-package.ts'
+import { CHECKOUT } from '../support/clients/python-package.ts'
 
 test("under Jest, the advice names Jest's mode for ES modules", () => {
   const path = join(CHECKOUT, 'scripts/require-module.cjs')

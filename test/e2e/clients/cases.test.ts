@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect, type Handler, JobError, type SendOptions } from '../../../src/client/client.ts'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
-import { CHECKOUT } from '../../support/python-package.ts'
+import { CHECKOUT } from '../../support/clients/python-package.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 import { runWorkflowCase, WORKFLOW_CASES } from './workflow-cases.ts'
 
 type Cases = {

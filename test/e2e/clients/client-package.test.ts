@@ -24,8 +24,8 @@ import { delimiter, join, resolve } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import * as library from '../../../src/client/client.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { freeOffset } from '../../support/ports.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { freeOffset } from '../../support/cluster/ports.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const root = join(import.meta.dirname, '..', '..', '..', '..')

@@ -11,8 +11,8 @@ import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { Router } from 'zeromq'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
-import type { Output } from '../../support/python.ts'
+import type { Output } from '../../support/clients/python.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 import { root, until, watch } from '../processes/broker-harness.ts'
 
 const skip = toolsAreMissing()

@@ -5,10 +5,10 @@ import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
 import type { Past } from '../../../src/protocol/console/past.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso, startCommand } from '../../support/command.ts'
-import { readEvents } from '../../support/events.ts'
-import { PYTHON, PYTHON_ENV, packageIsMissing } from '../../support/python-package.ts'
+import { compasso, startCommand } from '../../support/clients/command.ts'
+import { readEvents } from '../../support/clients/events.ts'
+import { PYTHON, PYTHON_ENV, packageIsMissing } from '../../support/clients/python-package.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 /** On a busy machine, a build gets little of the processor. */
 const CUT_LIMIT_MS = 120_000

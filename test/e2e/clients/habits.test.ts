@@ -4,7 +4,7 @@ import { connect } from 'node:net'
 import { after, before, type TestContext, test } from 'node:test'
 import { pack, unpack } from 'msgpackr'
 import { Request, Subscriber } from 'zeromq'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 let cluster: Cluster
 before(async () => {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
-import { type Ask, prepareChat, retrying } from '../../support/clients.ts'
-import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { type Ask, prepareChat, retrying } from '../../support/clients/clients.ts'
+import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 const CHANNELS = ['samba', 'forró']
 const TEXTS = ['olá', 'disse "não"', 'uma linha\ne outra\\', '\u0001\u2028 🎵']

@@ -7,10 +7,10 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { Request } from 'zeromq'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
-import { plainClient } from '../../support/clients.ts'
-import { type Cluster, linesOf, startCluster } from '../../support/cluster.ts'
-import { assertSettled, type Operation } from '../../support/history.ts'
-import { type Lines, runPython, startPython } from '../../support/python.ts'
+import { plainClient } from '../../support/clients/clients.ts'
+import { assertSettled, type Operation } from '../../support/clients/history.ts'
+import { type Lines, runPython, startPython } from '../../support/clients/python.ts'
+import { type Cluster, linesOf, startCluster } from '../../support/cluster/cluster.ts'
 import { pythonIsMissing, root } from '../processes/broker-harness.ts'
 
 type Data = Record<string, unknown>
@@ -72,7 +72,7 @@ async function nodeClient(number: number): Promise<Exchange[]> {
 }
 
 async function pythonClients(first: number, count: number): Promise<Exchange[]> {
-  const script = join(root, 'test', 'support', 'many_clients.py')
+  const script = join(root, 'test', 'support', 'programs', 'many_clients.py')
   const args = [script, cluster.config.brokerUrls[0]!, ...[first, count, ROUNDS].map(String), CHANNEL]
   const { code, stdout, stderr } = await runPython(args)
   assert.deepEqual([code, stderr], [0, ''])

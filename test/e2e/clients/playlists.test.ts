@@ -12,10 +12,10 @@ import { CallError, type Client, connect, type Data } from '../../../src/client/
 import { type ParsedLine, parseLine, REFUSALS } from '../../../src/core/records/lines.ts'
 import { createApplication, type State } from '../../../src/services/index.ts'
 import { CATALOGUE } from '../../../src/services/music/tracks.ts'
-import { areEqual, type Cluster, type PublicFiles, waitFor } from '../../support/cluster.ts'
-import { onEachEngine } from '../../support/engines.ts'
-import { random } from '../../support/garbage.ts'
-import { atFullSpeed, nextTurn } from '../../support/pace.ts'
+import { random } from '../../support/clients/garbage.ts'
+import { atFullSpeed, nextTurn } from '../../support/clients/pace.ts'
+import { areEqual, type Cluster, type PublicFiles, waitFor } from '../../support/cluster/cluster.ts'
+import { onEachEngine } from '../../support/cluster/engines.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const CLIENTS = 10

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { TestContext } from 'node:test'
 import { connect, type Job, JobError } from '../../../src/client/client.ts'
-import { PYTHON, PYTHON_ENV } from '../../support/python-package.ts'
+import { PYTHON, PYTHON_ENV } from '../../support/clients/python-package.ts'
 import { waitFor } from '../../support/wait.ts'
 import { watch } from '../processes/broker-harness.ts'
 

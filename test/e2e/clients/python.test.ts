@@ -1,8 +1,8 @@
 /** The programs of examples/python on a real cluster: a client that retries, and a subscriber that misses nothing. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
-import { type Lines, runExample, startPython } from '../../support/python.ts'
+import { type Lines, runExample, startPython } from '../../support/clients/python.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { pythonIsMissing } from '../processes/broker-harness.ts'
 
 const skip = pythonIsMissing()

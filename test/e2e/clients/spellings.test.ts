@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
-import { type Ask, retrying } from '../../support/clients.ts'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
+import { type Ask, retrying } from '../../support/clients/clients.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 
 const nfd = (text: string): string => text.normalize('NFD')
 const password = 'hush-hush one'

@@ -6,9 +6,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Client, connect, type Data, type Subscription } from '../../../src/client/client.ts'
-import { prepareChat, retrying, startWriter } from '../../support/clients.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
-import { assertSettled } from '../../support/history.ts'
+import { prepareChat, retrying, startWriter } from '../../support/clients/clients.ts'
+import { assertSettled } from '../../support/clients/history.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 type Item = Data & { n: number }
 const ROUNDS = 2

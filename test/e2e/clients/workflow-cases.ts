@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type CallError, type Client, connect, type Job, type Worker } from '../../../src/client/client.ts'
-import { CHECKOUT } from '../../support/python-package.ts'
+import { CHECKOUT } from '../../support/clients/python-package.ts'
 
 type Command = [name: string, ...values: unknown[]]
 type Commands = Record<string, (...values: never[]) => unknown>

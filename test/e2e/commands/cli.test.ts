@@ -6,10 +6,10 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso, type Ended, PROGRAM, startCommand } from '../../support/command.ts'
+import { compasso, type Ended, PROGRAM, startCommand } from '../../support/clients/command.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { freeOffset } from '../../support/cluster/ports.ts'
 import { linesOf, publicFilesIn } from '../../support/files.ts'
-import { freeOffset } from '../../support/ports.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 let cluster: Cluster

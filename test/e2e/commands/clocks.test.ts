@@ -8,9 +8,9 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { Clocks } from '../../../src/cli/commands/clocks/read.ts'
 import { REQUIRED } from '../../../src/cli/commands/lamport/check.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso, startCommand } from '../../support/command.ts'
-import { hasNoTmux, openTerminal, SMALL } from '../../support/terminal.ts'
+import { compasso, startCommand } from '../../support/clients/command.ts'
+import { hasNoTmux, openTerminal, SMALL } from '../../support/clients/terminal.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 const program = join(import.meta.dirname, '..', '..', '..', '..', 'bin', 'compasso.mjs')
 const PROCESSES = [

@@ -5,8 +5,8 @@ import { execFile, spawn } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
-import { compasso } from '../../support/command.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { startSpoiler } from '../../support/spoiler.ts'
 import { FULL_FAULTS, oftenUnavailable } from '../../support/spoiler-faults.ts'
@@ -47,7 +47,7 @@ const idsOf = ({ rules }: Report, result: string): string[] =>
 
 /** Starts the student's server, optionally with a fault. @returns the URLs of its broker and its proxy */
 async function student(t: TestContext, fault = ''): Promise<[broker: string, proxy: string]> {
-  const script = join(root, 'test', 'support', 'course_server.py')
+  const script = join(root, 'test', 'support', 'programs', 'course_server.py')
   const running = watch(spawn('/usr/bin/python3', [script, 'tcp://127.0.0.1:*', 'tcp://127.0.0.1:*', fault]))
   t.after(() => running.stop())
   const urls = (): RegExpExecArray | null => /^listening (\S+) (\S+)\n/m.exec(running.output())

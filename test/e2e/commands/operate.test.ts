@@ -5,8 +5,8 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { linesOf, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso, startCommand } from '../../support/command.ts'
+import { compasso, startCommand } from '../../support/clients/command.ts'
+import { linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'compasso-commands-'))
 after(() => rmSync(root, { recursive: true, force: true }))

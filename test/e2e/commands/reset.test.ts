@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { cpSync, existsSync, lstatSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
-import { startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso, PROGRAM } from '../../support/command.ts'
+import { compasso, PROGRAM } from '../../support/clients/command.ts'
+import { hasNoTmux, openTerminal } from '../../support/clients/terminal.ts'
+import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
-import { hasNoTmux, openTerminal } from '../../support/terminal.ts'
 
 const contentOf = (folder: string): string[] => readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort()
 

@@ -4,11 +4,11 @@ import { cpSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso, PROGRAM } from '../../support/command.ts'
-import { withFreshReads } from '../../support/patient-client.ts'
+import { compasso, PROGRAM } from '../../support/clients/command.ts'
+import { withFreshReads } from '../../support/clients/patient-client.ts'
+import { hasNoTmux, openTerminal } from '../../support/clients/terminal.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
-import { hasNoTmux, openTerminal } from '../../support/terminal.ts'
 
 function commandsOf({ portOffset, dataDir }: Cluster) {
   const env = { PORT_OFFSET: String(portOffset), DATA_DIR: dataDir }

@@ -7,11 +7,11 @@ import { execFileSync } from 'node:child_process'
 import { closeSync, constants, mkdirSync, openSync, read, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
-import { compasso, PROGRAM } from '../../support/command.ts'
-import { freeOffset } from '../../support/ports.ts'
+import { compasso, PROGRAM } from '../../support/clients/command.ts'
+import { hasNoTmux, openTerminal, SMALL, type Terminal } from '../../support/clients/terminal.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
+import { freeOffset } from '../../support/cluster/ports.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
-import { hasNoTmux, openTerminal, SMALL, type Terminal } from '../../support/terminal.ts'
 
 const skip = hasNoTmux()
 let cluster: Cluster

@@ -9,8 +9,8 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
 import { shellWord } from '../../../src/platform/text/shell.ts'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
-import { type Ended, PROGRAM } from '../../support/command.ts'
+import { type Ended, PROGRAM } from '../../support/clients/command.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 let cluster: Cluster

@@ -1,8 +1,8 @@
 /** Values as people type them arrive unchanged, or are refused. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
-import { compasso } from '../../support/command.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 
 let cluster: Cluster
 

@@ -8,8 +8,8 @@ import { followAll } from '../../../src/cli/commands/tail/follow.ts'
 import { complete } from '../../../src/cli/complete.ts'
 import { createProgram } from '../../../src/cli/program.ts'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso, startCommand } from '../../support/command.ts'
+import { compasso, startCommand } from '../../support/clients/command.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const PLUGIN = `export const plugin = ({ z, statelessService }) => ({

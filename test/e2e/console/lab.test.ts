@@ -7,9 +7,9 @@ import { after, before, describe, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
 import { connect } from '../../../src/client/client.ts'
 import type { ChallengeState } from '../../../src/protocol/console/lab.ts'
-import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
-import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
-import { useLab } from '../../support/lab.ts'
+import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../../support/clients/browser.ts'
+import { useLab } from '../../support/clients/lab.ts'
+import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const press = (page: Page, name: string | RegExp) => page.getByRole('button', { name }).press('Enter')

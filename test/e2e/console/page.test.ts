@@ -6,12 +6,19 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
 import { type Client, connect } from '../../../src/client/client.ts'
-import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso } from '../../support/command.ts'
-import { useLab } from '../../support/lab.ts'
-import { readFresh } from '../../support/patient-client.ts'
-import { crossedLabels, isMarkInView } from '../../support/score.ts'
+import {
+  assertAccessible,
+  consoleUrl,
+  hasNoBrowser,
+  openConsole,
+  shows,
+  startBrowser,
+} from '../../support/clients/browser.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { useLab } from '../../support/clients/lab.ts'
+import { readFresh } from '../../support/clients/patient-client.ts'
+import { crossedLabels, isMarkInView } from '../../support/clients/score.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const skip = hasNoBrowser()

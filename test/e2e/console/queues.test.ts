@@ -5,9 +5,16 @@ import { after, before, describe, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
-import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
-import { withFreshReads } from '../../support/patient-client.ts'
+import {
+  assertAccessible,
+  consoleUrl,
+  hasNoBrowser,
+  openConsole,
+  shows,
+  startBrowser,
+} from '../../support/clients/browser.ts'
+import { withFreshReads } from '../../support/clients/patient-client.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const QUEUE = '<b>mail</b> #1/ç'

@@ -5,9 +5,16 @@ import type { Browser } from 'playwright-core'
 import { type Client, connect } from '../../../src/client/client.ts'
 import type { Summary } from '../../../src/protocol/console/summary.ts'
 import { CATALOGUE } from '../../../src/services/music/tracks.ts'
-import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
-import { useLab } from '../../support/lab.ts'
+import {
+  assertAccessible,
+  consoleUrl,
+  hasNoBrowser,
+  openConsole,
+  shows,
+  startBrowser,
+} from '../../support/clients/browser.ts'
+import { useLab } from '../../support/clients/lab.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 const skip = hasNoBrowser()
 const TRACK = CATALOGUE[0]!

@@ -1,8 +1,8 @@
-/** The cluster of deploy/ on each engine, under faults. support/hosts-main.ts has the faults and the checks. */
+/** The cluster of deploy/ on each engine, under faults. support/programs/hosts-main.ts has the faults and the checks. */
 import { test } from 'node:test'
-import { ENGINES } from '../../support/engines.ts'
+import { ENGINES } from '../../support/cluster/engines.ts'
+import { runOnHosts } from '../../support/cluster/hosts.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { runOnHosts } from '../../support/hosts.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 for (const engine of ENGINES) {

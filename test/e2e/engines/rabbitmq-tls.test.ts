@@ -12,11 +12,11 @@ import {
   makeCertificate,
   makeCertificates,
   variablesFor,
-} from '../../support/certificates.ts'
-import { expectProblem, openReader } from '../../support/drivers.ts'
+} from '../../support/cluster/certificates.ts'
+import { expectProblem, openReader } from '../../support/cluster/drivers.ts'
+import { freePorts } from '../../support/cluster/ports.ts'
+import { type Rabbit, rabbitIsMissing, startRabbit } from '../../support/cluster/rabbitmq.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { freePorts } from '../../support/ports.ts'
-import { type Rabbit, rabbitIsMissing, startRabbit } from '../../support/rabbitmq.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const PASSWORD = 'sécret@:/%#'

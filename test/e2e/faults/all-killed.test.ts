@@ -10,9 +10,9 @@ import {
   retrying,
   startWriter,
   type Writer,
-} from '../../support/clients.ts'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
-import { assertSettled, type Operation } from '../../support/history.ts'
+} from '../../support/clients/clients.ts'
+import { assertSettled, type Operation } from '../../support/clients/history.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 
 const TIMES = 2
 const USERS = ['ana', 'rui', 'eva', 'lia', 'zoe']

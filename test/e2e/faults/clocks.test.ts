@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { waitFor } from '../../support/cluster.ts'
-import { orderedLines } from '../../support/history.ts'
+import { orderedLines } from '../../support/clients/history.ts'
+import { waitFor } from '../../support/cluster/cluster.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { startTrial } from '../../support/hostile/trial.ts'
 

@@ -7,10 +7,10 @@ import { existsSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileS
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { retrying } from '../../support/clients.ts'
-import { type Cluster, waitFor } from '../../support/cluster.ts'
+import { retrying } from '../../support/clients/clients.ts'
+import { type Cluster, waitFor } from '../../support/cluster/cluster.ts'
+import { startLives } from '../../support/cluster/lives.ts'
 import { contentsIn } from '../../support/files.ts'
-import { startLives } from '../../support/lives.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 function flip(path: string, at: number): void {

@@ -1,7 +1,7 @@
 /** Fills the disk of a server, which is a real file system, to the last byte under load, and frees it again. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { linesOf, waitFor } from '../../support/cluster.ts'
+import { linesOf, waitFor } from '../../support/cluster/cluster.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { startTrial } from '../../support/hostile/trial.ts'
 

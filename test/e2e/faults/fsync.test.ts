@@ -1,7 +1,7 @@
 /** Makes fsync fail or take long in running servers. Debian's strace changes the results of the system calls. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { waitFor } from '../../support/cluster.ts'
+import { waitFor } from '../../support/cluster/cluster.ts'
 import { injectFsync } from '../../support/hostile/syscalls.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { startTrial } from '../../support/hostile/trial.ts'

@@ -6,9 +6,9 @@ import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { prepareChat, retrying, startWriter } from '../../support/clients.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { assertSettled } from '../../support/history.ts'
+import { prepareChat, retrying, startWriter } from '../../support/clients/clients.ts'
+import { assertSettled } from '../../support/clients/history.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const ROUNDS = 2

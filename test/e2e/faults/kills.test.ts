@@ -1,7 +1,7 @@
 /** Kills processes of every kind with `kill -9` at random moments under load, several at a time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { random } from '../../support/garbage.ts'
+import { random } from '../../support/clients/garbage.ts'
 import { startTrial } from '../../support/hostile/trial.ts'
 
 const ROUNDS = 5

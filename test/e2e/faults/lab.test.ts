@@ -6,9 +6,9 @@ import { type Client, connect } from '../../../src/client/client.ts'
 import { probe, readServers, readStatus } from '../../../src/console/lab/servers.ts'
 import { rosterFromRef } from '../../../src/console/watch/roster.ts'
 import { askWith } from '../../../src/console/watch/servers.ts'
-import { areEqual, type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { TEST_KEY } from '../../support/keys.ts'
-import { postLab, useLab } from '../../support/lab.ts'
+import { postLab, useLab } from '../../support/clients/lab.ts'
+import { areEqual, type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { TEST_KEY } from '../../support/cluster/keys.ts'
 
 askWith(TEST_KEY.credentials)
 

@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readRefStatus } from '../../../src/protocol/status.ts'
-import { type LogRecord, waitFor } from '../../support/cluster.ts'
+import { type LogRecord, waitFor } from '../../support/cluster/cluster.ts'
+import { ask } from '../../support/cluster/keys.ts'
+import { assertGoesOnWithout } from '../../support/cluster/survivors.ts'
 import { startTrial } from '../../support/hostile/trial.ts'
-import { ask } from '../../support/keys.ts'
-import { assertGoesOnWithout } from '../../support/survivors.ts'
 
 const HOST = ['ref', 'server-1']
 /** Longer than the 3 s that ref waits for missing servers, and than the 3 s after which servers trust it again. */

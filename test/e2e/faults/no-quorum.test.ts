@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CallError, connect } from '../../../src/client/client.ts'
-import { plainClient, prepareChat, startWriter } from '../../support/clients.ts'
-import { startCluster, waitFor } from '../../support/cluster.ts'
-import { assertSettled, type Operation } from '../../support/history.ts'
+import { plainClient, prepareChat, startWriter } from '../../support/clients/clients.ts'
+import { assertSettled, type Operation } from '../../support/clients/history.ts'
+import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 /** A server gives up 5 s after the last attempt, the broker after 10 s, and a client after 15 s. */

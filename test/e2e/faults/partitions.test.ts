@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { type LogRecord, waitFor } from '../../support/cluster.ts'
+import { type LogRecord, waitFor } from '../../support/cluster/cluster.ts'
 import { between, type Direction } from '../../support/hostile/network.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { startTrial, type Trial } from '../../support/hostile/trial.ts'

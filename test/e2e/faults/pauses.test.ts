@@ -1,7 +1,7 @@
 /** Pauses processes with SIGSTOP for some seconds, and lets them go on with SIGCONT. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { waitFor } from '../../support/cluster.ts'
+import { waitFor } from '../../support/cluster/cluster.ts'
 import { startTrial } from '../../support/hostile/trial.ts'
 import { leftToSoak } from '../../support/soak.ts'
 

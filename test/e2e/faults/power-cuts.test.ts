@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { waitFor } from '../../support/cluster.ts'
+import { waitFor } from '../../support/cluster/cluster.ts'
 import { cutPower } from '../../support/hostile/power.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { startTrial } from '../../support/hostile/trial.ts'

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { plainClient, prepareChat, startWriter, type Writer } from '../../support/clients.ts'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
-import { assertSettled, type Operation } from '../../support/history.ts'
-import { startPythonPublisher } from '../../support/python.ts'
+import { plainClient, prepareChat, startWriter, type Writer } from '../../support/clients/clients.ts'
+import { assertSettled, type Operation } from '../../support/clients/history.ts'
+import { startPythonPublisher } from '../../support/clients/python.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { pythonIsMissing } from '../processes/broker-harness.ts'
 

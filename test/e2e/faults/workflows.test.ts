@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../../src/client/client.ts'
-import { startCluster, waitFor } from '../../support/cluster.ts'
+import { SERVERS } from '../../support/clients/operator.ts'
+import { withFreshReads } from '../../support/clients/patient-client.ts'
+import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { startHostile } from '../../support/hostile/hostile.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { SERVERS } from '../../support/operator.ts'
-import { withFreshReads } from '../../support/patient-client.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const FAULTS_MS = 300_000
@@ -75,7 +75,7 @@ test('workflows end with the right results while their workers are killed, and e
     .queue<number, number>('flows')
     .addMany(Array.from({ length: WORKFLOWS }, (_, payload) => ({ payload })))
   const start = () =>
-    spawn(process.execPath, [join(import.meta.dirname, '../../support/workflow-main.js'), broker], {
+    spawn(process.execPath, [join(import.meta.dirname, '../../support/programs/workflow-main.js'), broker], {
       stdio: ['pipe', 'ignore', 'inherit'],
     })
   const workers = [start(), start()]

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, describe, it, type TestContext } from 'node:test'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 import { LIMIT_MS, librariesAreMissing, PACKAGES, PYTHON, ROOT, run, startCeleryWorker } from './libraries.ts'
 
 const PROGRAMS = join(ROOT, 'test', 'e2e', 'listener', 'programs')

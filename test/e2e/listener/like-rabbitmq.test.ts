@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import { startCluster } from '../../support/cluster.ts'
-import { rabbitIsMissing, startRabbit } from '../../support/rabbitmq.ts'
+import { startCluster } from '../../support/cluster/cluster.ts'
+import { rabbitIsMissing, startRabbit } from '../../support/cluster/rabbitmq.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { clearSequence, runSequence } from './sequences.ts'
 

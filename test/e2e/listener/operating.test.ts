@@ -12,13 +12,20 @@ import type { LogRecord } from '../../../src/platform/logger/phrases.ts'
 import { getJson } from '../../../src/platform/net/http.ts'
 import type { Summary } from '../../../src/protocol/console/summary.ts'
 import type { ListenerHealth } from '../../../src/protocol/listener-health.ts'
-import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
-import { makeCertificate } from '../../support/certificates.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso } from '../../support/command.ts'
+import {
+  assertAccessible,
+  consoleUrl,
+  hasNoBrowser,
+  openConsole,
+  shows,
+  startBrowser,
+} from '../../support/clients/browser.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { makeCertificate } from '../../support/cluster/certificates.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { startListener, type TestListener } from '../../support/cluster/listener.ts'
+import { freeOffset } from '../../support/cluster/ports.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { startListener, type TestListener } from '../../support/listener.ts'
-import { freeOffset } from '../../support/ports.ts'
 import { healthProbe, repeatIfStalled } from '../../support/stalls.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 

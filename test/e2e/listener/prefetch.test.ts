@@ -1,8 +1,8 @@
 /** The prefetch of py-amqp, which differs from RabbitMQ's for the sake of Celery. */
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
-import { startActiveListener, type TestListener } from '../../support/listener.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
+import { startActiveListener, type TestListener } from '../../support/cluster/listener.ts'
 import { open } from './connecting.ts'
 
 let cluster: Cluster

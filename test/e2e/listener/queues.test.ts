@@ -4,10 +4,10 @@ import { once } from 'node:events'
 import { connect as connectTo } from 'node:net'
 import { after, before, type TestContext, test } from 'node:test'
 import { type Channel, connect as connectAmqp, type Message } from 'amqplib'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { connectPatiently, type PatientClient, readFresh } from '../../support/clients/patient-client.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { startActiveListener, startListener, type TestListener } from '../../support/cluster/listener.ts'
 import { textIn } from '../../support/files.ts'
-import { startActiveListener, startListener, type TestListener } from '../../support/listener.ts'
-import { connectPatiently, type PatientClient, readFresh } from '../../support/patient-client.ts'
 import { open as openAt } from './connecting.ts'
 
 let cluster: Cluster

@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { startCluster } from '../../support/cluster.ts'
-import { startListener } from '../../support/listener.ts'
+import { startCluster } from '../../support/cluster/cluster.ts'
+import { startListener } from '../../support/cluster/listener.ts'
 import { open, textsOf } from './connecting.ts'
 
 const VECTORS = join(import.meta.dirname, '..', '..', '..', '..', 'test', 'vectors')

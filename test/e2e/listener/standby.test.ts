@@ -5,8 +5,8 @@ import { type AddressInfo, createServer } from 'node:net'
 import { after, before, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect } from '../../../src/client/client.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
-import { startListener, type TestListener } from '../../support/listener.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { startListener, type TestListener } from '../../support/cluster/listener.ts'
 import { open, textsOf } from './connecting.ts'
 
 let cluster: Cluster

@@ -1,8 +1,8 @@
-/** Nodes on three hosts under load. support/node-hosts-main.ts has the steps and the checks. */
+/** Nodes on three hosts under load. support/programs/node-hosts-main.ts has the steps and the checks. */
 import { test } from 'node:test'
-import { ENGINES } from '../../support/engines.ts'
+import { ENGINES } from '../../support/cluster/engines.ts'
+import { runOnHosts } from '../../support/cluster/hosts.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { runOnHosts } from '../../support/hosts.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 for (const { name, isMissing: lacksEngine } of ENGINES) {

@@ -6,7 +6,7 @@ import { basename, join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { retrying } from '../../support/clients.ts'
+import { retrying } from '../../support/clients/clients.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { freePorts, local, type Running, startRole, until, withCleanup } from '../processes/broker-harness.ts'
 

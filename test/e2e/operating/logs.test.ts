@@ -11,8 +11,8 @@ import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
 import { cut } from '../../../src/platform/logger/phrases.ts'
 import type { LogLine } from '../../../src/protocol/console/summary.ts'
 import { endProcess, startProcess } from '../../support/child.ts'
-import { plantKey } from '../../support/keys.ts'
-import { freeOffset } from '../../support/ports.ts'
+import { plantKey } from '../../support/cluster/keys.ts'
+import { freeOffset } from '../../support/cluster/ports.ts'
 import { waitFor } from '../../support/wait.ts'
 
 /** What is left of 100 columns after the prefix of Docker Compose and the time. */

@@ -5,8 +5,8 @@ import { type Client, connect } from '../../../src/client/client.ts'
 import { METRICS } from '../../../src/platform/metrics/catalogue.ts'
 import type { Past } from '../../../src/protocol/console/past.ts'
 import type { LogLine, Summary } from '../../../src/protocol/console/summary.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso } from '../../support/command.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 const PATIENT = { deadlineMs: 60_000 }
 

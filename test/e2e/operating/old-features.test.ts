@@ -8,8 +8,9 @@ import amqplib from 'amqplib'
 import { connect } from '../../../src/client/client.ts'
 import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { succeeds, unpackBackup } from '../../support/backup.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { type Known, oldData, unpackData } from '../../support/old-data.ts'
+import { withFreshReads } from '../../support/clients/patient-client.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { type Known, oldData, unpackData } from '../../support/fixtures/old-data.ts'
 import {
   AMQP_BODY,
   AMQP_PROPERTIES,
@@ -17,8 +18,7 @@ import {
   orderOverHttp,
   WITH_FEATURES,
   workflowOf,
-} from '../../support/old-features.ts'
-import { withFreshReads } from '../../support/patient-client.ts'
+} from '../../support/fixtures/old-features.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 

@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { CallError, type Client, connect, type Data } from '../../../src/client/client.ts'
-import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso } from '../../support/command.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 const DOCS = join(import.meta.dirname, '..', '..', '..', '..', 'docs', 'services.md')
 const TAB = join(import.meta.dirname, '..', '..', '..', 'src', 'cli', 'tab.js')

@@ -4,8 +4,8 @@ import { chmodSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from '
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
-import { compasso } from '../../support/command.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 import { modesIn } from '../../support/files.ts'
 
 const FORMULAS = ['=HYPERLINK("http://x")', "=cmd|' /C calc'!A0", '+1+1', '-1+1', '@SUM(A1)']

@@ -8,12 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { describeRules, LEVELS, NEWEST_LEVEL, type RulesStatus } from '../../../src/protocol/levels.ts'
-import type { Cluster } from '../../support/cluster.ts'
-import { compasso } from '../../support/command.ts'
-import { ENGINES, type TestLog } from '../../support/engines.ts'
-import { type Hostile, startHostile } from '../../support/hostile/hostile.ts'
-import { isMissing } from '../../support/hostile/tools.ts'
-import { buildCommit, lacksCommit, RELEASE } from '../../support/old-build.ts'
+import { compasso } from '../../support/clients/command.ts'
 import {
   keepAndCut,
   recordsOf,
@@ -24,11 +19,16 @@ import {
   untilErased,
   useTool,
   variablesOf,
-} from '../../support/operator.ts'
-import { connectPatiently, type PatientClient } from '../../support/patient-client.ts'
-import { type Shop, startShop } from '../../support/shop.ts'
+} from '../../support/clients/operator.ts'
+import { connectPatiently, type PatientClient } from '../../support/clients/patient-client.ts'
+import { type Shop, startShop } from '../../support/clients/shop.ts'
+import { filesBelow, storedLines, tracesIn } from '../../support/clients/storage.ts'
+import type { Cluster } from '../../support/cluster/cluster.ts'
+import { ENGINES, type TestLog } from '../../support/cluster/engines.ts'
+import { buildCommit, lacksCommit, RELEASE } from '../../support/fixtures/old-build.ts'
+import { type Hostile, startHostile } from '../../support/hostile/hostile.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
 import { leftToSoak } from '../../support/soak.ts'
-import { filesBelow, storedLines, tracesIn } from '../../support/storage.ts'
 
 const WAITS = 'level 6 is in force, and level 7 waits: '
 const RISEN = `level ${NEWEST_LEVEL} is in force`

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { stateCachePath } from '../../../src/store/directory/state-cache-file.ts'
-import { startCluster, waitFor } from '../../support/cluster.ts'
-import { ENGINES } from '../../support/engines.ts'
-import { withFreshReads } from '../../support/patient-client.ts'
+import { withFreshReads } from '../../support/clients/patient-client.ts'
+import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { ENGINES } from '../../support/cluster/engines.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 /** Enough for a checkpoint after more than 16 MiB. The built-in engine makes its first one at 32 MiB. */

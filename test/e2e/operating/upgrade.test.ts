@@ -1,6 +1,6 @@
 /**
  * Starts this build on data directories of earlier builds. Their files must stay as they are, byte for byte, the same requests
- * must get the same answers, and the cluster must go on. `support/old-data-main.ts` created the directories.
+ * must get the same answers, and the cluster must go on. `support/fixtures/old-data-main.ts` created the directories.
  */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
@@ -8,14 +8,22 @@ import { join } from 'node:path'
 import { suite, type TestContext, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { isMap } from '../../../src/protocol/envelope.ts'
-import { prepareChat, retrying, startWriter } from '../../support/clients.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { prepareChat, retrying, startWriter } from '../../support/clients/clients.ts'
+import { assertHistory, assertSettled } from '../../support/clients/history.ts'
+import { untilSame } from '../../support/clients/storage.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { contentsIn, publicFilesIn } from '../../support/files.ts'
-import { assertHistory, assertSettled } from '../../support/history.ts'
+import {
+  type Answered,
+  answer,
+  connectTo,
+  keyFileIn,
+  oldData,
+  resumeEtcd,
+  unpackData,
+} from '../../support/fixtures/old-data.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { type Answered, answer, connectTo, keyFileIn, oldData, resumeEtcd, unpackData } from '../../support/old-data.ts'
 import { leftToSoak } from '../../support/soak.ts'
-import { untilSame } from '../../support/storage.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const isOnLog = (name: string): boolean => name.endsWith('-etcd')

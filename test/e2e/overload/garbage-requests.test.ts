@@ -7,12 +7,12 @@ import { Request } from 'zeromq'
 import { ERROR_CODES } from '../../../src/protocol/errors.ts'
 import { decode } from '../../../src/protocol/msgpack/codec.ts'
 import { createApplication } from '../../../src/services/index.ts'
-import { plainClient } from '../../support/clients.ts'
-import { MALFORMED, MISTAKEN, sendTo } from '../../support/garbage.ts'
-import { assertSettled } from '../../support/history.ts'
-import { optionsFor } from '../../support/keys.ts'
+import { plainClient } from '../../support/clients/clients.ts'
+import { MALFORMED, MISTAKEN, sendTo } from '../../support/clients/garbage.ts'
+import { assertSettled } from '../../support/clients/history.ts'
+import { optionsFor } from '../../support/cluster/keys.ts'
+import { startTarget, type Target } from '../../support/cluster/target.ts'
 import { leftToSoak } from '../../support/soak.ts'
-import { startTarget, type Target } from '../../support/target.ts'
 
 const COUNT = 3000
 

@@ -6,11 +6,11 @@ import { Dealer, Publisher, XSubscriber } from 'zeromq'
 import { connect } from '../../../src/client/client.ts'
 import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import type { View } from '../../../src/protocol/replica.ts'
-import { waitFor } from '../../support/cluster.ts'
-import { bodies, greetings, noise, random, writeRaw } from '../../support/garbage.ts'
-import { ask, INSIDER, optionsFor } from '../../support/keys.ts'
+import { bodies, greetings, noise, random, writeRaw } from '../../support/clients/garbage.ts'
+import { waitFor } from '../../support/cluster/cluster.ts'
+import { ask, INSIDER, optionsFor } from '../../support/cluster/keys.ts'
+import { NAMES, startTarget, type Target } from '../../support/cluster/target.ts'
 import { leftToSoak } from '../../support/soak.ts'
-import { NAMES, startTarget, type Target } from '../../support/target.ts'
 
 const COUNT = 3000
 

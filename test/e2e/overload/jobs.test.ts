@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type CallError, type Client, connect, JobError } from '../../../src/client/client.ts'
-import { startCluster } from '../../support/cluster.ts'
+import { reportOf, until, useTool } from '../../support/clients/operator.ts'
+import { startCluster } from '../../support/cluster/cluster.ts'
 import { peakOf } from '../../support/memory.ts'
-import { reportOf, until, useTool } from '../../support/operator.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const BOUND_MIB = 450

@@ -5,7 +5,7 @@ import { connect as connectTcp } from 'node:net'
 import { test } from 'node:test'
 import { Dealer, Subscriber, XSubscriber } from 'zeromq'
 import { encode } from '../../../src/protocol/msgpack/codec.ts'
-import { INSIDER } from '../../support/keys.ts'
+import { INSIDER } from '../../support/cluster/keys.ts'
 import { local, pythonIsMissing, root, until, watch, withCleanup } from '../processes/broker-harness.ts'
 import { collect, publication, publisher, publishUntil, startProxy, subscriber } from '../processes/proxy-parts.ts'
 

@@ -4,12 +4,12 @@ import { fork } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { type Client, connect, type ReplyOf } from '../../../src/client/client.ts'
-import { prepareChat, retrying } from '../../support/clients.ts'
-import { startCluster, waitFor } from '../../support/cluster.ts'
-import { paddedText, textOf } from '../../support/flood.ts'
+import { prepareChat, retrying } from '../../support/clients/clients.ts'
+import { paddedText, textOf } from '../../support/clients/flood.ts'
+import { openPeer } from '../../support/clients/zmtp.ts'
+import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { assertPeaks, peaksOf } from '../../support/memory.ts'
 import { leftToSoak } from '../../support/soak.ts'
-import { openPeer } from '../../support/zmtp.ts'
 import { withCleanup } from '../processes/broker-harness.ts'
 import { collect } from '../processes/proxy-parts.ts'
 
@@ -33,7 +33,7 @@ async function publish(client: Client, from: number, to: number): Promise<void> 
 
 /** Starts a process that subscribes. @returns the process, and the messages that it has received so far */
 async function subscriberProcess(proxy: string, atEnd: (undo: () => unknown) => void) {
-  const program = fileURLToPath(new URL('../../support/subscriber-main.js', import.meta.url))
+  const program = fileURLToPath(new URL('../../support/programs/subscriber-main.js', import.meta.url))
   const child = fork(program, [proxy, 'samba'], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
   atEnd(() => child.kill('SIGKILL'))
   const heard = new Set<string>()

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { plainClient } from '../../support/clients.ts'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
+import { plainClient } from '../../support/clients/clients.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 import { waitFor } from '../../support/wait.ts'
 
 /** A service that blocks the event loop of one server, as a long calculation would. */

@@ -1,7 +1,7 @@
 /** Checks the bots, the automatic clients that the course asks for: what they log, and what is in the files. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const BOTS = 3

@@ -4,7 +4,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { fileURLToPath } from 'node:url'
-import { testKeysDir } from '../../support/keys.ts'
+import { testKeysDir } from '../../support/cluster/keys.ts'
 
 /** The compiled sources: this file runs from dist/test/e2e. */
 const dist = fileURLToPath(new URL('../../../', import.meta.url))

@@ -1,7 +1,7 @@
 /** Brokers, and the simplest clients and workers, for the tests of the broker. */
 import { Dealer, Request } from 'zeromq'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
-import { INSIDER } from '../../support/keys.ts'
+import { INSIDER } from '../../support/cluster/keys.ts'
 import { freePorts, local, type Running, startRole, until } from './broker-harness.ts'
 
 export type AtEnd = (undo: () => unknown) => void

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { Reply } from 'zeromq'
 import { connect } from '../../../src/client/client.ts'
 import { STAMP_BYTES, stampNumber } from '../../../src/protocol/stamp.ts'
-import { INSIDER } from '../../support/keys.ts'
+import { INSIDER } from '../../support/cluster/keys.ts'
 import { health, local, root, until, withCleanup } from './broker-harness.ts'
 import { dealerWorker, echo, plainClient, request, startBroker } from './broker-parts.ts'
 

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { areWithin, createWatch, type ReadClock, readClocks, sayWithin } from '../../support/cluster/times.ts'
 import { leftToSoak } from '../../support/soak.ts'
-import { areWithin, createWatch, type ReadClock, readClocks, sayWithin } from '../../support/times.ts'
 
 const describe = (clocks: readonly ReadClock[]): string =>
   clocks

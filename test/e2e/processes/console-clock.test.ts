@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { ownClock } from '../../../src/platform/net/ask.ts'
-import { ask } from '../../support/keys.ts'
+import { ask } from '../../support/cluster/keys.ts'
 import { freePorts, health, local, startRole, until, withCleanup } from './broker-harness.ts'
 
 const AHEAD = 100_000

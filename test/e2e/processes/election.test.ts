@@ -7,8 +7,8 @@ import { after, before, test } from 'node:test'
 import { createSocket, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
 import { decode } from '../../../src/protocol/msgpack/codec.ts'
 import { SERVERS_TOPIC } from '../../../src/protocol/topics.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { createWatch, type ReadClock, readClocks } from '../../support/times.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { createWatch, type ReadClock, readClocks } from '../../support/cluster/times.ts'
 
 type Announcement = { coordinator: string; rank: number; term: number; timestamp: number; clock: number }
 

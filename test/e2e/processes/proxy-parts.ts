@@ -1,7 +1,7 @@
 /** Proxies, publishers and subscribers for the tests of the proxy. */
 import { Publisher } from 'zeromq'
 import { connect } from '../../../src/client/client.ts'
-import { INSIDER } from '../../support/keys.ts'
+import { INSIDER } from '../../support/cluster/keys.ts'
 import { freePorts, health, local, type Running, startRole, until } from './broker-harness.ts'
 
 export type AtEnd = (undo: () => unknown) => void

@@ -10,9 +10,9 @@ import type { Credentials } from '../../../src/platform/keys/pair.ts'
 import { connectSocket, createSocket } from '../../../src/platform/net/libzmq/sockets.ts'
 import { readClockStatus } from '../../../src/protocol/clock-status.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
-import { untilCertain } from '../../support/clients.ts'
-import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
-import { TEST_KEY } from '../../support/keys.ts'
+import { untilCertain } from '../../support/clients/clients.ts'
+import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { TEST_KEY } from '../../support/cluster/keys.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 type Reply = { service: string; id?: string; data: Record<string, unknown> }

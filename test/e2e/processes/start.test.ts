@@ -8,10 +8,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { LEVELS, type RulesStatus } from '../../../src/protocol/levels.ts'
-import { areEqual, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
-import { seemingly } from '../../support/container.ts'
+import { areEqual, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { seemingly } from '../../support/cluster/container.ts'
+import { freeOffset } from '../../support/cluster/ports.ts'
 import { publicFilesIn } from '../../support/files.ts'
-import { freeOffset } from '../../support/ports.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const project = join(import.meta.dirname, '..', '..', '..', '..')
@@ -40,7 +40,7 @@ test('the launcher starts nothing and ends if the process that started it is alr
   const cluster = await startCluster({
     asShipped: true,
     servers: 1,
-    preload: new URL('../../support/orphan.js', import.meta.url).href,
+    preload: new URL('../../support/programs/orphan.js', import.meta.url).href,
   })
   t.after(() => cluster.stop())
   await assert.rejects(cluster.ready, /ended before the cluster was ready \(code 0,/)

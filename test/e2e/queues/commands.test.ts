@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { dropAll } from '../../../src/cli/commands/queues/empty.ts'
 import { type Client, connect } from '../../../src/client/client.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso, PROGRAM, startCommand } from '../../support/command.ts'
+import { compasso, PROGRAM, startCommand } from '../../support/clients/command.ts'
+import { untilDoctorFinds } from '../../support/clients/operator.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { textIn } from '../../support/files.ts'
-import { untilDoctorFinds } from '../../support/operator.ts'
 
 let cluster: Cluster
 let env: Record<string, string>

@@ -14,13 +14,13 @@ import {
   type Queue,
   type QueueSettings,
 } from '../../../src/client/client.ts'
-import { type Cluster, waitFor } from '../../support/cluster.ts'
-import { compasso, startCommand } from '../../support/command.ts'
-import { onEachEngine } from '../../support/engines.ts'
-import { SERVERS, untilErased, useTool, variablesOf } from '../../support/operator.ts'
-import { withFreshReads } from '../../support/patient-client.ts'
+import { compasso, startCommand } from '../../support/clients/command.ts'
+import { SERVERS, untilErased, useTool, variablesOf } from '../../support/clients/operator.ts'
+import { withFreshReads } from '../../support/clients/patient-client.ts'
+import { tracesIn } from '../../support/clients/storage.ts'
+import { type Cluster, waitFor } from '../../support/cluster/cluster.ts'
+import { onEachEngine } from '../../support/cluster/engines.ts'
 import { leftToSoak } from '../../support/soak.ts'
-import { tracesIn } from '../../support/storage.ts'
 
 let cluster: Cluster
 let client: Client

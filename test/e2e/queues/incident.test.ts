@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
-import { type Cluster, waitFor } from '../../support/cluster.ts'
-import { onEachEngine } from '../../support/engines.ts'
-import { keepAndCut, untilErased, useTool } from '../../support/operator.ts'
-import { withFreshReads } from '../../support/patient-client.ts'
+import { keepAndCut, untilErased, useTool } from '../../support/clients/operator.ts'
+import { withFreshReads } from '../../support/clients/patient-client.ts'
+import { type Cluster, waitFor } from '../../support/cluster/cluster.ts'
+import { onEachEngine } from '../../support/cluster/engines.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const HOUR_MS = 3_600_000

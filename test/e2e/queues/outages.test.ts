@@ -5,7 +5,7 @@ import { type AddressInfo, createConnection, createServer, type Socket } from 'n
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect, type Job } from '../../../src/client/client.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 const LEASE_MS = 2000
 const PATIENT = { deadlineMs: 60_000 }

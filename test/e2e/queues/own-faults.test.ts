@@ -5,7 +5,7 @@ import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { type Client, connect, type Handler, type Job, JobError } from '../../../src/client/client.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 let cluster: Cluster
 let client: Client
@@ -37,7 +37,7 @@ function work(t: TestContext, queue: string, handler: Handler<number>): void {
 
 /** Runs a worker's process, again whenever it ends. @returns its standard error so far */
 function supervise(t: TestContext, ...queues: string[]): () => string {
-  const program = fileURLToPath(new URL('../../support/crashing-worker-main.js', import.meta.url))
+  const program = fileURLToPath(new URL('../../support/programs/crashing-worker-main.js', import.meta.url))
   let child: ChildProcess
   let errors = ''
   const start = (): void => {

@@ -4,9 +4,9 @@ import { after, test } from 'node:test'
 import { Request } from 'zeromq'
 import { connect } from '../../../src/client/client.ts'
 import { encode } from '../../../src/protocol/msgpack/codec.ts'
-import { type Cluster, linesOf, waitFor } from '../../support/cluster.ts'
-import { onEachEngine } from '../../support/engines.ts'
-import { assertSettled } from '../../support/history.ts'
+import { assertSettled } from '../../support/clients/history.ts'
+import { type Cluster, linesOf, waitFor } from '../../support/cluster/cluster.ts'
+import { onEachEngine } from '../../support/cluster/engines.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 let cluster: Cluster

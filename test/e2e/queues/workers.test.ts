@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type CallError, type Client, connect, type Job, JobError } from '../../../src/client/client.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { withFreshReads } from '../../support/patient-client.ts'
+import { withFreshReads } from '../../support/clients/patient-client.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 let cluster: Cluster
 let client: Client

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { after, before, type TestContext, test } from 'node:test'
 import { type Client, connect, JobError } from '../../../src/client/client.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso, PROGRAM, startCommand } from '../../support/command.ts'
-import { untilErased, useTool } from '../../support/operator.ts'
-import { tracesIn } from '../../support/storage.ts'
+import { compasso, PROGRAM, startCommand } from '../../support/clients/command.ts'
+import { untilErased, useTool } from '../../support/clients/operator.ts'
+import { tracesIn } from '../../support/clients/storage.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 let cluster: Cluster
 let client: Client

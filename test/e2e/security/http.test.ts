@@ -9,9 +9,9 @@ import { HTTP_LIMITS } from '../../../src/gateway/limits.ts'
 import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { monitoringToken } from '../../../src/platform/keys/tokens.ts'
 import { bearer } from '../../../src/platform/net/http.ts'
-import { consoleUrl, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso } from '../../support/command.ts'
+import { consoleUrl, hasNoBrowser, openConsole, startBrowser } from '../../support/clients/browser.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
 type Headers = Record<string, string>
 

@@ -1,8 +1,8 @@
-/** One list of keys on the three hosts of deploy/. support/key-hosts-main.ts has the steps and the checks. */
+/** One list of keys on the three hosts of deploy/. support/programs/key-hosts-main.ts has the steps and the checks. */
 import { test } from 'node:test'
+import { runOnHosts } from '../../support/cluster/hosts.ts'
+import { lacksCommit, RELEASE } from '../../support/fixtures/old-build.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { runOnHosts } from '../../support/hosts.ts'
-import { lacksCommit, RELEASE } from '../../support/old-build.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const skip = leftToSoak || isMissing('namespaces', 'disks') || lacksCommit(RELEASE)

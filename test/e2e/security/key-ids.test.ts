@@ -4,9 +4,9 @@ import { after, before, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import amqplib from 'amqplib'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
-import { type Cluster, startCluster } from '../../support/cluster.ts'
-import { compasso } from '../../support/command.ts'
-import { makeKey, makeToken } from '../../support/limited.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
+import { makeKey, makeToken } from '../../support/cluster/limited.ts'
 
 let cluster: Cluster
 let clients: Client[]

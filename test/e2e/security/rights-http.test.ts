@@ -9,10 +9,10 @@ import { EXCHANGE_KEYS } from '../../../src/platform/keys/exchange.ts'
 import { readKeyFile } from '../../../src/platform/keys/key-file.ts'
 import { weaken } from '../../../src/platform/keys/tokens.ts'
 import { ask } from '../../../src/platform/net/ask.ts'
-import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
-import { compasso } from '../../support/command.ts'
-import { readEvents } from '../../support/events.ts'
-import { callOverHttp, makeKey, makeToken } from '../../support/limited.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { readEvents } from '../../support/clients/events.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { callOverHttp, makeKey, makeToken } from '../../support/cluster/limited.ts'
 
 let cluster: Cluster
 let operator: Client

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { askStorage } from '../../../src/platform/net/ask-storage.ts'
+import { patiently, peerOf, storedLines, tracesIn, untilSame } from '../../support/clients/storage.ts'
 import { startHostile } from '../../support/hostile/hostile.ts'
-import { patiently, peerOf, storedLines, tracesIn, untilSame } from '../../support/storage.ts'
 
 const DEFECT = new URL('../../support/hostile/wrong-build.js', import.meta.url)
 const SECRET = 'said-by-maria'

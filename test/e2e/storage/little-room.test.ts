@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { askStorage } from '../../../src/platform/net/ask-storage.ts'
+import { patiently, peerOf, storedLines, tracesIn, untilSame } from '../../support/clients/storage.ts'
 import { startHostile } from '../../support/hostile/hostile.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { leftToSoak } from '../../support/soak.ts'
-import { patiently, peerOf, storedLines, tracesIn, untilSame } from '../../support/storage.ts'
 import { waitFor } from '../../support/wait.ts'
 
 const OTHERS = ['server-1', 'server-2']

@@ -6,12 +6,8 @@ import { readdirSync, readFileSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { CallError } from '../../../src/client/client.ts'
-import { startEtcd } from '../../support/etcd.ts'
-import { startHostile } from '../../support/hostile/hostile.ts'
-import { restartServers } from '../../support/hostile/restart.ts'
-import { isMissing } from '../../support/hostile/tools.ts'
-import { useLab } from '../../support/lab.ts'
-import { startLoops } from '../../support/loops.ts'
+import { useLab } from '../../support/clients/lab.ts'
+import { startLoops } from '../../support/clients/loops.ts'
 import {
   keepAndCut,
   recordsOf,
@@ -21,11 +17,15 @@ import {
   untilDoctorFinds,
   untilErased,
   useTool,
-} from '../../support/operator.ts'
-import { atFullSpeed } from '../../support/pace.ts'
-import { connectPatiently, readFresh } from '../../support/patient-client.ts'
+} from '../../support/clients/operator.ts'
+import { atFullSpeed } from '../../support/clients/pace.ts'
+import { connectPatiently, readFresh } from '../../support/clients/patient-client.ts'
+import { tracesIn, untilSame } from '../../support/clients/storage.ts'
+import { startEtcd } from '../../support/cluster/etcd.ts'
+import { startHostile } from '../../support/hostile/hostile.ts'
+import { restartServers } from '../../support/hostile/restart.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
 import { leftToSoak } from '../../support/soak.ts'
-import { tracesIn, untilSame } from '../../support/storage.ts'
 
 const DAY_MS = 86_400_000
 const skip = leftToSoak || isMissing('proc')

@@ -2,12 +2,8 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import type { Cluster } from '../../support/cluster.ts'
-import { compasso, type Ended, PROGRAM } from '../../support/command.ts'
-import { type Hostile, startHostile } from '../../support/hostile/hostile.ts'
-import { restartServers } from '../../support/hostile/restart.ts'
-import { isMissing } from '../../support/hostile/tools.ts'
-import { useLab } from '../../support/lab.ts'
+import { compasso, type Ended, PROGRAM } from '../../support/clients/command.ts'
+import { useLab } from '../../support/clients/lab.ts'
 import {
   keepAndCut,
   recordsOf,
@@ -17,10 +13,14 @@ import {
   untilErased,
   useTool,
   variablesOf,
-} from '../../support/operator.ts'
-import { connectPatiently, type PatientClient, readFresh } from '../../support/patient-client.ts'
-import { storedLines, tracesIn, untilSame } from '../../support/storage.ts'
-import { hasNoTmux, openTerminal } from '../../support/terminal.ts'
+} from '../../support/clients/operator.ts'
+import { connectPatiently, type PatientClient, readFresh } from '../../support/clients/patient-client.ts'
+import { storedLines, tracesIn, untilSame } from '../../support/clients/storage.ts'
+import { hasNoTmux, openTerminal } from '../../support/clients/terminal.ts'
+import type { Cluster } from '../../support/cluster/cluster.ts'
+import { type Hostile, startHostile } from '../../support/hostile/hostile.ts'
+import { restartServers } from '../../support/hostile/restart.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS

@@ -9,7 +9,7 @@
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Config } from '../../../src/platform/config/config.ts'
-import type { LogRecord, ProcessName } from '../cluster.ts'
+import type { LogRecord, ProcessName } from '../cluster/cluster.ts'
 import { createOwners, type Owners } from './network-owner.ts'
 import { type Direction, Pipe } from './network-pipe.ts'
 

@@ -1,6 +1,6 @@
 /** Simulates a power cut: a server's process and the data that its disk had not yet stored are lost at the same moment. */
 import { join } from 'node:path'
-import type { ProcessName } from '../cluster.ts'
+import type { ProcessName } from '../cluster/cluster.ts'
 import { filesOf } from '../files.ts'
 import type { Hostile } from './hostile.ts'
 

@@ -1,8 +1,8 @@
 /** The frame of every test with faults: a hostile cluster, clients that work all the time, and a check at the end. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { assertSettled } from '../history.ts'
-import { type Load, startLoad } from '../load.ts'
+import { assertSettled } from '../clients/history.ts'
+import { type Load, startLoad } from '../clients/load.ts'
 import { type Hostile, type HostileOptions, startHostile } from './hostile.ts'
 
 export type Trial = {

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import { endProcess } from '../child.ts'
-import { freeOffset, freePorts } from '../ports.ts'
+import { freeOffset, freePorts } from '../cluster/ports.ts'
 
 export type HttpFacts = { routes: string[]; services: string[]; errors: string[] }
 

@@ -5,8 +5,8 @@ import { Dispatch } from '../../../src/broker/dispatch.ts'
 import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { CHECKS_CALLERS } from '../../../src/protocol/caller.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
+import { openPeer } from '../../support/clients/zmtp.ts'
 import { waitFor } from '../../support/wait.ts'
-import { openPeer } from '../../support/zmtp.ts'
 
 async function setUp(t: TestContext) {
   const port = (await freePorts(1))[0]!

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Findings, judgeAmqp } from '../../../chaos/amqp/checks.ts'
 import type { Answer, ConsumerChannel, Ledger } from '../../../chaos/amqp/ledger.ts'
-import type { Line } from '../../support/history.ts'
+import type { Line } from '../../support/clients/history.ts'
 
 type Fields = Record<string, unknown>
 type Run = Ledger & { lines: Map<number, Fields> }

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isClean, judge, type Verdict } from '../../../chaos/verdict.ts'
+import type { Operation } from '../../support/clients/history.ts'
 import type { PublicFiles } from '../../support/files.ts'
-import type { Operation } from '../../support/history.ts'
 
 const operation = (text: string, at: number, result: Operation['result'] = 'ok'): Operation => ({
   client: 'ana',

@@ -10,7 +10,7 @@ import { sha256Of, showChecked } from '../../../src/platform/disk/checked-json.t
 import { findChangedFiles } from '../../../src/store/directory/audit.ts'
 import { compareServers } from '../../../src/store/files/compare.ts'
 import { steadily } from '../../../src/store/files/folder.ts'
-import { compasso } from '../../support/command.ts'
+import { compasso } from '../../support/clients/command.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { History } from '../compaction/history.ts'
 

@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { isBeingWritten } from '../../../src/cli/commands/logs/gap.ts'
 import { longestFiles } from '../../../src/cli/commands/logs/longest.ts'
 import { mergeLines } from '../../../src/cli/commands/logs/merged.ts'
-import { compasso } from '../../support/command.ts'
+import { compasso } from '../../support/clients/command.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const line = (n: number): string => `{"n":${n},"time":1798234705967,"user":"a\u2028b"}\n`

@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { findPublished, maySearch } from '../../../src/cli/cluster/published.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import { listen } from '../../../src/platform/net/zmtp/zmtp.ts'
-import { freeOffset } from '../../support/ports.ts'
+import { freeOffset } from '../../support/cluster/ports.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 type Row = { service: string; ports: string; state?: string; project?: string; folder?: string }

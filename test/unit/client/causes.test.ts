@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { freePorts } from '../../support/ports.ts'
+import { freePorts } from '../../support/cluster/ports.ts'
 import { start, unavailable } from './calls-harness.ts'
 
 test('a timeout includes the refusal of an earlier attempt', () => {

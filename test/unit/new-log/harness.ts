@@ -9,7 +9,7 @@ import { loadPlan, type Plan } from '../../../src/new-log/plan.ts'
 import type { Application } from '../../../src/protocol/service.ts'
 import { readSaved, showSaved } from '../../../src/server/log-engine/directory.ts'
 import { createApplication } from '../../../src/services/index.ts'
-import { ETCD_FOLDER, type Known, unpackData } from '../../support/old-data.ts'
+import { ETCD_FOLDER, type Known, unpackData } from '../../support/fixtures/old-data.ts'
 import { copyOf, newDirectory } from '../store/store-harness.ts'
 
 const app = createApplication() as Application

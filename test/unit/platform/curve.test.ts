@@ -18,7 +18,7 @@ import { type Side, shakeHands } from '../../../src/platform/net/zmtp/handshake.
 import { Inlet } from '../../../src/platform/net/zmtp/inlet.ts'
 import { pack, readProperties, sizeOf, writeProperties } from '../../../src/platform/net/zmtp/wire.ts'
 import { dial, listen, type Reading } from '../../../src/platform/net/zmtp/zmtp.ts'
-import { knock } from '../../support/knock.ts'
+import { knock } from '../../support/clients/knock.ts'
 import { createRouter } from '../../support/router.ts'
 import { waitFor } from '../../support/wait.ts'
 

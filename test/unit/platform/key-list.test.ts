@@ -12,7 +12,7 @@ import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { KEY_LIMITS, NO_RIGHTS, type Rights } from '../../../src/protocol/rights.ts'
-import { plantKey } from '../../support/keys.ts'
+import { plantKey } from '../../support/cluster/keys.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const FIXTURE = join(import.meta.dirname, '../../../../test/vectors/keys-shared-1')

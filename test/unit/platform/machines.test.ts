@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { checkNode } from '../../../src/cli/commands/doctor/machine.ts'
 import { holderOf, lockDirectory } from '../../../src/platform/disk/lock.ts'
-import { imitating, type MachineFault } from '../../support/machines.ts'
+import { imitating, type MachineFault } from '../../support/cluster/machines.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const project = join(import.meta.dirname, '..', '..', '..', '..')

@@ -13,7 +13,7 @@ import { bindSocket, curveOptions, keyOption } from '../../../src/platform/net/l
 import { PORT_NAMES, type Port } from '../../../src/platform/net/ports.ts'
 import { createExchanges, exchange } from '../../../src/platform/net/zmtp/exchange.ts'
 import { dial, listen } from '../../../src/platform/net/zmtp/zmtp.ts'
-import { knock } from '../../support/knock.ts'
+import { knock } from '../../support/clients/knock.ts'
 import { createRouter } from '../../support/router.ts'
 import { waitFor } from '../../support/wait.ts'
 

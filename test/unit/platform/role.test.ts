@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
-import { seemingly } from '../../support/container.ts'
-import { testKeysDir } from '../../support/keys.ts'
+import { seemingly } from '../../support/cluster/container.ts'
+import { testKeysDir } from '../../support/cluster/keys.ts'
 
 const roleModule = new URL('../../../src/platform/process/role.js', import.meta.url).href
 
@@ -53,7 +53,7 @@ test('a process stops when its parent is gone', async () => {
 })
 
 test('a process stops if its parent was gone before it started', async () => {
-  const orphan = new URL('../../support/orphan.js', import.meta.url)
+  const orphan = new URL('../../support/programs/orphan.js', import.meta.url)
   const started = run('process.exit(7)', { NODE_OPTIONS: `--import=${orphan}` }, true)
   assert.equal(await started.closed, 0)
 })

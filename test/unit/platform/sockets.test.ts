@@ -13,7 +13,7 @@ import {
   watchPeers,
 } from '../../../src/platform/net/libzmq/sockets.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
-import { freePorts } from '../../support/ports.ts'
+import { freePorts } from '../../support/cluster/ports.ts'
 
 const ANY = 'tcp://127.0.0.1:*'
 

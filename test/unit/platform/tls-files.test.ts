@@ -10,7 +10,7 @@ import { connect, createServer } from 'node:tls'
 import type { TlsFiles } from '../../../src/platform/config/tls.ts'
 import { explainOpening } from '../../../src/platform/net/tls-errors.ts'
 import { readTlsFiles, TlsFileError } from '../../../src/platform/net/tls-files.ts'
-import { CLIENT, makeCertificate, openssl, type Pair, SERVER } from '../../support/certificates.ts'
+import { CLIENT, makeCertificate, openssl, type Pair, SERVER } from '../../support/cluster/certificates.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 
 const read = (path: string): string => readFileSync(path, 'utf8')

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createFront } from '../../../src/platform/net/zmtp/front.ts'
 import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
+import { openPeer, requestFrames } from '../../support/clients/zmtp.ts'
 import { waitFor } from '../../support/wait.ts'
-import { openPeer, requestFrames } from '../../support/zmtp.ts'
 
 test('a client that reads nothing loses replies beyond its bound; the others get theirs', async (t) => {
   let dropped = 0

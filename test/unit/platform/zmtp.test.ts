@@ -13,8 +13,8 @@ import {
   type Peer,
 } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
+import { openPeer, requestFrames } from '../../support/clients/zmtp.ts'
 import { waitFor } from '../../support/wait.ts'
-import { openPeer, requestFrames } from '../../support/zmtp.ts'
 
 const ANY = 'tcp://127.0.0.1:*'
 const EMPTY = Buffer.alloc(0)

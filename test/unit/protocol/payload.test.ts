@@ -10,8 +10,8 @@ import { decodeAround } from '../../../src/protocol/msgpack/split-payloads.ts'
 import { toPayload } from '../../../src/protocol/msgpack/to-json.ts'
 import { REPLIES } from '../../../src/protocol/payload/fields.ts'
 import { Payload } from '../../../src/protocol/payload/payload.ts'
+import { runPython } from '../../support/clients/python.ts'
 import { AWKWARD, AWKWARD_BYTES, HERE, withBytes } from '../../support/payloads.ts'
-import { runPython } from '../../support/python.ts'
 
 function textOf(bytes: Buffer): string {
   const payload = toPayload(bytes, 0, bytes.length)

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { CallError, errorIn } from '../../../src/client/error.ts'
 import { withNeededLevel } from '../../../src/client/older-server.ts'
 import { readReason } from '../../../src/protocol/read-reason.ts'
-import { CHECKOUT } from '../../support/python-package.ts'
+import { CHECKOUT } from '../../support/clients/python-package.ts'
 
 type Row = [code: string, description: string, reason: string | null]
 

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import type { Status } from '../../../src/cli/cluster/status.ts'
 import { checkServers } from '../../../src/cli/commands/doctor/cluster.ts'
-import { openReader } from '../../support/drivers.ts'
+import { openReader } from '../../support/cluster/drivers.ts'
 import { waitFor } from '../../support/wait.ts'
 
 test('a refused compaction keeps the connection, is reported by doctor, and is repeated', async (t) => {

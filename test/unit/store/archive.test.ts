@@ -21,7 +21,7 @@ import { DamagedFile } from '../../../src/store/archive/file-access.ts'
 import { createChanges } from '../../../src/store/directory/changes.ts'
 import { type Guard, guardFiles } from '../../../src/store/directory/guard.ts'
 import { MovedError } from '../../../src/store/files/moved.ts'
-import { waitFor } from '../../support/cluster.ts'
+import { waitFor } from '../../support/cluster/cluster.ts'
 import {
   agree,
   assertTidy,

@@ -20,7 +20,7 @@ import { loadSaved } from '../../../src/server/log-engine/directory.ts'
 import type { CheckpointFile } from '../../../src/store/directory/format.ts'
 import { arrange, hasCheckpoint } from '../../../src/store/directory/layout.ts'
 import { contentsIn, filesOf } from '../../support/files.ts'
-import { oldData, unpackData } from '../../support/old-data.ts'
+import { oldData, unpackData } from '../../support/fixtures/old-data.ts'
 import { Disk } from './interrupt.ts'
 import {
   copyOf,

@@ -1,0 +1,68 @@
+/**
+ * Bundles each program into one script, for `startCluster` and `startCommand`, and stores V8's compiled code beside it.
+ * Node spends most of a process's start on finding, linking and compiling hundreds of modules, and the e2e tests start
+ * more than a thousand processes.
+ */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
+import { dirname, join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { build, type Plugin } from 'esbuild-wasm'
+import { compasso } from '../clients/command.ts'
+import { startCluster } from '../cluster/cluster.ts'
+
+const SOURCE = join(import.meta.dirname, '..', '..', '..', 'src')
+/** Every compilation removes the scripts, because they have no source (scripts/setup.mjs). */
+const BUNDLES = join(SOURCE, '..', 'bundles')
+const PROGRAMS = ['ref', 'broker', 'proxy', 'server', 'client', 'console', 'amqp', 'listener', 'cluster', 'cli']
+/** Packages that have binaries, or that few processes load. */
+const NOT_BUNDLED = ['zeromq', 'sodium-native', 'msgpackr', 'amqplib', 'prom-client']
+const MAIN = `import { runBundle } from '../../test/support/cluster/bundle.js'\nawait runBundle(import.meta.dirname)\n`
+
+/** V8 stores compiled code only for a script, which has neither `import` nor `import.meta`. */
+const asScript: Plugin = {
+  name: 'as script',
+  setup(build) {
+    build.onResolve({ filter: new RegExp(`^(node:.*|${NOT_BUNDLED.join('|')})$|^[a-z_]+$`) }, ({ path, kind }) => {
+      if (!isBuiltin(path) && !NOT_BUNDLED.includes(path)) return undefined
+      return kind === 'require-call' ? { path, external: true } : { path, namespace: 'required' }
+    })
+    build.onLoad({ filter: /./, namespace: 'required' }, ({ path }) => ({
+      contents: `module.exports = require(${JSON.stringify(path)})`,
+    }))
+    build.onLoad({ filter: /\.js$/ }, ({ path }) => {
+      if (!path.startsWith(SOURCE)) return undefined
+      // A module finds its files where they are. Only the launcher looks for its programs among the bundles.
+      const place = path === join(SOURCE, 'cluster', 'launch.js') ? join(BUNDLES, 'cluster', 'main.js') : path
+      const contents = readFileSync(path, 'utf8')
+        .replaceAll('import.meta.dirname', JSON.stringify(dirname(place)))
+        .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(place).href))
+        .replaceAll('import.meta.resolve', 'host.resolve')
+        .replaceAll(/\bimport\((?!['"])/g, 'host.load(')
+      return { contents }
+    })
+  },
+}
+
+rmSync(BUNDLES, { recursive: true, force: true })
+await build({
+  entryPoints: Object.fromEntries(PROGRAMS.map((name) => [`${name}/script`, join(SOURCE, name, 'main.js')])),
+  outdir: BUNDLES,
+  bundle: true,
+  platform: 'node',
+  format: 'esm',
+  banner: { js: '(async (require, host) => { "use strict";' },
+  footer: { js: '})' },
+  plugins: [asScript],
+})
+for (const name of PROGRAMS) writeFileSync(join(BUNDLES, name, 'main.js'), MAIN)
+
+// V8 compiles a function when it is first called, so a real cluster makes the code.
+process.env.NODE_TEST_CONTEXT = 'bundling'
+const cluster = await startCluster({ servers: 1, bots: 1, env: { KEEP_COMPILED: '1', AMQP_PORT: '5672' } })
+try {
+  await cluster.ready
+  await compasso(['channels'], { PORT_OFFSET: String(cluster.portOffset), KEEP_COMPILED: '1' })
+} finally {
+  await cluster.stop()
+}
