@@ -1,12 +1,12 @@
 # Start the cluster: docker compose up --build
 # Add servers while it runs: docker compose up -d --scale server=5 --no-recreate
 # With a second broker and a second proxy: docker compose --profile redundant up --build
-# With two listeners for RabbitMQ's clients (docs/rabbitmq.md): docker compose --profile amqp up --build
+# With two listeners for RabbitMQ's clients (docs/reference/amqp.md): docker compose --profile amqp up --build
 # With a RabbitMQ for those clients instead: docker compose --profile rabbitmq up --build
 # Delete all data: docker compose --profile "*" down && docker compose run --rm ref compasso reset
 # Variables come from the environment or .env; .env.example lists them, and says which are not for Docker.
 #
-# Only the ports for clients are open to this machine. The other ports require the cluster's key (docs/security.md).
+# Only the ports for clients are open to this machine. The other ports require the cluster's key (docs/operate/security.md).
 # Tools that need those ports run inside: docker compose exec ref compasso status
 name: compasso
 
@@ -16,7 +16,7 @@ x-keys: &keys keys:/keys
 # If the data folder cannot hold sockets, its locks are in TMPDIR, which ref and the servers must then share.
 x-locks: &locks locks:/locks
 
-# The console orders the Lab's faults here, and the servers read them (docs/lab.md).
+# The console orders the Lab's faults here, and the servers read them (docs/operate/lab.md).
 x-lab: &lab lab:/lab
 x-lab-orders: &lab-orders lab:/lab:ro
 
@@ -62,7 +62,7 @@ x-environment: &environment
   # Clients need no key, because their ports are published on 127.0.0.1 only.
   ACCESS: ${ACCESS:-open}
   KEYS_DIR: /keys
-  # The Lab lets whoever reaches the console break servers. Before you publish more widely: docs/security.md.
+  # The Lab lets whoever reaches the console break servers. Before you publish more widely: docs/operate/security.md.
   LAB: ${LAB:-1}
   LAB_DIR: /lab
   HTTP_HOSTS: ${HTTP_HOSTS:-}
@@ -116,7 +116,7 @@ x-data: &data
 # Docker creates a missing data folder as root. ref then gives it to the owner of this folder of the checkout.
 x-checkout: &checkout ./scripts:/checkout:ro
 
-# Your own services: docs/services.md.
+# Your own services: docs/reference/plug-ins.md.
 x-plugins: &plugins
   type: bind
   source: ${SERVICES_DIR:-./services}
@@ -125,7 +125,7 @@ x-plugins: &plugins
   bind:
     create_host_path: false
 
-# The files for a LOG_URL with TLS: docs/engines.md. The owner of the data folder must be able to read them.
+# The files for a LOG_URL with TLS: docs/operate/engines.md. The owner of the data folder must be able to read them.
 x-log-ca: &log-ca
   type: bind
   source: ${LOG_CA_FILE:-/dev/null}

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:all [-- FOLDER]` measures everything that docs/performance.md shows, and writes its tables and chart.
+ * `npm run bench:all [-- FOLDER]` measures everything that docs/reference/performance.md shows, and writes its tables and chart.
  * The results stay in the folder. A part that has its result there already is not measured again.
  */
 import { spawn } from 'node:child_process'

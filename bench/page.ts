@@ -1,5 +1,5 @@
 /**
- * `npm run bench:page -- results.json …` writes results of `npm run bench -- --json` into docs/performance.md, between its
+ * `npm run bench:page -- results.json …` writes results of `npm run bench -- --json` into docs/reference/performance.md, between its
  * marks, and draws its chart. Each line of a table comes from one file, because only results of the same run can be
  * compared.
  */
@@ -35,7 +35,7 @@ import {
 type Name = keyof Setting
 type Results = { rows: Row[]; engines?: boolean; nodes?: boolean; versions?: Record<string, string> }
 
-const DOCS = join(root, 'docs')
+const DOCS = join(root, 'docs', 'reference')
 const USUAL: Setting = { servers: 3, history: 0, bytes: 100 }
 const LABELS: Record<Name, (value: number) => string> = {
   servers: (value) => `${value} ${value === 1 ? 'server' : 'servers'}`,

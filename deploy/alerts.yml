@@ -1,5 +1,5 @@
 # Alerts for Prometheus. Name this file under rule_files, and call the scrape job compasso: see "Metrics" in
-# docs/operating.md. The groups for storage, jobs and listeners stay silent in a cluster that does not use them.
+# docs/operate/configuration.md. The groups for storage, jobs and listeners stay silent in a cluster that does not use them.
 #
 # Every server reports the same storage and the same jobs, so the expressions do not add the servers up. They take the
 # median, which one server that is behind cannot falsify while two others answer.

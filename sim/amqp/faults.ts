@@ -136,7 +136,7 @@ export async function upgrade(stage: Stage): Promise<void> {
   ledger.count('level has risen')
 }
 
-/** A native worker's lease or retry ends by the clock that has set it (docs/queues.md). This saves the wait. */
+/** A native worker's lease or retry ends by the clock that has set it (docs/reference/queues.md). This saves the wait. */
 export function skipAnHour({ cluster }: Stage): void {
   for (const { process } of cluster.servers) process.skewMs = HOUR_MS
   cluster.note('an hour has passed on the servers')

@@ -130,7 +130,7 @@ async function copyFromAny(run: Run): Promise<Backup> {
 async function attempt(run: Run, turn: number): Promise<Backup | string> {
   const servers = await run.servers()
   if (servers.length > 0 && servers.every(({ url }) => run.outdated.has(url))) {
-    const advice = `upgrade one, or copy a stopped server's folder as ${packageFile('docs/backup.md')} says`
+    const advice = `upgrade one, or copy a stopped server's folder as ${packageFile('docs/operate/backup.md')} says`
     throw new StartError(`no backup was made: the running servers are too old to give one — ${advice}`)
   }
   const { sources, after } = chooseSources(servers)

@@ -3,7 +3,7 @@
 import { CallError } from '../client/error.ts'
 import { commandName } from '../platform/base/installation.ts'
 
-/** The exit codes. docs/cli.md and `--help` list them too. */
+/** The exit codes. docs/reference/commands.md and `--help` list them too. */
 export const EXIT = {
   ok: 0,
   /** The request was refused, or a check found something wrong. */

@@ -40,7 +40,7 @@ export function banner(config: Config, hasEnter: boolean): string {
     ...(config.amqpPort === null ? [] : [listenerRow(config, `${host}:${config.amqpPort}`)]),
     ...(config.amqpUrl === null
       ? []
-      : [['amqp', withoutPassword(config.amqpUrl), `RabbitMQ, see ${packageFile('docs/amqp-services.md')}`]]),
+      : [['amqp', withoutPassword(config.amqpUrl), `RabbitMQ, see ${packageFile('docs/reference/amqp-services.md')}`]]),
   ]
   const commands = [
     ['try', `${variables}${commandName()}`, 'a prompt for all commands'],

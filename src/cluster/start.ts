@@ -16,7 +16,7 @@ import { escapeControls } from '../platform/text/controls.ts'
 
 type Options = { servers?: string; bots?: string; temporary?: true; listener?: true }
 
-/** The exit codes of all commands: docs/cli.md. */
+/** The exit codes of all commands: docs/reference/commands.md. */
 const FAILED = 1
 export const INVALID = 2
 

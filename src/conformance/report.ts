@@ -16,7 +16,7 @@ export function linesFor({ rule, verdict }: Judged, before: Rule | null, width: 
   const lines: string[] = []
   if (before === null || before.section !== rule.section || before.level !== rule.level) {
     const level = rule.level === 'course' ? 'course, ' : ''
-    lines.push('', `${level}${packageFile('docs/protocol.md')}#${rule.section}`)
+    lines.push('', `${level}${packageFile('docs/reference/protocol.md')}#${rule.section}`)
   }
   const [word, colour] = SHOWN[verdict.result]
   lines.push(

@@ -1,12 +1,12 @@
 import type { Probe } from './probe.ts'
 
-/** `course`: rules that every server of the course's protocol keeps (◆). `full`: all further rules of docs/protocol.md. */
+/** `course`: rules that every server of the course's protocol keeps (◆). `full`: all further rules of docs/reference/protocol.md. */
 export type Level = 'course' | 'full'
 
 export type Rule = {
   /** The meaning of an id never changes, so that reports can be compared. */
   id: string
-  /** An anchor of docs/protocol.md. */
+  /** An anchor of docs/reference/protocol.md. */
   section: string
   level: Level
   /** The rule as one sentence, which the report prints. */

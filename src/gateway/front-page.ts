@@ -51,6 +51,6 @@ curl -s ${base}/rpc -H 'content-type: application/json' \\
 curl -sN '${base}/events?channel=choro&from=0'
 
 The console: open ${base} in a browser
-Full description: ${packageFile('docs/http.md')}
+Full description: ${packageFile('docs/reference/http.md')}
 `
 }

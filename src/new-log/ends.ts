@@ -16,7 +16,7 @@ import { type BuiltinDisk, beginAlike, cutOf, type Disk, type LogDisk } from './
 /** Each public file is the donor's, as far as its checksums go, followed by `lines`. */
 export type End = Omit<Plan['start'], 'cluster'> & { donor: Disk; lines: Map<string, Uint8Array> }
 
-const GATHER = `see "A new log" in Compasso's docs/engines.md`
+const GATHER = `see "A new log" in Compasso's docs/operate/engines.md`
 
 const largest = <T>(all: readonly T[], size: (one: T) => number): T =>
   all.reduce((best, one) => (size(one) > size(best) ? one : best))

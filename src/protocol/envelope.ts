@@ -1,7 +1,7 @@
 /**
  * The envelope `{service, id?, data}`: one MessagePack map in one frame, or an array of such maps (a batch). It is
  * lenient in what it accepts (course rule ◆): `timestamp` may be missing or in any form, `clock` may be missing or
- * decimal text, and texts may be bytes. docs/protocol.md has the table.
+ * decimal text, and texts may be bytes. docs/reference/protocol.md has the table.
  */
 import { errorData, quote, type Refusal, refuse } from './errors.ts'
 import { LIMITS } from './limits.ts'

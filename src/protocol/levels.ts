@@ -1,7 +1,7 @@
 /**
  * Levels of rules. The *rules* are all that servers must do alike: what an event does, what a compaction builds, and
  * what their messages mean. One level is in force at each position, and a release knows all levels up to its newest. So
- * servers of different releases work together until all have the newer one. docs/upgrades.md has the invariants U1 to
+ * servers of different releases work together until all have the newer one. docs/operate/upgrades.md has the invariants U1 to
  * U6, and CONTRIBUTING.md the recipe for a new level.
  */
 import { isMap } from './envelope.ts'
@@ -9,7 +9,7 @@ import { isMap } from './envelope.ts'
 export const LEVELS = {
   /** Servers with earlier rules cannot work with any others. */
   first: 6,
-  /** K13 to K15 of docs/storage.md. */
+  /** K13 to K15 of docs/operate/retention.md. */
   safeDeletion: 7,
   /** Q7, Q10 and Q13 of services/queues/README.md. */
   fairAttempts: 8,

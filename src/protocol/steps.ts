@@ -1,4 +1,4 @@
-/** What libraries and servers share about the steps of workflows. docs/protocol.md specifies it. */
+/** What libraries and servers share about the steps of workflows. docs/reference/protocol.md specifies it. */
 
 /** The start of a step's `dedupe`, which its name follows. */
 export const stepPrefix = (parent: number, queue: string): string =>

@@ -127,7 +127,7 @@ export class Ref {
       return refuse('unavailable', `${MAX_LEASES} servers have asked for a rank lately; try again later`)
     }
     this.#options.audit('key_refused', `refused the request ${quote(service)}: it has no key`)
-    return refuse('unauthorised', "this request needs the cluster's key; see Compasso's docs/security.md")
+    return refuse('unauthorised', "this request needs the cluster's key; see Compasso's docs/operate/security.md")
   }
 
   /** Merges a request's clock. A server's clock is trusted however far it is ahead, other clocks only within limits. */

@@ -14,7 +14,7 @@ export function openRpcOf(methods: Methods, version: string): Record<string, unk
       title: 'Compasso',
       version,
       description:
-        "The cluster's services. Compasso's docs/http.md describes batches, notifications and the header Idempotency-Key.",
+        "The cluster's services. Compasso's docs/reference/http.md describes batches, notifications and the header Idempotency-Key.",
       license: { name: 'MIT' },
     },
     methods: [...methods.values()].map(methodObject),

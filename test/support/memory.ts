@@ -21,7 +21,7 @@ export function peaksOf(cluster: Cluster, servers = 3): Record<string, number> {
   return Object.fromEntries(names.map((name) => [name, peakOf(cluster.pid(name)!)]))
 }
 
-/** Checks that no process of a cluster has ever used more than the bound. @param boundMiB see docs/overload.md */
+/** Checks that no process of a cluster has ever used more than the bound. @param boundMiB see docs/internals/overload.md */
 export function assertPeaks(cluster: Cluster, boundMiB: number, servers = 3): void {
   const peaks = peaksOf(cluster, servers)
   for (const [name, peak] of Object.entries(peaks))

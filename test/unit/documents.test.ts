@@ -9,7 +9,7 @@ const FOLDERS = readdirSync(root, { withFileTypes: true })
   .filter((entry) => entry.isDirectory() && !/^(\.|node_modules$|dist$|data)/.test(entry.name))
   .map((entry) => entry.name)
 const MAX_COLUMNS = 120
-/** The file that docs/services.md lets its reader write. */
+/** The file that docs/reference/plug-ins.md lets its reader write. */
 const EXAMPLE = 'src/services/compute/double.ts'
 
 const exists = (path: string): boolean => existsSync(join(root, path))
@@ -43,7 +43,7 @@ function anchorsOf(document: string): string[] {
 }
 
 test('the README links to every page in docs, in both languages', () => {
-  const pages = documents.filter((path) => dirname(path) === 'docs')
+  const pages = documents.filter((path) => path.startsWith('docs/'))
   assert.ok(pages.length > 10)
   for (const readme of ['README.md', 'README.pt-BR.md'])
     for (const page of pages) assert.ok(read(readme).includes(`](${page})`), `${readme} lacks ${page}`)
@@ -95,7 +95,7 @@ test('every test that a document names exists', () => {
 })
 
 test('the index in the glossary has every invariant that a comment in src cites', () => {
-  const series = [...read('docs/glossary.md').matchAll(/^\| ([A-Z])1–\1(\d+) \|/gm)]
+  const series = [...read('docs/reference/glossary.md').matchAll(/^\| ([A-Z])1–\1(\d+) \|/gm)]
   const lastOf = new Map(series.map(([, letter, last]) => [letter, Number(last)]))
   assert.equal(lastOf.size, series.length, 'two series have the same letter')
 

@@ -5,8 +5,8 @@ import { test } from 'node:test'
 
 const root = join(import.meta.dirname, '..', '..', '..')
 
-test('every file that docs/tour.md names exists, and has the functions that it names there', () => {
-  const steps = readFileSync(join(root, 'docs/tour.md'), 'utf8').matchAll(/`([\w/.-]+\.ts)`((?:,? `\w+`)*)/g)
+test('every file that docs/internals/tour.md names exists, and has the functions that it names there', () => {
+  const steps = readFileSync(join(root, 'docs/internals/tour.md'), 'utf8').matchAll(/`([\w/.-]+\.ts)`((?:,? `\w+`)*)/g)
   let functions = 0
   for (const [, file, names] of steps) {
     assert.ok(existsSync(join(root, file!)), `${file} is gone`)

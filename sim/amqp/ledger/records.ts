@@ -3,7 +3,7 @@ import { Violation } from '../../checks/violation.ts'
 import { running } from '../../virtual/scheduler.ts'
 
 export const NEVER = Number.POSITIVE_INFINITY
-/** The largest body for a replicated queue, as docs/rabbitmq.md states it. */
+/** The largest body for a replicated queue, as docs/reference/amqp.md states it. */
 export const LARGEST_BYTES = 180 * 1024
 
 export function fail(rule: 'lost' | 'doubled' | 'stuck' | 'silent' | 'unbounded' | 'wrong', what: string): never {

@@ -4,7 +4,7 @@ import { perProcess } from '../../platform/base/per-process.ts'
 export const counts = perProcess(() => ({
   /** Since the process started. `acked` leaves out deliveries that need no ack. */
   total: { opened: 0, closed: 0, published: 0, delivered: 0, acked: 0, returned: 0 },
-  /** The messages that were refused, or have left without an ack. docs/rabbitmq.md explains the reasons. */
+  /** The messages that were refused, or have left without an ack. docs/reference/amqp.md explains the reasons. */
   dropped: {
     refused: 0,
     unroutable: 0,

@@ -15,7 +15,7 @@ const OPERATOR_TOKEN_MS = 60_000
 
 const LOGIN_HELP = `
 If the name has a password, the command asks for it, and keeps a token in ~/.compasso_tokens for seven days.
-While that token is valid, it does not ask again. It never prints the token; for curl, see docs/security.md.
+While that token is valid, it does not ask again. It never prints the token; for curl, see docs/operate/security.md.
 
 Examples:
   ./compasso login ana

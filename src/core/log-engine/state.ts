@@ -169,7 +169,7 @@ export function end(f: Follower, type: 'stop' | 'behind', why: string): void {
 }
 
 export function describeForgotten(evidence: string): string {
-  const remedy = `check LOG_URL, or see "A log that has forgotten" in Compasso's docs/engines.md`
+  const remedy = `check LOG_URL, or see "A log that has forgotten" in Compasso's docs/operate/engines.md`
   return `the log has forgotten events, or it is not the log that this cluster used: ${evidence}; ${remedy}`
 }
 

@@ -106,10 +106,10 @@ export function resetCommand({ command, start }: Installation = installation()):
   return `${start === COMPOSE_UP ? 'docker compose run --rm ref compasso' : command} reset`
 }
 
-/** Where a person finds a file of the package, such as `docs/http.md` or `.env.example`. */
+/** Where a person finds a file of the package, such as `docs/reference/http.md` or `.env.example`. */
 export const packageFile = (name: string): string => join(installation().folder, name)
 
-const WRITTEN = /((?:\b[A-Z_]+=\S+ )*)\.\/compasso|npm start(?: --(?= ))?|docs\/[\w-]+\.md|\.env\.example/g
+const WRITTEN = /((?:\b[A-Z_]+=\S+ )*)\.\/compasso|npm start(?: --(?= ))?|docs\/[\w/-]+\.md|\.env\.example/g
 
 /** Adapts a help text that is written for the checkout. It is only for fixed texts, never for text from users. */
 export function adaptHelp(text: string, { command, start, folder }: Installation = installation()): string {

@@ -1,5 +1,5 @@
 /**
- * All metrics. Prometheus sees each name with `compasso_` in front. docs/operating.md has the same list, and a test
+ * All metrics. Prometheus sees each name with `compasso_` in front. docs/operate/configuration.md has the same list, and a test
  * compares the two.
  */
 

@@ -110,5 +110,5 @@ function checkOrder(nameOf: NameOf, number: number, commits: number, before: Bef
 const missing = (name: string): DamageError => new DamageError(`${name} is missing`)
 const newer = (path: string, at: number): StartError =>
   new StartError(
-    `${path}, byte ${at}: a newer version wrote this, and this one cannot read it. Nothing was changed; start the newer version again, or see "Going back" in ${packageFile('docs/operating.md')}`,
+    `${path}, byte ${at}: a newer version wrote this, and this one cannot read it. Nothing was changed; start the newer version again, or see "Going back" in ${packageFile('docs/operate/upgrades.md')}`,
   )

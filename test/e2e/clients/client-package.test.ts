@@ -1,7 +1,7 @@
 /**
  * Tests both packages as users get them, outside the checkout. `compasso-cluster` comes from `npm pack`, in a project
  * and globally, and from git; each starts a cluster. `compasso-client` is installed without its optional peers.
- * A TypeScript project compiles, and every example in docs/client.md prints what the page shows. The dependencies
+ * A TypeScript project compiles, and every example in docs/reference/library.md prints what the page shows. The dependencies
  * come from npm's cache or its registry, in the versions that users get.
  */
 import assert from 'node:assert/strict'
@@ -126,7 +126,7 @@ async function compile(cwd: string): Promise<string> {
 
 /** The code blocks of a language, each with the content of the text block that follows it, or null. */
 function examples(language: string): { code: string; output: string | null }[] {
-  const text = readFileSync(join(root, 'docs', 'client.md'), 'utf8')
+  const text = readFileSync(join(root, 'docs', 'reference', 'library.md'), 'utf8')
   const blocks = text.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\`\n(?:\n\`\`\`text\n(.*?)\`\`\`\n)?`, 'gs'))
   return [...blocks].map(([, code, output]) => ({ code: code!, output: output ?? null }))
 }
@@ -247,7 +247,7 @@ test("only the cluster's package has startCluster, with strict types, and also f
   assert.deepEqual(Object.keys(exports), ['.', './package.json'])
 })
 
-test('every example in docs/client.md runs, ends by itself, and prints what the page shows', async () => {
+test('every example in docs/reference/library.md runs, ends by itself, and prints what the page shows', async () => {
   const all = examples('js')
   assert.ok(all.length >= 6, `${all.length} examples`)
   for (const [i, { code, output }] of all.entries()) {
@@ -335,7 +335,7 @@ for (const { way, cwd, command, links } of WAYS)
       LIMIT_MS,
     )
     assert.ok(out.includes(`PORT_OFFSET=${offset} ${command} status`), out)
-    const named = `${help}${out}`.match(/[^\s(]*(docs\/\w+\.md|\.env\.example)/g) ?? []
+    const named = `${help}${out}`.match(/[^\s(]*(docs\/[\w/-]+\.md|\.env\.example)/g) ?? []
     assert.ok(named.length > 1)
     for (const path of named) assert.ok(existsSync(resolve(cwd, path)), `${path} does not exist`)
 

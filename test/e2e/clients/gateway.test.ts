@@ -1,4 +1,4 @@
-/** The HTTP gateway with a real cluster: the examples of docs/http.md, load, garbage, and a clean stop. */
+/** The HTTP gateway with a real cluster: the examples of docs/reference/http.md, load, garbage, and a clean stop. */
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -62,8 +62,8 @@ const messages = (channel: string): unknown[] =>
     .filter((line) => line.channel === channel)
     .map(({ message }) => message)
 
-test('docs/http.md: every command prints what the page shows', async () => {
-  const page = readFileSync(join(project, 'docs', 'http.md'), 'utf8')
+test('docs/reference/http.md: every command prints what the page shows', async () => {
+  const page = readFileSync(join(project, 'docs', 'reference', 'http.md'), 'utf8')
   const blocks = [...page.matchAll(/```(\w*)\n([\s\S]*?)```/g)].map(([, kind, text]) => ({ kind, text: text! }))
   let ran = 0
   for (const [index, { kind, text }] of blocks.entries()) {

@@ -94,7 +94,7 @@ test('the text report has one heading per section, one line per rule, and no col
   assert.deepEqual([code, errors], [0, ''])
   assert.match(
     out,
-    /^tcp:\S+, no proxy, level course\n\ncourse, docs\/protocol\.md#envelope\n {2}ok {7}envelope\.reply +a /,
+    /^tcp:\S+, no proxy, level course\n\ncourse, docs\/reference\/protocol\.md#envelope\n {2}ok {7}envelope\.reply +a /,
   )
   assert.match(out, /\n {2}skipped {2}publications\.frames .*\n {11}because {3}no --proxy was given\n/)
   assert.match(out, /\n\n\d+ rules: \d+ ok, 0 failed, \d+ skipped\n$/)

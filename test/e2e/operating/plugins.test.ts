@@ -1,4 +1,4 @@
-/** Runs the plug-ins that docs/services.md shows in a real cluster, and a server whose plug-ins differ. */
+/** Runs the plug-ins that docs/reference/plug-ins.md shows in a real cluster, and a server whose plug-ins differ. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -10,7 +10,7 @@ import { CallError, type Client, connect, type Data } from '../../../src/client/
 import { compasso } from '../../support/clients/command.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
-const DOCS = join(import.meta.dirname, '..', '..', '..', '..', 'docs', 'services.md')
+const DOCS = join(import.meta.dirname, '..', '..', '..', '..', 'docs', 'reference', 'plug-ins.md')
 const TAB = join(import.meta.dirname, '..', '..', '..', 'src', 'cli', 'tab.js')
 const folder = mkdtempSync(join(tmpdir(), 'compasso-services-'))
 let cluster: Cluster

@@ -32,7 +32,7 @@ import { leftToSoak } from '../../support/soak.ts'
 
 const WAITS = 'level 6 is in force, and level 7 waits: '
 const RISEN = `level ${NEWEST_LEVEL} is in force`
-/** They follow the servers, as in docs/upgrades.md. */
+/** They follow the servers, as in docs/operate/upgrades.md. */
 const OTHERS = ['ref', 'broker', 'proxy']
 const RULE_BYTES = 20_000
 

@@ -125,7 +125,7 @@ function withoutNewFields(now: unknown, then: unknown): unknown {
   return Object.fromEntries(Object.keys(then).map((key) => [key, withoutNewFields(now[key], then[key])]))
 }
 
-/** The order in docs/upgrades.md. */
+/** The order in docs/operate/upgrades.md. */
 const IN_TURN = ['server-1', 'server-2', 'server-3', 'ref', 'broker', 'proxy', 'console']
 
 test('every process is stopped and restarted in turn, and clients notice nothing', { skip: leftToSoak }, async (t) => {

@@ -13,7 +13,7 @@ import { startCluster } from '../../support/cluster/cluster.ts'
 import { peakOf } from '../../support/memory.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
-/** From docs/overload.md. */
+/** From docs/internals/overload.md. */
 const BOUND_MIB = 512
 
 const HEAD = (length: number): string =>

@@ -12,7 +12,7 @@ import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { assertPeaks, peaksOf } from '../../support/memory.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
-/** From docs/overload.md. */
+/** From docs/internals/overload.md. */
 const BOUND_MIB = 512
 /** Generous, for a machine that is busy with other work. */
 const RECOVERY_MS = 60_000

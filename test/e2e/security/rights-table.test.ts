@@ -1,4 +1,4 @@
-/** For each service, each right and each way in: a limited key is allowed or refused as docs/security.md says. */
+/** For each service, each right and each way in: a limited key is allowed or refused as docs/operate/security.md says. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -60,7 +60,7 @@ const FOR_FULL_KEYS = [
   ...['profile.set', 'profile.get', 'play', 'plays', 'top', 'listener', 'listener.hold', 'routes', 'routes.set'],
 ]
 
-const manual = readFileSync(join(root, 'docs/security.md'), 'utf8')
+const manual = readFileSync(join(root, 'docs/operate/security.md'), 'utf8')
 const rightOf = (service: string): Right | undefined =>
   RIGHTS.find((right) => new RegExp(`^\\| \`--${right}\` .*\`${service}\``, 'm').test(manual))
 

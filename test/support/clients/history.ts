@@ -105,7 +105,7 @@ export function assertHistory(operations: readonly Operation[], senders: Senders
  * - positions 1, 2, 3 … over all files;
  * - one total order by clock, rank and incarnation, unless a log has decided the order;
  * - each origin's `seq` without a gap;
- * - each id takes effect at most once (docs/replication.md, R10): an event is a duplicate exactly if an event with its id
+ * - each id takes effect at most once (docs/internals/replication.md, R10): an event is a duplicate exactly if an event with its id
  *   came before, a refusal exactly if an event or a refusal did. In a log, the first line of an id decides (L3), so every
  *   later one is a duplicate.
  * @param base the position of a compaction. Lines up to it may be missing.

@@ -1,6 +1,6 @@
 /**
  * Breaks a cluster on three hosts while clients work, and prints one line for each fault. It ends with an error if a
- * promise of docs/engines.md was broken. Run it as root: unshare --net node dist/test/support/programs/hosts-main.js etcd
+ * promise of docs/operate/engines.md was broken. Run it as root: unshare --net node dist/test/support/programs/hosts-main.js etcd
  */
 import assert from 'node:assert/strict'
 import { symlinkSync } from 'node:fs'
@@ -17,7 +17,7 @@ import { assertGoesOnWithout } from '../cluster/survivors.ts'
 import { assertPrefixes, publicFilesIn } from '../files.ts'
 import { waitFor } from '../wait.ts'
 
-/** docs/operating.md states that writes resume within this time after the loss of one host. */
+/** docs/operate/configuration.md states that writes resume within this time after the loss of one host. */
 const RESUME_LIMIT_MS = 60_000
 const START_LIMIT_MS = 180_000
 /** More answers than could be on their way when a fault began. */

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { Deviation, describe, expect } from '../../../src/conformance/deviation.ts'
 import { rulesOf } from '../../../src/conformance/rules/index.ts'
 
-const docs = join(import.meta.dirname, '..', '..', '..', '..', 'docs')
+const docs = join(import.meta.dirname, '..', '..', '..', '..', 'docs', 'reference')
 const rules = rulesOf('full')
 
 /** As GitHub makes anchors of headings. */

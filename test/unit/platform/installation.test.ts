@@ -52,14 +52,14 @@ test('hints of a global install use its name if it is in PATH, and otherwise its
 
 test("hints in a container use the host's commands, and help follows the installation", (t) => {
   const root = layOut(t, 'scripts/container.mjs')
-  const help = 'See docs/cli.md.\n  A=1 ./compasso top\n  BOTS=0 npm start\n  npm start -- --bots 3\n'
+  const help = 'See docs/reference/commands.md.\n  A=1 ./compasso top\n  BOTS=0 npm start\n  npm start -- --bots 3\n'
   assert.equal(
     adaptHelp(help, findInstallation({ root, cwd: root, path: '' })),
-    'See docs/cli.md.\n  docker compose exec -e A=1 ref compasso top\n  BOTS=0 docker compose up\n',
+    'See docs/reference/commands.md.\n  docker compose exec -e A=1 ref compasso top\n  BOTS=0 docker compose up\n',
   )
   assert.equal(
     adaptHelp(help, { command: 'compasso', start: 'compasso start', folder: '/lib' }),
-    'See /lib/docs/cli.md.\n  A=1 compasso top\n  BOTS=0 compasso start\n  compasso start --bots 3\n',
+    'See /lib/docs/reference/commands.md.\n  A=1 compasso top\n  BOTS=0 compasso start\n  compasso start --bots 3\n',
   )
   assert.equal(adaptHelp(help, { command: './compasso', start: 'npm start', folder: '' }), help)
 })
@@ -84,7 +84,7 @@ test('every document that the sources name exists, and no README runs the comman
   const read = (path: string): string => readFileSync(join(packageRoot(), path), 'utf8')
   const sources = readdirSync(join(packageRoot(), 'src'), { recursive: true, encoding: 'utf8' })
   for (const source of sources.filter((path) => /\.tsx?$/.test(path)))
-    for (const [document] of read(join('src', source)).matchAll(/docs\/[\w-]+\.md/g)) assert.ok(read(document))
+    for (const [document] of read(join('src', source)).matchAll(/docs\/[\w/-]+\.md/g)) assert.ok(read(document))
   for (const name of ['README.md', 'README.pt-BR.md']) assert.doesNotMatch(read(name), /npx compasso/)
 })
 

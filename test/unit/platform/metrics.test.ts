@@ -25,8 +25,8 @@ test('a histogram has cumulative buckets in seconds, and a bound belongs to its 
   for (const line of expected) assert.ok(text.includes(`compasso_fsync_seconds_${line}\n`), `${line} in ${text}`)
 })
 
-test('docs/operating.md lists every metric, and names no other', () => {
-  const text = readFileSync(new URL('../../../../docs/operating.md', import.meta.url), 'utf8')
+test('docs/operate/configuration.md lists every metric, and names no other', () => {
+  const text = readFileSync(new URL('../../../../docs/operate/configuration.md', import.meta.url), 'utf8')
   const [, section] = /## Metrics\n(.*?)\n## /s.exec(text)!
   assert.deepEqual(new Set(section!.match(/(?<=compasso_)\w+/g)), new Set(Object.keys(METRICS)))
 })

@@ -43,7 +43,7 @@ test('a changed test file of any suite is chosen, and a deleted one is not', () 
 test('a file that is no module chooses the unit files that name it or its folder of fixtures', () => {
   assert.ok(chosenFor('docker-compose.yml').includes('unit/compose'))
   assert.ok(chosenFor('test/scenario/late-ack.txt').includes('unit/core/scenario'))
-  assert.ok(affected(names, ['docs/cli.md']).includes('unit/documents'))
+  assert.ok(affected(names, ['docs/reference/commands.md']).includes('unit/documents'))
 })
 
 test('a file that measures its process, or is slow, shares it with no other', () => {

@@ -143,7 +143,7 @@ test('a journal of a newer version is left unchanged, even if other servers coul
   const before = contentsIn(directory)
   await assert.rejects(
     start(directory, { others: othersWith(await makeDirectory()) }),
-    refusal(/^\S+journal-\d+\.wal, byte \d+: a newer version wrote this, [^\n]+ docs\/operating\.md$/),
+    refusal(/^\S+journal-\d+\.wal, byte \d+: a newer version wrote this, [^\n]+ docs\/operate\/upgrades\.md$/),
   )
   assert.deepEqual(contentsIn(directory), before)
 })

@@ -6,7 +6,7 @@ import { misuse } from '../../failure.ts'
 const BACKUP_HELP = `
 It copies a running cluster over the network, with all that was confirmed before it began, and with the keys. A second
 run into the same folder copies only what is new. If a run is interrupted, the earlier backup stays good. It needs the
-cluster's key, and the backup contains that key. docs/backup.md has the steps for Docker.
+cluster's key, and the backup contains that key. docs/operate/backup.md has the steps for Docker.
 
 Examples:
   ./compasso backup /mnt/backups/compasso
@@ -16,7 +16,7 @@ Examples:
 const RESTORE_HELP = `
 It installs a backup in DATA_DIR, which must be empty. One host of the cluster is enough: start the others with empty
 folders, in any order. With LOG_URL, that log must be empty too. A restore brings back the lines that were erased and
-the keys that were removed since the backup. docs/backup.md has the steps for Docker and for several hosts.
+the keys that were removed since the backup. docs/operate/backup.md has the steps for Docker and for several hosts.
 
 Examples:
   ./compasso restore /mnt/backups/compasso

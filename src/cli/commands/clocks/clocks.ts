@@ -18,7 +18,7 @@ after, ms    the same for its corrected clock, which gives events their timestam
 ± ms         the largest possible error of these two values; while it is unknown, they are not shown
 ppm          the drift: how much faster than the agreed time the server's uncorrected clock runs
 follows      the rank of the coordinator that the server follows, and the term
-docs/clocks.md explains both kinds of clocks.
+docs/internals/clocks.md explains both kinds of clocks.
 
 Examples:
   ./compasso clocks --watch

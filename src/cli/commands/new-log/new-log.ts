@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 
 const HELP = `
 It moves a stopped cluster, with all its data, to the empty log at LOG_URL: from the built-in engine or from another
-log. It says what it will do, and asks. If it is interrupted, run it again. docs/engines.md has the steps for Docker and
+log. It says what it will do, and asks. If it is interrupted, run it again. docs/operate/engines.md has the steps for Docker and
 for several hosts.
 
 Examples:

@@ -26,7 +26,7 @@ Its standard output is stored as the result. It may use the commands "progress" 
 If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once.
 It is ended at the queue's time limit, and if the worker dies or loses the job.
 After Ctrl-C, running jobs are finished; a second Ctrl-C gives them back. One that waits for a step is given back.
-Start it several times, on any machine, to share the load. See docs/queues.md.
+Start it several times, on any machine, to share the load. See docs/reference/queues.md.
 
 Examples:
   ./compasso work emails -- cat

@@ -41,11 +41,11 @@ States:
   down         is not running
 
 "behind" is the number of events that the server still has to order to reach the highest position.
-A line says which level of rules is in force, and during an upgrade what the next one waits for: see docs/upgrades.md.
+A line says which level of rules is in force, and during an upgrade what the next one waits for: see docs/operate/upgrades.md.
 Servers talk to each other directly, unless a line says that they use the proxy.
 A line for each AMQP listener says whether it is active or stands by.
 A line counts the RPC workers of each service, if there are any.
-A last line counts refused keys, failed logins and similar events, if there were any: see docs/security.md.
+A last line counts refused keys, failed logins and similar events, if there were any: see docs/operate/security.md.
 REF_URL or PORT_OFFSET set the address of ref. If ref is away, the command says so, and asks the servers, which it finds
 at their health ports. If none answers either, the exit code is 3; with --watch, the command waits.
 

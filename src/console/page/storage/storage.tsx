@@ -53,7 +53,7 @@ function Beginning() {
     'The files grow until you give a channel a retention policy, or erase something. Both need the cluster’s key, so they are commands. Each says what would go, and asks first:',
     'Os arquivos crescem até que você dê uma política de retenção a um canal ou exclua algo. Ambos exigem a chave do cluster, por isso são comandos. Cada um diz o que seria removido e pergunta antes:',
   )
-  return <FirstSteps text={text} commands={commands} manual="docs/storage.md" />
+  return <FirstSteps text={text} commands={commands} manual="docs/operate/retention.md" />
 }
 
 function Explanation() {
