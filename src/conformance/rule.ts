@@ -1,6 +1,9 @@
 import type { Probe } from './probe.ts'
 
-/** `course`: rules that every server of the course's protocol keeps (◆). `full`: all further rules of docs/reference/protocol.md. */
+/**
+ * `course`: rules that every server of the course's protocol keeps (◆). `full`: all further rules of
+ * docs/reference/protocol.md.
+ */
 export type Level = 'course' | 'full'
 
 export type Rule = {

@@ -1,4 +1,7 @@
-/** The limits of the gateway, which docs/reference/http.md lists too. For the size of bodies and batches, see protocol/limits.ts. */
+/**
+ * The limits of the gateway, which docs/reference/http.md lists too. For the size of bodies and batches, see
+ * protocol/limits.ts.
+ */
 export const HTTP_LIMITS = {
   connections: 1024,
   /** For each address of another machine: how many seconds of HTTP_RATE it may use at once, … */

@@ -1,8 +1,8 @@
 /**
  * Levels of rules. The *rules* are all that servers must do alike: what an event does, what a compaction builds, and
  * what their messages mean. One level is in force at each position, and a release knows all levels up to its newest. So
- * servers of different releases work together until all have the newer one. docs/operate/upgrades.md has the invariants U1 to
- * U6, and CONTRIBUTING.md the recipe for a new level.
+ * servers of different releases work together until all have the newer one. docs/operate/upgrades.md has the invariants
+ * U1 to U6, and CONTRIBUTING.md the recipe for a new level.
  */
 import { isMap } from './envelope.ts'
 

@@ -1,4 +1,7 @@
-/** The rights of a limited key. services/rights.ts holds each request against them; docs/operate/security.md is for users. */
+/**
+ * The rights of a limited key. services/rights.ts holds each request against them; docs/operate/security.md is for
+ * users.
+ */
 import { isMap } from './envelope.ts'
 import { type Refusal, refuse } from './errors.ts'
 import { checkName } from './names.ts'

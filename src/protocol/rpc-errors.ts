@@ -1,4 +1,7 @@
-/** Our error codes in JSON-RPC 2.0, where an error is a number and a short text. docs/reference/http.md lists the numbers. */
+/**
+ * Our error codes in JSON-RPC 2.0, where an error is a number and a short text. docs/reference/http.md lists the
+ * numbers.
+ */
 import type { ErrorCode } from './errors.ts'
 
 /** The codes that the specification defines (section 5.1), with their texts. */

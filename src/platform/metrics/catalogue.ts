@@ -1,6 +1,6 @@
 /**
- * All metrics. Prometheus sees each name with `compasso_` in front. docs/operate/configuration.md has the same list, and a test
- * compares the two.
+ * All metrics. Prometheus sees each name with `compasso_` in front. docs/operate/configuration.md has the same list,
+ * and a test compares the two.
  */
 
 /** A metric with a `label` has one value for each value of the label. An `inner` label divides each of these again. */
