@@ -42,11 +42,42 @@ function anchorsOf(document: string): string[] {
   })
 }
 
-test('the README links to every page in docs, in both languages', () => {
-  const pages = documents.filter((path) => path.startsWith('docs/'))
+test("the manual's index links to every page", () => {
+  const pages = documents.filter((path) => path.startsWith('docs/') && path !== 'docs/README.md')
   assert.ok(pages.length > 10)
-  for (const readme of ['README.md', 'README.pt-BR.md'])
-    for (const page of pages) assert.ok(read(readme).includes(`](${page})`), `${readme} lacks ${page}`)
+  const index = read('docs/README.md')
+  assert.deepEqual(
+    pages.filter((page) => !index.includes(`](${page.slice('docs/'.length)})`)),
+    [],
+  )
+})
+
+test('both READMEs link to the same pages', () => {
+  const linksOf = (readme: string): string[] => found(read(readme), /\]\((?!README)([^)]+)\)/g)
+  assert.deepEqual(linksOf('README.pt-BR.md'), linksOf('README.md'))
+})
+
+test('every package file that a document installs has the current version', () => {
+  const { version } = JSON.parse(read('package.json'))
+  checkAll((text) => found(text, /compasso-\w+-([\d.]+)\.tgz/g).filter((named) => named !== version))
+})
+
+test('every page and heading that a message, a comment or a configuration file names exists', () => {
+  const files = [...paths, '.env.example', 'docker-compose.yml'].filter((path) =>
+    /^(?!test\/vectors|.*node_modules).*\.(tsx?|mjs|py|ya?ml|env|example|conf|service)$/.test(path),
+  )
+  const mention = /(?:"([^"\n]+)" in (?:Compasso's |\$\{packageFile\(')?)?(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g
+  const wrong = [...files, 'Dockerfile'].flatMap((path) =>
+    [...read(path).matchAll(mention)]
+      .filter(
+        ([, heading, page, anchor]) =>
+          !exists(page!) ||
+          (heading !== undefined && !read(page!).includes(`# ${heading}\n`)) ||
+          (anchor !== undefined && !anchorsOf(page!).includes(anchor)),
+      )
+      .map(([text]) => `${path}: ${text}`),
+  )
+  assert.deepEqual(wrong, [])
 })
 
 test('every folder in src has a README, and src/README.md names it', () => {

@@ -1,7 +1,7 @@
 /**
  * Tests both packages as users get them, outside the checkout. `compasso-cluster` comes from `npm pack`, in a project
  * and globally, and from git; each starts a cluster. `compasso-client` is installed without its optional peers.
- * A TypeScript project compiles, and every example in docs/reference/library.md prints what the page shows. The dependencies
+ * A TypeScript project compiles, and every example in the client's README prints what the page shows. The dependencies
  * come from npm's cache or its registry, in the versions that users get.
  */
 import assert from 'node:assert/strict'
@@ -126,7 +126,7 @@ async function compile(cwd: string): Promise<string> {
 
 /** The code blocks of a language, each with the content of the text block that follows it, or null. */
 function examples(language: string): { code: string; output: string | null }[] {
-  const text = readFileSync(join(root, 'docs', 'reference', 'library.md'), 'utf8')
+  const text = readFileSync(join(root, 'clients', 'node', 'README.md'), 'utf8')
   const blocks = text.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\`\n(?:\n\`\`\`text\n(.*?)\`\`\`\n)?`, 'gs'))
   return [...blocks].map(([, code, output]) => ({ code: code!, output: output ?? null }))
 }
@@ -142,7 +142,9 @@ test('the package contains only the files that it needs', () => {
     assert.ok(files.includes(path), `${path} is missing`)
   const strange = files.filter(
     (path) =>
-      !/^(bin|scripts|deploy|docs|examples|dist\/src)\/|^[A-Z].*(\.md)?$|^(package\.json|\.env\.example)$/.test(path),
+      !/^(bin|clients|scripts|deploy|docs|examples|dist\/src)\/|^[A-Z].*(\.md)?$|^(package\.json|\.env\.example)$/.test(
+        path,
+      ),
   )
   assert.deepEqual(strange, [])
   const declarations = files.filter((path) => path.endsWith('.d.ts'))
@@ -247,9 +249,9 @@ test("only the cluster's package has startCluster, with strict types, and also f
   assert.deepEqual(Object.keys(exports), ['.', './package.json'])
 })
 
-test('every example in docs/reference/library.md runs, ends by itself, and prints what the page shows', async () => {
+test("every example in the client's README runs, ends by itself, and prints what the page shows", async () => {
   const all = examples('js')
-  assert.ok(all.length >= 6, `${all.length} examples`)
+  assert.ok(all.length >= 4, `${all.length} examples`)
   for (const [i, { code, output }] of all.entries()) {
     assert.ok(output !== null, `example ${i + 1} does not say what it prints`)
     const file = join(project, `example-${i + 1}.js`)
@@ -257,22 +259,15 @@ test('every example in docs/reference/library.md runs, ends by itself, and print
     const { stdout, stderr } = await run(process.execPath, [file], { cwd: project, timeout: LIMIT_MS })
     const form = output.replace(/[.*+?^${}()|[\]\\]/g, '\\$&').replaceAll('…', '\\S+')
     assert.match(stdout, new RegExp(`^${form}$`), `example ${i + 1}:\n${code}`)
-    assert.match(
-      stderr,
-      code.includes('throw new JobError') ? /^compasso: an attempt at a job has failed: .*\n$/ : /^$/,
-    )
+    assert.equal(stderr, '')
   }
 })
 
-test("the README's job needs only the client, and its subscription hears its own message", async (t) => {
-  const blocks = readFileSync(join(root, 'README.md'), 'utf8').matchAll(/```js\n(.*?)```/gs)
-  const [job, subscription] = [...blocks].map(([, code]) => code!)
-  assert.equal(await runModule(light, job!), 'sent to ana\n')
-
-  const child = spawn(process.execPath, ['--input-type=module', '-e', here(subscription!)], { cwd: project })
-  t.after(() => child.kill())
-  const [first] = await Promise.race([once(child.stdout, 'data'), once(child.stderr, 'data')])
-  assert.match(String(first), /rita Good evening/)
+test("the README's job needs only the client, in both languages", async () => {
+  for (const name of ['README.md', 'README.pt-BR.md']) {
+    const [, job] = /```js\n(.*?)```/s.exec(readFileSync(join(root, name), 'utf8'))!
+    assert.equal(await runModule(light, job!), 'sent to ana\n')
+  }
 })
 
 for (const [name, cwd] of Object.entries({
