@@ -19,7 +19,7 @@ COMPASSO_ID. A JSON object on its standard output is the reply; any other output
 If its exit code is not 0, the caller gets an error with the last lines of its standard error.
 A call should end within 10 s. Its command is ended when no caller waits any more, and when the worker dies.
 After Ctrl-C, running calls are finished; a second Ctrl-C ends them.
-Start it several times, on any machine, to share the load. See docs/reference/plug-ins.md.
+Start it several times, on any machine, to share the load. See docs/reference/workers.md.
 
 Examples:
   ./compasso serve echo -- cat

@@ -1,5 +1,7 @@
 /** Real clients of RabbitMQ work on the listener unchanged. They share one cluster, and use it at the same time. */
 import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it, type TestContext } from 'node:test'
 import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
@@ -41,10 +43,14 @@ describe('libraries for RabbitMQ', { skip: librariesAreMissing(), concurrency: 2
       await stopWorker()
     })
 
-  it('the application in examples/celery gets its results', async (t) => {
-    const place = { folder: join(ROOT, 'examples', 'celery'), env: { CELERY_BROKER_URL: url } }
+  it('the application in docs/guide/celery.md gets its results', async (t) => {
+    const page = readFileSync(join(ROOT, 'docs', 'guide', 'celery.md'), 'utf8')
+    const [, program, output] = page.match(/```python\n(.*?)```.*?```text\n(.*?)```/s)!
+    const place = { folder: mkdtempSync(join(tmpdir(), 'compasso-celery-')), env: {} }
+    t.after(() => rmSync(place.folder, { recursive: true, force: true }))
+    writeFileSync(join(place.folder, 'tasks.py'), program!.replace(/amqp:[^"]+/, url))
     const stopWorker = await startCeleryWorker(t, 'tasks', 'example', place)
-    assert.equal(await run(t, [PYTHON, 'call.py'], place), '2 + 3 = 5\n20 + 22 = 42\n')
+    assert.equal(await run(t, [PYTHON, 'tasks.py'], place), output)
     await stopWorker()
   })
 

@@ -1,4 +1,4 @@
-/** Runs the plug-ins that docs/reference/plug-ins.md shows in a real cluster, and a server whose plug-ins differ. */
+/** Runs the plug-ins that docs/guide/plug-ins.md shows in a real cluster, and a server whose plug-ins differ. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -8,9 +8,10 @@ import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { CallError, type Client, connect, type Data } from '../../../src/client/client.ts'
 import { compasso } from '../../support/clients/command.ts'
+import { PYTHON, PYTHON_ENV, packageIsMissing } from '../../support/clients/python-package.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
-const DOCS = join(import.meta.dirname, '..', '..', '..', '..', 'docs', 'reference', 'plug-ins.md')
+const DOCS = join(import.meta.dirname, '..', '..', '..', '..', 'docs', 'guide', 'plug-ins.md')
 const TAB = join(import.meta.dirname, '..', '..', '..', 'src', 'cli', 'tab.js')
 const folder = mkdtempSync(join(tmpdir(), 'compasso-services-'))
 let cluster: Cluster
@@ -48,6 +49,27 @@ test('the plug-in double works on every server, and its error explains the field
     assert.equal(error.description, 'value: must be a number, got "two"')
     return error.code === 'bad_request'
   })
+})
+
+/** The first code block of a language in the guide, with the address of this cluster. */
+const blockOf = (language: string): string =>
+  readFileSync(DOCS, 'utf8')
+    .split(`\`\`\`${language}\n`)[1]!
+    .split('```')[0]!
+    .replace('tcp://127.0.0.1:5555', cluster.config.brokerUrls[0]!)
+
+test("the guide's caller in TypeScript prints what the guide says", async () => {
+  const program = blockOf('ts').replace(
+    'compasso-client',
+    new URL('../../../src/client/client.js', import.meta.url).href,
+  )
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], { env: {} })
+  assert.equal(stdout, blockOf('text'))
+})
+
+test("the guide's caller in Python prints what the guide says", { skip: packageIsMissing() }, async () => {
+  const { stdout } = await promisify(execFile)(PYTHON, ['-c', blockOf('python')], { env: PYTHON_ENV })
+  assert.equal(stdout, blockOf('text'))
 })
 
 test('the command line knows plug-ins and their fields, and suggests a name after a typing error', async () => {

@@ -225,7 +225,7 @@ export const topMenu = (services: Services): Menu => ({
     { name: 'music', about: 'The catalogue, plays, playlists, profiles.', menu: () => musicMenu(services) },
     {
       name: 'plug-ins',
-      about: `Your own services: ${packageFile('docs/reference/plug-ins.md')}.`,
+      about: `Your own services: ${packageFile('docs/guide/plug-ins.md')}.`,
       menu: () => pluginMenu(services),
     },
   ],
