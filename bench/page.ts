@@ -1,7 +1,7 @@
 /**
- * `npm run bench:page -- results.json …` writes results of `npm run bench -- --json` into docs/reference/performance.md, between its
- * marks, and draws its chart. Each line of a table comes from one file, because only results of the same run can be
- * compared.
+ * `npm run bench:page -- results.json …` writes results of `npm run bench -- --json` between the marks of
+ * docs/reference/performance.md and bench/README.md, and draws the chart. Each line of a table comes from one file,
+ * because only results of the same run can be compared.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -91,7 +91,8 @@ const isPeer = ({ system }: Row): boolean => PEER_NAMES.includes(system)
 
 function table(head: readonly string[], lines: readonly (readonly string[])[]): string {
   if (lines.length === 0) return ''
-  return [head, head.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |\n`).join('')
+  const line = (cells: readonly string[]): string => `| ${cells.join(' | ')} |\n`
+  return `${line(head)}${'|---'.repeat(head.length)}|\n${lines.map(line).join('')}`
 }
 
 /** Adds below a table the number of rounds, and whether other programs kept the machine busy. */
@@ -108,7 +109,7 @@ function withRounds(text: string, rows: readonly Row[]): string {
 function advantage(own: Row, peer: Row): string {
   const { median: ratio, low, high } = peer.ratio!
   const isAhead = own.value.median > peer.value.median === (own.unit === 'per second')
-  const range = isUnsteady(peer) ? `; ${low.toFixed(2)} to ${high.toFixed(2)}` : ''
+  const range = isUnsteady(peer) ? `; ${low.toFixed(2)}–${high.toFixed(2)}` : ''
   return (isAhead === ratio > 1 ? ratio.toFixed(2) : 'level') + range
 }
 
@@ -131,20 +132,26 @@ function failover(groups: readonly Row[][]): string {
   const peers = [...new Set(groups.flat().map(({ system }) => system))].filter((name) => name !== 'this')
   const cell = (row: Row | undefined): string => (row === undefined ? '' : hasNoMedian(row) ? NO_ANSWER : shown(row))
   const lines = groups.map((group) => [
-    titled(group[0]!),
+    titled(group[0]!).replace(', until a write is confirmed', ''),
     `**${cell(group[0])}**`,
     ...peers.map((name) => cell(group.find(({ system }) => system === name))),
   ])
   return withRounds(table(['fault', 'Compasso', ...peers], lines), groups.flat())
 }
 
-/** The workloads with queues. What they are compared with has its figure in another table, so it is only named. */
+/** What features of queues cost. A workload that is compared with one in another table gets no second figure here. */
+function featureCosts(rows: readonly Row[]): string {
+  const lines = rows.map((row) =>
+    row.base === undefined
+      ? [`${titled(row)}: ${shown(row)}`, '', `${doubledIn(row)} doubled outputs`]
+      : [titled(row), row.base.name, againstBase(row)],
+  )
+  return withRounds(table(['workload', 'compared with', 'result'], lines), rows)
+}
+
+/** Workloads that compare Compasso with itself. */
 function ownCosts(rows: readonly Row[]): string {
-  const lines = rows.map((row) => {
-    const compared =
-      row.base === undefined ? ['', `${doubledIn(row)} doubled outputs`] : [row.base.name, againstBase(row)]
-    return [titled(row), shown(row), ...compared]
-  })
+  const lines = rows.map((row) => [titled(row), shown(row), row.base!.name, againstBase(row)])
   return withRounds(table(['workload', 'median', 'compared with', 'result'], lines), rows)
 }
 
@@ -233,7 +240,7 @@ const sections = {
   peers: besidePeers(compared),
   failover: failover(usual.filter(isFailover)),
   jobs: besidePeers(queued.filter((rows) => rows.some(isPeer))),
-  queues: ownCosts(
+  queues: featureCosts(
     queued
       .filter((rows) => !rows.some(isPeer))
       .map((rows) => rows[0]!)
@@ -247,14 +254,15 @@ const sections = {
   nodes: nodes(),
   cpu: whereCpuGoes(compared),
 }
-const path = join(DOCS, 'performance.md')
-let page = readFileSync(path, 'utf8')
-for (const [name, text] of Object.entries(sections)) {
-  const marks = new RegExp(`(<!-- ${name} -->\n)[^]*?(<!-- /${name} -->)`)
-  // A table without new results stays as it is.
-  if (text !== '') page = page.replace(marks, (_, begin, end) => `${begin}${text}${end}`)
+for (const path of [join(DOCS, 'performance.md'), join(root, 'bench', 'README.md')]) {
+  let page = readFileSync(path, 'utf8')
+  for (const [name, text] of Object.entries(sections)) {
+    const marks = new RegExp(`(<!-- ${name} -->\n)[^]*?(<!-- /${name} -->)`)
+    // A table without new results stays as it is.
+    if (text !== '') page = page.replace(marks, (_, begin, end) => `${begin}${text}${end}`)
+  }
+  writeFileSync(path, page)
 }
-writeFileSync(path, page)
 
 const panels = compared
   .filter((rows) => PICTURED.includes(rows[0]!.work))

@@ -130,10 +130,10 @@ const amqp = (what: string, load: Pick<LoadWork, 'operation' | 'inFlight' | 'con
 })
 
 const steady = (figure: SteadyWork['figure'], what: string): SteadyWork => ({
-  title: `AMQP: ${what} in multiples 7 to 10`,
+  title: `AMQP: ${what} late in the run`,
   unit: 'MB',
   figure,
-  base: 'multiples 3 to 6',
+  base: 'earlier',
   queues: true,
 })
 
@@ -243,8 +243,8 @@ export const WORKS: Readonly<Record<string, Work>> = {
   'backlog-recover': backlog('recover', 'kill -9 of a server, until it is a member again', 's'),
   'backlog-drain': backlog('drain', 'jobs taken and finished', 'per second', 'a short queue'),
   'backlog-urgent': backlog('urgent', 'from enqueue of an urgent job to its handler, p50', 'ms', 'an empty queue'),
-  'retention-disk': retention('disk', 'largest directory in multiples 7 to 10', 'MB', 'multiples 3 to 6'),
-  'retention-memory': retention('memory', 'most memory in multiples 7 to 10', 'MB', 'multiples 3 to 6'),
+  'retention-disk': retention('disk', 'largest directory late in the run', 'MB', 'earlier'),
+  'retention-memory': retention('memory', 'most memory late in the run', 'MB', 'earlier'),
   'retention-publish': retention(
     'publish',
     'durable publish during a compaction',
