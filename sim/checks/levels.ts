@@ -1,4 +1,4 @@
-/** Checks U1 to U3 of docs/operate/upgrades.md after every step. */
+/** Checks U1 to U3 of src/protocol/levels.ts after every step. */
 import type { Replica } from '../../src/core/replica.ts'
 import { firstLevelOf, LEVELS, levelOf, type Offer } from '../../src/protocol/levels.ts'
 

@@ -1,5 +1,5 @@
 /**
- * Checks the invariants I1 to I4 of docs/internals/membership.md whenever a server installs a view; I5 is in seals.ts, and I6 in
+ * Checks the invariants I1 to I4 of src/core/views/INVARIANTS.md whenever a server installs a view; I5 is in seals.ts, and I6 in
  * whole.ts. It also checks V1, V4, V5 and V7 directly, because breaking them loses a write only after more bad luck.
  */
 import type { Replica } from '../../src/core/replica.ts'
