@@ -1,5 +1,5 @@
 /**
- * The rights of a limited key. services/rights.ts holds each request against them; docs/operate/security.md is for
+ * The rights of a limited key. services/rights.ts holds each request against them; docs/operate/keys.md is for
  * users.
  */
 import { isMap } from './envelope.ts'

@@ -70,7 +70,7 @@ export function readClusterKey(directory: string): ClusterKey {
     if (error instanceof TextError) throw new StartError(`${path} is damaged; restore it (${error.message})`)
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw unusable(path, error)
     throw new StartError(
-      `there is no cluster key at ${path}; set DATA_DIR or KEYS_DIR as for the cluster, or see "In Docker" in ${packageFile('docs/operate/security.md')}`,
+      `there is no cluster key at ${path}; set DATA_DIR or KEYS_DIR as for the cluster, or see "In Docker" in ${packageFile('docs/operate/keys.md')}`,
     )
   }
   const key = parseClusterKey(text)
