@@ -1,5 +1,5 @@
 # Alerts for Prometheus. Name this file under rule_files, and call the scrape job compasso: see "Metrics" in
-# docs/operate/configuration.md. The groups for storage, jobs and listeners stay silent in a cluster that does not use them.
+# docs/operate/monitoring.md. The groups for storage, jobs and listeners stay silent in a cluster that does not use them.
 #
 # Every server reports the same storage and the same jobs, so the expressions do not add the servers up. They take the
 # median, which one server that is behind cannot falsify while two others answer.
@@ -19,7 +19,7 @@ groups:
         expr: compasso_ref_away == 1
         for: 5m
         annotations:
-          summary: The servers go on, but no new one can join, and compasso forget does not work.
+          summary: The process ref is down. The servers keep working, but no new server can join, and compasso forget does not work.
       - alert: CompassoRefusesRequests
         expr: rate(compasso_refusals_total{code="unavailable"}[2m]) > 0 or rate(compasso_broker_messages_total{kind="refused"}[2m]) > 0
         for: 3m

@@ -6,28 +6,45 @@ import { version } from '../platform/base/version.ts'
 import { terminalWidth } from '../platform/text/wrap.ts'
 import { fitHelp, fitTable } from './terminal/fit.ts'
 
-const DESCRIPTION = 'A replicated messaging and RPC cluster on ZeroMQ.'
+const DESCRIPTION = 'A replicated broker for jobs, messages and RPC.'
 
 const SHORT_HELP = `
 Examples:
   ./compasso                   a prompt with history and completion
-  ./compasso tail              what is said, live
+  ./compasso tail              new messages, live
   ./compasso COMMAND --help    the options of a command, with examples
   ./compasso help all          what each command does; addresses, exit codes
 `
 
-const HELP = `
-Without a command, ./compasso opens a prompt with history and completion.
+export const COMMON_HELP = `
+Without a command, ./compasso opens a prompt, which takes every command and acts as the user of the last login. Tab
+completes, and Up recalls the last 1,000 lines from ~/.compasso_history. Ctrl-C ends a command, and Ctrl-D leaves.
 
-The addresses of the cluster come from the environment or .env: BROKER_URL, PROXY_OUT_URL and REF_URL. PORT_OFFSET selects
-another cluster on this machine. KEY_FILE gives a key and the addresses of a cluster that requires keys.
+The addresses of the cluster come from the environment or .env: BROKER_URL, PROXY_OUT_URL and REF_URL. PORT_OFFSET
+selects another cluster on this machine. KEY_FILE gives a key and the addresses of a cluster that requires keys.
+
+If no address is set and nothing listens at the usual port, a command asks Docker for the ports of the Compose project
+in the current folder. Commands that need the cluster's key or an unpublished port run themselves in one of its
+containers.
+
+Durations take the units ms, s, m or min, h, d, w and y, as in --delay 5m. A bare number is seconds, or milliseconds in
+a field such as delay_ms. 3.600 and 1,5 are refused as ambiguous.
+
+Data goes to standard output, and everything else to standard error. --json includes fields that tables leave out.
+NO_COLOR turns colours off. If a server cannot confirm that it has the newest state, the command prints the answer with
+a warning, adds "stale": true to its JSON, and exits with 0.
+
+Standard input and input files are UTF-8, or UTF-16 with a byte order mark. A command stops reading standard input at a
+line of over 65,536 bytes.
 
 Exit codes:
   0    success
   1    the request was refused, or a check found a problem
-  2    the command line or an environment variable is invalid
-  3    nothing to connect to, or no answer in time
+  2    the command line or an environment variable is invalid; nothing was changed
+  3    no connection, no answer in time, or "unavailable"; a request that was sent may have taken effect
+  129  SIGHUP
   130  Ctrl-C
+  143  SIGTERM, also after a worker's orderly stop
 
 Examples:
   ./compasso menu
@@ -87,7 +104,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     one('history', async () => (await import('./commands/history.ts')).addHistory),
     one('tail', async () => (await import('./commands/tail/tail.ts')).addTail),
   ],
-  'Queues:': [
+  'Job queues:': [
     {
       names: ['queues', 'queue', 'enqueue', 'work', 'progress', 'step', 'job', 'schedules', 'schedule'],
       load: async () => (await import('./commands/queues/queues.ts')).addQueues,
@@ -119,7 +136,8 @@ export const shortHelp = (width = Math.min(80, terminalWidth())): string =>
   )
 
 /** The help with a line for each command. @param program with all commands loaded */
-export const fullHelp = (program: Command): string => fitHelp(Command.prototype.helpInformation.call(program) + HELP)
+export const fullHelp = (program: Command): string =>
+  fitHelp(Command.prototype.helpInformation.call(program) + COMMON_HELP)
 
 /**
  * Creates the program. Errors of the command line are thrown, not printed.

@@ -27,8 +27,13 @@ Environment variables, or the file .env, set these options and others (.env.exam
   PORT_OFFSET=100 npm start         all ports 100 higher, for a second cluster on this machine
   LOG_FORMAT=json npm start         log output as JSON
 
---temporary ignores all of them. It starts one server without console and bots, and prints {"broker":…,"proxy":…} when
-that is ready. It removes its data at Ctrl-C, at SIGTERM, and when the program that started it ends.
+Bots are demonstration clients. They publish only in five channels named bots-*, and send direct messages only to each
+other.
+
+--temporary starts a cluster for tests: one server, without console or bots. It ignores the variables. When the cluster
+is ready, it prints {"broker":…,"proxy":…} as its only line of standard output. Run "./compasso start --temporary" as a
+child process, read that line, and send SIGTERM at the end. The command removes its data and exits with 0, as it does at
+Ctrl-C and when its parent ends. If the cluster fails, the exit code is 1.
 
 Examples:
   npm start

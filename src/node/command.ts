@@ -22,7 +22,7 @@ export function addNode(command: Command): Command {
   return command
     .description('Run all roles of a host in one process: alone, or as a member of a cluster.')
     .option('--peers <list>', 'all nodes, this one too, separated by commas (default: PEERS)')
-    .option('--name <peer>', 'which peer this is, if its addresses do not tell (default: PEER_NAME)')
+    .option('--name <peer>', 'which peer this is, if its addresses are ambiguous (default: PEER_NAME)')
     .addHelpText('after', HELP)
     .action(async ({ peers, name }: Options) => {
       const { runNode } = await import('./node.ts')

@@ -4,7 +4,7 @@ import { basename, join } from 'node:path'
 import { codeOf, DIST, modulesOf, pathOf, ROOT, suiteOf } from './files.ts'
 
 /** These read the whole checkout instead of importing it. */
-const ALWAYS: readonly string[] = ['unit/documents', 'unit/imports', 'unit/tour']
+const ALWAYS: readonly string[] = ['unit/documents', 'unit/imports', 'unit/reference', 'unit/tour']
 /** Nearly every file of the other suites imports most of the product, so this one stands for them. */
 const SAMPLE = 'sim/profiles'
 

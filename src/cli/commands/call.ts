@@ -26,6 +26,11 @@ Give the values in the order of the service's fields, or as field=value. A text 
 A list takes all values that are left, or one value with commas. Decimals need a point. A field that the service
 does not have is refused. Without a service, the command lists all services and their fields.
 A value that begins with { or [ must be JSON, unless its field takes only text. payload=- reads standard input.
+payload=VALUE is sent unchanged if it is JSON, and as text otherwise. In a field of any type, 1.10 is a number; write
+'"1.10"' for the text. In a text field, key=null is the text "null"; use --data to send null.
+
+A service in BROKER_ROUTES takes only field=value and --data, and its fields are not checked. A reply with "next" is one
+page of a longer list.
 A request that is repeated with the same --id has no second effect and gets the same answer.
 
 Examples:

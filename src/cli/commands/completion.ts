@@ -9,7 +9,9 @@ Install it, once. For zsh, choose a folder that is in your fpath before compinit
   ./compasso completion zsh > ~/.zsh/_compasso
   ./compasso completion fish > ~/.config/fish/completions/compasso.fish
 
-The script completes "compasso", and in bash also after "npx". To try it in the current shell only:
+The script completes commands, options, services, fields, channels and users. Generate it again if you move the
+checkout.
+It works after "compasso", and in bash also after "npx". To try it in the current shell only:
   source <(./compasso completion bash)
 `
 

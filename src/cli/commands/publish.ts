@@ -21,6 +21,7 @@ const HELP = `
 "OK" means that the message is on the disks of a majority of the servers. Without a text, each line of standard input is a
 message; empty lines are left out. A command that is repeated with the same --id has no second effect.
 Put the text in quotes, so that none of its words is taken for an option.
+If the command gets no answer, the message may still appear later: repeat the command with the --id that it prints.
 `
 
 const PUBLISH_HELP = `${HELP}

@@ -19,7 +19,10 @@ COMPASSO_ID. A JSON object on its standard output is the reply; any other output
 If its exit code is not 0, the caller gets an error with the last lines of its standard error.
 A call should end within 10 s. Its command is ended when no caller waits any more, and when the worker dies.
 After Ctrl-C, running calls are finished; a second Ctrl-C ends them.
-Start it several times, on any machine, to share the load. See docs/reference/workers.md.
+
+The command runs without a shell. "call" learns the fields and their types from --schema. The worker survives restarts
+of the cluster. Start several workers, on any machine, to share the load. See docs/guide/rpc.md and
+docs/reference/workers.md.
 
 Examples:
   ./compasso serve echo -- cat
@@ -30,7 +33,7 @@ Examples:
 export function addServe(program: Command): void {
   program
     .command('serve')
-    .description('Make a command a service: serve echo -- cat.')
+    .description('Run a command as an RPC service: serve echo -- cat.')
     .argument('<name>', "the service's name", readName)
     .argument('<command...>', 'the program and its arguments, after --')
     .option('--summary <text>', 'one sentence that says what the service does')

@@ -20,17 +20,20 @@ type Options = { data?: string; json?: true }
 type Flaw = { gap?: { position: number; linesBeyond: number }; damage?: string }
 
 const HELP = `
-Compares each file with the longest copy of it. The result is "identical", "prefix, N lines behind", or the first byte that
-differs. In a running cluster a prefix is correct, because the servers do not write at exactly the same time.
-The SHA-256 begins as sha256sum prints it; --json has all of it.
-The longest copies together must have every position up to the last one; a missing position is a gap.
-Each file must also match the checksums that its server has saved, which shows the same change on all servers.
-The files in archive/ are compared by name, and with the manifest. A server that lacks the last compaction is
-"behind", which is correct too. Positions up to that compaction may have been removed, and are no gap.
-The exit code is 1 if a file differs, is damaged or does not belong into the archive, if there is a gap, or if there is
-nothing to compare.
-Servers on other hosts are compared over the network, by their checksums; "NOT COMPARED" names those that cannot be.
-If --data is the folder of a backup, that is checked.
+Compares each file with the longest copy of it. The result is "identical", "prefix, N lines behind", or the first byte
+that differs. In a running cluster a prefix is correct, because the servers do not write at exactly the same time. A
+server that has not applied the last compaction is "behind", which is correct too. The table shows the start of each
+file's SHA-256; --json has all of it.
+
+The exit code is 1 if files differ, if there is nothing to compare, or for these findings (as named in JSON):
+  damage   a line is damaged
+  gap      a position after the last compaction is in no file, although later positions are
+  changed  a file does not match its saved checksums, and no server has a good copy (isLost)
+  changed  a file in archive/ is changed, missing (isMissing) or not in the manifest (isStray)
+
+If DATA_DIR has fewer servers than REPLICAS, the running servers are also compared over the network, by their checksums
+("hosts" in JSON). "NOT COMPARED" names the servers that could not be asked, which is no failure. To read all bytes of a
+server, run the command on its host. With --data, the command reads only that folder, which may be a backup.
 
 Examples:
   ./compasso verify

@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { createRecentLog, KEPT_RECORDS } from '../../../src/platform/logger/recent-log.ts'
-import { METRICS } from '../../../src/platform/metrics/catalogue.ts'
 import { createHistogram, observe, quantile } from '../../../src/platform/metrics/histogram.ts'
 import { toPrometheus } from '../../../src/platform/metrics/prometheus.ts'
 
@@ -23,12 +21,6 @@ test('a histogram has cumulative buckets in seconds, and a bound belongs to its 
     'count 4',
   ]
   for (const line of expected) assert.ok(text.includes(`compasso_fsync_seconds_${line}\n`), `${line} in ${text}`)
-})
-
-test('docs/operate/configuration.md lists every metric, and names no other', () => {
-  const text = readFileSync(new URL('../../../../docs/operate/configuration.md', import.meta.url), 'utf8')
-  const [, section] = /## Metrics\n(.*?)\n## /s.exec(text)!
-  assert.deepEqual(new Set(section!.match(/(?<=compasso_)\w+/g)), new Set(Object.keys(METRICS)))
 })
 
 test('the recent log is bounded, keeps warnings during a flood, and has only the texts of channels', () => {

@@ -15,6 +15,10 @@ proxy, ref and gateway answer, and the state, version and clock of every server.
 its ports are free, and names the programs that use them. Names the public files that somebody has changed, the queues
 that hold back a channel, the dead jobs that hold back others, a compaction that is not agreed, and open erasures.
 Checks the schedules, and each AMQP listener with its certificate.
+Warns 14 days before a certificate expires.
+
+Each error (✗) and warning (!) is followed by a remedy. In JSON, a finding has "check", "state" (ok, warning or wrong),
+"found" and "next".
 The exit code is 1 if something is wrong. Warnings do not count.
 
 Examples:

@@ -41,9 +41,9 @@ Examples:
 
 export function defineAdd(command: Command): void {
   withRightsOptions(command)
-    .description('Make a key, and write the file that its owner needs.')
-    .option('--worker <service>', 'make it for the RPC workers of a service')
-    .addOption(new Option('--http', 'make a bearer token for the HTTP gateway').conflicts(['worker', 'host']))
+    .description('Create a key, and write the file that its owner needs.')
+    .option('--worker <service>', 'create the key for the RPC workers of a service')
+    .addOption(new Option('--http', 'create a bearer token for the HTTP gateway').conflicts(['worker', 'host']))
     .option('--host <host>', 'the name or address at which its owner reaches the cluster', readHost)
     .option('-o, --out <file>', 'the file to write, or - for standard output (default: NAME.key; with --http, -)')
     .option('--json', 'print JSON')

@@ -16,7 +16,7 @@ type SetOptions = Options & RightsOptions & { all?: true }
 
 const HELP = `
 With ACCESS=keys, clients, subscribers and workers need a key. Run these commands on any of the cluster's hosts, with
-its DATA_DIR. All hosts follow within seconds. See docs/operate/security.md.
+its DATA_DIR. Changes reach all hosts within seconds. See docs/operate/keys.md.
 
 Examples:
   ./compasso keys add ana

@@ -24,7 +24,7 @@ const DESCRIPTIONS: Readonly<Record<Right, string>> = {
   send: 'it may publish and enqueue to these channels, and call these RPC workers',
   work: 'it may take and finish the jobs of these queues',
   read: 'it may list and read these channels and queues',
-  manage: 'it may make these channels and put queues on them, and make, change and delete these queues',
+  manage: 'it may create these channels and put queues on them, and create, change and delete these queues',
 }
 
 export const PATTERNS_HELP = `

@@ -21,11 +21,20 @@ type Export = { longest: Longest; format: Format }
 type Write = (text: string) => Promise<void>
 
 const HELP = `
-Merges the public files (logins, channels, publications, messages and all others) in the order of their positions. The
-field "log" names the file that an event comes from. Events without effect are left out, as are those that have expired
-or were erased, so positions may have gaps. If the cluster is running, the export ends before the first position that is
-not written yet. If a position after the last compaction is in no file and stays missing, the export fails, and says
-how many lines lie beyond it. CSV has a column for every field that occurs.
+Merges the public files (logins, channels, publications, messages and all others) and the archive in the order of their
+positions. The field "log" names the file that an event comes from. The command never overwrites a file, and never
+leaves a partial one.
+
+Events that had no effect, have expired or were erased are omitted. To omit erased lines that are still in a file, the
+data directory must have a server that knows of the erasure.
+
+If the cluster is running, the export ends before the first position that is not written yet. If a position after the
+last compaction stays missing for 3 s although later ones exist, the export fails with exit code 1. If the cluster was
+killed, start it once to fill that gap. Otherwise a file is missing or has lost lines.
+
+JSON lines have every text unchanged. CSV has a column for every field, ISO times, and escaped control characters. A CSV
+file starts with a byte order mark for Excel; in Python, read it as utf-8-sig. So that spreadsheets run no formulas, a
+text that starts with =, +, - or @ gets a leading apostrophe, also after a semicolon, tab or line end within it.
 
 Examples:
   ./compasso logs export everything.csv

@@ -35,6 +35,9 @@ const HELP = `
 It prints the job's number once the job is on the disks of a majority of the servers. The payload is JSON, so a text
 needs its own quotes. Without a payload, each JSON value on standard input is a job.
 
+--due also takes '2027-01-31 9:00 PM', or 2027-01-31 for the start of that day. A local time that daylight saving skips
+or repeats needs a zone. See docs/guide/jobs.md.
+
 Examples:
   ./compasso enqueue emails '{"to": "ana@example.com"}'
   ./compasso enqueue emails '"hello"' --wait
@@ -52,12 +55,12 @@ export function addEnqueue(program: Command): void {
     .option('--key <key>', 'jobs with the same key run one at a time, in order')
     .option(
       '--delay <seconds>',
-      'how long no worker gets the job, such as 90 or 5m',
+      'how long the job waits before it can run, such as 90 or 5m',
       secondsBetween(0, LIMITS.delayMs / 1000),
     )
-    .option('--due <time>', 'the same as a time, such as 2027-01-31T09:00 (local, unless it has a zone)', readDue)
+    .option('--due <time>', 'when the job becomes due, such as 2027-01-31T09:00 (local, unless it has a zone)', readDue)
     .option('--dedupe <name>', 'refuse the job if the channel has one with this name')
-    .option('--priority <0-255>', 'a job with a higher one is handed out first', wholeBetween(0, LIMITS.priority))
+    .option('--priority <0-255>', 'a job with a higher priority is handed out first', wholeBetween(0, LIMITS.priority))
     .option('--meta <json>', 'a JSON object to store beside the payload', readMeta)
     .addOption(new Option('--together', `add all jobs or none; at most ${LIMITS.leaseJobs}`).conflicts('dedupe'))
     .option('--wait', 'wait until the job is done, and print its result')

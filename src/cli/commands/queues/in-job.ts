@@ -58,14 +58,14 @@ Examples:
 export function addInJob(program: Command): void {
   program
     .command('progress')
-    .description('Report how far the running job is.')
+    .description('Report the progress of the running job.')
     .argument('<value>', 'a JSON value')
     .addHelpText('after', PROGRESS_HELP)
     .action(progress)
   program
     .command('step')
     .description('Run a step of the running job in another queue.')
-    .argument('<name>', 'the same in every attempt, and another for each step')
+    .argument('<name>', 'a name that is unique within the job, and the same in every attempt')
     .argument('<queue>')
     .argument('<payload>', 'a JSON value, or - for the one on standard input')
     .addHelpText('after', STEP_HELP)

@@ -24,11 +24,11 @@ const examples = (...lines: string[]): string =>
 export function addQueue(program: Command): void {
   const queue = program
     .command('queue')
-    .description('Make, change, empty, purge or delete a queue; list, retry or drop its jobs.')
+    .description('Create, change, empty, purge or delete a queue; list, retry or drop its jobs.')
     .addHelpText('after', examples('set emails', 'jobs emails --state dead', 'retry emails --dead', 'delete emails'))
   addSet(queue)
   addJobs(queue)
-  addForJobs(queue, 'retry', 'Run open jobs at once, with all their attempts.', 'will run again')
+  addForJobs(queue, 'retry', 'Run open jobs now, and reset their count of attempts.', 'will run again')
   addForJobs(queue, 'drop', 'Close open jobs and their steps without running them.', 'will not run')
   addEmpty(queue)
   addPurge(queue)
@@ -154,8 +154,8 @@ function addPurge(queue: Command): void {
 }
 
 const REPLAY = `
-A queue that is made again begins at the channel's oldest message, so jobs that were done run again, unless it is made
-with --from last. To be rid of the open jobs only, use queue empty.
+If you create the queue again, it starts at the channel's oldest message, so finished jobs run again. --from last
+prevents that. To remove only the open jobs, use "queue empty".
 `
 
 function addDelete(queue: Command): void {

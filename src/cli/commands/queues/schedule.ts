@@ -34,19 +34,19 @@ Examples:
 `
 
 const SET_HELP = `
-Prints the next three times. It is safe to repeat: the same times keep the next one, and a pause stays. All else is
-replaced.
+Prints the next three runs. The command is safe to repeat: setting a schedule again with the same times keeps its next
+run, and does not resume a paused schedule. All other settings are replaced. See docs/guide/schedules.md.
 ${EXAMPLES}`
 
 export function addSchedules(program: Command): void {
   const schedule = program
     .command('schedule')
-    .description('Make, change, pause or delete a schedule, which adds jobs at fixed times.')
+    .description('Create, change, pause or delete a schedule, which adds jobs at fixed times.')
     .addHelpText('after', EXAMPLES)
   const { least, most } = LIMITS.everyMs
   schedule
     .command('set')
-    .description('Make or change a schedule.')
+    .description('Create or change a schedule.')
     .argument('<schedule>')
     .argument('<channel>', 'a channel that has a queue')
     .argument('[payload]', 'a JSON value (default: null)')
@@ -71,7 +71,9 @@ export function addSchedules(program: Command): void {
   ] as const)
     schedule
       .command(verb)
-      .description(paused ? 'Let a schedule add no jobs.' : 'Let a schedule add jobs again, from its next time on.')
+      .description(
+        paused ? 'Pause a schedule. Runs that fall due meanwhile are skipped.' : 'Resume a schedule from its next run.',
+      )
       .argument('<schedule>')
       .option(...JSON_OPTION)
       .addHelpText('after', `\nExamples:\n  ./compasso schedule ${verb} digest\n`)

@@ -26,7 +26,7 @@ type Options = {
 }
 
 const HELP = `
-It makes the channel too, and is safe to repeat. Settings that you leave out stay as they are.
+It creates the channel too, and is safe to repeat. Settings that you leave out stay as they are.
 
 Examples:
   ./compasso queue set emails
@@ -43,23 +43,23 @@ export function addSet(queue: Command): void {
   const { least, most } = LIMITS.leaseMs
   queue
     .command('set')
-    .description('Make a queue, or change its settings.')
+    .description('Create a queue, or change its settings.')
     .argument('<queue>')
     .option('--channel <channel>', "the channel whose messages are its jobs (default: the queue's name)")
     .option('--from <position>', 'where a new queue begins: after a position, or "last" (default: 0)', readFrom)
     .option(
       '--lease <seconds>',
-      'after this silence a worker loses its jobs (at first: 30)',
+      'a worker that is silent for this long loses its jobs (for a new queue: 30)',
       secondsBetween(least / 1000, most / 1000),
     )
     .option(
       '--attempts <number>',
-      'after so many attempts a job is dead; 0 for no limit (at first: 15)',
+      'after so many attempts a job is dead; 0 for no limit (for a new queue: 15)',
       wholeBetween(0, 1_000_000),
     )
     .option(
       '--backoff <seconds>',
-      'the pause after a failure, doubled each time (at first: 1)',
+      'the pause after a failure, doubled each time (for a new queue: 1)',
       secondsBetween(0, 3600),
     )
     .option('--limit <jobs>', 'refuse further jobs while so many are open; 0 for no limit', wholeBetween(0, 1e15 - 1))
@@ -77,8 +77,8 @@ export function addSet(queue: Command): void {
     .option('--serial', 'run all jobs one after the other, in order')
     .option('--no-serial', 'run jobs with different keys at the same time')
     .option('--paused', 'give workers no jobs')
-    .option('--no-paused', 'give them jobs again')
-    .option('--keep <age>', 'how long a channel that this command makes keeps its messages, such as 7d')
+    .option('--no-paused', 'give workers jobs again')
+    .option('--keep <age>', 'how long a channel that this command creates keeps its messages, such as 7d')
     .option(...JSON_OPTION)
     .addHelpText('after', HELP)
     .action(async (name: string, { lease, backoff, timeout, keep, json, ...settings }: Options) => {

@@ -24,9 +24,10 @@ The command gets the job's payload as one line of JSON on its standard input, an
 COMPASSO_JOB, COMPASSO_ATTEMPT, COMPASSO_ID, COMPASSO_KEY, COMPASSO_LEASE and COMPASSO_META in its environment.
 Its standard output is stored as the result. It may use the commands "progress" and "step".
 If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once.
-It is ended at the queue's time limit, and if the worker dies or loses the job.
-After Ctrl-C, running jobs are finished; a second Ctrl-C gives them back. One that waits for a step is given back.
-Start it several times, on any machine, to share the load. See docs/reference/queues.md.
+The command is killed at the queue's time limit, and if the worker dies or loses the job.
+
+After Ctrl-C, the worker finishes its running jobs, but releases jobs that wait for a step. A second Ctrl-C releases all
+its jobs to other workers. Start several workers, on any machine, to share the load. See docs/guide/jobs.md.
 
 Examples:
   ./compasso work emails -- cat

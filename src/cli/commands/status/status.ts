@@ -41,13 +41,23 @@ States:
   down         is not running
 
 "behind" is the number of events that the server still has to order to reach the highest position.
-A line says which level of rules is in force, and during an upgrade what the next one waits for: see docs/operate/upgrades.md.
-Servers talk to each other directly, unless a line says that they use the proxy.
-A line for each AMQP listener says whether it is active or stands by.
-A line counts the RPC workers of each service, if there are any.
-A last line counts refused keys, failed logins and similar events, if there were any: see docs/operate/security.md.
-REF_URL or PORT_OFFSET set the address of ref. If ref is away, the command says so, and asks the servers, which it finds
-at their health ports. If none answers either, the exit code is 3; with --watch, the command waits.
+
+Lines below the table report the following (with the field in JSON):
+  ref is away       ref is down, so the servers were found at their health ports (refAway)
+  no majority       too few servers are running
+  rules             the level of rules in force, and what an upgrade waits for (rules)
+  route             servers that have no direct link, and use the proxy (throughProxy)
+  listener          each AMQP listener, except a standby that has died (listeners)
+Further lines count the RPC workers of each service, and security events such as refused keys and failed logins. See
+docs/operate/upgrades.md and docs/operate/security.md.
+
+States of a listener in JSON:
+  active       serves all connections
+  standby      forwards its clients to the active listener
+  waiting      takes no new clients, or gets no answer from the cluster; "why" has the reason
+  unreachable  was active and does not answer, and no other listener has taken over
+
+If neither ref nor a server answers, the exit code is 3; with --watch, the command waits.
 
 Examples:
   ./compasso status

@@ -27,7 +27,12 @@ A new policy replaces the old one, with both its age and its size. Without argum
 It needs the cluster's key.
 
 An age has the unit h, d, w or y, and is at least 1h. A size has the unit kB, MB, GB or TB, or KiB, MiB, GiB or TiB.
-Lines age only while servers run, so that a wrong clock removes nothing. After a long stop, --confirm-time counts it too.
+Messages age only while servers run, so that a wrong clock removes nothing. After a long stop, use --confirm-time to
+count the time of the stop as well.
+
+In JSON, "rules" lists the policies. Each has "channel", "default" or "file", and the limits "ms" and "bytes", where 0
+means none. "asked" marks a policy from keep_ms, "yields" one that a more generous default overrides, and "deletable"
+one that allows channel.delete. A change prints "changed", and a "preview" of the lines and bytes that it removes.
 
 Examples:
   ./compasso keep sensors 7d

@@ -16,7 +16,13 @@ Without a channel, the command shows all channels, including those created later
 
 Without --from, it shows messages as they are published, and may miss some. With --from, it shows everything after that
 position, then new messages: each once, in the order of its channel, even if processes die in between. --from 0 starts at
-the oldest message that is kept, --from last now. If messages expire before they are shown, the command says so.
+the oldest message that is kept, --from last now.
+
+If messages expire before they are shown, tail of one channel or user ends with the error "expired". Tail of all
+channels warns and continues.
+
+--json prints type, user, channel (or src and dst), message, timestamp, clock, origin, seq and id. It adds payload, key
+and meta if the message has them, and with --from the position n.
 
 Examples:
   ./compasso tail

@@ -20,9 +20,10 @@ type Options = { interval: number; once?: true; json?: true; url?: string; limit
 const LIMIT_MS = 20_000
 
 const HELP = `
+The command asks only the console. With ACCESS=keys, it needs the cluster's key.
 Rates and times cover the last five seconds at most.
   p50, p99  half of the requests, and 99 of 100, took at most this long, ms
-  fsync     the same as p99, for one write to the disk
+  fsync     p99 of one write to the disk, ms
   behind    events that the server lacks and another had a moment ago
   queue     how full the fullest buffer of the process is
 

@@ -57,7 +57,7 @@ function Beginning() {
     'A queue gives jobs to workers, and keeps each job until one of them has done it. Make a queue, add a job and start a worker in a terminal, and watch them here:',
     'Uma fila entrega tarefas a workers e guarda cada uma até que um deles a conclua. Crie uma fila, adicione uma tarefa e inicie um worker em um terminal, e acompanhe aqui:',
   )
-  return <FirstSteps text={text} commands={commands} manual="docs/reference/queues.md" />
+  return <FirstSteps text={text} commands={commands} manual="docs/guide/jobs.md" />
 }
 
 const troubleOf = ({ unattended, dead, waiting, leased }: SeenQueue): number =>

@@ -1,0 +1,69 @@
+/** docs/reference/commands.md: the help of every command. */
+import type { Command, Option } from 'commander'
+import { COMMON_HELP, createProgram } from '../../../src/cli/program.ts'
+import { linked } from './links.ts'
+import { code, fenced, page, table, wrap } from './markdown.ts'
+
+const pathOf = (command: Command): string =>
+  command.parent === null ? '' : `${pathOf(command.parent)} ${command.name()}`.trim()
+
+export async function renderCommands(): Promise<string> {
+  const { commands } = await createProgram()
+  const groups = [...new Set(commands.map((command) => command.helpGroup()))]
+  const membersOf = (group: string): Command[] => commands.filter((command) => command.helpGroup() === group)
+  return page('the help texts in src/cli', 'Commands', [
+    wrap(`This page has the text that each command prints with \`--help\`. Run \`./compasso\` in a checkout, or
+      \`docker compose exec ref compasso\` under Docker. Exit codes and formats are
+      [common to all commands](#common-to-all-commands).`),
+    ...groups.flatMap((group) => [`**${group}**`, index(membersOf(group))]),
+    '## Common to all commands',
+    ...notes(COMMON_HELP),
+    ...commands.flatMap((command) => section(command, '##')),
+  ])
+}
+
+const index = (commands: readonly Command[]): string =>
+  table(
+    ['command', 'purpose'],
+    commands.map((one) => [`[${code(pathOf(one))}](#${pathOf(one).replaceAll(' ', '-')})`, linked(one.description())]),
+  )
+
+function section(command: Command, heading: string): string[] {
+  const help = command.createHelp()
+  // The default user is whoever runs the command, so it differs between machines.
+  const meaningOf = (option: Option): string =>
+    option.long === '--user' && option.defaultValue !== undefined
+      ? `${option.description} (default: your user name on this machine)`
+      : help.optionDescription(option)
+  const rows = [
+    ...command.registeredArguments.map((one) => [code(one.name()), linked(help.argumentDescription(one))]),
+    ...command.options.filter(({ hidden }) => !hidden).map((one) => [code(one.flags), linked(meaningOf(one))]),
+  ].filter(([, meaning]) => meaning !== '')
+  return [
+    `${heading} ${pathOf(command)}`,
+    wrap(linked(command.description())),
+    fenced('text', help.commandUsage(command)),
+    rows.length > 0 ? table(['argument or option', 'meaning'], rows) : '',
+    command.commands.length > 0 ? index(command.commands) : '',
+    ...notes(addedHelp(command)),
+    ...command.commands.flatMap((one) => section(one, `${heading}#`)),
+  ]
+}
+
+/** The text of `addHelpText` as it is written, before it is adapted to a terminal and an installation. */
+function addedHelp(command: Command): string {
+  const pieces: string[] = []
+  command.helpInformation = () => ''
+  command.configureOutput({ writeOut: (piece) => pieces.push(piece) }).outputHelp()
+  return pieces.join('')
+}
+
+/** Two spaces mark a line as an example or as a row of a table, which keeps its layout. Other lines are prose. */
+const notes = (text: string): string[] =>
+  text
+    .split(/((?:^.* {2}.*\n?)+)/m)
+    .flatMap((part) =>
+      part.includes('  ')
+        ? fenced('text', part.trimEnd().replace(/^ {2}/gm, ''))
+        : part.split('\n\n').map((paragraph) => wrap(linked(paragraph))),
+    )
