@@ -50,8 +50,8 @@ export function composeBanner(config: Config, compose: Compose, servers: number,
 }
 
 export const addressRows = ({ http, broker, proxy }: Addresses): string[][] => [
-  ['console', http, `open it in a browser; API: ${packageFile('docs/reference/http.md')}`],
-  ['requests', broker, `broker: REQ or DEALER, see ${packageFile('docs/reference/protocol.md')}`],
+  ['console', http, `for a browser; API: ${packageFile('docs/reference/http.md')}`],
+  ['requests', broker, `REQ or DEALER, see ${packageFile('docs/reference/protocol.md')}`],
   ['events', proxy, 'proxy: SUB, topic = channel or user'],
 ]
 
@@ -59,7 +59,7 @@ export const addressRows = ({ http, broker, proxy }: Addresses): string[][] => [
 export const listenerRow = ({ listenerTls }: Config, address: string): string[] => [
   'listener',
   `${listenerTls ? 'amqps' : 'amqp'}://${address}`,
-  `for RabbitMQ's clients, see ${packageFile('docs/reference/amqp.md')}`,
+  `RabbitMQ's clients: ${packageFile('docs/reference/amqp.md')}`,
 ]
 
 export const block = (lines: readonly string[]): string =>
