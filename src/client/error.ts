@@ -24,7 +24,18 @@ export class CallError extends Error {
 }
 
 /** The codes of the errors of queues. Only an RPC worker can choose others. */
-export type QueueErrorCode = ErrorCode | 'key_refused' | 'job_dead' | 'job_dropped' | 'step_changed' | 'deadlock'
+export type QueueErrorCode =
+  | ErrorCode
+  /** The broker has refused the connection's key, or needs one. The cluster's log has the cause. */
+  | 'key_refused'
+  /** The awaited job or step has failed for good. The description has its last error. */
+  | 'job_dead'
+  /** The awaited job or step was dropped. */
+  | 'job_dropped'
+  /** A workflow has used the name of an earlier step with another queue or payload. */
+  | 'step_changed'
+  /** A workflow waits for a step that needs the workflow's own slot, key, or position in a serial queue. */
+  | 'deadlock'
 
 /** Like `instanceof CallError`, but a comparison of `code` with a misspelt text does not compile. */
 export const isQueueError = (error: unknown): error is CallError & { readonly code: QueueErrorCode } =>

@@ -1,47 +1,65 @@
-/**
- * The limits of the gateway, which docs/reference/http.md lists too. For the size of bodies and batches, see
- * protocol/limits.ts.
- */
+/** The limits of the gateway. For the size of bodies and batches, see protocol/limits.ts. */
 export const HTTP_LIMITS = {
+  /** Connections. A further one closes a connection of the address that has the most, an idle one if possible. */
   connections: 1024,
-  /** For each address of another machine: how many seconds of HTTP_RATE it may use at once, … */
+  /** The burst of a remote address, in seconds of `HTTP_RATE`. Further requests get 429, and further calls -32010. */
   burstSeconds: 10,
-  /** … its POST requests in progress, and its logins with a password. */
+  /** POST requests in progress from a remote address. Further ones get 429. */
   postsOfAddress: 64,
-  logins: { burst: 20, perSecond: 0.5 },
-  /** Open event streams. */
+  logins: {
+    /** Logins with a password from a remote address at once. */
+    burst: 20,
+    /** Logins per second from a remote address after that burst. */
+    perSecond: 0.5,
+  },
+  /**
+   * Open event streams. A further one closes the oldest stream of the caller that has the most, or gets 503 if its own
+   * caller has the most.
+   */
   streams: 256,
-  /** Open streams of `/live`. A page that has more than `unreadLiveBytes` waiting is disconnected. */
+  /** Open streams of `/live`. */
   pages: 512,
+  /** Unread data in a stream of `/live`. With more, the page is disconnected. */
   unreadLiveBytes: 8 << 20,
-  /** Requests to /line in progress. */
+  /** Requests to `/line` in progress. */
   lines: 64,
-  /** Requests to /rpc in progress, including answered ones whose notifications are still running. */
+  /** Requests to `/rpc` in progress. Further ones get 503. An answered request counts while its notifications run. */
   requests: 512,
-  /** Those of them that wait for a job. Further ones are answered at once. */
+  /** Requests to `/rpc` that wait for a job. Further ones are answered at once. */
   waits: 256,
-  /** Calls in progress, notifications included. */
+  /** Calls in progress, including notifications. Further requests get 503. */
   calls: 10_000,
-  /** The bodies of all requests in progress, in bytes. */
+  /** The bodies of all requests in progress. Further requests get 503. */
   bodyBytes: 16 << 20,
-  /** The JSON values in these bodies. Two bytes of text may become a value that takes a hundred bytes of memory. */
+  /**
+   * JSON values in all requests in progress. Further requests get 503. Two bytes of text may become a value that takes
+   * a hundred bytes of memory.
+   */
   values: 1_000_000,
-  /** Results that have not been sent yet, of all requests and of one batch, in bytes. */
+  /** Results that clients have not read yet, in bytes. Further calls are carried out, but get -32010. */
   replies: 16 << 20,
+  /** The results of one batch, in bytes. Further calls are carried out, but get -32005, and no more pages are read. */
   batchReplies: 4 << 20,
-  /** Pages of history in memory, of up to half a megabyte each, for event streams that are behind. */
-  streamPages: 16,
-  /** The same for calls with large replies. */
-  callPages: 8,
-  /** Results of up to this many bytes are always sent, even if `replies` is used up. */
+  /** A result that is sent even beyond the limits for results, in bytes. */
   smallReply: 4096,
-  /** The longest idempotency key. In a batch, up to four characters are added (`.999`), and an id may have 64. */
+  /** Pages of history in memory for event streams that are behind. Each has up to half a megabyte. */
+  streamPages: 16,
+  /**
+   * Calls with large replies in progress, such as `history`. One request runs two at a time. A call that has waited for
+   * 10 s gets -32010. Requests that wait for a job do not count.
+   */
+  callPages: 8,
+  /** An `Idempotency-Key`, in characters. A batch adds up to four (`.999`), and an id may have 64. */
   keyLength: 60,
+  /** Time for the headers of a request to arrive. */
   headersMs: 5000,
-  /** The time in which the whole request must arrive. */
+  /** Time for a whole request to arrive. */
   requestMs: 10_000,
-  /** How long a connection with a request may be silent. Longer than a call may take, and than the interval of keep-alives. */
+  /**
+   * Silence during a request, or on a stream that is not read. `wait_ms` is added. This is longer than a call may take,
+   * and than the interval of keep-alives.
+   */
   silenceMs: 30_000,
-  /** How long a connection without a request stays open. */
+  /** Time for which a connection stays open between requests. */
   idleMs: 5000,
 } as const

@@ -3,21 +3,44 @@ import { escapeJson } from './escape.ts'
 
 /** All error codes. Their order is part of the stored outcome of an id, so only append to the list. */
 export const ERROR_CODES = [
+  /** The document, the envelope or a field is malformed. */
   'bad_request',
+  /** No service has this name. The description suggests one, and lists all. */
   'unknown_service',
+  /** A user that the request names has never logged in, or was erased. */
   'unknown_user',
+  /** A channel that the request names does not exist. */
   'unknown_channel',
+  /**
+   * The name, a name that looks like it, or the `dedupe` is in use. Also: the queue or schedule exists on another
+   * channel, a channel to delete has a queue, or the playlist has the track.
+   */
   'already_exists',
+  /** The name begins with `replica` or `servers`, or an RPC worker has asked for the name of another service. */
   'reserved_name',
+  /** A request or reply exceeds a [limit](limits.md), or there would be too many queues, schedules or playlists. */
   'too_large',
+  /** The queue, job, schedule or other thing that the request names does not exist. */
   'not_found',
+  /**
+   * The cluster cannot answer now. Besides the causes that have a reason: no majority of the servers is reachable, the
+   * server is stopping, a name is being erased, the request needs a higher [level of
+   * rules](../operate/upgrades.md#levels-of-rules), or `ref` has just started.
+   */
   'unavailable',
+  /** A library or gateway has received no reply in time. */
   'timeout',
+  /** The server was expelled from the cluster while the request waited. */
   'expelled',
+  /** The password is wrong, a valid token is missing, the key lacks a right, or the request needs an operator. */
   'unauthorised',
+  /** A server, plug-in or RPC worker has failed. See its log. */
   'internal',
+  /** A job of the request was taken again, dropped or retried, or the listener's term has ended. */
   'lease_lost',
+  /** A queue is at its `limit`, or the cluster can hold no more jobs or routes. Try later with a new id. */
   'full',
+  /** A retention policy has removed the job, the result, or messages after the position `after`. */
   'expired',
 ] as const
 
@@ -31,40 +54,54 @@ const RETRIABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['unavailable', 'ti
 
 /** The causes that programs must tell apart, although they share a code. A name never changes its meaning. */
 export const REASONS = [
-  /** The service is known, but no worker is connected for it. */
+  /** With `unavailable`: The service is known, but no worker is connected for it. */
   'no_worker',
-  /** An RPC worker is still running the call. Only this broker knows that, so a retry must not go through another. */
+  /**
+   * With `unavailable`: An RPC worker is still running the call. Only this broker knows that, so retry through the same
+   * broker.
+   */
   'call_running',
-  /** A worker at a port of BROKER_ROUTES has not replied. */
+  /** With `unavailable`: A worker at a port of `BROKER_ROUTES` has not replied. */
   'worker_silent',
-  /** All workers are busy, or too many requests of this kind are waiting. */
+  /** With `unavailable`: All workers are busy, or too many requests of this kind are waiting. */
   'overloaded',
-  /** The gateway limits the requests of this address. */
+  /** With `unavailable`: The HTTP gateway limits the requests of this address. */
   'rate_limited',
+  /** With `unavailable`: The server's disk is full. */
   'disk_full',
-  /** The server would refuse the request, but cannot be certain that its state is recent enough. */
+  /** With `unavailable`: The server would refuse the request, but its state may be outdated. */
   'uncertain',
-  /** With `full`: the servers hold too many jobs. Without a reason, `full` means that a queue is at its `limit`. */
+  /**
+   * With `full`: The servers hold too many jobs. A retry with the same id may get `full` without this reason, because
+   * the cluster stores only the code of a refusal.
+   */
   'no_memory',
+  /** With `too_large`: The jobs or results of one request are too large together. Send fewer at a time. */
   'lines_too_large',
+  /** With `not_found`: The queue does not exist. */
   'unknown_queue',
-  /** The channel has no queue, and the queue with its name reads another channel. */
+  /**
+   * With `not_found`: The channel has no queue, and the queue with its name reads another channel. A retry with the
+   * same id may get `unknown_queue`.
+   */
   'other_channel',
-  /** This and the next come with `not_found`, from an operator's requests about storage. */
+  /** With `not_found`: The channel of `compasso keep` or `compasso erase` does not exist. */
   'unknown_channel',
+  /** With `not_found`: The user of `compasso erase` does not exist. */
   'unknown_user',
-  /** The log keeps every event, so an erasure must be limited to the servers' files. */
+  /** With `bad_request`: RabbitMQ as the log keeps every event, so an erasure must be limited to the servers' files. */
   'needs_files_only',
+  /** With `unauthorised`: The password is wrong. */
   'wrong_password',
-  /** No password would help. */
+  /** With `unauthorised`: Only an operator may do this. No password would help. */
   'operator_only',
-  /** The client's key lacks a right. No password would help. */
+  /** With `unauthorised`: The client's key lacks a right. No password would help. */
   'no_right',
-  /** The gateway does not know the host name under which it was asked. */
+  /** With HTTP status 403: The gateway does not know the name in the header `Host`. Add it to `HTTP_HOSTS`. */
   'unknown_host',
-  /** The connection has reached another kind of port than it was meant for. */
+  /** With `key_refused`: The connection has reached another kind of port than it was meant for. */
   'wrong_port',
-  /** With `full`: the servers have no memory to link further steps to their parents. */
+  /** With `full`: The servers have no memory to link further steps to their parents. */
   'too_many_steps',
 ] as const
 

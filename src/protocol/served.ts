@@ -12,17 +12,19 @@ export const SERVE = 'serve'
 export const LIST_SERVED = 'services'
 
 export const SERVED_LIMITS = {
-  /** Most recorded names. */
+  /** Names of services in a cluster. */
   names: 1000,
-  /** Longest summary, UTF-16 code units. */
+  /** A service's `summary`, in UTF-16 code units. */
   summaryLength: 256,
-  /** Largest schema, bytes of JSON, and its deepest nesting. */
+  /** A service's `schema`, as JSON. */
   schemaBytes: 16 * 1024,
+  /** Nesting of a service's `schema`. */
   schemaDepth: 10,
+  /** The `wait_ms` of `serve`. */
   waitMs: 30_000,
-  /** A longer description of a worker's error is cut, UTF-16 code units. */
+  /** The description of a worker's error, in UTF-16 code units. A longer text is truncated. */
   errorLength: 1024,
-  /** Most calls that one connection holds or asks for, for one name. */
+  /** Calls that one connection holds or asks for, for one name. */
   callsOfWorker: 1000,
 } as const
 

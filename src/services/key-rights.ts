@@ -2,6 +2,10 @@ import { z } from 'zod'
 import { KEY_RIGHTS } from '../protocol/rights.ts'
 import { NOTHING, readService } from './define.ts'
 
+/**
+ * @contract key:rights
+ * For a limited key, `rights` has the patterns of names to which each right applies.
+ */
 export const keyRights = readService({
   name: KEY_RIGHTS,
   summary: "The rights of the caller's key, or null if it has all.",

@@ -19,6 +19,9 @@ class CallError(Exception):
 
     If `retriable` is true, the request may have taken effect. Only a retry with the same id settles that.
     `reason` tells apart causes that have the same code. Most errors have none.
+
+    Only this library has the following code.
+    `closed`: The client is closed, or the worker has stopped.
     """
 
     added: Sequence[Any] = ()

@@ -2,43 +2,79 @@
 const [KIB, MIB] = [1 << 10, 1 << 20]
 
 export const LISTENER_LIMITS = {
-  connections: 4096,
-  /** Of one connection. */
-  channels: 2047,
-  consumers: 10_000,
-  /** Of all connections together. */
-  all: { channels: 50_000, consumers: 100_000 },
-  frameBytes: 128 * KIB,
-  handshakeMs: 10_000,
-  /** How long a login waits for the cluster. Some clients take any refusal for a wrong password, and give up. */
-  loginMs: 30_000,
-  /** The body of a message for a replicated queue. As Base64, it must fit into a payload. */
+  /**
+   * The body of a message for a replicated queue. A larger one gets 406, because its Base64 must fit into a payload.
+   */
   replicatedBytes: 180 * KIB,
-  /** The body of any other. */
+  /** The body of a message for a queue in memory. A larger one gets 406. */
   bodyBytes: 16 * MIB,
-  /** What one connection may have in messages that are incomplete or wait for a commit. */
-  unfinishedBytes: 32 * MIB,
-  /** What all connections may have in those, and in what their clients have not read. */
-  bufferBytes: 128 * MIB,
-  /** With so much in memory queues or on its way to the cluster, publishers are blocked. */
-  memoryBytes: 256 * MIB,
-  /** With so much, the dead letters that need more wait in their queues. */
-  deadLetterBytes: 384 * MIB,
-  /** The jobs that the listener keeps, because they may become dead letters. One channel gets at most half. */
-  unackedBytes: 512 * MIB,
-  /** The requests for `compasso.rpc` and the old queues that are not done, and the time for each. */
-  requests: { bytes: 64 * MIB, ms: 30_000 },
-  /** In the header `CC`, and in `BCC`. */
-  furtherKeys: 100,
-  /** Of one consumer, and of the `basic.get` of one channel. */
-  unacked: 65_535,
-  /** The channels of deleted queues go after this time. */
-  sweepMs: 3_600_000,
-  memoryQueues: 10_000,
-  exchanges: 10_000,
-  bindings: 100_000,
-  /** The arguments of a binding, as JSON. */
-  bindingArguments: { bytes: 2 * KIB, depth: 4 },
-  /** The nesting of a message's headers. */
+  /**
+   * A frame. A larger one closes the connection. A message's headers and other properties must fit into one frame, or
+   * get 501.
+   */
+  frameBytes: 128 * KIB,
+  /** Nesting of a message's headers. */
   tableDepth: 32,
+  /** Routing keys in each of the headers `CC` and `BCC`. More get 406. */
+  furtherKeys: 100,
+  /** Connections. Further ones are closed at once. */
+  connections: 4096,
+  /** Open channels of one connection. Further ones get 530. */
+  channels: 2047,
+  /** Consumers of one connection. Further ones get 406. */
+  consumers: 10_000,
+  all: {
+    /** Open channels of all connections. Further ones get 530. */
+    channels: 50_000,
+    /** Consumers of all connections. Further ones get 406. */
+    consumers: 100_000,
+  },
+  /** Unacked messages of one consumer, or of one channel's `basic.get`. Further deliveries wait. */
+  unacked: 65_535,
+  /** Queues in memory. Further ones get 406. */
+  memoryQueues: 10_000,
+  /** Exchanges. Further ones get 406. */
+  exchanges: 10_000,
+  /** Bindings. Further ones get 406. */
+  bindings: 100_000,
+  bindingArguments: {
+    /** The arguments of a binding, as JSON. Larger ones get 406. */
+    bytes: 2 * KIB,
+    /** Nesting of a binding's arguments. */
+    depth: 4,
+  },
+  /** Time for the handshake, before the login and again after it. A slower connection is closed. */
+  handshakeMs: 10_000,
+  /**
+   * Time for which a login waits for the cluster. After that it gets 320. Some clients take any refusal for a wrong
+   * password, and give up.
+   */
+  loginMs: 30_000,
+  /** One connection's open transactions and incomplete messages. More gets 406. */
+  unfinishedBytes: 32 * MIB,
+  /**
+   * Open transactions, incomplete messages and unread deliveries of all connections. Beyond that, publishers and
+   * deliveries wait. After 5 s, or at twice the limit, the connections that hold the most are closed with 506.
+   */
+  bufferBytes: 128 * MIB,
+  /** Messages in memory or on their way to the cluster. Beyond that, publishers are blocked. */
+  memoryBytes: 256 * MIB,
+  /**
+   * Messages in memory or on their way to the cluster, including new dead letters. Further dead letters wait in their
+   * queues. While 10,000 wait in a queue, it stops delivering and enforcing its TTL and length.
+   */
+  deadLetterBytes: 384 * MIB,
+  /**
+   * Unacked messages of replicated queues with a dead-letter exchange. One channel may hold half of what the others
+   * leave free. Its further deliveries wait, which is logged.
+   */
+  unackedBytes: 512 * MIB,
+  requests: {
+    /** Unfinished requests to `compasso.rpc` and Compasso's other own queues. More get 406. */
+    bytes: 64 * MIB,
+    /** Time for a request to one of Compasso's own queues. */
+    ms: 30_000,
+  },
+  /** Time until the channel of a deleted queue is removed. */
+  sweepMs: 3_600_000,
 } as const

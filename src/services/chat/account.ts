@@ -10,7 +10,13 @@ import type { ChatState } from './state.ts'
 
 const user = name('user', "the user's name")
 
-/** The token is checked when the answer leaves, in `clients/outcomes.ts`. */
+/**
+ * The token is checked when the answer leaves, in `clients/outcomes.ts`.
+ *
+ * @contract account
+ * Send the user's `token` too. `protected` is true if the token is valid, and false if the name has no password.
+ * Otherwise the answer is `unauthorised`. Where other reads would be `stale`, the answer is `unavailable`.
+ */
 export const account = readService({
   name: 'account',
   summary: 'Checks the token of a user who has a password.',

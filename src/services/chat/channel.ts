@@ -11,8 +11,11 @@ type Fields = z.output<typeof fields>
 const taken = (channel: string): string => `channel ${quote(channel)} already exists${orTwin(channel)}`
 
 /**
- * Course rule ◆: creates a channel. If two clients create the same name at the same time, one of them is told that it
- * already exists. Some clients call the field `name`.
+ * Course rule ◆.
+ *
+ * @contract channel
+ * If the name, or one that looks like it, is in use, the answer is `already_exists`. Of two simultaneous requests for
+ * one name, exactly one succeeds.
  */
 export const channel = writeService({
   name: 'channel',

@@ -6,8 +6,11 @@ import { pageOfNames, readNames } from './pages.ts'
 import type { ChatState } from './state.ts'
 
 /**
- * Course rule ◆: returns the names of all channels, under both fields that existing clients read. If they do not fit
- * into one reply, they come in pages, as in `users`.
+ * Course rule ◆.
+ *
+ * @contract channels
+ * The reply has the same list as `channels` and as `users`, because clients of the course read either. Pages work as in
+ * [`users`](#users), and hold about 30,000 names. A limited key sees only the channels that it may read.
  */
 export const channels = readService({
   name: 'channels',

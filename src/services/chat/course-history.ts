@@ -25,6 +25,10 @@ function read(request: Parameters<typeof readHistory>[0], state: ChatState): Ret
   return { query }
 }
 
+/**
+ * @contract get_history
+ * The reply is that of [`history`](#history), with `status: "sucesso"` and with `messages` in place of `items`.
+ */
 export const getHistory = readService({
   name: 'get_history',
   summary: 'Like history with a channel, for clients of the course. The page is in `messages`.',
@@ -40,6 +44,10 @@ const conversation = z.object({
   ...page,
 })
 
+/**
+ * @contract private_history
+ * The reply is that of [`history`](#history), with `status: "sucesso"` and with `messages` in place of `items`.
+ */
 export const privateHistory = readService({
   name: 'private_history',
   summary: 'Like history with a user, for clients of the course. The page is in `messages`.',

@@ -18,8 +18,22 @@ const schema = z
   .refine(({ channel, user }) => (channel == null) !== (user == null), 'give either channel or user')
 
 /**
- * Returns the publications of a channel, or the direct messages of a user, in pages: the newest ones, or those before
- * or after a position.
+ * @contract history
+ * Send either `channel` or `user`; a limited key cannot send `user`. Without `after`, the page has the newest items.
+ * Within a page, items come oldest first. An item's `n` is its position in the order, which is the same on every
+ * server. Unless `next` is nil, send it as `after` if you used `after`, and otherwise as `before`. Even a short or
+ * empty page may have a `next`. `position` is the last position that the reply covers. If the server's disk is too full
+ * for its newest lines, `position` is nil and the reply is `stale`.
+ *
+ * To follow a channel, start with `after: 0`. Continue after `next`, or else after `position`, or else after the last
+ * `n`. Never decrease `after`, because a server that is behind may report a smaller `position`. This gives you every
+ * message once, even from `stale` replies.
+ *
+ * If a retention policy has removed messages, `floor` is the position of the newest expired one. An `after` between 0
+ * and `floor` is refused with `expired`, because the reader has missed a message. `after: 0` starts with the oldest
+ * message that is kept. Each channel has its own `floor`. Direct messages and plays have one for all users, so their
+ * readers should continue after `position`, or they may be refused without having missed anything. Erased messages are
+ * omitted without an error.
  */
 export const history = readService({
   name: 'history',

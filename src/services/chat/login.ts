@@ -25,6 +25,20 @@ const password = z
 /**
  * Course rule ◆: logs a user in. Every login is stored with its time, also if the user already exists. All fields but
  * `user` are handled in src/server/accounts, which also adds the token to the reply.
+ *
+ * @contract login
+ * Each login is recorded in `logins.jsonl`. With a [password](../operate/accounts.md#names-and-passwords), the reply
+ * has a `token`, and the time at which it `expires` in ms since 1970. An empty password counts as none.
+ *
+ * Every write as a user with a password, and `history` with that `user`, needs the field `token`. For other users it is
+ * ignored. A direct message from or to a user with a password has `private: true` and a notice in place of its text,
+ * both in publications and in the history of a user without a password.
+ *
+ * Passwords, tokens and look-alike names are checked before the request's id, and these refusals are not recorded. So
+ * you may repeat the request with a valid token, and `unauthorised` does not show whether an earlier copy took effect.
+ *
+ * A password changes once for each id, but over HTTP and AMQP a login with a password ignores the idempotency key.
+ * Later requests of a batch do not wait for a login with a password, so send them after its reply.
  */
 export const login = writeService({
   name: 'login',

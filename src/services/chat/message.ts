@@ -13,7 +13,12 @@ const fields = z.object({
   message: text('message', 'the text of the message'),
 })
 
-/** Course rule ◆: sends a direct message. Some clients call the two users `from` and `to`. */
+/**
+ * Course rule ◆.
+ *
+ * @contract message
+ * The message goes to the subscribers of the topic `dst`, and into `messages.jsonl`.
+ */
 export const message = writeService({
   name: 'message',
   summary: 'Sends a direct message to a user.',

@@ -20,6 +20,13 @@ const NEWEST: Query = { log: 'logins', anyOf: [{}], limit: LIMITS.historyItems, 
 
 export const isOnlineQuery = (query: Query): boolean => query === NEWEST
 
+/**
+ * @contract online
+ * The reply has the sorted `users`, each with `user` and the time `seen`, and also `since` and `complete`. The server
+ * reads at most the last 50 pages (of 1,000 lines or 512 KiB) each of logins, publications and direct messages, and
+ * returns at most 4,000 users. If that is not enough, `complete` is false, and the list covers only the time after
+ * `since`.
+ */
 export const online = readService({
   name: 'online',
   summary: 'The users who have logged in or sent a message in the last five minutes.',

@@ -3,7 +3,11 @@ import { readService } from '../define.ts'
 import { page, pageOf } from '../schema.ts'
 import type { ChatState } from './state.ts'
 
-/** Like `history`, but for all channels together, so that one position is enough to follow all of them. */
+/**
+ * @contract publications
+ * Pages work as in [`history`](#history), but the answer is never `expired`. `floor` is the highest of all channels, so
+ * if it is above `after`, some messages are missing.
+ */
 export const publications = readService({
   name: 'publications',
   summary: 'The publications of all channels, in pages.',

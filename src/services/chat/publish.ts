@@ -40,7 +40,16 @@ const schema = Object.defineProperty(described, 'safeParse', {
     (data.message == null && data.payload !== undefined ? withPayload : withMessage).safeParse(data),
 }) as unknown as z.ZodType<z.output<Forms>, z.input<Forms>>
 
-/** Course rule ◆: publishes a message in a channel. */
+/**
+ * Course rule ◆.
+ *
+ * @contract publish
+ * The message goes to the channel's subscribers and into `publications.jsonl`. If a queue of the channel is at its
+ * `limit`, the answer is `full`.
+ *
+ * Send either `user` and `message`, or a [`payload`](protocol.md#payloads). Readers get `""` for a missing `message` or
+ * `user`. If the request has a `message`, its `payload` and `key` are ignored.
+ */
 export const publish = writeService({
   name: 'publish',
   summary: 'Publishes a message in a channel.',

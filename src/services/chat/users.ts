@@ -5,8 +5,12 @@ import { pageOfNames, readNames } from './pages.ts'
 import type { ChatState } from './state.ts'
 
 /**
- * Course rule ◆: returns the names of all users that ever logged in. If they do not fit into one reply, they come in
- * pages.
+ * Course rule ◆.
+ *
+ * @contract users
+ * Erased users are omitted. About 60,000 names fit into a page. Pages follow the order of creation, but each page is
+ * sorted, so `next` is the page's newest name and not its last. To find new names later, ask for the last page again.
+ * An `after` that has been erased is refused like any unknown name.
  */
 export const users = readService({
   name: 'users',

@@ -1,7 +1,10 @@
 import { NOTHING, statelessService } from '../define.ts'
 import { nothing } from '../schema.ts'
 
-/** Describes the server that answers the request. */
+/**
+ * @contract info
+ * `uptime` is in seconds.
+ */
 export const info = statelessService({
   name: 'info',
   summary: 'The software and the uptime of the server that answers.',

@@ -10,6 +10,9 @@ const TABLE = PEOPLE.map((person) => ({ person, words: wordsOf(person.name) }))
 /**
  * Finds a person by name. Clients of the older RabbitMQ project call it `busca`, with `nome`, and read the Portuguese
  * fields.
+ *
+ * @contract search
+ * The people are fictional. The reply has the first person whose name has all the words, or is `not_found`.
  */
 export const search = statelessService({
   name: 'search',

@@ -3,7 +3,12 @@ import { refuse } from '../../protocol/errors.ts'
 import { NOTHING, statelessService } from '../define.ts'
 import { number } from '../schema.ts'
 
-/** Adds two numbers. Clients of the older RabbitMQ project call it `soma`, and read `resultado`. */
+/**
+ * Adds two numbers. Clients of the older RabbitMQ project call it `soma`, and read `resultado`.
+ *
+ * @contract sum
+ * Numbers may be decimal text. NaN and infinities are refused.
+ */
 export const sum = statelessService({
   name: 'sum',
   summary: 'Adds two numbers.',

@@ -12,7 +12,14 @@ const schema = z.object({
 
 const SEARCHED = CATALOGUE.map((track) => ({ track, text: wordsOf(`${track.title} ${track.artist}`).join(' ') }))
 
-/** Searches the catalogue. It is part of Compasso and the same on every server, so this needs no state. */
+/**
+ * Searches the catalogue. It is part of Compasso and the same on every server, so this needs no state.
+ *
+ * @contract catalog
+ * `total` counts all matches. All but five tracks are fictional. In other requests, a `track` is an id from this
+ * catalogue, or an id that begins with `external:`, which `top` does not count. Any other track, and a missing
+ * playlist, is `not_found`.
+ */
 export const catalog = statelessService({
   name: 'catalog',
   summary: 'The tracks of the catalogue: all of them, or those that match.',

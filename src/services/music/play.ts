@@ -4,7 +4,10 @@ import { note, noted, track, user } from './fields.ts'
 import { type MusicState, noteWriter } from './state.ts'
 import { EXTERNAL } from './tracks.ts'
 
-/** Records that a user plays a track. Clients need not wait for the answer, which is always the same. */
+/**
+ * @contract play
+ * The reply is the same for every play, so a client need not wait for it.
+ */
 export const play = writeService({
   name: 'play',
   summary: 'Records that a user plays a track, and counts it.',

@@ -3,8 +3,8 @@ import { ofUser } from './fields.ts'
 import { findOwner, type OwnedMusic, type Playlist, sorted } from './state.ts'
 
 /**
- * Returns the names of a user's playlists, sorted, and the number of tracks in each. For an unknown user, the list is
- * empty.
+ * @contract playlist.list
+ * The `number` of a user's playlists counts from 1, never changes, and is not reused.
  */
 export const listPlaylists = readService({
   name: 'playlist.list',

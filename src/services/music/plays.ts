@@ -4,7 +4,10 @@ import { page, pageOf } from '../schema.ts'
 import { user } from './fields.ts'
 import { findOwner, type OwnedMusic } from './state.ts'
 
-/** Returns the tracks that a user played, in pages: the newest ones, or those before or after a position. */
+/**
+ * @contract plays
+ * Pages work as in [`history`](#history). Each item has a `track`.
+ */
 export const plays = readService({
   name: 'plays',
   summary: 'The tracks that a user played, in pages.',

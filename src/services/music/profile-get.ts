@@ -3,7 +3,10 @@ import { readService } from '../define.ts'
 import { ofUser } from './fields.ts'
 import { findOwner, type OwnedMusic } from './state.ts'
 
-/** Returns a user's profile. There is none until a field of it was set. */
+/**
+ * @contract profile.get
+ * The answer is `not_found` if no field was ever set.
+ */
 export const getProfile = readService({
   name: 'profile.get',
   summary: "A user's profile.",

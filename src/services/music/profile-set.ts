@@ -14,7 +14,10 @@ const schema = z.object({
   genre: oneOf(GENRES, "the user's favourite genre; null removes it"),
 })
 
-/** Sets the given fields of a profile. The others stay as they are. */
+/**
+ * @contract profile.set
+ * A field that is missing keeps its value.
+ */
 export const setProfile = writeService({
   name: 'profile.set',
   summary: "Sets some or all fields of a user's profile.",

@@ -4,7 +4,10 @@ import { optional } from '../schema.ts'
 import type { MusicState } from './state.ts'
 import { describeTrack } from './tracks.ts'
 
-/** Returns the most played tracks. Among tracks with equal counts, the one with the smaller id comes first. */
+/**
+ * @contract top
+ * Tracks with equal numbers of `plays` are sorted by `id`.
+ */
 export const top = readService({
   name: 'top',
   summary: 'The most played tracks.',

@@ -31,9 +31,14 @@ function viewLease(queue: Queue | undefined, n: number): LeaseView {
   return { status: 'OK', until: lease?.until ?? null, lease_ms: queue?.settings.lease_ms ?? null, jobs }
 }
 
+/**
+ * @contract queue.extend
+ * `until` is the time at which the lease now expires, and `jobs` has the numbers of the jobs that it still holds. A
+ * request with `check` writes nothing to the files.
+ */
 export const extend = orderedService({
   name: 'queue.extend',
-  summary: 'Lets a lease begin anew, for a worker that needs more time.',
+  summary: 'Renews a lease, for a worker that needs more time.',
   schema: z.object({
     queue: queueField,
     lease: leaseField,

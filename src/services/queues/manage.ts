@@ -40,7 +40,17 @@ const forJobs = <const Op extends 'retry' | 'drop'>(op: Op, summary: string) =>
     describe: (_, { queue }) => `one of these jobs is not open in queue ${quote(queue)}; nothing was changed`,
   })
 
+/**
+ * @contract queue.retry
+ * If one of the jobs is not open, or is too far back in a backlog to be in memory, the answer is `not_found`, and
+ * nothing changes.
+ */
 export const retry = forJobs('retry', 'Makes open jobs due at once, with all their attempts.')
+/**
+ * @contract queue.drop
+ * If one of the jobs is not open, or is too far back in a backlog to be in memory, the answer is `not_found`, and
+ * nothing changes.
+ */
 export const drop = forJobs('drop', 'Closes open jobs without running them.')
 
 /** @returns null unless all are open, and each is named once */
@@ -68,6 +78,10 @@ export function applyDrop(event: QueueEvent, queue: Queue, all: Queues): ErrorCo
   return null
 }
 
+/**
+ * @contract queue.delete
+ * Only [listeners](#listenerhold) can set conditions. If a condition keeps the queue, the answer is `already_exists`.
+ */
 export const deleteQueue = orderedService({
   name: 'queue.delete',
   summary: 'Deletes a queue. Its channel and the messages stay.',

@@ -47,7 +47,7 @@ export const job = {
     LIMITS.keyLength,
     "the sender's name for the job; the channel takes no second one with this name",
   ).refine((name) => name?.trim() !== '', 'must not be blank; leave it out for a job without a name'),
-  priority: optional(0, LIMITS.priority, 'a job with a higher one is handed out first; 0 by default'),
+  priority: optional(0, LIMITS.priority, 'a job with a higher priority is handed out first; 0 by default'),
   meta: metaField,
 }
 

@@ -11,6 +11,11 @@ import { QUEUES_LOG } from './logs.ts'
 import { endLeases, leasesToEnd } from './take.ts'
 import { LEASED, type Queue, type QueueEvent, type QueueState, type Queues } from './types.ts'
 
+/**
+ * @contract queue.purge
+ * This includes the jobs of a backlog that are only in the files. For a purged job, `queue.job` answers `dropped`, or
+ * `not_found` if anything has been erased since the job was added.
+ */
 export const purge = orderedService({
   name: 'queue.purge',
   summary: 'Drops all jobs of a queue that are not leased, however many they are.',

@@ -39,16 +39,20 @@ const schema = z.object({
     })
     .nullish()
     .describe('for a new queue: the position after which it begins, or "last"; 0 by default'),
-  lease_ms: optional(LIMITS.leaseMs.least, LIMITS.leaseMs.most, 'how long a worker may keep a job without a word, ms'),
-  attempts: optional(0, 1_000_000, 'after how many attempts a job is dead; 0 for no limit'),
-  backoff_ms: optional(0, 3_600_000, 'the pause after the first failure, ms; it doubles each time'),
+  lease_ms: optional(
+    LIMITS.leaseMs.least,
+    LIMITS.leaseMs.most,
+    'how long a lease lasts unless it is extended, ms; 30000 by default',
+  ),
+  attempts: optional(0, 1_000_000, 'after how many attempts a job is dead; 0 for no limit; 15 by default'),
+  backoff_ms: optional(0, 3_600_000, 'the pause after the first failure, ms; it doubles each time; 1000 by default'),
   serial: flag('whether all jobs run one after the other, in order'),
   limit: optional(0, Number.MAX_SAFE_INTEGER, 'with so many open jobs, further ones are refused; 0 for no limit'),
   paused: flag('whether workers get no jobs'),
   keep_ms: optional(
     STORAGE_LIMITS.leastMs,
     STORAGE_LIMITS.mostMs,
-    'for a channel that this request creates: how long it keeps its messages, ms; by default there is no rule',
+    'for a channel that this request creates: how long it keeps its messages, ms; no retention policy by default',
   ),
   timeout_ms: omissible(
     whole(0, LIMITS.timeoutMs.most, 'an attempt fails this long after its take, ms; 0 for no limit').refine(
@@ -65,7 +69,11 @@ const schema = z.object({
       .describe('at most so many jobs are handed out in any such time, to all workers together'),
   ),
   concurrency: optional(0, Number.MAX_SAFE_INTEGER, 'at most so many jobs are leased at once; 0 for no limit'),
-  keep_bytes: optional(STORAGE_LIMITS.leastBytes, Number.MAX_SAFE_INTEGER, 'with keep_ms: the most bytes of its lines'),
+  keep_bytes: optional(
+    STORAGE_LIMITS.leastBytes,
+    Number.MAX_SAFE_INTEGER,
+    'with keep_ms: how many bytes of messages the channel keeps',
+  ),
   deletable: flag('with keep_ms: whether channel.delete may erase the channel once it has no queue'),
   term: termField,
 })
@@ -130,9 +138,15 @@ function checkKeep(
 const channelOf = ({ queue, channel }: Request, state: QueueState): string =>
   state.channels.spelt(channel ?? findQueue(state, queue)?.channel.name ?? queue.normalize())
 
+/**
+ * @contract queue.set
+ * Only the settings in the request change; the defaults apply to a new queue. A queue cannot change its channel. If the
+ * request has `keep_ms`, the reply's `keeps` describes the channel's current retention policy. A limited key needs its
+ * right for the channel even if the request omits `channel`.
+ */
 export const setQueue = orderedService({
   name: 'queue.set',
-  summary: 'Makes a queue and its channel, or changes the settings of a queue.',
+  summary: 'Creates a queue and its channel, or changes the settings of a queue.',
   schema,
   log: QUEUES_LOG,
   // Without a right for the channel, a key could read any channel through a queue of its own.

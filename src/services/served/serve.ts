@@ -34,6 +34,28 @@ const anything = (description: string, type: string[]) => z.unknown().optional()
 /**
  * Records the name of a worker. The servers get only the first `serve` of a connection, and only if the broker allows
  * it (server/clients/served.ts). The broker reads the fields from `wait_ms` on, and writes the worker's reply.
+ *
+ * @contract serve
+ * Each `serve` answers one call and asks for the next, as [the protocol](protocol.md#rpc-workers) shows. If a call
+ * arrives within `wait_ms` (0 by default), the reply has `call`, the caller's `id` if any, and `request`. `request` is
+ * the caller's `data`, byte for byte, except that a user's `token` becomes a weak one of the same length, whose
+ * signature begins with `for-worker-`.
+ *
+ * `name` has 1 to 64 of `a-z 0-9 _ . -`, starts with a letter, and does not start with `rpc.`. The first `serve` of a
+ * connection records `name`, `summary` and `schema` in `services.jsonl`; an omitted field keeps its value. Nothing
+ * checks requests against the schema. The name of a built-in service, of a plug-in or in `BROKER_ROUTES` is refused
+ * with `reserved_name`, with [some exceptions](workers.md). For those, an envelope with `builtin: true` still reaches
+ * the servers. Unless the operator [allows the name](../operate/keys.md#rpc-workers), the answer is `unauthorised`.
+ *
+ * Only the connection that received a call can answer it; other answers are ignored. `reply` becomes the caller's
+ * `data`, byte for byte, with `clock` replaced and a missing `timestamp` added. A value other than a map or nil becomes
+ * `{"result": value}`. The default code of an `error` is `internal`. In JSON, requests and replies are written like
+ * payloads.
+ *
+ * With `last`, this request and the connection's waiting ones are answered at once. A DEALER may also send `watch:
+ * true`: if the call that it gets has had no caller for 5 s, a second reply `{"abandoned": call}` follows, but the
+ * worker must still answer the call. A `serve` with the id of an earlier one on its connection replaces the earlier
+ * one, or gets the same call.
  */
 export const serve = orderedService({
   name: SERVE,

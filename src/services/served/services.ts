@@ -8,10 +8,16 @@ import type { ServedState } from './state.ts'
 /** A page ends when it has this many characters of JSON, so that it fits into a frame in any language. */
 const PAGE_LENGTH = 128 * 1024
 
-/** Lists the recorded names. The servers do not see the workers: a broker that has any fills in `workers`. */
+/**
+ * Lists the recorded names. The servers do not see the workers: a broker that has any fills in `workers`.
+ *
+ * @contract services
+ * The reply has `services`, sorted by name, and `next`. Each service has `name`, `summary`, `schema` and `workers`,
+ * which counts the connections to the broker that was asked.
+ */
 export const listServed = readService({
   name: LIST_SERVED,
-  summary: 'Lists the services of workers by name.',
+  summary: 'Lists the services of RPC workers.',
   schema: z.object({
     limit: optional(1, SERVED_LIMITS.names, 'the maximum number of services'),
     after: optionalText(LIMITS.nameLength, 'the services after this name'),

@@ -26,10 +26,15 @@ function isOfListener({ storage, routes }: ErasableState, channel: string): bool
   return isAlike && [...routes.values()].some((route) => route.channel === channel)
 }
 
+/**
+ * @contract channel.delete
+ * A channel that still has a queue is refused with `already_exists`. Pass the number in the reply to
+ * [`erasure`](#erasure) to follow the progress.
+ */
 export const deleteChannel = withTerm(
   orderedService({
     name: 'channel.delete',
-    summary: 'Erases a channel that queue.set has made deletable, with its messages and its rule.',
+    summary: 'Erases a channel that queue.set has made deletable, with its messages and its retention policy.',
     since: LEVELS.terms,
     schema: z.object({ channel: name('channel', 'the channel'), term: termField }),
     log: CUTS_LOG,

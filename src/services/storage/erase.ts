@@ -132,9 +132,19 @@ function statusOfErasure({ open, receipts }: Storage, n: number): ErasureStatus 
   }
 }
 
+/**
+ * @contract erasure
+ * The reply is the erasure's [receipt](../operate/retention.md#the-receipt). It needs no token, and never names what
+ * was erased. The last 1,000 receipts of operators and of users are kept; other numbers are `not_found`.
+ *
+ * The lines have been hidden since `time`. `lines` counts the removed lines, and is nil while the `state` is `hidden`.
+ * After an `account.erase`, `kept` counts the lines that only an operator can erase. `clean` has the ranks of the
+ * servers that have removed every trace, and `clean_at` the times. `waiting` has the ranks that have not done so yet,
+ * and `forgotten` the ranks that were removed from the cluster first.
+ */
 export const erasure = readService({
   name: 'erasure',
-  summary: 'Says where an erasure stands.',
+  summary: 'Reports the progress of an erasure.',
   schema: z.object({ erasure: position("the erasure's number") }),
   needs: NOTHING,
   read({ erasure: n }, { storage }: StorageState, _now, rights) {

@@ -1,4 +1,4 @@
-/** For each service, each right and each way in: a limited key is allowed or refused as docs/operate/security.md says. */
+/** For each service, each right and each way in: a limited key is allowed or refused as the manual says. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -60,9 +60,9 @@ const FOR_FULL_KEYS = [
   ...['profile.set', 'profile.get', 'play', 'plays', 'top', 'listener', 'listener.hold', 'routes', 'routes.set'],
 ]
 
-const manual = readFileSync(join(root, 'docs/operate/security.md'), 'utf8')
+const sections = readFileSync(join(root, 'docs/reference/services.md'), 'utf8').split('\n### ')
 const rightOf = (service: string): Right | undefined =>
-  RIGHTS.find((right) => new RegExp(`^\\| \`--${right}\` .*\`${service}\``, 'm').test(manual))
+  RIGHTS.find((right) => sections.find((text) => text.startsWith(`\`${service}\``))!.includes(`Needs: \`--${right}`))
 
 const services = [...createApplication().services].map(([called, { name }]) => ({ called, name }))
 const everything = (pattern: string) => Object.fromEntries(RIGHTS.map((right) => [right, [pattern]]))

@@ -87,7 +87,7 @@ test("a due in a library's own form of dates is not taken for nil", () => {
 test('lengths are counted as the protocol says', () => {
   check('enqueue', { ...job, key: '🎷'.repeat(128), dedupe: '🎷'.repeat(128) })
   assert.throws(() => check('enqueue', { ...job, key: '🎷'.repeat(129) }), /at most 128/)
-  const page = readFileSync(new URL('../../../../docs/reference/protocol.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../../../docs/reference/limits.md', import.meta.url), 'utf8')
   assert.ok(/`key`.* \| 128 code points/.test(page))
   assert.throws(() => check('serve', { name: 'a', summary: '🎷'.repeat(129) }), /256 UTF-16 code units/)
 })

@@ -56,6 +56,34 @@ const schema = z
   .refine(({ release, term }) => !release || term != null, 'release needs term')
   .refine(({ watch, closing, term }) => (watch ?? closing) == null || term != null, 'watch and closing need term')
 
+/**
+ * @contract listener.hold
+ * A listener is a process of Compasso that serves [AMQP clients](amqp.md) and takes jobs for them. Only one listener is
+ * active at a time, for a period called a term. The reply has `held`, which is whether the caller has the term, and the
+ * fields of `listener` except `level`.
+ *
+ * A request for a new term succeeds at once if no listener is active, or if the active one has the same name. Otherwise
+ * the request is a challenge, which succeeds when it is repeated after 2 s in which the term was not renewed. The
+ * channels in `closing` refuse messages with `unavailable`; the list replaces the previous one, and ends with the term.
+ *
+ * A write whose `term` is not the current one has no effect, and gets `lease_lost`. `enqueue` takes `term` only with
+ * `jobs`. A lease that is taken with `term` belongs to the term, and each renewal extends it. When the term ends, its
+ * jobs are ready without a back-off, or dead if they have no attempts left. A job that a listener fails with `delay_ms:
+ * 0` is ready at once, even on a server whose clock is behind.
+ *
+ * A listener's request may arrive long after the read on which it is based. So it states conditions, called fences,
+ * which the servers check at the request's position in the order. The fences are the fields marked "with term" or "with
+ * turn" in the services for jobs.
+ *
+ * A take gets no jobs if a take with the same or a higher `turn` was ordered for this queue and term. If the last take
+ * with a turn created a lease newer than `known`, that lease is stray: its jobs return to the queue first, and lose no
+ * attempt. A stray lease also stops a `queue.delete` with `known`. Jobs taken with `tried` may overtake others, except
+ * in a serial queue. Jobs taken with `peek` do lose an attempt at the end of the term if they were `held`. A take with
+ * `turn` and a purge with `made` extend the term's overdue leases in their queue, up to `timeout_ms`.
+ *
+ * `if_unused` keeps a queue if a native worker, which is one without a term, has a running lease, or has used or waited
+ * on the queue since the last `watch`.
+ */
 export const hold = withTerm(
   orderedService({
     name: 'listener.hold',
@@ -77,9 +105,14 @@ export const hold = withTerm(
   }),
 )
 
+/**
+ * @contract listener
+ * The reply has the active listener's `term`, `name` and `address`, or nil for each. It also has `challenged`, and the
+ * `level` of rules in force.
+ */
 export const readListener = readService({
   name: 'listener',
-  summary: 'Says which listener is active, and whether another one has challenged it.',
+  summary: 'Reports which listener is active, and whether another one has challenged it.',
   since: LEVELS.terms,
   schema: z.object({}),
   read: (_, { term, level }: QueueState) => ({ data: { ...viewOf(term), level } }),

@@ -42,6 +42,11 @@ function fits({ routes, routeBytes }: RouteState, changed: ReadonlyMap<string, s
   return count <= MOST.count && bytes <= MOST.bytes
 }
 
+/**
+ * @contract routes.set
+ * Routes are a map that outlives a term, in which the listener stores such things as its bindings. The reply has
+ * `status: "OK"`. If the cluster would exceed its limits for routes, the answer is `full`.
+ */
 export const setRoutes = withTerm(
   orderedService({
     name: 'routes.set',
@@ -79,6 +84,10 @@ export function applyRoutes({ n, body: { channel, routes } }: QueueEvent, state:
 /** What a route takes in a page besides its name and value. */
 const ROW_BYTES = 100
 
+/**
+ * @contract routes
+ * The reply has `routes`, each with `name`, `value` and `channel`, and `next`.
+ */
 export const listRoutes = readService({
   name: 'routes',
   summary: 'The routes of the listeners, oldest first, in pages.',

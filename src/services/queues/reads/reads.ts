@@ -32,6 +32,24 @@ export type QueuePage = {
   stacks?: boolean
 }
 
+/**
+ * @contract queues
+ * A queue's `n` is the position at which it was created, which distinguishes it from a deleted queue of the same name.
+ * `held_by` is a dead job that blocks other jobs. `counted` is false until a queue that starts in the past has read all
+ * older messages. `entries` is the number of jobs in the server's memory. A limited key sees only the queues that it
+ * may read.
+ *
+ * `workers` lists up to 32 workers that were active in the last minute, or within `lease_ms` if that is longer. The
+ * workers of an idle queue write nothing, so they are not listed.
+ *
+ * With `details`, a queue has its `oldest_lease`. If jobs are ready, `limited_by` names the setting that holds them
+ * back. If no setting does and there is no lease, `untaken_ms` is the time for which no worker has asked for them.
+ *
+ * With `listener`, a queue has five more fields. `ready` counts the waiting jobs, including those in overdue leases of
+ * native workers, but not those in the term's leases. `head` is the first ready job, or 0. `changed` is the position of
+ * the queue's last event. `lease` is the lease of the last take with a `turn` if it still has jobs, or 0. `used` is
+ * whether `if_unused` would keep the queue, or nil if the queue was never watched.
+ */
 export const listQueues = readService({
   name: 'queues',
   summary: 'The queues, with their settings and the numbers of their jobs, in pages.',
@@ -74,6 +92,15 @@ export const jobsInPage = ({ limit, previews, meta, finished }: PageRequest): nu
 /** With `finished`, `jobs` is empty, and the server adds the last two fields. */
 export type JobPage = { jobs: OpenJob[]; next: number | null; finished?: FinishedJob[]; older?: string | null }
 
+/**
+ * @contract queue.jobs
+ * A job is open until it is done or dropped. Only the open jobs in the servers' memory are listed, and `finished` omits
+ * purged jobs. A page of either list may be short or empty although another page follows. A page also ends early when
+ * its jobs' `meta` reaches 512 KiB.
+ *
+ * A `preview` has the first 200 characters of the payload. For `previews` and `meta`, a limited key also needs `--read`
+ * for the queue's channel.
+ */
 export const listJobs = readService({
   name: 'queue.jobs',
   summary: 'The open jobs of a queue, oldest first, in pages. The far end of a long backlog is not listed.',
@@ -131,6 +158,15 @@ export const listJobs = readService({
 
 export const noJob = (queue: string, n: number): string => `queue ${quote(queue)} has no job ${n}`
 
+/**
+ * @contract queue.job
+ * `history` has the job's last 100 outcomes. For a leased job, `since`, `until` and `worker` describe the lease.
+ * `behind` is the number of the job for which this job waits.
+ *
+ * With `steps_after: 0`, the server searches for the job's [steps](workflows.md). One request reads at most about 16
+ * MiB of messages, and finds up to 100 steps. Send `steps.after` as `steps_after` to continue, or to get newer steps. A
+ * limited key gets only the steps that it may read.
+ */
 export const readJob = readService({
   name: 'queue.job',
   summary: 'The state of a job, with its result or its last error, and all its attempts.',

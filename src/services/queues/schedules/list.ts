@@ -52,6 +52,12 @@ function viewOf(schedule: Schedule, problem: Problem | undefined): ScheduleView 
 /** A page ends when it has so many schedules, or so much of their payloads. */
 const PAGE = { items: 100, length: 32 * 1024 }
 
+/**
+ * @contract schedules
+ * Each schedule has its settings, its `next` and `last` time, and the number of its last `job`. A schedule's `next` is
+ * nil while it is paused, after its last time, and for a moment after its times have changed. `owner` is the key that
+ * set the schedule, and `problem` explains why it adds no jobs or why they do not run.
+ */
 export const listSchedules = readService({
   name: 'schedules',
   summary: 'The schedules, with their next and last times, in pages.',

@@ -131,9 +131,14 @@ function comingTimes({ paused, timing, next, local, last, setAt }: Schedule): nu
   return times
 }
 
+/**
+ * @contract schedule.set
+ * Send either `cron` or `every_ms`. `times` has the first three times that have no job yet, in ms since 1970, and is
+ * empty while the schedule is paused. [Schedules](schedules.md) has the details.
+ */
 export const setSchedule = orderedService({
   name: 'schedule.set',
-  summary: 'Makes or changes a schedule, which adds a job at each of its times.',
+  summary: 'Creates or changes a schedule, which adds a job at each of its times.',
   since: LEVELS.fullJobs,
   schema,
   log: QUEUES_LOG,

@@ -143,6 +143,22 @@ function describe(code: ErrorCode, request: Request): string {
   return `job ${request.n} has ${which} already with another payload or queue; ${SAME_STEPS}`
 }
 
+/**
+ * @contract step:add
+ * The running job is the parent of a [workflow](workflows.md). If the parent has lost its lease, the answer is
+ * `lease_lost`. The queue `to` must read the channel of its own name. The limits of `enqueue` apply, and each `dedupe`
+ * must have [the form for steps](protocol.md#steps).
+ *
+ * `ns` has the steps' numbers. A `dedupe` that the parent has used before gives the existing step, unless the queue or
+ * payload differs: that is refused with `already_exists`. A 0 in `ns` means that another event came between; send that
+ * step again with a new id. `after` is a cursor for `step:wait`.
+ *
+ * A step's line in `publications.jsonl` has further fields, which workers and `history` get too. `parent`,
+ * `parent_queue` and `parent_lease` link the step to its parent until the parent is closed; the line counts only if
+ * that lease could finish the parent at the line's position. `digest` is a hash of the payload that ignores the order
+ * of keys. `lineage` has the positions of all ancestors, and hashes of their channels, keys, schedules and users, by
+ * which erasures find the line.
+ */
 const service = orderedService<'step:add', typeof schema, QueueState, AddedSteps>({
   name: 'step:add',
   summary: 'Adds steps to a running job, or finds those that an earlier attempt has added.',

@@ -49,6 +49,17 @@ function entryOf({ byName }: Queues, { n, state, queue, end, line }: Step, isSho
   return entry
 }
 
+/**
+ * @contract step:wait
+ * The request [waits in the broker](protocol.md#waiting). As `after`, send the value from the last reply, or from a
+ * `step:add` if that is lower. A step may therefore be listed twice. A step's `state` is `hidden` if the key lacks
+ * `--read` for its queue. Ignore a reply that is `stale`. If the parent has lost its lease, the answer is `lease_lost`.
+ *
+ * `deadlock` means that the parent waits, through `queues`, for the job `step`, which `needs` something that the parent
+ * holds: its slot in a worker (`place`), its `key`, or its position in the `order` of a serial queue. A free worker may
+ * still take that job. So fail the attempt only when five replies in a row, over 5 s, have had the same
+ * `deadlock.lease`.
+ */
 export const waitForSteps = readService({
   name: 'step:wait',
   summary: 'The steps of a running job that have ended, with their results, in the order in which they have ended.',

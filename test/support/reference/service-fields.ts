@@ -1,0 +1,94 @@
+/** The tables of a service's fields: of its request from the schema, and of its reply from the compiler's types. */
+import type { Parameter } from '../../../src/rpc/methods.ts'
+import { code, table } from './markdown.ts'
+
+type Schema = {
+  type?: string | string[]
+  description?: string
+  const?: unknown
+  enum?: unknown[]
+  anyOf?: Schema[]
+  items?: Schema
+  properties?: Record<string, Schema>
+  required?: string[]
+  minimum?: number
+  maximum?: number
+}
+
+/** The protocol's words for the types of JSON Schema and TypeScript. */
+const WORDS: Readonly<Record<string, string>> = {
+  string: 'text',
+  object: 'map',
+  array: 'list',
+  null: 'nil',
+  true: 'boolean',
+  false: 'boolean',
+  unknown: 'any',
+  recursive: 'any',
+}
+
+const either = (types: readonly string[]): string => (types.includes('any') ? 'any' : [...new Set(types)].join(' or '))
+
+function typesOf({ anyOf, type = 'any', items, minimum, maximum, ...rest }: Schema): string[] {
+  if (anyOf !== undefined) return anyOf.flatMap(typesOf)
+  const values = rest.const === undefined ? rest.enum : [rest.const]
+  if (values !== undefined) return values.map((value) => code(JSON.stringify(value)))
+  if (items !== undefined) return [`list of ${either(typesOf(items))}`]
+  const types = [type].flat().filter((one) => one !== 'null')
+  if (types.includes('object') && types.includes('boolean')) return ['any']
+  const hasRange = minimum !== undefined && maximum !== undefined && maximum < Number.MAX_SAFE_INTEGER
+  const range = hasRange ? `, ${minimum.toLocaleString('en')} to ${maximum.toLocaleString('en')}` : ''
+  return types.map((one) => (WORDS[one] ?? one) + range)
+}
+
+/** A description states a default by ending in "; VALUE by default". */
+function requestRows(name: string, schema: Schema, isRequired: boolean): string[][] {
+  if (schema.description === undefined) throw new Error(`the field ${name} needs a description`)
+  const [, text, byDefault = ''] = /^(.+?)(?:; ([^;]+) by default)?$/.exec(schema.description)!
+  const inner = (schema.anyOf ?? [schema]).flatMap((one) => {
+    const { properties = {}, required = [] } = one.items ?? one
+    return Object.entries(properties).flatMap(([key, field]) =>
+      requestRows(`${name}${one.items ? '[]' : ''}.${key}`, field, required.includes(key)),
+    )
+  })
+  return [[code(name), either(typesOf(schema)), isRequired ? 'required' : byDefault, text!], ...inner]
+}
+
+export function requestTable(parameters: readonly Parameter[]): string {
+  const rows = parameters.flatMap(({ name, schema, required }) => requestRows(name, schema, required))
+  return rows.length === 0 ? '' : table(['request field', 'type', 'default', 'description'], rows)
+}
+
+/** @param facts what follows a value's path in each of its lines of api/services.txt, such as `[].n: number` */
+function fieldsOf(facts: readonly string[]): [name: string, facts: string[]][] {
+  const parts = facts.map((fact) => /^\.(\w+)(.+)/.exec(fact)).filter((part) => part !== null)
+  return [...Map.groupBy(parts, (part) => part[1]!)].map(([name, own]) => [name, own.map((part) => part[2]!)])
+}
+
+const after = (prefix: string, facts: readonly string[]): string[] =>
+  facts.filter((fact) => fact.startsWith(prefix)).map((fact) => fact.slice(prefix.length))
+
+const label = (name: string, facts: readonly string[]): string =>
+  code(facts.includes(': undefined') ? `${name}?` : name)
+
+function replyType(facts: readonly string[]): string {
+  const fields = fieldsOf(facts)
+  const isTuple = fields.some(([name]) => name === '0')
+  if (isTuple) return 'list'
+  const types = after(': ', facts)
+    .filter((type) => type !== 'undefined')
+    .map((type) => (type.startsWith('"') ? code(type) : (WORDS[type] ?? type)))
+  const items = after('[]', facts)
+  if (items.length > 0) types.push(`list of ${replyType(items)}`)
+  if (fields.length > 0) types.push(`{${fields.map(([name, own]) => label(name, own)).join(', ')}}`)
+  else if (after('.*', facts).length > 0) types.push('map')
+  return either(types)
+}
+
+/** Empty for a service that the library has no types for. @param report the lines of api/services.txt */
+export function replyTable(service: string, report: readonly string[]): string {
+  const rows = fieldsOf(after(`${service} reply`, report))
+    .filter(([name]) => !['clock', 'timestamp', 'stale'].includes(name))
+    .map(([name, facts]) => [label(name, facts), replyType(facts)])
+  return rows.length === 0 ? '' : table(['reply field', 'type'], rows)
+}
