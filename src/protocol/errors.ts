@@ -97,7 +97,7 @@ export const REASONS = [
   'operator_only',
   /** With `unauthorised`: The client's key lacks a right. No password would help. */
   'no_right',
-  /** With HTTP status 403: The gateway does not know the name in the header `Host`. Add it to `HTTP_HOSTS`. */
+  /** With `unauthorised`: The gateway does not know the name in the header `Host`. Add it to `HTTP_HOSTS`. */
   'unknown_host',
   /** With `key_refused`: The connection has reached another kind of port than it was meant for. */
   'wrong_port',

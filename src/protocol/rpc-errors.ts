@@ -1,5 +1,5 @@
 /**
- * Our error codes in JSON-RPC 2.0, where an error is a number and a short text. docs/reference/http.md lists the
+ * Our error codes in JSON-RPC 2.0, where an error is a number and a short text. docs/reference/errors.md lists the
  * numbers.
  */
 import type { ErrorCode } from './errors.ts'

@@ -4,7 +4,7 @@ import type { Line } from '../cluster/log.ts'
 import type { Ledger } from './ledger.ts'
 import { type Copy, fail, idIn, inOrder, mayBeDead, NEVER, type QueueRecord, REASONS, ROUNDING_MS } from './records.ts'
 
-/** A challenge that is repeated after this time gets the term (docs/reference/protocol.md). */
+/** A challenge that is repeated after this time gets the term (docs/reference/services.md). */
 const CHALLENGE_MS = 2000
 
 export class LineJudge {
