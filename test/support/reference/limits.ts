@@ -41,15 +41,11 @@ export const renderLimits = (): string =>
   page('the files limits.ts and served.ts in src', 'Limits', [
     wrap(`A single value is a maximum. [Services](services.md) has the sizes of pages, [Queues](queues.md) explains
       which jobs are in memory, and [Overload](../internals/overload.md) has the buffers of each process.`),
-    ...TABLES.flatMap(([heading, file, name, values]) =>
-      [...Map.groupBy(entriesOf(readSource(file), name), ({ section }) => section ?? heading)].flatMap(
-        ([title, entries]) => [
-          `## ${title}`,
-          table(
-            ['limit', 'value', 'notes'],
-            entries.map((entry) => row(entry, values)),
-          ),
-        ],
-      ),
-    ),
+    ...TABLES.flatMap(([heading, file, name, values]) => {
+      const entries = entriesOf(readSource(file), name)
+      return [...new Set(entries.map(({ section }) => section))].flatMap((section) => {
+        const rows = entries.filter((entry) => entry.section === section).map((entry) => row(entry, values))
+        return [`## ${section ?? heading}`, table(['limit', 'value', 'notes'], rows)]
+      })
+    }),
   ])

@@ -62,7 +62,8 @@ export function requestTable(parameters: readonly Parameter[]): string {
 /** @param facts what follows a value's path in each of its lines of api/services.txt, such as `[].n: number` */
 function fieldsOf(facts: readonly string[]): [name: string, facts: string[]][] {
   const parts = facts.map((fact) => /^\.(\w+)(.+)/.exec(fact)).filter((part) => part !== null)
-  return [...Map.groupBy(parts, (part) => part[1]!)].map(([name, own]) => [name, own.map((part) => part[2]!)])
+  const names = new Set(parts.map((part) => part[1]!))
+  return [...names].map((name) => [name, parts.filter((part) => part[1] === name).map((part) => part[2]!)])
 }
 
 const after = (prefix: string, facts: readonly string[]): string[] =>
