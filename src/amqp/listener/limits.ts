@@ -29,7 +29,11 @@ export const LISTENER_LIMITS = {
     /** Consumers of all connections. Further ones get 406. */
     consumers: 100_000,
   },
-  /** Unacked messages of one consumer, or of one channel's `basic.get`. Further deliveries wait. */
+  /**
+   * Unacked messages of one consumer, or of one channel's `basic.get`. Further deliveries wait. Unacked messages of
+   * replicated queues also count as jobs in memory. At 220,000 jobs in memory (by default), a queue with 1,000 unacked
+   * messages stops delivering and enforcing its TTL and length until acks arrive.
+   */
   unacked: 65_535,
   /** Queues in memory. Further ones get 406. */
   memoryQueues: 10_000,

@@ -70,7 +70,13 @@ const after = (prefix: string, facts: readonly string[]): string[] =>
   facts.filter((fact) => fact.startsWith(prefix)).map((fact) => fact.slice(prefix.length))
 
 const label = (name: string, facts: readonly string[]): string =>
-  code(facts.includes(': undefined') ? `${name}?` : name)
+  code(facts.includes(': undefined') || facts.includes(': unknown') ? `${name}?` : name)
+
+/** Within a map, only a field that has fields of its own, or a choice of texts, shows its type. */
+function member(name: string, facts: readonly string[]): string {
+  const type = replyType(facts)
+  return type.includes('`') ? `${label(name, facts)}: ${type}` : label(name, facts)
+}
 
 function replyType(facts: readonly string[]): string {
   const fields = fieldsOf(facts)
@@ -81,7 +87,7 @@ function replyType(facts: readonly string[]): string {
     .map((type) => (type.startsWith('"') ? code(type) : (WORDS[type] ?? type)))
   const items = after('[]', facts)
   if (items.length > 0) types.push(`list of ${replyType(items)}`)
-  if (fields.length > 0) types.push(`{${fields.map(([name, own]) => label(name, own)).join(', ')}}`)
+  if (fields.length > 0) types.push(`{${fields.map(([name, own]) => member(name, own)).join(', ')}}`)
   else if (after('.*', facts).length > 0) types.push('map')
   return either(types)
 }
