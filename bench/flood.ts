@@ -12,7 +12,7 @@ const SOCKETS = 6
 const BATCH_BYTES = 256 << 10
 const ATTEMPTS = 100
 const RETRY_MS = 100
-const PATIENCE_MS = 60_000
+const REPLY_TIMEOUT_MS = 60_000
 /** The part of a request's id that differs from batch to batch. */
 const MARK_BYTES = 16
 
@@ -28,7 +28,7 @@ export async function flood(
   const size = Math.min(LIMITS.batchEnvelopes, Math.floor(BATCH_BYTES / bytes))
   let left = count
   const lane = async (): Promise<void> => {
-    const socket = new Request({ linger: 0, receiveTimeout: PATIENCE_MS })
+    const socket = new Request({ linger: 0, receiveTimeout: REPLY_TIMEOUT_MS })
     socket.connect(broker)
     try {
       const full = batchesOf(channel, size, bytes)

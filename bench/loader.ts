@@ -26,7 +26,7 @@ export type Loader = {
 }
 
 /** The time limit for each job, in addition to the duration of the load. */
-const PATIENCE_MS = 60_000
+const REPLY_TIMEOUT_MS = 60_000
 
 export async function startLoader(
   { driver, target }: Pick<System, 'driver' | 'target'>,
@@ -35,7 +35,7 @@ export async function startLoader(
   const child = fork(join(import.meta.dirname, 'load-process.js'), [driver, JSON.stringify(target), String(bytes)])
   const ended = new AbortController()
   child.once('exit', () => ended.abort(new Error('a process that makes load ended unexpectedly; see its output above')))
-  const answer = async (limitMs = PATIENCE_MS): Promise<unknown> => {
+  const answer = async (limitMs = REPLY_TIMEOUT_MS): Promise<unknown> => {
     const signal = AbortSignal.any([ended.signal, AbortSignal.timeout(limitMs)])
     const [message] = await once(child, 'message', { signal }).catch(() => {
       throw ended.signal.aborted ? ended.signal.reason : new Error(`no answer from the load within ${limitMs / 1000} s`)
@@ -64,7 +64,7 @@ export async function startLoader(
     async prepare(job) {
       await ask({ prepare: job })
     },
-    load: async (job) => (await ask(job, job.seconds * 1000 + PATIENCE_MS)) as Load,
+    load: async (job) => (await ask(job, job.seconds * 1000 + REPLY_TIMEOUT_MS)) as Load,
     async listen(listeners) {
       await ask({ listeners })
     },
@@ -76,7 +76,7 @@ export async function startLoader(
       await ask('clear')
     },
     findLeader: async () => (await ask('leader')) as number | null,
-    strike: async (job) => (await ask(job, job.calmMs + job.limitMs + PATIENCE_MS)) as Outage,
+    strike: async (job) => (await ask(job, job.calmMs + job.limitMs + REPLY_TIMEOUT_MS)) as Outage,
     stop,
   }
 }

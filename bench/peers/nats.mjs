@@ -11,9 +11,9 @@ const RELAYED = 'relayed.messages'
 const FAILOVER = 'failover'
 const JOBS = `jobs-${process.pid}`
 const PULLED = 1000
-const PATIENCE_MS = 30_000
+const TIMEOUT_MS = 30_000
 /** The client's README advises `noAsyncTraces` for the speed of requests and of JetStream, in its table of options. */
-const OPTIONS = { noAsyncTraces: true, timeout: PATIENCE_MS }
+const OPTIONS = { noAsyncTraces: true, timeout: TIMEOUT_MS }
 const decoder = new TextDecoder()
 
 /** @type {import('../driver.ts').OpenDriver<{ server: string }>} */
@@ -26,12 +26,12 @@ export async function open({ server }, bytes) {
     async connect(operation) {
       if (isWorked(operation)) return connectJobs(join, bytes)
       const connection = await join()
-      const stream = connection.jetstream({ timeout: PATIENCE_MS })
+      const stream = connection.jetstream({ timeout: TIMEOUT_MS })
       const back = new HeardBack()
       let relaying = false
       const publish = (i) => stream.publish(KEPT, Buffer.from(textOf(i)))
       const ask = async (request) => {
-        const reply = await connection.request('sum', Buffer.from(JSON.stringify(request)), { timeout: PATIENCE_MS })
+        const reply = await connection.request('sum', Buffer.from(JSON.stringify(request)), { timeout: TIMEOUT_MS })
         return JSON.parse(decoder.decode(reply.data))
       }
       return {
@@ -49,7 +49,7 @@ export async function open({ server }, bytes) {
     async connectWriter() {
       await makeStream(await join(), FAILOVER, FAILOVER)
       const connection = await join()
-      const stream = connection.jetstream({ timeout: PATIENCE_MS })
+      const stream = connection.jetstream({ timeout: TIMEOUT_MS })
       const leader = await findLeader(connection)
       return { leader, write: (i) => stream.publish(FAILOVER, Buffer.from(textOf(i))) }
     },
@@ -60,7 +60,7 @@ export async function open({ server }, bytes) {
       await connection.flush()
     },
     async clear() {
-      const manager = await (await join()).jetstreamManager({ timeout: PATIENCE_MS })
+      const manager = await (await join()).jetstreamManager({ timeout: TIMEOUT_MS })
       await manager.streams.purge('bench')
     },
     async serve() {
@@ -78,11 +78,11 @@ export async function open({ server }, bytes) {
 /** A pull consumer with three replicas. Each job has its own ack, as several workers need, and the ack is confirmed. */
 async function connectJobs(join, bytes) {
   await makeStream(await join(), JOBS, JOBS)
-  const sender = (await join()).jetstream({ timeout: PATIENCE_MS })
+  const sender = (await join()).jetstream({ timeout: TIMEOUT_MS })
   const enqueue = (payload) => sender.publish(JOBS, Buffer.from(JSON.stringify(payload)))
   const { operations, taken, finished } = followJobs(bytes, enqueue)
   const worker = await join()
-  const manager = await worker.jetstreamManager({ timeout: PATIENCE_MS })
+  const manager = await worker.jetstreamManager({ timeout: TIMEOUT_MS })
   await manager.consumers.add(JOBS, {
     durable_name: JOBS,
     ack_policy: AckPolicy.Explicit,
@@ -92,9 +92,9 @@ async function connectJobs(join, bytes) {
   const callback = (message) => {
     const { id } = message.json()
     taken(id)
-    void message.ackAck({ timeout: PATIENCE_MS }).then(() => finished(id))
+    void message.ackAck({ timeout: TIMEOUT_MS }).then(() => finished(id))
   }
-  const consumer = await worker.jetstream({ timeout: PATIENCE_MS }).consumers.get(JOBS, JOBS)
+  const consumer = await worker.jetstream({ timeout: TIMEOUT_MS }).consumers.get(JOBS, JOBS)
   await consumer.consume({ max_messages: PULLED, callback })
   return operations
 }
@@ -102,7 +102,7 @@ async function connectJobs(join, bytes) {
 /** Waits until all replicas of the stream are up to date, and its leader is not the first server, which clients use. */
 async function findLeader(connection) {
   const ask = async (what) => (await connection.request(`$JS.API.STREAM.${what}.${FAILOVER}`)).json()
-  for (const deadline = Date.now() + PATIENCE_MS; Date.now() < deadline; await sleep(200)) {
+  for (const deadline = Date.now() + TIMEOUT_MS; Date.now() < deadline; await sleep(200)) {
     const { cluster } = await ask('INFO').catch(() => ({}))
     if (!cluster?.leader || cluster.replicas?.filter(({ current, offline }) => current && !offline).length !== 2)
       continue
@@ -110,13 +110,13 @@ async function findLeader(connection) {
     if (leader !== 0) return leader
     await ask('LEADER.STEPDOWN').catch(() => {})
   }
-  throw new Error(`the stream had no leader with two replicas within ${PATIENCE_MS / 1000} s`)
+  throw new Error(`the stream had no leader with two replicas within ${TIMEOUT_MS / 1000} s`)
 }
 
 /** Creates a stream that is stored on the disks of three servers. It takes a while until they have elected a leader. */
 async function makeStream(connection, name, subject) {
   const stream = { name, subjects: [subject], storage: StorageType.File, num_replicas: 3 }
-  for (const deadline = Date.now() + PATIENCE_MS; ; await sleep(200)) {
+  for (const deadline = Date.now() + TIMEOUT_MS; ; await sleep(200)) {
     try {
       const manager = await connection.jetstreamManager({ timeout: 2000 })
       await manager.streams.add(stream)

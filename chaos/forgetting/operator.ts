@@ -14,7 +14,7 @@ export type Operator = <Service extends keyof StorageTools>(
   data: StorageTools[Service][0],
 ) => Promise<StorageTools[Service][1]>
 
-const PATIENCE_MS = 300_000
+const RETRY_DEADLINE_MS = 300_000
 const PAUSE_MS = 300
 const FINAL = ['bad_request', 'not_found', 'unknown_service']
 
@@ -22,7 +22,7 @@ export function createOperator({ cluster, servers }: Hostile): Operator {
   let turn = 0
   return async (service, data) => {
     const id = randomUUID()
-    for (const until = Date.now() + PATIENCE_MS; ; await sleep(PAUSE_MS)) {
+    for (const until = Date.now() + RETRY_DEADLINE_MS; ; await sleep(PAUSE_MS)) {
       try {
         const to = await peerPortOf(cluster.healthUrl(servers[turn++ % servers.length]!), TEST_KEY.credentials)
         return await askStorage(to, service, data, { id })

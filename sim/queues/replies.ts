@@ -13,8 +13,8 @@ import { enqueue } from '../../src/services/queues/enqueue.ts'
 import { findQueue, lacksQueue } from '../../src/services/queues/fields.ts'
 import { QUEUES_LOG } from '../../src/services/queues/logs.ts'
 import { PROBE_MS, watchForOutages } from '../../src/services/queues/outages.ts'
+import { addToHistory, completeHistory, type JobHistory } from '../../src/services/queues/reads/job-history.ts'
 import { isGuess, readJob } from '../../src/services/queues/reads/reads.ts'
-import { endStory, type JobStory, tell } from '../../src/services/queues/reads/story.ts'
 import { createFiring } from '../../src/services/queues/schedules/firing.ts'
 import { freesJob } from '../../src/services/queues/shared-commit.ts'
 import { nextChange, type Taken, take, unusedId } from '../../src/services/queues/take.ts'
@@ -114,7 +114,7 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
     if (again === null || !loader.awaited(queue, afterLoad)) park()
   }
 
-  const replyToJob = (request: ClientRequest, queue: Queue, seen: JobStory, stale: boolean, reply: Reply): void => {
+  const replyToJob = (request: ClientRequest, queue: Queue, seen: JobHistory, stale: boolean, reply: Reply): void => {
     const { n } = seen
     const isClosed = isGuess(seen) && seen.state === 'done'
     const isOver = isClosed || seen.state === 'dead' || (!queue.jobs.has(n) && n <= queue.loaded)
@@ -122,11 +122,11 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
     const { position } = replica
     later(() => {
       if (n <= floorOf(server, queue) && !queue.jobs.has(n)) return reply({ refusal: refuse('expired', `job ${n}`) })
-      const story: JobStory = { ...seen, history: [] }
+      const jobHistory: JobHistory = { ...seen, history: [] }
       for (const line of itemsOf(server, QUEUES_LOG, Math.max(n, queue.since), position, String(n)))
-        if (line.queue === queue.name && names(line, n)) tell(story, line)
-      const exists = endStory(story, !isClosed) && n <= position
-      if (exists) return reply({ data: story, stale }, park)
+        if (line.queue === queue.name && names(line, n)) addToHistory(jobHistory, line)
+      const exists = completeHistory(jobHistory, !isClosed) && n <= position
+      if (exists) return reply({ data: jobHistory, stale }, park)
       const hasExpired = n <= floorIn(server.scheduler?.base?.manifest ?? null, QUEUES_LOG, queue.channel.name)
       reply({ refusal: refuse(stale ? 'unavailable' : hasExpired ? 'expired' : 'not_found', `there is no job ${n}`) })
     })
@@ -167,7 +167,7 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
         return replyToTake(request, outcome.data as Taken, reply, hasWaited ? null : again)
       const queue = findQueue(state, request.data.queue as string)
       if (queue === undefined) reply(lacksQueue(request.data.queue as string))
-      else replyToJob(request, queue, outcome.data as JobStory, outcome.stale ?? false, reply)
+      else replyToJob(request, queue, outcome.data as JobHistory, outcome.stale ?? false, reply)
     }
     return { ...request, replyTo }
   }

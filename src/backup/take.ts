@@ -32,7 +32,7 @@ import {
 import { type Answered, chooseSources, connectSource, type Source } from './source.ts'
 
 /** How long a run waits for a server that gives bytes, and for erasures that are under way. */
-const PATIENCE_MS = 30_000
+const STALL_TIMEOUT_MS = 30_000
 const PAUSE_MS = 500
 /** A copy that is slower than the cluster's compactions would never end. */
 const MAX_COPIES = 30
@@ -120,7 +120,7 @@ async function copyFromAny(run: Run): Promise<Backup> {
     const result = await attempt(run, turn)
     if (typeof result !== 'string') return result
     if (run.fetched > fetched) copies++
-    if (copies === MAX_COPIES || performance.now() - run.advancedAt > PATIENCE_MS) throw new NoSource(result)
+    if (copies === MAX_COPIES || performance.now() - run.advancedAt > STALL_TIMEOUT_MS) throw new NoSource(result)
     run.note(`${result}; trying again`)
     if (run.fetched > fetched) await keepOnly(run.folder, [...(run.old?.files ?? []), ...run.wanted])
   }
@@ -155,7 +155,7 @@ async function attempt(run: Run, turn: number): Promise<Backup | string> {
 async function awaitErasures(run: Run, source: Source, after: number): Promise<Inventory> {
   for (; ; await sleep(PAUSE_MS)) {
     const inventory = await source.inventory(after)
-    run.first ??= { position: inventory.position, waitsUntil: performance.now() + PATIENCE_MS }
+    run.first ??= { position: inventory.position, waitsUntil: performance.now() + STALL_TIMEOUT_MS }
     const { position, waitsUntil } = run.first
     const open = inventory.erasing.find((n) => n <= position)
     if (open === undefined || performance.now() > waitsUntil) return inventory

@@ -32,10 +32,10 @@ export class Stall {
   /**
    * Whether a worker with unanswered requests has stalled. Call it every few tens of milliseconds.
    * @param repliedAt the time of the last reply from any worker of the back end
-   * @param patienceMs the silence that is allowed to a worker whose replies were quick
+   * @param allowedSilenceMs the silence that is allowed to a worker whose replies were quick
    */
-  check(now: number, repliedAt: number, patienceMs: number): boolean {
-    if (repliedAt - this.since < patienceMs + 2 * this.#usual) return false
+  check(now: number, repliedAt: number, allowedSilenceMs: number): boolean {
+    if (repliedAt - this.since < allowedSilenceMs + 2 * this.#usual) return false
     // If all workers have waited for the same thing, this one is about to reply too.
     this.#overtakenAt ??= now
     return now - this.#overtakenAt >= OVERTAKEN_MS

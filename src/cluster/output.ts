@@ -14,14 +14,14 @@ export type Output = {
 
 /**
  * @param names the names of all processes, which determine the colours and the width of the first column
- * @param tellsRoutine whether routine work is shown too, as in a node, which has only one of each role
+ * @param showsRoutine whether routine work is shown too, as in a node, which has only one of each role
  */
 export function createOutput(
   config: Pick<Config, 'logLevel' | 'logFormat'>,
   names: readonly string[],
-  tellsRoutine = false,
+  showsRoutine = false,
 ): Output {
-  const stream: LogStream = createLogStream(config, tellsRoutine)
+  const stream: LogStream = createLogStream(config, showsRoutine)
   const width = Math.max(...names.map((name) => name.length))
   const shown = new Map(
     names.map((name, index) => [name, coloured(name.padEnd(width), COLOURS[index % COLOURS.length]!)]),

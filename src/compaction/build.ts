@@ -117,7 +117,7 @@ function spansWithLines(
   // Requests that had no effect also name only their queue. Dead lines have no owner, so they may be of any queue.
   const isSkipped = (channel: string, since: number): boolean =>
     [...(skipped?.pieces ?? []), ...(skipped ? [skipped.head] : [])].some(
-      ({ last, dead, owners }) => last > since && (dead > 0 || owners.some(([name]) => name === channel)),
+      ({ last, dead, owners }) => last > since && (dead > 0 || owners.some(({ name }) => name === channel)),
     )
   // More such requests may come until a compaction has taken up the erasure of their channel.
   return filter.spans.all.flatMap(([queue, channel, since, until]): Manifest['queues'] =>
@@ -136,7 +136,7 @@ function isAging(limits: RetentionLimits, files: readonly [string, ArchivedLog][
     [...segments, head].some(
       ({ dead, owners }) =>
         (dead > 0 && !limits.catalog.of(log).onlyForState) ||
-        owners.some(([name]) => hasAge(policyFor(limits, log, name)) || hasAge(policyFor(limits, log, ''))),
+        owners.some(({ name }) => hasAge(policyFor(limits, log, name)) || hasAge(policyFor(limits, log, ''))),
     ),
   )
 }

@@ -59,7 +59,7 @@ export function policyFor(
 export function bytesByOwner(parts: readonly LogPart[]): Map<string, number> {
   const sizes = new Map([[ALL, 0]])
   for (const { owners } of parts)
-    for (const [name, bytes] of owners)
+    for (const { name, bytes } of owners)
       for (const key of new Set([name, ALL])) sizes.set(key, (sizes.get(key) ?? 0) + bytes)
   return sizes
 }
@@ -108,22 +108,22 @@ export class Expiry {
   takeUnread({ owners }: LogPart): ChannelSummary[] | null {
     // A policy for the whole file knows no owners.
     if (owners.length > 1 && owners.some((owner) => this.#begins(ALL, owner))) return null
-    const gone = owners.filter((owner) => this.#begins(owner[0], owner) || this.#begins(ALL, owner))
+    const gone = owners.filter((owner) => this.#begins(owner.name, owner) || this.#begins(ALL, owner))
     if (!gone.every((owner) => this.#covers(owner))) return null
-    for (const [name, bytes, , , , last] of gone) {
+    for (const { name, bytes, last } of gone) {
       this.#floors.set(name, last!)
       for (const key of new Set([name, ALL])) this.#shrink(key, bytes)
     }
     const goes = new Set(gone)
-    for (const owner of owners) if (!goes.has(owner)) for (const key of [owner[0], ALL]) this.#cursors.delete(key)
+    for (const owner of owners) if (!goes.has(owner)) for (const key of [owner.name, ALL]) this.#cursors.delete(key)
     return gone
   }
 
-  #begins(key: string, [, , , first, time]: ChannelSummary): boolean {
+  #begins(key: string, { first, time }: ChannelSummary): boolean {
     return this.#passes(key, first, time, this.#cursors.get(key)?.tolerated)
   }
 
-  #covers([name, bytes, , , , last]: ChannelSummary): boolean {
+  #covers({ name, bytes, last }: ChannelSummary): boolean {
     const cursor = this.#cursors.get(name)
     if (cursor === undefined || last === undefined || last > cursor.most || last >= this.#firstPinned) return false
     return last <= cursor.upTo || cursor.excess >= bytes

@@ -11,7 +11,7 @@ import { dependentLogs, Erasing, PERHAPS } from './erasing.ts'
 import { ALL, Expiry, type RetentionLimits } from './expiry.ts'
 import { chunksOf, chunksUpTo, type FileAccess, type Line, linesIn } from './file-access.ts'
 import { Leftovers } from './leftovers.ts'
-import { ARCHIVE, archivedOf, type ChannelSummary, type LogPart, type Manifest } from './manifest.ts'
+import { ARCHIVE, archivedOf, type ChannelSummary, joinSummaries, type LogPart, type Manifest } from './manifest.ts'
 import { QueueSpans } from './queue-spans.ts'
 
 /** A segment, or the head of a live file, which has no name. `erased` counts lines, whose bytes are among the dead. */
@@ -47,7 +47,7 @@ export class Tally {
   erased = 0
 
   constructor({ owners = [], dead = 0, held = 0 }: Partial<LogPart> = {}) {
-    this.#owners = new Map(owners.map((owner) => [owner[0], [...owner]]))
+    this.#owners = new Map(owners.map((owner) => [owner.name, { ...owner }]))
     this.dead = dead
     this.held = held
   }
@@ -58,17 +58,17 @@ export class Tally {
       this.dead += end - start
       if (verdict !== 'expired') this.erased++
     } else {
-      const owner = this.#owners.get(name) ?? this.#owners.set(name, [name, 0, 0, n, time]).get(name)!
-      owner[1] += end - start
-      owner[2]++
-      owner[5] = n
+      const owner =
+        this.#owners.get(name) ?? this.#owners.set(name, { name, bytes: 0, lines: 0, first: n, time }).get(name)!
+      owner.bytes += end - start
+      owner.lines++
+      owner.last = n
     }
   }
 
   /** Adds later lines of an owner. */
-  addAll([name, bytes, lines, first, time]: ChannelSummary): void {
-    const [, before = 0, count = 0, oldest = first, since = time] = this.#owners.get(name) ?? []
-    this.#owners.set(name, [name, before + bytes, count + lines, oldest, since])
+  addAll(later: ChannelSummary): void {
+    this.#owners.set(later.name, joinSummaries(this.#owners.get(later.name), later))
   }
 
   get owners(): ChannelSummary[] {
@@ -214,9 +214,9 @@ export class LineFilter {
       const gone = part.held === 0 ? expiry.takeUnread(part) : null
       for (const owner of gone ?? []) expired.addAll(owner)
       if (gone !== null) {
-        const dead = gone.reduce((sum, [, bytes]) => sum + bytes, part.dead)
-        const names = new Set(gone.map(([name]) => name))
-        const owners = part.owners.filter(([name]) => !names.has(name))
+        const dead = gone.reduce((sum, { bytes }) => sum + bytes, part.dead)
+        const names = new Set(gone.map(({ name }) => name))
+        const owners = part.owners.filter(({ name }) => !names.has(name))
         if (dead > part.dead) filtered.part = { ...part, owners, dead, deadAt: part.deadAt || this.#options.now }
         continue
       }

@@ -21,7 +21,7 @@ export function findJump(catalog: LogCatalog, storage: Storage, manifest: Manife
   const limits = { catalog, policies, ownLogPolicy: null }
   for (const [log, { pieces: segments, head }] of Object.entries(manifest?.files ?? {}))
     for (const { owners } of [...segments, head])
-      for (const [owner, , , first, time] of owners) {
+      for (const { name: owner, first, time } of owners) {
         const age = policyFor(limits, log, owner)?.ms || policyFor(limits, log, ALL)?.ms
         if (!age || time > now - age) continue
         const { ms } = delays.findLast(({ n }) => n < first) ?? delays[0]!

@@ -18,7 +18,10 @@ export const ARCHIVE = 'archive'
  * The lines of a channel that have not expired: position and time of the first, and the position of the last if it is
  * known. `name` is empty for lines without a channel.
  */
-export type ChannelSummary = [name: string, bytes: number, lines: number, first: number, time: number, last?: number]
+export type ChannelSummary = { name: string; bytes: number; lines: number; first: number; time: number; last?: number }
+
+/** A `ChannelSummary` in a manifest's file. */
+type StoredSummary = [name: string, bytes: number, lines: number, first: number, time: number, last?: number]
 
 /** A segment, or the beginning of a live file. `first` and `last` are the positions of its first and last line. */
 export type LogPart = Checksummed & {
@@ -83,6 +86,12 @@ export type Manifest = {
   withheld?: number[]
 }
 
+/** Adds later lines of a channel to its earlier ones, if it has any. The result has no `last`. */
+export function joinSummaries(earlier: ChannelSummary | undefined, later: ChannelSummary): ChannelSummary {
+  const { name, first, time } = earlier ?? later
+  return { name, bytes: (earlier?.bytes ?? 0) + later.bytes, lines: (earlier?.lines ?? 0) + later.lines, first, time }
+}
+
 export const emptyPart = (): LogPart => ({
   bytes: 0,
   sums: '',
@@ -127,7 +136,20 @@ export const filesOf = (manifest: Manifest): Map<string, Checksummed> =>
     ),
   ])
 
-export const showManifest = (manifest: Manifest): Buffer => Buffer.from(`${JSON.stringify(manifest)}\n`)
+const storeSummary = ({ name, bytes, lines, first, time, last }: ChannelSummary): StoredSummary =>
+  last === undefined ? [name, bytes, lines, first, time] : [name, bytes, lines, first, time, last]
+
+const readSummary = ([name, bytes, lines, first, time, last]: StoredSummary): ChannelSummary =>
+  last === undefined ? { name, bytes, lines, first, time } : { name, bytes, lines, first, time, last }
+
+export function showManifest(manifest: Manifest): Buffer {
+  const storePart = (part: LogPart): Data => ({ ...part, owners: part.owners.map(storeSummary) })
+  const files = Object.entries(manifest.files).map(([log, file]) => [
+    log,
+    { ...file, pieces: file.pieces.map(storePart), head: storePart(file.head) },
+  ])
+  return Buffer.from(`${JSON.stringify({ ...manifest, files: Object.fromEntries(files) })}\n`)
+}
 
 /** Reads bytes whose SHA-256 the caller has checked. @throws if a newer version wrote them */
 export function readManifest(bytes: Uint8Array): Manifest {
@@ -137,5 +159,7 @@ export function readManifest(bytes: Uint8Array): Manifest {
   const manifest = value as Manifest
   const wrong = [...filesOf(manifest).keys()].find((name) => !isArchiveName(name))
   if (wrong !== undefined) throw new Error('the manifest names a file that cannot be in the archive')
+  for (const { pieces, head } of Object.values(manifest.files))
+    for (const part of [...pieces, head]) part.owners = (part.owners as unknown as StoredSummary[]).map(readSummary)
   return manifest
 }

@@ -24,7 +24,7 @@ export const keptBytes = ({ part }: FilteredPart): number => part.bytes - part.d
 
 /** Whether a policy applies to some lines of a part. */
 const hasPolicy = (options: PlanOptions, log: string, { part }: FilteredPart): boolean =>
-  [ALL, ...part.owners.map(([name]) => name)].some(
+  [ALL, ...part.owners.map(({ name }) => name)].some(
     (owner) =>
       isLimit(policyFor(options, log, owner)) ||
       (dependentLogs(options.catalog).includes(log) &&

@@ -110,11 +110,11 @@ function shareBeginning(
   const { path, part } = filtered
   const rest = new Tally()
   filter.readPart(file, filtered, bytes, (line, owner, verdict) => rest.add(line, owner, verdict))
-  const gone = new Map(rest.owners.map((owner) => [owner[0], owner]))
+  const gone = new Map(rest.owners.map((owner) => [owner.name, owner]))
   const less = (owner: ChannelSummary): ChannelSummary => {
-    const [name, size, lines, first, time] = owner
+    const { name, bytes: size, lines, first, time } = owner
     const later = gone.get(name)
-    return later === undefined ? owner : [name, size - later[1], lines - later[2], first, time]
+    return later === undefined ? owner : { name, bytes: size - later.bytes, lines: lines - later.lines, first, time }
   }
   const end = asBuffer(access.read(path, Math.max(0, bytes - CHUNK_BYTES), bytes))
   const [last] = linesIn(filter.catalog, file.log, end.subarray(end.lastIndexOf(NEWLINE, -2) + 1))
@@ -123,7 +123,7 @@ function shareBeginning(
     ...part,
     ...statedUpTo(access, path, part, bytes),
     last: last!.n,
-    owners: part.owners.map(less).filter(([, size]) => size > 0),
+    owners: part.owners.map(less).filter((owner) => owner.bytes > 0),
     dead,
     deadAt: dead === 0 ? 0 : part.deadAt,
     held: part.held - rest.held,

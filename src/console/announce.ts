@@ -7,7 +7,7 @@ import type { LiveProcess } from '../protocol/console/live.ts'
 
 const EVERY_MS = 500
 /** How long a cluster that works may wait for its other servers. Some may be gone for good. */
-const PATIENCE_MS = 20_000
+const ALL_SERVERS_TIMEOUT_MS = 20_000
 const NEEDED = ['ref', 'broker', 'proxy', 'server']
 
 type Seen = Pick<LiveProcess, 'role' | 'state'>
@@ -21,7 +21,7 @@ export async function awaitCluster(
   look: () => Promise<readonly Seen[]>,
   replicas: number,
   signal: AbortSignal,
-  patienceMs = PATIENCE_MS,
+  timeoutMs = ALL_SERVERS_TIMEOUT_MS,
 ): Promise<number | null> {
   for (let worksSince: number | null = null; !signal.aborted; await pause(EVERY_MS, signal)) {
     const processes = await look()
@@ -29,7 +29,7 @@ export async function awaitCluster(
     worksSince = NEEDED.every((role) => ready(role) > 0) ? (worksSince ?? performance.now()) : null
     if (worksSince === null || signal.aborted) continue
     const expected = Math.max(replicas, processes.filter(({ role }) => role === 'server').length)
-    if (ready('server') >= expected || performance.now() - worksSince >= patienceMs) return ready('server')
+    if (ready('server') >= expected || performance.now() - worksSince >= timeoutMs) return ready('server')
   }
   return null
 }

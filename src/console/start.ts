@@ -23,8 +23,8 @@ import type { RoleContext } from '../platform/process/role.ts'
 import { createInvoke } from '../rpc/calls.ts'
 import { createMethods } from '../rpc/methods.ts'
 import { openRpcOf } from '../rpc/openrpc.ts'
+import { createSemaphore } from '../rpc/semaphore.ts'
 import { followServed } from '../rpc/served.ts'
-import { createTurns } from '../rpc/turns.ts'
 import { createApplication, NO_HOST } from '../services/index.ts'
 import { announceCluster } from './announce.ts'
 import { addLabRoutes } from './lab/routes.ts'
@@ -55,7 +55,7 @@ export async function startConsole(context: RoleContext): Promise<void> {
   const methods = createMethods(app.services)
   const allMethods = followServed(client, methods)
   const openRpc = async (): Promise<object> => openRpcOf(await allMethods(), version())
-  const turns = createTurns(HTTP_LIMITS.callPages)
+  const semaphore = createSemaphore(HTTP_LIMITS.callPages)
   const stopping = new AbortController()
   let ready = false
   let why: string | undefined = 'the cluster has not been asked yet'
@@ -71,7 +71,7 @@ export async function startConsole(context: RoleContext): Promise<void> {
     invokeFor: (key, noRoom, request, beginWait) => {
       const discover = async (): Promise<object> => servedAt(await openRpc(), request)
       return createInvoke(
-        { client: access.clientFor(request), methods, allMethods, discover, turns },
+        { client: access.clientFor(request), methods, allMethods, discover, semaphore },
         key,
         noRoom,
         beginWait,

@@ -12,7 +12,7 @@ import { hearOfView } from './views/view-change.ts'
 import { promiseAhead } from './writes/ahead.ts'
 import { nextOrigin, updateStable } from './writes/ordering.ts'
 import { lacksEvents, noteGaps } from './writes/repair.ts'
-import { hurry, needAck } from './writes/urgency.ts'
+import { markUrgent, needAck } from './writes/urgency.ts'
 
 /** The time between two acks while an event is not ordered yet or a read is waiting, ms. */
 const BUSY_MS = 100
@@ -85,7 +85,7 @@ export function takeAck(r: Replica, ack: AckMessage): void {
   noteGaps(r, peer, ack)
   if (ack.ask !== null && r.active) {
     r.clock = merge(r.clock, ack.ask)
-    hurry(r, ack.rank)
+    markUrgent(r, ack.rank)
     // If this was promised already, our ack is on its way or lost, so it is repeated only after a while. Otherwise two
     // servers that ask each other would cause a storm of acks.
     if (r.acks.promised < ack.ask || r.now - r.acks.sentAt >= PROMISE_AGAIN_MS + r.slackMs) r.acks.due = true

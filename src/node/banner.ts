@@ -4,7 +4,7 @@ import type { Config } from '../platform/config/config.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { listenerRow } from '../platform/process/banner.ts'
 
-export function tellReady(config: Config, logger: Logger): void {
+export function logReady(config: Config, logger: Logger): void {
   const { advertiseHost: host, amqpPort, access, portOffset } = config
   const compasso = `${portOffset === 0 ? '' : `PORT_OFFSET=${portOffset} `}${commandName()}`
   logger.tell('info', 'node ready', {

@@ -52,7 +52,7 @@ export function loadEdge(env: Environment, logger: Logger, events: RoleEvents): 
       if (state === 'stopping') return
       hasEnded[0] = 0
       thread = load()
-      tell('start')
+      post('start')
     }, AGAIN_MS)
   }
   const load = (): Worker =>
@@ -63,22 +63,22 @@ export function loadEdge(env: Environment, logger: Logger, events: RoleEvents): 
       .on('message', take)
       .on('error', (err) => logger.error({ err }, 'listener or console crashed'))
       .on('exit', onExit)
-  const tell = (message: ToEdge): void => thread.postMessage(message)
+  const post = (message: ToEdge): void => thread.postMessage(message)
   let thread = load()
   // Node would end the thread without letting it close its sockets.
   process.on('exit', () => {
-    tell('exit')
+    post('exit')
     Atomics.wait(hasEnded, 0, 0, EXIT_MS)
   })
   return {
     async start() {
-      if (state === 'starting') tell('start')
+      if (state === 'starting') post('start')
       await new Promise<void>((resolve) => (onStarted = resolve))
       if (state === 'starting') state = 'running'
     },
     async stop() {
       state = 'stopping'
-      tell('stop')
+      post('stop')
       await isDoneWithin(new Promise<void>((resolve) => (onStopped = resolve)), EDGE_LIMIT_MS)
     },
   }

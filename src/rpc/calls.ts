@@ -10,7 +10,7 @@ import { isServedName, SERVE } from '../protocol/served.ts'
 import { BUILT_IN_PREFIX, SHARED_NAMES } from '../protocol/shared-names.ts'
 import type { Invocation, Invoke, RpcError } from './json-rpc.ts'
 import { dataOf, keepPayloads, type Methods } from './methods.ts'
-import { createTurns, type Turns } from './turns.ts'
+import { createSemaphore, type Semaphore } from './semaphore.ts'
 
 /** The method with which OpenRPC clients ask for the list of services. */
 const DISCOVER = 'rpc.discover'
@@ -23,7 +23,7 @@ export type CallsOptions = {
   /** Makes the answer to `rpc.discover`, or a promise of it. */
   discover(): unknown
   /** Limits how many calls with large replies run at the same time. */
-  turns: Turns
+  semaphore: Semaphore
 }
 
 type NoRoom = () => CallError | null
@@ -32,10 +32,10 @@ export type BeginWait = (waitMs: number) => AbortSignal | null
 
 /** The time limit of a call with a large reply. */
 const DEADLINE_MS = 15_000
-/** How much of that time the call may spend waiting for its turn. */
-const PATIENCE_MS = 10_000
+/** How much of that time the call may spend waiting for a slot. */
+const SLOT_TIMEOUT_MS = 10_000
 /** How many calls with large replies of one request run at the same time. */
-const TURNS_OF_REQUEST = 2
+const SLOTS_PER_REQUEST = 2
 const TOO_MANY = new CallError(
   'unavailable',
   'too many calls with large replies are waiting, try again',
@@ -76,7 +76,7 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
       const alone = publishes && index === null ? { alone: true } : {}
       const waitMs = waitOf(method, named.data)
       const signal = waitMs > 0 && index === null ? beginWait?.(waitMs) : null
-      // A call that waits takes no turn, because a few idle workers would keep all turns.
+      // A call that waits takes no slot, because a few idle workers would keep all slots.
       if (signal) return { result: await client.call(method, named.data, { ...id, signal }) }
       const call = largeReplies ? largeCall : client.call
       return {
@@ -97,10 +97,10 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
  * has few turns at a time, so that a batch of hundreds of calls neither blocks all others nor reads results that it has
  * no room for.
  */
-function createLargeCall({ client, turns }: CallsOptions, noRoom: NoRoom) {
+function createLargeCall({ client, semaphore }: CallsOptions, noRoom: NoRoom) {
   const begunAt = performance.now()
-  const own = createTurns(TURNS_OF_REQUEST)
-  let patience: AbortSignal | null = null
+  const own = createSemaphore(SLOTS_PER_REQUEST)
+  let slotTimeout: AbortSignal | null = null
   const throwIfFull = (): void => {
     const full = noRoom()
     if (full !== null) throw full
@@ -112,10 +112,10 @@ function createLargeCall({ client, turns }: CallsOptions, noRoom: NoRoom) {
     }
     const callInTurn = (): Promise<Data> => {
       throwIfFull()
-      return turns.take(call, signal)
+      return semaphore.take(call, signal)
     }
-    patience ??= abortedAfter(PATIENCE_MS, TOO_MANY)
-    const signal = patience
+    slotTimeout ??= abortedAfter(SLOT_TIMEOUT_MS, TOO_MANY)
+    const signal = slotTimeout
     return own.take(callInTurn, signal)
   }
 }

@@ -23,7 +23,7 @@ def result_of(brokers: Brokers, queue: str, n: int, deadline_ms: float | timedel
         wait_ms = math.ceil(min(left * 1000, WAIT_MS))
         fields = encode_fields({"queue": queue, "n": n, "wait_ms": wait_ms})
         # A second more, for the answer to the last wait.
-        reply = yield Ask(Call(brokers, "queue.job", fields, insists=True), left - wait_ms / 1000 + 1)
+        reply = yield Ask(Call(brokers, "queue.job", fields, until_answered=True), left - wait_ms / 1000 + 1)
         if reply["state"] == "done":
             return reply.get("result")
         if reply["state"] == "dropped":

@@ -139,7 +139,7 @@ class BaseSubscription:
             socket.subscribe(self._welcome)
         yield {}
         seen: OrderedDict[str, None] = OrderedDict()
-        patience = POLL_SECONDS
+        timeout = POLL_SECONDS
         while not self._is_closed():
             for item in items:
                 id = f"{item.get('id_scope')} {item['id']}" if "id" in item else None
@@ -150,8 +150,8 @@ class BaseSubscription:
                 if len(seen) > REMEMBERED_IDS:
                     seen.popitem(last=False)
                 yield item
-            items = (yield from self._receive(socket, patience)) or []
-            patience = POLL_SECONDS if items else min(2 * patience, LONGEST_SILENCE_SECONDS)
+            items = (yield from self._receive(socket, timeout)) or []
+            timeout = POLL_SECONDS if items else min(2 * timeout, LONGEST_SILENCE_SECONDS)
             # The silence may mean that the key has become limited.
             if not items and self._wire.has_key and (yield from _is_limited(self._brokers)):
                 self._poll_seconds = LIMITED_POLL_SECONDS
@@ -190,7 +190,7 @@ class BaseSubscription:
 
     def _read(self, fields: Data, seconds: float) -> Ask:
         request = encode_fields({**self._of, **fields})
-        return Ask(Call(self._brokers, "history", request, insists=seconds == math.inf, abort=self._closed), seconds)
+        return Ask(Call(self._brokers, "history", request, until_answered=seconds == math.inf, abort=self._closed), seconds)
 
 
 class Subscription(BaseSubscription):

@@ -114,9 +114,9 @@ class Taker:
         self._last_seconds = seconds
         for lease in list(self._waiting):
             lease.limit(seconds)
-            self._give_back(lease)
+            self._release_lease(lease)
         for take in self._takes:
-            take.hurry()
+            take.end_poll()
             take.limit(seconds)
         self.go_on()
 
@@ -139,7 +139,7 @@ class Taker:
             # After an outage, an early take that overtook its finish might end that lease.
             return ahead in self._followed or self._is_overdue()
 
-        take = Call(self._brokers, "queue.take", fields, insists=True, is_held=is_held)
+        take = Call(self._brokers, "queue.take", fields, until_answered=True, is_held=is_held)
         self._takes.add(take)
         take.start(partial(self._hear, take, fields, time.monotonic()))
 
@@ -152,7 +152,7 @@ class Taker:
             self._knows_busy = "alone" in reply
             if not reply["jobs"]:
                 # An answer without jobs is not recorded, so a late copy of that take may lease some.
-                take.hear_late(take.give_back)
+                take.hear_late(take.release_jobs)
             if reply["jobs"]:
                 self._begin(reply)
             elif reply.get("alone"):
@@ -175,7 +175,7 @@ class Taker:
             may_run = not (self.leases or self._suspects) or self._has_waited_enough()
         else:
             may_run = self._suspects.isdisjoint(self.leases)
-        lease = Lease(self._brokers, self._queue, taken, self._make_job, self._hurry, self._on_settled)
+        lease = Lease(self._brokers, self._queue, taken, self._make_job, self._end_polls, self._on_settled)
         self.leases.add(lease)
         if self._last_seconds is not None:
             lease.limit(self._last_seconds)
@@ -204,14 +204,14 @@ class Taker:
             self._waiting.pop(lease).cancel()
             self._on_lease(lease)
         while len(self._waiting) > len(self._followed):
-            self._give_back(next(reversed(self._waiting)))
+            self._release_lease(next(reversed(self._waiting)))
 
     def _end_waiting(self) -> None:
         """The finishes that are under way are slow. So no jobs wait for them, and they allow no further takes."""
         self._followed.clear()
         self._fill_places()
 
-    def _give_back(self, lease: Lease) -> None:
+    def _release_lease(self, lease: Lease) -> None:
         self._waiting.pop(lease).cancel()
         lease.settle()
 
@@ -225,8 +225,8 @@ class Taker:
         self._width = 1
         self._suspect_seen_at = time.monotonic()
         self._suspect_since = min(self._suspect_since, self._suspect_seen_at)
-        self._hurry()
+        self._end_polls()
 
-    def _hurry(self) -> None:
+    def _end_polls(self) -> None:
         for take in self._takes:
-            take.hurry()
+            take.end_poll()

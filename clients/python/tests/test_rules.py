@@ -149,11 +149,11 @@ class Rules(Case):
             finish = self.broker.next("queue.finish")
             self.assertEqual([finish.data["lease"], finish.data["released"], self.begun], [1, [1], []])
 
-    def pauses_of(self, patience: float | None, copies: int, **answer: Any) -> list[float]:
+    def pauses_of(self, resend_after: float | None, copies: int, **answer: Any) -> list[float]:
         """The pauses that a call plans before its next copies. They pass at once."""
         pauses: list[float] = []
         with Client(self.broker.url) as client:
-            call = Call(client._brokers, "echo", {}, patience=patience)
+            call = Call(client._brokers, "echo", {}, resend_after=resend_after)
             after = call._loop.after
 
             def note(seconds: float, action: Any) -> Any:

@@ -10,7 +10,7 @@ import type { Program, Stage } from '../stage.ts'
 const [PERIOD_MS, HOUR_MS, DAY_MS] = [1000, 3_600_000, 86_400_000]
 /** Clocks that differ by less agree. */
 const JUMP_MS = 30_000
-const PATIENCE_SECONDS = 90
+const WAIT_TIMEOUT_SECONDS = 90
 
 /** Q18 and Q36, by the lines of a schedule for every second. */
 class Ticks {
@@ -55,7 +55,7 @@ class Ticks {
 
 async function waitUntil(what: string, isDone: () => boolean): Promise<void> {
   for (let second = 0; !isDone(); second++, await sleep(1000))
-    if (second === PATIENCE_SECONDS) fail('stuck', `waited in vain for ${what}`)
+    if (second === WAIT_TIMEOUT_SECONDS) fail('stuck', `waited in vain for ${what}`)
 }
 
 function setClocks({ cluster }: Stage, skewMs: number): void {

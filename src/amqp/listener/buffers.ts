@@ -6,7 +6,7 @@
 import { Budget } from './budget.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 
-const PATIENCE_MS = 5000
+const EVICT_AFTER_MS = 5000
 
 /** `evict` closes the connection at once. */
 export type Holder = { evict(bytes: number): void }
@@ -29,7 +29,7 @@ export class Buffers extends Budget {
     this.add(bytes - (this.#held.get(holder) ?? 0))
     if (bytes === 0) this.#held.delete(holder)
     else this.#held.set(holder, bytes)
-    if (this.isFull) this.#timer ??= setTimeout(() => this.#makeRoom(), PATIENCE_MS).unref()
+    if (this.isFull) this.#timer ??= setTimeout(() => this.#makeRoom(), EVICT_AFTER_MS).unref()
     else if (this.#timer !== null) {
       clearTimeout(this.#timer)
       this.#timer = null

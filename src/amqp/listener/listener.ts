@@ -10,7 +10,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import type { Admit } from './access/logins.ts'
 import { Connection } from './connection.ts'
 import { counts } from './counts.ts'
-import { type Active, follow, letFollow, Relays } from './standby.ts'
+import { type Active, acceptStandby, follow, Relays } from './standby.ts'
 import { Term } from './term.ts'
 import { Vhost, type VhostOptions } from './vhost.ts'
 import { Refusal } from './wire/refusal.ts'
@@ -89,7 +89,7 @@ export class Listener {
 
   acceptStandby(socket: Socket): void {
     if (this.#term === null) socket.destroy()
-    else letFollow(socket, this.#term, this.#options.secret)
+    else acceptStandby(socket, this.#term, this.#options.secret)
   }
 
   /** Closes all connections, and gives up the term. */
@@ -119,7 +119,7 @@ export class Listener {
     while (!signal.aborted) {
       try {
         const known = await this.#ask('listener', {})
-        this.#avoidTwin(known)
+        this.#avoidSameName(known)
         const wasReached = known.term !== null && (await this.#standBy(known as Active))
         const term = await this.#challenge(known.term)
         if (typeof term === 'number') await this.#serve(new Term(this.#options.call, term))
@@ -157,7 +157,7 @@ export class Listener {
   }
 
   /** A listener gets the term of one with its name at once. So two with one name would take turns for ever. */
-  #avoidTwin({ term, name }: Data): void {
+  #avoidSameName({ term, name }: Data): void {
     if (name !== this.#name || (term as number) <= this.#lastTerm) return
     this.#options.complain('another listener has this name; give each its own SERVER_NAME', { name })
     this.#name = `${this.#name.slice(0, LIMITS.nameLength - 9)}~${randomBytes(4).toString('hex')}`

@@ -36,7 +36,7 @@ function connectTo(address: string): Socket {
 }
 
 /** The active listener's side of the connection. It ends with the term. */
-export function letFollow(socket: Socket, term: Term, secret: Buffer): void {
+export function acceptStandby(socket: Socket, term: Term, secret: Buffer): void {
   const proof = proofOf(secret, term.n)
   // A listener that is cut off falls silent, so that another may try.
   const beat = (): unknown => term.isCutOff || socket.writableNeedDrain || socket.write(proof)

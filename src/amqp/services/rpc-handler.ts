@@ -7,8 +7,8 @@ import { createInvoke, refusal } from '../../rpc/calls.ts'
 import { type Admit, answer, type Invoke, type RpcError, readMessage, refused } from '../../rpc/json-rpc.ts'
 import type { Methods } from '../../rpc/methods.ts'
 import { openRpcOf } from '../../rpc/openrpc.ts'
+import { createSemaphore } from '../../rpc/semaphore.ts'
 import { followServed } from '../../rpc/served.ts'
-import { createTurns } from '../../rpc/turns.ts'
 import { type Handler, JSON_TYPE, MAX_LOGGED } from './request.ts'
 
 export const RPC_QUEUE = 'compasso.rpc'
@@ -28,7 +28,7 @@ const TOO_LARGE = refused(refusal('too_large', `the body must have at most ${LIM
 export function createRpcHandler(cluster: Client, methods: Methods, complain: Complain): Handler {
   const allMethods = followServed(cluster, methods)
   const discover = async (): Promise<object> => openRpcOf(await allMethods(), version())
-  const turns = createTurns(LARGE_CALLS)
+  const semaphore = createSemaphore(LARGE_CALLS)
   return async ({ body, key, wantsReply, signal }) => {
     const message = body.length > LIMITS.frameBytes ? TOO_LARGE : readMessage(body)
     // Nobody would repeat a call whose time-out is not reported, so such calls have no time limit.
@@ -41,7 +41,7 @@ export function createRpcHandler(cluster: Client, methods: Methods, complain: Co
       if (room >= 0 || bytes <= SMALL_RESULT) return null
       return refusal('too_large', `the call was carried out, but ${NO_ROOM.description}`)
     }
-    const invoke = createInvoke({ client: { call }, methods, allMethods, discover, turns }, key, () =>
+    const invoke = createInvoke({ client: { call }, methods, allMethods, discover, semaphore }, key, () =>
       room < 0 ? NO_ROOM : null,
     )
     const logIfUnreported = (index: number, error: RpcError): void => {

@@ -54,7 +54,7 @@ export class CannotStart extends ChildError {}
  */
 export async function runChild(command: readonly string[], json: string, options: ChildOptions): Promise<Output> {
   const program = command[0]!
-  const started = await startPatiently(command, options)
+  const started = await startWithRetries(command, options)
   options.onStart?.(started.child.pid!)
   const { output, errors, isInterrupted, isHeld } = await attend(started, json, options.signal)
   const { exitCode, signalCode } = started.child
@@ -72,7 +72,7 @@ export async function runChild(command: readonly string[], json: string, options
   throw new ChildError(`${program} ${how}${said === '' ? '' : `: ${said}`}`, exitCode)
 }
 
-async function startPatiently(command: readonly string[], { env, signal }: ChildOptions): Promise<Started> {
+async function startWithRetries(command: readonly string[], { env, signal }: ChildOptions): Promise<Started> {
   const program = command[0]!
   for (const pauses = [...START_PAUSES_MS]; !signal.aborted; await sleep(pauses.shift())) {
     try {

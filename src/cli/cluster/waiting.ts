@@ -8,7 +8,7 @@ import { say } from '../terminal/output.ts'
 import type { Symptom } from './diagnose.ts'
 import type { Cause } from './probe.ts'
 
-const PATIENCE_MS = 1000
+const NOTICE_AFTER_MS = 1000
 const SILENCE: Symptom = { description: 'the cluster is busy, or a process is missing', reason: undefined }
 
 /** Makes a call, says why it takes long, and finds the cause if it gets no final answer. */
@@ -29,7 +29,7 @@ export async function callAndExplain(
   const onRetry = (error: CallError): void => {
     refusal = error
     // A worker that restarts is back within this time. Whoever wants to wait longer gives a deadline.
-    if (error.reason === 'no_worker' && options.deadlineMs === undefined && performance.now() - began > PATIENCE_MS)
+    if (error.reason === 'no_worker' && options.deadlineMs === undefined && performance.now() - began > NOTICE_AFTER_MS)
       ending.abort(error)
   }
   const tell = async (): Promise<void> => {
@@ -37,7 +37,7 @@ export async function callAndExplain(
     const cause = await explain(refusal ?? SILENCE).catch(() => null)
     if (cause !== null && !isOver) say(`no answer yet: ${cause.what}`)
   }
-  const timer = setTimeout(tell, PATIENCE_MS)
+  const timer = setTimeout(tell, NOTICE_AFTER_MS)
   try {
     return await client.call(service, data, { ...options, signal: ending.signal, onRetry }).finally(() => {
       isOver = true

@@ -1,6 +1,6 @@
 /** A progress bar on standard error. It appears only on a terminal, and only if the work takes longer than a moment. */
 const WIDTH = 30
-const PATIENCE_MS = 300
+const SHOW_AFTER_MS = 300
 const EVERY_MS = 100
 const CLEAR_LINE = '\r\u001b[K'
 
@@ -15,7 +15,7 @@ export type Progress = {
 export function createProgress(what: string, total: number): Progress {
   const shown = process.stderr.isTTY === true
   let done = 0
-  let nextAt = Date.now() + PATIENCE_MS
+  let nextAt = Date.now() + SHOW_AFTER_MS
   let drawn = false
   return {
     add(amount) {

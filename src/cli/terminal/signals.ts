@@ -30,23 +30,23 @@ export function surviveHangUp(): void {
   for (const listener of earlier) process.off('SIGHUP', listener)
 }
 
-let cleanUp: { work(): Promise<void>; hurry: (() => void) | undefined } | null = null
+let cleanUp: { work(): Promise<void>; onSecondSignal: (() => void) | undefined } | null = null
 let isLeaving = false
 let firstAskedAt: number | undefined
 
 /**
  * Sets work that must be finished even if the command is interrupted.
- * @param hurry called for a second SIGINT or SIGTERM
+ * @param onSecondSignal called for a second SIGINT or SIGTERM
  */
-export function beforeLeaving(work: () => Promise<void>, hurry?: () => void): void {
-  cleanUp = { work, hurry }
+export function beforeLeaving(work: () => Promise<void>, onSecondSignal?: () => void): void {
+  cleanUp = { work, onSecondSignal }
 }
 
 function cleanUpAndLeave(code: number): void {
   if (cleanUp === null) leave(code)
   if (code === CODES.SIGINT || code === CODES.SIGTERM) {
     firstAskedAt ??= performance.now()
-    if (performance.now() - firstAskedAt > SAME_SIGNAL_MS) cleanUp.hurry?.()
+    if (performance.now() - firstAskedAt > SAME_SIGNAL_MS) cleanUp.onSecondSignal?.()
   }
   if (isLeaving) return
   isLeaving = true

@@ -35,14 +35,14 @@ const RETRY_MS = 1000
 /** Runs until the signal is aborted, unless the login is refused. Other errors of the cluster do not end it. */
 export async function runBot(options: BotOptions): Promise<void> {
   const { logger, name, signal } = options
-  if ((await insist(options, 'login', { user: name })) === null) return pause(RETRY_MS, signal)
+  if ((await callUntilAnswered(options, 'login', { user: name })) === null) return pause(RETRY_MS, signal)
   logger.tell('info', 'logged in', { user: name })
   options.onReady()
   const show = createDisplay(logger)
   const shownOf = createFew((messages) => logger.tell('info', 'sent further messages in that second', { messages }))
   void listen(options, name, show)
   const subscribed = new Set<string>()
-  const ask = (service: string, data: Data): Promise<Data | null> => insist(options, service, data)
+  const ask = (service: string, data: Data): Promise<Data | null> => callUntilAnswered(options, service, data)
   const listenToMusic = createListener(name, ask, options.random, logger)
   while (!signal.aborted) {
     const channels = await someChannels(options)
@@ -64,7 +64,7 @@ async function chat(options: BotOptions, channel: string, shownOf: (time: number
   let sent = 0
   for (; sent < MESSAGES_A_ROUND && !signal.aborted; sent++) {
     const message = randomText(random)
-    const reply = await insist(options, 'publish', { user: name, channel, message })
+    const reply = await callUntilAnswered(options, 'publish', { user: name, channel, message })
     if (reply === null) {
       await pause(RETRY_MS, signal)
       return
@@ -78,11 +78,11 @@ async function chat(options: BotOptions, channel: string, shownOf: (time: number
 
 /** Lists the bots' channels, and creates one first if any is missing. */
 async function someChannels(options: BotOptions): Promise<string[]> {
-  const all = namesIn(await insist(options, 'channels', {}), 'channels')
+  const all = namesIn(await callUntilAnswered(options, 'channels', {}), 'channels')
   const channels = BOT_CHANNELS.filter((name) => all.includes(name))
   const channel = BOT_CHANNELS.find((name) => !channels.includes(name))
   if (channel === undefined) return channels
-  const reply = await insist(options, 'channel', { channel, user: options.name })
+  const reply = await callUntilAnswered(options, 'channel', { channel, user: options.name })
   if (reply === null) return channels
   if (reply.existed === true) return [...channels, channel]
   options.logger.tell('info', 'created a channel', { channel })
@@ -91,10 +91,12 @@ async function someChannels(options: BotOptions): Promise<string[]> {
 
 async function writeToSomebody(options: BotOptions): Promise<void> {
   const { logger, name, random } = options
-  const others = namesIn(await insist(options, 'users', {}), 'users').filter((user) => user !== name && isBotName(user))
+  const others = namesIn(await callUntilAnswered(options, 'users', {}), 'users').filter(
+    (user) => user !== name && isBotName(user),
+  )
   if (others.length === 0) return
   const dst = pick(others, random)
-  const reply = await insist(options, 'message', { src: name, dst, message: randomText(random) })
+  const reply = await callUntilAnswered(options, 'message', { src: name, dst, message: randomText(random) })
   if (reply !== null) logger.tell('info', 'sent a direct message', { to: dst })
 }
 
@@ -103,7 +105,7 @@ async function writeToSomebody(options: BotOptions): Promise<void> {
  * @returns `existed: true` if another bot or an earlier run has made the same thing; null if the request was refused
  *   for good, or the bot is stopping
  */
-async function insist(options: BotOptions, service: string, data: Data): Promise<Data | null> {
+async function callUntilAnswered(options: BotOptions, service: string, data: Data): Promise<Data | null> {
   const { client, logger, signal } = options
   while (!signal.aborted) {
     try {

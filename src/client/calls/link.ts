@@ -31,14 +31,14 @@ const NUMBER_BYTES = 6
 const MAX_UNSENT = 256 * 1024
 /** The most bytes to queue for a broker that accepts none. Further batches are dropped, and sent again like lost ones. */
 const MAX_BYTES = 64 << 20
-const FIRST_LOOK = 64
+const MIN_PRUNE_LENGTH = 64
 
 export function connectBroker(url: string, options: LinkOptions): BrokerLink {
   const { credentials, onHandshake, onLost, isWanted, onReply } = options
   let waiting: Waiting[] = []
   let bytes = 0
   /** At this queue length, batches that nobody waits for are removed: their calls were aborted or sent again. */
-  let lookAt = FIRST_LOOK
+  let pruneAtLength = MIN_PRUNE_LENGTH
 
   const isOpen = (): boolean => connection.isOpen && connection.unsent < MAX_UNSENT
   const write = ({ batch, body }: Waiting): void => {
@@ -59,12 +59,12 @@ export function connectBroker(url: string, options: LinkOptions): BrokerLink {
       bytes -= waiting[sent]!.body.length
     }
     waiting = waiting.slice(sent)
-    lookAt = Math.max(FIRST_LOOK, 2 * waiting.length)
+    pruneAtLength = Math.max(MIN_PRUNE_LENGTH, 2 * waiting.length)
   }
   const wait = (one: Waiting): void => {
-    if (waiting.length >= lookAt || bytes + one.body.length > MAX_BYTES) {
+    if (waiting.length >= pruneAtLength || bytes + one.body.length > MAX_BYTES) {
       dropUnwanted()
-      lookAt = Math.max(FIRST_LOOK, 2 * waiting.length)
+      pruneAtLength = Math.max(MIN_PRUNE_LENGTH, 2 * waiting.length)
     }
     if (bytes + one.body.length > MAX_BYTES) return
     waiting.push(one)

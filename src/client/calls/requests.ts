@@ -21,7 +21,7 @@ import { LONGEST_TIMER_MS, releaseOf, waitOf } from './waits.ts'
 
 export type WaitOptions = CallOptions & {
   /** Aborting it ends a call's wait in the broker. Unlike with `signal`, the caller still gets the answer. */
-  hurry?: AbortSignal | undefined
+  endPoll?: AbortSignal | undefined
   /** Whether the data is the library's own copy, which needs no second one. */
   isCopy?: boolean
 }
@@ -41,7 +41,7 @@ export type Requests = {
 
 const DEADLINE_MS = 15_000
 const SWEEP_MS = 50
-/** A sweep looks at every call. While all wait in a broker, and are so many, only every eighth sweep is made. */
+/** A sweep visits every call. If more than this many are pending, all long polls, skip seven sweeps in eight. */
 const MANY_WAITING = 200
 /** The most calls of one client that may wait for an answer. Further calls fail at once. */
 export const MAX_PENDING = 100_000
@@ -75,7 +75,7 @@ export function createRequests(urls: readonly string[], shared: Shared): Request
     isConnected: (broker) => links.some((link, index) => (broker ?? index) === index && link.isConnected()),
     timestamp: () => Date.now(),
     random: Math.random,
-    onLateTake: giveBack,
+    onLateTake: releaseJobs,
     onFailover: (from, to) => complain('a broker is silent, trying another', { from: urls[from], to: urls[to] }),
   })
   const links = urls.map((url, broker) =>
@@ -136,7 +136,7 @@ export function createRequests(urls: readonly string[], shared: Shared): Request
   }
 
   function start(service: string, given: Data, options: WaitOptions = {}): Promise<Data> {
-    const { id, deadlineMs = DEADLINE_MS, signal, hurry, alone = false, onRetry } = options
+    const { id, deadlineMs = DEADLINE_MS, signal, endPoll, alone = false, onRetry } = options
     const data = options.isCopy ? { timestamp: 0, clock: 0, ...given } : captureFields(service, given)
     if (data instanceof CallError) return Promise.reject(data)
     const waitMs = waitOf(service, data)
@@ -166,7 +166,7 @@ export function createRequests(urls: readonly string[], shared: Shared): Request
       table.add(call)
       schedule.added()
       if (signal !== undefined) whilePending(call, signal, () => abandon(call, signal.reason))
-      if (hurry !== undefined) whilePending(call, hurry, () => table.withdraw(call, now()))
+      if (endPoll !== undefined) whilePending(call, endPoll, () => table.withdraw(call, now()))
     })
   }
 
@@ -176,12 +176,12 @@ export function createRequests(urls: readonly string[], shared: Shared): Request
     const { service, data } = call.envelope
     call.reject(reason)
     call.onRetry = undefined
-    call.resolve = (reply) => giveBack(data, reply)
+    call.resolve = (reply) => releaseJobs(data, reply)
     table.withdraw(call, now())
     if (service !== 'queue.take') table.cancel(call, reason)
   }
 
-  function giveBack(take: Data, reply: Data): void {
+  function releaseJobs(take: Data, reply: Data): void {
     const release = releaseOf(take, reply)
     // If this fails, the jobs come back when the lease ends.
     if (release !== null) start('queue.finish', release).catch(() => {})

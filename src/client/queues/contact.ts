@@ -21,7 +21,7 @@ export function createContact(isConnected: () => boolean, warn: Warn): Contact {
   let seconds = 0
   let stop = (): void => {}
 
-  const look = (): void => {
+  const checkContact = (): void => {
     if (!isConnected()) why = NO_CONNECTION
     // A busy worker may have nothing to ask after it has reconnected.
     else if (why === null || why === NO_CONNECTION) return
@@ -41,7 +41,7 @@ export function createContact(isConnected: () => boolean, warn: Warn): Contact {
       seconds = 0
     },
     addWorker(onDoubt) {
-      if (workers.add(onDoubt).size === 1) stop = everySecond(look)
+      if (workers.add(onDoubt).size === 1) stop = everySecond(checkContact)
       return () => {
         if (workers.delete(onDoubt) && workers.size === 0) stop()
       }

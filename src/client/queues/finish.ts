@@ -10,11 +10,11 @@ import { type Attempt, type Outcome, Unstorable } from './job.ts'
 /** The limit is for JSON, which is longer than MessagePack. */
 const MAX_BYTES = 0.6 * LIMITS.chainBytes
 /** These refusals are not about any one job. */
-const OF_ALL = ['not_found', 'key_refused', 'unauthorised']
+const WHOLE_REQUEST_CODES = ['not_found', 'key_refused', 'unauthorised']
 
 /** The key may lack only the right for one job's follow-up. */
-const isOfAll = ({ retriable, code, reason }: CallError): boolean =>
-  retriable || (OF_ALL.includes(code) && reason !== 'no_right')
+const concernsWholeRequest = ({ retriable, code, reason }: CallError): boolean =>
+  retriable || (WHOLE_REQUEST_CODES.includes(code) && reason !== 'no_right')
 
 export type Finishing = {
   /** Makes one request, and repeats it through any outage. */
@@ -55,7 +55,7 @@ export function finishByParent(outcomes: readonly Outcome[], finishing: Finishin
 export async function finishAll(outcomes: readonly Outcome[], finishing: Finishing): Promise<boolean> {
   const refusal = await attempt(outcomes, finishing)
   if (refusal === null) return true
-  if (isOfAll(refusal)) {
+  if (concernsWholeRequest(refusal)) {
     for (const { kind, job } of outcomes) if (kind !== 'released') finishing.onRefused(refusal, job)
   } else if (outcomes.length === 1) await failAlone(outcomes[0]!, refusal, finishing)
   else {

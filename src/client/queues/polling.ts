@@ -13,7 +13,7 @@ export const BUSY_MS = 100
 export const isRetriable = (error: unknown): boolean => error instanceof CallError && error.retriable
 
 /** Like `call` without a deadline. It also waits while the client has too many other calls. */
-export async function insist(
+export async function callUntilAnswered(
   call: Requests['call'],
   service: string,
   data: Data,

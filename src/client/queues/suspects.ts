@@ -6,7 +6,7 @@ import { perProcess } from '../../platform/base/per-process.ts'
 import type { Lease, Taken } from './lease.ts'
 
 /** A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue. */
-const PATIENCE_MS = 60_000
+const ISOLATION_TIMEOUT_MS = 60_000
 
 const inProcess = perProcess(() => ({ leases: new Set<Lease>() }))
 
@@ -33,7 +33,7 @@ export class Suspects {
 
   /** Whether the worker must not get a suspect now. */
   get isBusy(): boolean {
-    if (this.#waitingSince !== null && performance.now() - this.#waitingSince > PATIENCE_MS) return false
+    if (this.#waitingSince !== null && performance.now() - this.#waitingSince > ISOLATION_TIMEOUT_MS) return false
     return this.areKnown && this.#leases.size + inProcess.leases.size > 0
   }
 
@@ -52,7 +52,7 @@ export class Suspects {
       this.#timer = setTimeout(() => {
         this.ended(lease!)
         this.#onOver()
-      }, PATIENCE_MS)
+      }, ISOLATION_TIMEOUT_MS)
     }
     return true
   }

@@ -51,7 +51,7 @@ export function startServing(
   const schema = capturePlain(options.schema, 'schema')
   // A refusal comes again twice a second.
   const complain = createComplaints({ warn: (fields, text) => warn(text, fields) })
-  const inTurn = createTurns(concurrency)
+  const withSlot = createSemaphore(concurrency)
   const stopping = new AbortController()
   /** The sessions whose broker has accepted the worker. */
   const accepted = new Set<Session>()
@@ -73,7 +73,7 @@ export function startServing(
   }
 
   /** Repeats a request that is refused. @returns null if the session has ended, or the worker stops meanwhile */
-  const insist = async (session: Session, broker: string, data: Data): Promise<Reply | null> => {
+  const callUntilAnswered = async (session: Session, broker: string, data: Data): Promise<Reply | null> => {
     for (;;) {
       const reply = await session.ask({ name, watch: true, ...data })
       const error = reply === null ? null : errorIn(reply.data)
@@ -105,7 +105,7 @@ export function startServing(
     const entry = { session, isWanted: () => !isAborted, abort }
     held.set(data.call, entry)
     try {
-      const reply = await inTurn(() => {
+      const reply = await withSlot(() => {
         if (session.signal.aborted) abort(session.signal.reason)
         if (isAborted) throw ending.signal.reason
         return replyOf(handler(requestOf(body, data), call))
@@ -127,14 +127,16 @@ export function startServing(
       const isLast = stopping.signal.aborted
       if (isLast && outcome === null) return
       const next = isLast ? { last: true } : { wait_ms: WAIT_MS }
-      reply = await insist(session, broker, { ...outcome, ...next }).catch(({ code, description }: CallError) => {
-        const error = {
-          code: code === 'too_large' ? code : 'internal',
-          description: `the reply was not sent: ${description}`,
-        }
-        warn(`the handler of ${name} has failed`, { why: error.description })
-        return insist(session, broker, { call: outcome?.call, error, ...next })
-      })
+      reply = await callUntilAnswered(session, broker, { ...outcome, ...next }).catch(
+        ({ code, description }: CallError) => {
+          const error = {
+            code: code === 'too_large' ? code : 'internal',
+            description: `the reply was not sent: ${description}`,
+          }
+          warn(`the handler of ${name} has failed`, { why: error.description })
+          return callUntilAnswered(session, broker, { call: outcome?.call, error, ...next })
+        },
+      )
       if (isLast || reply === null) return
     }
   }
@@ -145,7 +147,7 @@ export function startServing(
       for (const call of held.values()) if (call.session === session) call.abort(session.signal.reason)
     })
     // Alone, so that the servers record the name once.
-    const first = await insist(session, broker, { summary, schema }).catch((error: CallError) => {
+    const first = await callUntilAnswered(session, broker, { summary, schema }).catch((error: CallError) => {
       refused(error, broker, true)
       return null
     })
@@ -223,7 +225,7 @@ const errorOf = (error: unknown): WorkerError =>
     : { code: 'internal', description: firstLine(textOf(error)).slice(0, SERVED_LIMITS.errorLength).toWellFormed() }
 
 /** @returns a function that runs at most `most` tasks at a time, in order */
-function createTurns(most: number): (task: () => unknown) => Promise<unknown> {
+function createSemaphore(most: number): (task: () => unknown) => Promise<unknown> {
   const waiting: (() => void)[] = []
   let busy = 0
   return async (task) => {

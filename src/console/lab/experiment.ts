@@ -16,7 +16,7 @@ const POLL_MS = 100
 const FLUSH_MS = 1000
 const TIDYING_MS = 10_000
 /** The limit for each wait. A lesson's faults last longer, so they never heal in the middle of one. */
-const PATIENCE_MS = 40_000
+const WAIT_TIMEOUT_MS = 40_000
 
 export type SayOptions = { id?: string; deadlineMs?: number }
 
@@ -44,15 +44,15 @@ export async function beginExperiment(
 
   /** Tries something until it gives a result. @param what completes "waiting for …" */
   async function until<T>(what: string, attempt: () => Promise<T | false | undefined>): Promise<T> {
-    for (const end = performance.now() + PATIENCE_MS; performance.now() < end; await wait(POLL_MS)) {
+    for (const end = performance.now() + WAIT_TIMEOUT_MS; performance.now() < end; await wait(POLL_MS)) {
       const result = await attempt()
       if (result !== false && result !== undefined) return result
     }
-    throw new Error(`timed out after ${PATIENCE_MS / 1000} s waiting for ${what}`)
+    throw new Error(`timed out after ${WAIT_TIMEOUT_MS / 1000} s waiting for ${what}`)
   }
 
   async function call(service: string, data: Data, options: SayOptions = {}) {
-    const { id = `${name}-${++requests}`, deadlineMs = PATIENCE_MS } = options
+    const { id = `${name}-${++requests}`, deadlineMs = WAIT_TIMEOUT_MS } = options
     const from = performance.now()
     let answer = 'OK'
     try {
@@ -112,7 +112,7 @@ export async function beginExperiment(
     call,
     /** Like `call`, but it returns the reply, and a refusal ends the experiment. */
     ask: (service: string, data: Data): Promise<Data> =>
-      client.call(service, data, { id: `${name}-${++requests}`, deadlineMs: PATIENCE_MS, signal }),
+      client.call(service, data, { id: `${name}-${++requests}`, deadlineMs: WAIT_TIMEOUT_MS, signal }),
     /** Sends a request even if the experiment has been ended, and ignores the answer. */
     tidyUp: (service: string, data: Data): Promise<unknown> =>
       client.call(service, data, { deadlineMs: TIDYING_MS }).catch(() => {}),

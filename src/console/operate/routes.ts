@@ -4,7 +4,7 @@ import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import { readQuery } from '../../gateway/query.ts'
 import { shared } from '../../platform/base/shared.ts'
-import { levelOf, Story } from '../../platform/logger/story.ts'
+import { LogFormatter, levelOf } from '../../platform/logger/formatter.ts'
 import { toPrometheus } from '../../platform/metrics/prometheus.ts'
 import type { LogLine, Summary } from '../../protocol/console/summary.ts'
 import type { Process, Processes } from '../watch/processes.ts'
@@ -84,10 +84,10 @@ const searchedText = ({ text, fields, sentences }: LogLine): string =>
 async function readLines(process: Process, token: string): Promise<LogLine[] | null> {
   const records = RECORDS.safeParse(await readFrom(process, '/logs', token))
   if (!records.success) return null
-  const story = new Story()
+  const formatter = new LogFormatter()
   return records.data.map((record) => {
     const { level: _, time, msg, pid: __, role: ___, ...fields } = record
-    const sentences = story.tell(record, null, Number.POSITIVE_INFINITY)
+    const sentences = formatter.format(record, null, Number.POSITIVE_INFINITY)
     return { time, process: process.name, role: process.role, level: levelOf(record), text: msg, fields, sentences }
   })
 }

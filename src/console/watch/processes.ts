@@ -22,7 +22,7 @@ export type Processes = {
 }
 
 /** How long `list` waits for a process. It does not wait again while that request is still open. */
-const PATIENCE_MS = 1500
+const PROCESS_REPLY_TIMEOUT_MS = 1500
 const LIMIT_MS = 5000
 
 const HEALTH = z.object({
@@ -47,7 +47,7 @@ export function findProcesses(addresses: readonly string[], token: string): Proc
     if (pending.has(key)) return false
     const running = task().finally(() => pending.delete(key))
     pending.set(key, running)
-    return isDoneWithin(running, PATIENCE_MS)
+    return isDoneWithin(running, PROCESS_REPLY_TIMEOUT_MS)
   }
   const resolved = new Map<string, string[]>()
   const visit = async (address: string, known: Map<string, Process>): Promise<void> => {

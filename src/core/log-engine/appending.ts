@@ -44,7 +44,7 @@ export function appendIfDue(f: Follower): void {
 }
 
 const mayJoin = (f: Follower): boolean =>
-  f.isLevel && (f.ledger.joins === 0 || hasSameWrites(f) || f.connection!.returned >= ABANDONED_PROBES)
+  f.isCaughtUp && (f.ledger.joins === 0 || hasSameWrites(f) || f.connection!.returned >= ABANDONED_PROBES)
 
 function makeBatch(f: Follower): void {
   let count = 0

@@ -26,7 +26,7 @@ const stopDifferent = (f: Follower, rank: number): void => end(f, 'stop', descri
 
 export function foldRecord(f: Follower, record: LogRecord): void {
   f.clock = merge(f.clock, record.clock)
-  if (f.isLevel && record.session !== f.session)
+  if (f.isCaughtUp && record.session !== f.session)
     f.effects.push({
       type: 'received',
       session: record.session,
@@ -47,8 +47,8 @@ export function foldRecord(f: Follower, record: LogRecord): void {
     case 'batch':
       return foldBatch(f, record)
     case 'probe':
-      if (record.session !== f.session || f.isLevel) return
-      f.isLevel = true
+      if (record.session !== f.session || f.isCaughtUp) return
+      f.isCaughtUp = true
       f.appendedAt = LONG_AGO
       return requireNothingHeld(f)
   }
@@ -62,7 +62,7 @@ function foldJoin(f: Follower, { rank, session, after, writes, saved, rules = FI
   ledger.writes = writes
   const origin = makeOrigin(rank, ++ledger.joins)
   ledger.members[rank] = { session, origin, batches: 0, events: 0, saved, heard: ledger.last.offset + 1 }
-  if (!f.isLevel) return
+  if (!f.isCaughtUp) return
   if (session === f.session) f.origin = origin
   else if (!hasSameWrites(f)) stopDifferent(f, rank)
   // This server's own join has lost the race, so it makes another one.
@@ -78,7 +78,7 @@ function foldBatch(f: Follower, batch: Batch): void {
   if (needs > f.app.rules.knows) return end(f, 'stop', describeUnknownLevel(needs, f.app.rules.knows))
   f.offers.set(batch.rank, rules)
   if (!hasSameWrites(f)) {
-    if (f.isLevel) return stopDifferent(f, batch.rank)
+    if (f.isCaughtUp) return stopDifferent(f, batch.rank)
     if (batch.logs.length > 0)
       return end(f, 'behind', 'the next events were made by another version or with other services')
   }

@@ -63,7 +63,7 @@ export function createFollower(
     attempts: 0,
     appendedAt: LONG_AGO,
     currentAt: LONG_AGO,
-    isLevel: false,
+    isCaughtUp: false,
     origin: null,
     roster: { ranks: [], live: [] },
     offers: new Map(),

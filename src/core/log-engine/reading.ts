@@ -16,7 +16,7 @@ export function takeEntry(f: Follower, entry: Entry): void {
   const hasReturned = record?.session === f.session && record.attempt > connection.attempts
   if (hasReturned) connection.returned++
   // Only an own record shows that appending works. But at the start, a long log may come before it.
-  if (record?.session === f.session || !f.isLevel) connection.heardAt = f.now
+  if (record?.session === f.session || !f.isCaughtUp) connection.heardAt = f.now
   const { offset, sum } = f.ledger.last
   if (connection.isChecked && entry.offset === offset + 1) return takeNext(f, entry, record)
   if (entry.offset > offset) {

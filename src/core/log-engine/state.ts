@@ -125,7 +125,7 @@ export type Follower = {
   attempts: number
   appendedAt: number
   /** Whether an own probe has come back, so that this server has read all earlier entries. */
-  isLevel: boolean
+  isCaughtUp: boolean
   /** Null until this server has joined. */
   origin: Origin | null
   roster: Roster

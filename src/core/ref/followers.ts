@@ -33,10 +33,10 @@ export function keepFollowers(state: RefState, now: number, nonce: string): bool
     if (known === null || (known === NO_CLUSTER && !(isNew && mayFound(state)))) return true
     state.cluster = known || newCluster(state, nonce)
   }
-  for (const { cluster, rank, level, log } of followers.map(({ heard }) => heard.report)) {
+  for (const { cluster, rank, isCaughtUp, log } of followers.map(({ heard }) => heard.report)) {
     if (cluster !== state.cluster) continue
     if (log) state.log ??= log
-    if (!level) continue
+    if (!isCaughtUp) continue
     if (!state.ranks.includes(rank)) state.ranks = [...state.ranks, rank].sort((a, b) => a - b)
     // This rank has a disk, so it is not given to a new server.
     state.installed.set(rank, 0)

@@ -24,8 +24,8 @@ import {
   STEP_MS,
   syncedAt,
 } from './physical.ts'
+import { createRoundLog, logRound, type RoundLog } from './round-log.ts'
 import { createRounds, type RoundEffect, type Rounds, takeTime, tickRounds } from './rounds.ts'
-import { createStory, type Story, tellRound } from './story.ts'
 
 /**
  * Rounds are numbered for ever. A number further ahead than this is wrong, and accepting it could soon use up the
@@ -56,11 +56,19 @@ export type Timekeeper = {
   rounds: Rounds | null
   /** The newest correction, by term and round. */
   corrected: { term: number; round: number }
-  readonly story: Story
+  readonly roundLog: RoundLog
 }
 
 export function createTimekeeper(rank: Rank, clock: PhysicalClock): Timekeeper {
-  return { rank, clock, view: null, term: 0, rounds: null, corrected: { term: 0, round: 0 }, story: createStory() }
+  return {
+    rank,
+    clock,
+    view: null,
+    term: 0,
+    rounds: null,
+    corrected: { term: 0, round: 0 },
+    roundLog: createRoundLog(),
+  }
 }
 
 /** @param now monotonic, ms */
@@ -113,11 +121,11 @@ function learnView(k: Timekeeper, view: View | null): TimekeepingEffect[] {
   if (view === null) return []
   k.term = view.number
   const coordinator = coordinatorOf(view)
-  const story = told('info', 'new coordinator', { coordinator, term: k.term })
-  if (coordinator !== k.rank) return [story]
+  const roundLog = told('info', 'new coordinator', { coordinator, term: k.term })
+  if (coordinator !== k.rank) return [roundLog]
   const others = view.members.map(({ rank }) => rank).filter((rank) => rank !== k.rank)
   k.rounds = createRounds(k.rank, others, k.corrected.round)
-  return [story, { type: 'announce', term: k.term }]
+  return [roundLog, { type: 'announce', term: k.term }]
 }
 
 function tick(k: Timekeeper, now: number, wall: number, slackMs: number): TimekeepingEffect[] {
@@ -188,6 +196,6 @@ function carryOut(k: Timekeeper, effects: readonly RoundEffect[], now: number): 
     }
     const { conclusion } = effect
     if (conclusion.agreement !== null) k.corrected = { term, round: conclusion.round }
-    return tellRound(k.story, conclusion, term, now)
+    return logRound(k.roundLog, conclusion, term, now)
   })
 }

@@ -3,14 +3,15 @@
  * reader reads. While the reader does not read, only the data in its socket is in memory.
  *
  * A reader that needs events older than those in the feed gets pages of the history until it has caught up. A page has up to
- * half a megabyte, and there may be hundreds of slow readers. So only a few pages are in memory at a time (see turns.ts), each
- * for at most a second. If the reader has not read a whole page by then, the rest is requested again later.
+ * half a megabyte, and there may be hundreds of slow readers. So only a few pages are in memory at a time (see
+ * rpc/semaphore.ts), each for at most a second. If the reader has not read a whole page by then, the rest is requested
+ * again later.
  */
 
 import type { Page } from '../../client/subscriptions/pages.ts'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { pause } from '../../platform/base/waiting.ts'
-import type { Turns } from '../../rpc/turns.ts'
+import type { Semaphore } from '../../rpc/semaphore.ts'
 import { type Feed, itemOf } from './feeds.ts'
 
 /** The source of the events. */
@@ -21,7 +22,7 @@ export type Source = {
   /** Reads the page of the history after a position. */
   read(after: number, signal: AbortSignal): Promise<Page>
   /** Limits how many pages are in memory, for all readers together. */
-  turns: Turns
+  semaphore: Semaphore
 }
 
 /** The destination of the events: an HTTP response, or a substitute in tests. */
@@ -33,7 +34,7 @@ export type Sink = {
 }
 
 /** How long a page stays in memory while its reader does not read it. */
-const PATIENCE_MS = 1000
+const UNREAD_PAGE_TIMEOUT_MS = 1000
 /** The pause after an empty page: the server that answered did not have the events yet. */
 const PAUSE_MS = 100
 
@@ -61,7 +62,7 @@ export async function streamEvents(source: Source, from: number, sink: Sink, sig
 /** Waits for a turn, then sends one page. @returns the new position; the old one if the signal was aborted */
 async function catchUp(source: Source, from: number, sink: Sink, signal: AbortSignal): Promise<number> {
   try {
-    return await source.turns.take(async () => sendPage(await source.read(from, signal), sink, signal), signal)
+    return await source.semaphore.take(async () => sendPage(await source.read(from, signal), sink, signal), signal)
   } catch (error) {
     if (error === signal.reason) return from
     throw error
@@ -70,7 +71,7 @@ async function catchUp(source: Source, from: number, sink: Sink, signal: AbortSi
 
 /** Sends as much of a page as the reader reads in time. @returns the new position */
 async function sendPage({ items, upTo }: Page, sink: Sink, signal: AbortSignal): Promise<number> {
-  const heldUntil = performance.now() + PATIENCE_MS
+  const heldUntil = performance.now() + UNREAD_PAGE_TIMEOUT_MS
   for (const map of items) {
     const { n, text } = itemOf(map)
     if (sink.write(text)) continue

@@ -11,7 +11,7 @@ import { type Complain, createComplaints } from '../../platform/logger/complaint
 import type { Logger } from '../../platform/logger/logger.ts'
 import { valueToJson } from '../../protocol/json.ts'
 import { checkName } from '../../protocol/names.ts'
-import { createTurns } from '../../rpc/turns.ts'
+import { createSemaphore } from '../../rpc/semaphore.ts'
 import { callerOf, tokenOf } from '../access/caller.ts'
 import { shareStreams } from '../access/shares.ts'
 import { HttpError } from '../http-error.ts'
@@ -41,7 +41,7 @@ export type EventsRoute = {
 
 export function addEventsRoute(app: FastifyInstance, client: Client, logger: Logger): EventsRoute {
   const feeds = createFeeds()
-  const turns = createTurns(HTTP_LIMITS.streamPages)
+  const semaphore = createSemaphore(HTTP_LIMITS.streamPages)
   const readPage = createPages(client, createComplaints(logger))
   const share = shareReads<Page>()
   const stopping = new AbortController()
@@ -68,7 +68,7 @@ export function addEventsRoute(app: FastifyInstance, client: Client, logger: Log
       signal.throwIfAborted()
       const source: Source = {
         feed,
-        turns,
+        semaphore,
         read: (after, signal) => share(`${key} ${after}`, (shared) => readPage(of, after, shared), signal, askedAt),
       }
       await stream(begun, source, from, startEventStream(reply), signal)

@@ -9,8 +9,8 @@ const AGAIN_MS = 50
 /** How long a process that ends waits for the reader. */
 const LAST_WAIT_MS = 300
 
-/** @param tellDropped makes the line that says how many records were left out */
-export function createLogOutput(tellDropped: (records: number) => string): (text: string) => void {
+/** @param formatDropped makes the line that says how many records were left out */
+export function createLogOutput(formatDropped: (records: number) => string): (text: string) => void {
   // Opening the stream makes a pipe non-blocking.
   const { fd } = process.stdout
   const waiting: Buffer[] = []
@@ -31,7 +31,7 @@ export function createLogOutput(tellDropped: (records: number) => string): (text
       if (written < first.length) waiting[0] = first.subarray(written)
       else waiting.shift()
       if (waiting.length > 0 || dropped === 0) continue
-      add(tellDropped(dropped))
+      add(formatDropped(dropped))
       dropped = 0
     }
     return true

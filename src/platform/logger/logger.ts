@@ -6,7 +6,7 @@ import type { Level, Tell } from '../../protocol/log-messages.ts'
 import type { Config } from '../config/config.ts'
 import { createLogOutput } from './log-output.ts'
 import type { LogRecord } from './phrases.ts'
-import { createPretty, createTeller } from './pretty.ts'
+import { createPretty, createSentenceFormat } from './pretty.ts'
 import { type RecentLog, recentLog } from './recent-log.ts'
 import { type Trace, trace } from './trace.ts'
 
@@ -67,15 +67,15 @@ export type LogStream = { write(line: string, who?: string): void }
 /**
  * Writes records to standard output, as JSON or as pretty lines. If nobody reads the output, the process goes on.
  * Only at the level debug does it wait for a slow reader, because `compasso lamport` needs every record.
- * @param tellsRoutine as for `createTeller`
+ * @param showsRoutine as for `createSentenceFormat`
  */
 export function createLogStream(
   { logFormat, logLevel }: Pick<Config, 'logLevel' | 'logFormat'>,
-  tellsRoutine = false,
+  showsRoutine = false,
 ): LogStream {
   const isDebug = logLevel === 'debug'
   const pretty =
-    logFormat === 'json' ? null : isDebug ? createPretty() : createTeller(undefined, undefined, tellsRoutine)
+    logFormat === 'json' ? null : isDebug ? createPretty() : createSentenceFormat(undefined, undefined, showsRoutine)
   const format = (line: string, who?: string): string =>
     pretty === null ? escapeJson(line) : pretty(JSON.parse(line) as LogRecord, who)
   if (isDebug) {

@@ -6,16 +6,21 @@ import { truncate } from '../text/width.ts'
 
 export type LogRecord = Record<string, unknown>
 /** The record of a message of the table. */
-export type Told<M extends LogMessage> = LogFields[M] & { time: number; role: string; clock: number; msg: string }
-type Teller<Record, Line> = (record: Record, columns: number, who: string | null) => Line | Line[]
+export type LogRecordOf<M extends LogMessage> = LogFields[M] & {
+  time: number
+  role: string
+  clock: number
+  msg: string
+}
+type Formatter<Record, Line> = (record: Record, columns: number, who: string | null) => Line | Line[]
 
 /**
- * @param tellers what to say for each message. `… is loaded` stands for every message with that ending
- * @returns a function that gives null for other messages, and for a record of another version that cannot be told
+ * @param formatters what to say for each message. `… is loaded` stands for every message with that ending
+ * @returns a function that gives null for other messages, and for a record of another version that cannot be formatted
  */
-export function byMessage<Line>(tellers: { [M in LogMessage]?: Teller<Told<M>, Line> }) {
-  const all = new Map(Object.entries(tellers)) as Map<unknown, Teller<LogRecord, Line>>
-  const endings = Object.keys(tellers).flatMap((text) => (text.startsWith('…') ? [text.slice(1)] : []))
+export function byMessage<Line>(formatters: { [M in LogMessage]?: Formatter<LogRecordOf<M>, Line> }) {
+  const all = new Map(Object.entries(formatters)) as Map<unknown, Formatter<LogRecord, Line>>
+  const endings = Object.keys(formatters).flatMap((text) => (text.startsWith('…') ? [text.slice(1)] : []))
   return (record: LogRecord, columns: number, who: string | null): Line[] | null => {
     const ending = endings.find((one) => String(record.msg).endsWith(one))
     try {
@@ -61,8 +66,8 @@ const UNSAID: ReadonlySet<string> = new Set(['level', 'time', 'pid', 'role', 'ms
 /** Fields that continue the sentence. */
 const REASONS: ReadonlySet<string> = new Set(['why', 'reason', 'wrong', 'description', 'error'])
 
-/** Tells any record: `message: reason (field: value; field: value)`. */
-export function tellPlainly({ suppressed, ...record }: LogRecord): string {
+/** Formats any record: `message: reason (field: value; field: value)`. */
+export function formatPlainly({ suppressed, ...record }: LogRecord): string {
   const fields = Object.entries(record).filter(([name, value]) => !UNSAID.has(name) && value !== undefined)
   const reasons = fields.filter(([name]) => REASONS.has(name)).map(([, value]) => inWords(value))
   const thrown = (record.err as { message?: unknown } | null | undefined)?.message ?? record.err

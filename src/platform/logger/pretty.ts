@@ -9,8 +9,8 @@ import type { PrettyOptions } from 'pino-pretty'
 import { isColorSupported } from '../text/colours.ts'
 import { escapeControls } from '../text/controls.ts'
 import { terminalWidth, wrapAt } from '../text/wrap.ts'
+import { LogFormatter } from './formatter.ts'
 import type { LogRecord } from './phrases.ts'
-import { Story } from './story.ts'
 
 type Colors = { gray(text: string): string; red(text: string): string; reset(text: string): string }
 
@@ -84,21 +84,21 @@ const MARKS = { info: ['', 0], warn: ['WARN ', 33], error: ['ERROR ', 31] } as c
 /**
  * Creates the formatter for people, who want to know what happens. Most records have no line. Without `who`, a line
  * does not name its process: the log has only one, and Docker puts the container's name in front.
- * @param tellsRoutine whether each `who` is told as if it had a log of its own, with its routine work
+ * @param showsRoutine whether each `who` is told as if it had a log of its own, with its routine work
  */
-export function createTeller(
+export function createSentenceFormat(
   colors: boolean = isColorSupported,
   width = terminalWidth,
-  tellsRoutine = false,
+  showsRoutine = false,
 ): PrettyLine {
-  const common = new Story()
-  const own = new Map<string | undefined, Story>()
+  const common = new LogFormatter()
+  const own = new Map<string | undefined, LogFormatter>()
   return (record, who) => {
     const columns = who === undefined ? Math.min(width(), OWN_WIDTH) : width()
     const name = who === undefined ? '' : `${who.padEnd(WHO_WIDTH)}  `
     const indent = TIME_WIDTH + stripVTControlCharacters(name).length
-    if (tellsRoutine && !own.has(who)) own.set(who, new Story())
-    const sentences = (own.get(who) ?? common).tell(record, tellsRoutine ? null : (who ?? null), columns - indent)
+    if (showsRoutine && !own.has(who)) own.set(who, new LogFormatter())
+    const sentences = (own.get(who) ?? common).format(record, showsRoutine ? null : (who ?? null), columns - indent)
     if (sentences.length === 0) return ''
     const time = new Date(Number(record.time)).toTimeString().slice(0, 8)
     const lines = sentences.map(({ level, text }) => {

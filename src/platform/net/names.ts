@@ -6,7 +6,7 @@ import dns, { type LookupAddress } from 'node:dns'
 import { isIP, type LookupFunction } from 'node:net'
 
 /** After this time, a name's last addresses stand in for the answer. */
-const PATIENCE_MS = 200
+const USE_CACHED_AFTER_MS = 200
 const MAX_KNOWN = 1000
 /** How often the name of an open connection within the cluster is looked up again. */
 export const RECHECK_MS = 5000
@@ -28,7 +28,7 @@ export function addressesOf(host: string): Promise<LookupAddress[]> {
 function ask(host: string): Promise<LookupAddress[]> {
   const last = known.get(host)
   return new Promise((resolve, reject) => {
-    const timer = last && setTimeout(resolve, PATIENCE_MS, last).unref()
+    const timer = last && setTimeout(resolve, USE_CACHED_AFTER_MS, last).unref()
     dns.lookup(host, { all: true }, (error, found) => {
       clearTimeout(timer)
       running.delete(host)

@@ -13,7 +13,7 @@ import { checkSources, isPluginFile, placeOf } from './plugin-sources.ts'
  * The time limit for loading a file. A file that takes longer is waiting for something, which it must not do while it
  * is loaded.
  */
-const PATIENCE_MS = 10_000
+const LOAD_TIMEOUT_MS = 10_000
 
 /**
  * Loads the folder and builds something from its modules. Every process that needs to know the services uses this.
@@ -65,6 +65,6 @@ async function loadFile(path: string, file: string): Promise<Module> {
 const stripsTypes = (): boolean => Boolean((process.features as { typescript?: unknown }).typescript)
 
 async function patiently<T>(loading: Promise<T>): Promise<T> {
-  if (await isDoneWithin(loading, PATIENCE_MS)) return loading
-  throw new Error(`it did not finish within ${PATIENCE_MS / 1000} s`)
+  if (await isDoneWithin(loading, LOAD_TIMEOUT_MS)) return loading
+  throw new Error(`it did not finish within ${LOAD_TIMEOUT_MS / 1000} s`)
 }

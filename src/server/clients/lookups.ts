@@ -20,7 +20,7 @@ export type Lookups<Question = Query> = {
 const AT_ONCE = 4
 const MAX_WAITING = 1000
 /** Shorter than a client's time limit, so that the client can still ask another server. */
-const PATIENCE_MS = 2000
+const QUEUED_TIMEOUT_MS = 2000
 /** The maximum size of all answers that are not sent yet, bytes. */
 const MAX_BYTES = 16 << 20
 
@@ -44,17 +44,17 @@ export function createLookups<Question = Query>(
   /** Also while nothing finishes, because the answers before are still on their way to a slow reader. */
   const expire = (): void => {
     timer = undefined
-    while (waiting.length > 0 && now() - waiting[0]!.since > PATIENCE_MS) waiting.shift()!.giveUp()
+    while (waiting.length > 0 && now() - waiting[0]!.since > QUEUED_TIMEOUT_MS) waiting.shift()!.giveUp()
     watch()
   }
   const watch = (): void => {
     if (timer !== undefined || waiting.length === 0) return
-    timer = setTimeout(expire, waiting[0]!.since + PATIENCE_MS + 1 - now()).unref()
+    timer = setTimeout(expire, waiting[0]!.since + QUEUED_TIMEOUT_MS + 1 - now()).unref()
   }
   const next = (): void => {
     while (isOpen() && waiting.length > 0) {
       const first = waiting.shift()!
-      if (now() - first.since > PATIENCE_MS) first.giveUp()
+      if (now() - first.since > QUEUED_TIMEOUT_MS) first.giveUp()
       else first.start()
     }
   }

@@ -4,7 +4,7 @@
  */
 import { everySecond } from '../../platform/base/every-second.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
-import { type Cluster, isCluster, isRank, NO_CLUSTER, type Report } from '../../protocol/replica.ts'
+import { type Cluster, isCluster, isRank, NO_CLUSTER, type Report, toWireReport } from '../../protocol/replica.ts'
 import type { ListedServer, RefStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
 import type { ServerParts } from '../engine.ts'
@@ -49,7 +49,7 @@ export function register(
   { name, instance }: ServerContext,
   { app, rank, ref, endpoint, disk, config, fatal }: ServerParts,
   known: Cluster,
-  progress: () => Pick<Report, 'position' | 'level' | 'log'>,
+  progress: () => Pick<Report, 'position' | 'isCaughtUp' | 'log'>,
 ): Registration {
   let cluster = known
   let isConfirmed = false
@@ -60,7 +60,7 @@ export function register(
   let onNamed: (cluster: Cluster) => void
   const report = (): void => {
     const own: Report = { ...NO_VIEWS, ...progress(), cluster, rank, instance, rules: app.rules }
-    ref.tell('heartbeat', { user: name, ...own, endpoint })
+    ref.tell('heartbeat', { user: name, ...toWireReport(own), endpoint })
   }
   const stopBeating = everySecond(report)
   report()

@@ -167,7 +167,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     steps.stop()
     connection?.close()
     await guard?.stop()
-    if (!space.isFull) await directory.checkpoint(checkpointOf(follower), follower.isLevel && !follower.hasEnded)
+    if (!space.isFull) await directory.checkpoint(checkpointOf(follower), follower.isCaughtUp && !follower.hasEnded)
     if (next !== undefined) await directory.adopt(next)
     await directory.close()
   }

@@ -79,7 +79,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   const logIdentity = (): string => session?.follower.ledger.identity ?? before?.checkpoint.ledger.identity ?? ''
   const registration = register(context, parts, before?.checkpoint.cluster ?? NO_CLUSTER, () => ({
     position: position(),
-    level: isFollowing(),
+    isCaughtUp: isFollowing(),
     log: logIdentity(),
   }))
 

@@ -6,7 +6,7 @@ import type { Unfinished } from '../../core/types.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
 
 /** After this time, the client gets the refusal, and asks again. */
-const PATIENCE_MS = 2000
+const CHAIN_REPLY_TIMEOUT_MS = 2000
 
 export type ChainReplies = {
   add(replyTo: ReplyTo, outcome: Unfinished): void
@@ -28,7 +28,7 @@ export function createChainReplies(): ChainReplies {
       replyTo.batch.handBack = null
       waiting.set(replyTo, {
         outcome,
-        timer: setTimeout(end, PATIENCE_MS, replyTo, { refusal: outcome.refusal }).unref(),
+        timer: setTimeout(end, CHAIN_REPLY_TIMEOUT_MS, replyTo, { refusal: outcome.refusal }).unref(),
       })
     },
     look() {

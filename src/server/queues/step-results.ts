@@ -3,7 +3,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { bytesOfPayload, Payload } from '../../protocol/payload/payload.ts'
 import type { EndedStep, EndedSteps } from '../../protocol/steps.ts'
-import { errorIn, type JobStory } from '../../services/queues/reads/story.ts'
+import { errorIn, type JobHistory } from '../../services/queues/reads/job-history.ts'
 import type { QueueState } from '../../services/queues/types.ts'
 import { sourceOf } from '../../services/queues/workflows/wait.ts'
 import type { Completion } from './completion.ts'
@@ -26,10 +26,10 @@ export async function completeSteps(
 
   const search = async (n: number, name: string): Promise<EndedStep> => {
     const queue = queues.byName.get(name)
-    const seen = { n, channel: name, state: 'done', attempt: 0 } as JobStory
-    const story = queue && (await completion.job(seen, { queue, lease: 0, is: 'closed' }, null, position))
-    if (story == null || story === 'erased') return { n, state: 'erased' }
-    return story.state === 'done' ? { n, state: 'done', result: story.result } : { n, state: 'dropped' }
+    const seen = { n, channel: name, state: 'done', attempt: 0 } as JobHistory
+    const job = queue && (await completion.job(seen, { queue, lease: 0, is: 'closed' }, null, position))
+    if (job == null || job === 'erased') return { n, state: 'erased' }
+    return job.state === 'done' ? { n, state: 'done', result: job.result } : { n, state: 'dropped' }
   }
   const complete = async (entry: EndedStep): Promise<EndedStep> => {
     const [{ n, state }, { queue, line: at }] = [entry, sourceOf(entry)]

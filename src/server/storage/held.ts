@@ -1,6 +1,6 @@
 /** Finds the queues that hold back their channel: its policy would remove a message that they have not loaded (K6). */
 
-import { archivedOf, type ChannelSummary, type Manifest } from '../../compaction/manifest.ts'
+import { archivedOf, type ChannelSummary, joinSummaries, type Manifest } from '../../compaction/manifest.ts'
 import { isLimit, policyOf, type RetentionPolicies } from '../../protocol/storage.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
 import type { Queues } from '../../services/queues/types.ts'
@@ -20,7 +20,7 @@ export function findHeld(
   return [...queues.channels.values()].flatMap(({ name: channel, queues }) => {
     const [policy, owner] = [policyOf(policies, channel), kept.get(channel)]
     if (!isLimit(policy) || owner === undefined) return []
-    const [, bytes, , first, time] = owner
+    const { bytes, first, time } = owner
     const isDue = (policy.bytes > 0 && bytes > policy.bytes) || (policy.ms > 0 && time <= now - policy.ms)
     const behind = isDue ? queues.filter(({ loaded }) => loaded < first) : []
     return behind.sort((a, b) => a.loaded - b.loaded).map(({ name }) => ({ channel, queue: name }))
@@ -33,10 +33,7 @@ export function keptAtSnapshot(manifest: Manifest | null, { channels }: Queues):
   if (channels.size === 0) return kept
   const { pieces: segments, head } = archivedOf(manifest, PUBLICATIONS)
   for (const { owners } of [...segments, head])
-    for (const [name, bytes, lines, first, time] of owners) {
-      if (!channels.has(name)) continue
-      const [, before = 0, count = 0, oldest = first, since = time] = kept.get(name) ?? [name]
-      kept.set(name, [name, before + bytes, count + lines, oldest, since])
-    }
+    for (const owner of owners)
+      if (channels.has(owner.name)) kept.set(owner.name, joinSummaries(kept.get(owner.name), owner))
   return kept
 }

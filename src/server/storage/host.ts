@@ -7,14 +7,14 @@ import type { Engine, ServerParts } from '../engine.ts'
 import { ask, NO_CAUSE, Refused, UNCERTAIN } from '../own-request.ts'
 import type { Server } from '../ref/mending.ts'
 import type { RegistryFile } from '../registry.ts'
-import type { Turns } from './turns.ts'
+import type { Mutex } from './mutex.ts'
 
 export type StorageHost = Pick<ServerParts, 'config' | 'app' | 'rank' | 'space'> & {
   context: ServerContext
   engine: Engine
   registry: Pick<RegistryFile, 'purge'>
   others(): Server[]
-  turns: Turns
+  mutex: Mutex
 }
 
 /** An engine answers within its own time limit, unless a snapshot installation has passed over the request. */

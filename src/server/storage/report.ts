@@ -111,7 +111,7 @@ function reportChannels(host: StorageHost, opened: OpenDirectory, summary: Surve
   const { floors } = archivedOf(opened.snapshots.archive.manifest, PUBLICATIONS)
   const floorOf = new Map(floors.filter(([name]) => names.has(name)))
   const all = [...names].map((channel): ChannelReport => {
-    const [, bytes = 0, lines = 0, n = 0, time = 0] = summary?.channels.get(channel) ?? []
+    const { bytes = 0, lines = 0, first: n = 0, time = 0 } = summary?.channels.get(channel) ?? {}
     return {
       channel,
       bytes,

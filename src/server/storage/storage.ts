@@ -3,14 +3,14 @@ import { measure } from '../../platform/metrics/measure.ts'
 import type { StorageTools } from '../peers/tools.ts'
 import { type Compactor, startCompactor } from './compactor.ts'
 import type { StorageHost } from './host.ts'
+import { createMutex } from './mutex.ts'
 import { createReadings, snapshotOf } from './report.ts'
 import { createTools } from './tools.ts'
-import { createTurns } from './turns.ts'
 
 export type ServerStorage = Compactor & StorageTools
 
-export function startStorage(options: Omit<StorageHost, 'turns'>): ServerStorage {
-  const host = { ...options, turns: createTurns() }
+export function startStorage(options: Omit<StorageHost, 'mutex'>): ServerStorage {
+  const host = { ...options, mutex: createMutex() }
   measure(createReadings(host))
   return {
     ...startCompactor(host),

@@ -28,19 +28,21 @@ export function summarise({ files, erasures, freed, room, held }: Survey, named:
   }
   for (const [log, { stays, goes }] of Object.entries(files)) {
     const file = { lines: 0, oldest: null as Oldest | null }
-    for (const [, , lines, n, time] of stays) {
+    for (const { lines, first: n, time } of stays) {
       file.lines += lines
       if (file.oldest === null || n < file.oldest.n) file.oldest = { n, time }
     }
     summary.files.set(log, file)
-    for (const [, bytes, lines] of goes) {
+    for (const { bytes, lines } of goes) {
       summary.goes.bytes += bytes
       summary.goes.lines += lines
     }
   }
-  const channels = (files[PUBLICATIONS]?.stays ?? []).filter(([name]) => name !== ALL).sort((a, b) => b[1] - a[1])
+  const channels = (files[PUBLICATIONS]?.stays ?? [])
+    .filter(({ name }) => name !== ALL)
+    .sort((a, b) => b.bytes - a.bytes)
   for (const [place, owner] of channels.entries())
-    if (place < REPORT_CHANNELS || named.has(owner[0])) summary.channels.set(owner[0], owner)
+    if (place < REPORT_CHANNELS || named.has(owner.name)) summary.channels.set(owner.name, owner)
   summary.more = channels.length - summary.channels.size
   return summary
 }

@@ -29,7 +29,7 @@ export type SurveyQuestion = {
 /** @throws if the files cannot be read, or the signal is aborted */
 export function surveyFiles(host: StorageHost, question: SurveyQuestion, signal?: AbortSignal): Promise<SurveySummary> {
   const { policies = createStorage().policies, erasures = [] } = question
-  return host.turns.survey(async (interrupted) => {
+  return host.mutex.survey(async (interrupted) => {
     const opened = requireOpen(host)
     const { snapshots, state } = opened
     const { storage, queues } = state

@@ -1,4 +1,4 @@
-/** Extends a lease, and stores the progress of its jobs. Only the line has that; story.ts reads it. */
+/** Extends a lease, and stores the progress of its jobs. Only the line has that; job-history.ts reads it. */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { checkJson } from '../../protocol/json-values.ts'

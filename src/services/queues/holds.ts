@@ -11,27 +11,27 @@ export function holdsOf({ queues }: QueueState): Holds {
     entries,
     workflows: { steps },
   } = queues
-  const [messages, stories] = [new Float64Array(entries + steps.size), new Float64Array(2 * entries + steps.size)]
+  const [messages, histories] = [new Float64Array(entries + steps.size), new Float64Array(2 * entries + steps.size)]
   let [jobs, lines] = [0, 0]
   for (const queue of queues.byName.values()) {
     const { name } = queue.channel
     loaded.set(name, Math.min(queue.loaded, loaded.get(name) ?? Number.POSITIVE_INFINITY))
     for (const { n, failedAt, namedAt } of queue.jobs.values()) {
       messages[jobs++] = n
-      if (failedAt > 0) stories[lines++] = failedAt
-      if (namedAt > 0 && namedAt !== failedAt) stories[lines++] = namedAt
+      if (failedAt > 0) histories[lines++] = failedAt
+      if (namedAt > 0 && namedAt !== failedAt) histories[lines++] = namedAt
     }
   }
   // Q32: the next attempt of their parent needs the results.
   for (const { n, line } of steps.values()) {
     messages[jobs++] = n
-    if (line > 0) stories[lines++] = line
+    if (line > 0) histories[lines++] = line
   }
   return {
     loaded,
     pinned: new Map([
       [PUBLICATIONS, messages.sort()],
-      [QUEUES_LOG, stories.slice(0, lines).sort()],
+      [QUEUES_LOG, histories.slice(0, lines).sort()],
     ]),
   }
 }

@@ -246,8 +246,8 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
     failed: 0,
     dropped: 0,
     appetite: 1,
-    stirredAt: n,
-    stirredBy: rank,
+    lastEventAt: n,
+    lastEventBy: rank,
     loadedBy: rank,
   })
 }

@@ -23,7 +23,7 @@ type Head = {
     name: string
     channel: string
     settings: Settings
-    counts: Counts
+    counts: StoredCounts
     workers: [string, number][]
     leases: [n: number, until: number, worker: string, deadline?: number][]
     jobs: number
@@ -93,8 +93,18 @@ function leasesOfTerm({ leases }: Queue): number[] | undefined {
   return numbers.length === 0 ? undefined : numbers
 }
 
-function countsOf(queue: Queue): Counts {
-  const { since, loaded, unloaded, done, failed, dropped, appetite, stirredAt, stirredBy, loadedBy } = queue
+/** A snapshot has other names for `lastEventAt` and `lastEventBy`. */
+type StoredCounts = Omit<Counts, 'lastEventAt' | 'lastEventBy'> & { stirredAt: number; stirredBy: number }
+
+/** The fields get the order that a new queue has, so that all queues have one shape in V8. */
+function readCounts({ stirredAt, stirredBy, loadedBy, urgentAt, ...others }: StoredCounts): Counts {
+  const counts = { ...others, lastEventAt: stirredAt, lastEventBy: stirredBy, loadedBy }
+  return urgentAt === undefined ? counts : { ...counts, urgentAt }
+}
+
+function countsOf(queue: Queue): StoredCounts {
+  const { since, loaded, unloaded, done, failed, dropped, appetite, loadedBy } = queue
+  const { lastEventAt: stirredAt, lastEventBy: stirredBy } = queue
   const counts = { since, loaded, unloaded, done, failed, dropped, appetite, stirredAt, stirredBy, loadedBy }
   return queue.urgentAt === undefined ? counts : { ...counts, urgentAt: queue.urgentAt }
 }
@@ -143,7 +153,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
   const channels = new Map(head.channels.map((one): [string, Channel] => [one.name, { ...one, queues: [], skip: 0 }]))
   for (const stored of head.queues) {
     const { name, channel, settings, counts, workers, leases, jobs, handed = [], ofTerm = [] } = stored
-    const queue = addQueue(all, name, channels.get(channel)!, settings, counts)
+    const queue = addQueue(all, name, channels.get(channel)!, settings, readCounts(counts))
     queue.workers = new Map(workers)
     queue.handed = handed
     queue.lastTake = stored.lastTake

@@ -82,8 +82,8 @@ export type Counts = {
   /** The `max` of the last `take`. */
   appetite: number
   /** The position of the last event that concerned it, and the rank of the server that made that event. */
-  stirredAt: number
-  stirredBy: number
+  lastEventAt: number
+  lastEventBy: number
   /** The rank of the server that last loaded messages. */
   loadedBy: number
 }

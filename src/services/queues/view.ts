@@ -112,15 +112,15 @@ export type QueueView = Settings &
   }
 
 /** A view takes long if very many timers have run out, so the reads of one step share it. */
-const lastViews = new WeakMap<Queue, { now: number; stirredAt: number; open: number; view: QueueView }>()
+const lastViews = new WeakMap<Queue, { now: number; lastEventAt: number; open: number; view: QueueView }>()
 
 export function viewQueue(queue: Queue, now: number): QueueView {
   const last = lastViews.get(queue)
-  // An erasure closes jobs without stirring their queue.
+  // An erasure closes jobs without changing their queue's `lastEventAt`.
   const open = openJobs(queue)
-  if (last?.now === now && last.stirredAt === queue.stirredAt && last.open === open) return last.view
+  if (last?.now === now && last.lastEventAt === queue.lastEventAt && last.open === open) return last.view
   const view = makeView(queue, now)
-  lastViews.set(queue, { now, stirredAt: queue.stirredAt, open, view })
+  lastViews.set(queue, { now, lastEventAt: queue.lastEventAt, open, view })
   return view
 }
 

@@ -6,7 +6,7 @@ import type { FileChange } from '../../protocol/changes.ts'
 import { fileName } from '../files/lines.ts'
 
 /** How long the other servers get to start and answer before a file counts as lost. */
-const PATIENCE_MS = 4000
+const REPAIR_TIMEOUT_MS = 4000
 const REPORTED_MS = 5 * 60_000
 
 export const noGoodCopy = (log: string): string => `no server has a good copy of ${fileName(log)}`
@@ -25,7 +25,7 @@ export type Changes = {
   repaired(log: string): void
 }
 
-export function createChanges(logger: Logger, patienceMs: number = PATIENCE_MS): Changes {
+export function createChanges(logger: Logger, timeoutMs: number = REPAIR_TIMEOUT_MS): Changes {
   const changes = new Map<string, FileChange & { since: number; isSaid: boolean }>()
   const move = (log: string, state: FileChange['state']): void => {
     const change = changes.get(log)
@@ -43,7 +43,7 @@ export function createChanges(logger: Logger, patienceMs: number = PATIENCE_MS):
     },
     stuck(log) {
       const change = changes.get(log)
-      if (change === undefined || performance.now() - change.since < patienceMs) return
+      if (change === undefined || performance.now() - change.since < timeoutMs) return
       change.state = 'lost'
       if (!change.isSaid) logger.error(`${noGoodCopy(log)}. If a server is down, start it. Otherwise ${wayOut()}`)
       change.isSaid = true

@@ -32,7 +32,7 @@ const SERVICES = [
   'playlist.delete',
 ]
 /** Longer than any restart takes, even on a busy machine. */
-const PATIENCE_MS = 60_000
+const WAIT_TIMEOUT_MS = 60_000
 /** A request that was answered within this time was sent only once; later, the client or the broker may have repeated it. */
 const ONE_ATTEMPT_MS = 400
 const PAUSE_MS = 20
@@ -55,7 +55,7 @@ function startWorker(client: Client, name: string, seed: number): Worker {
     const operation: Operation = { ...begun, result: 'unknown', code: null, seen: null }
     operations.push(operation)
     try {
-      await client.call(service, data, { id, deadlineMs: PATIENCE_MS })
+      await client.call(service, data, { id, deadlineMs: WAIT_TIMEOUT_MS })
       operation.result = 'ok'
     } catch (error) {
       assert.ok(error instanceof CallError)

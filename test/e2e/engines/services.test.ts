@@ -13,7 +13,7 @@ import { type Cluster, linesOf, startCluster, waitFor } from '../../support/clus
 import { onEachEngine } from '../../support/cluster/engines.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
-const PATIENCE = { deadlineMs: 60_000 }
+const LONG_DEADLINE = { deadlineMs: 60_000 }
 
 let cluster: Cluster
 /** The broker gives the messages of these clients to the servers in turn. */
@@ -37,8 +37,8 @@ onEachEngine({ prepare }, (engine) => {
 
   test('a read sees a write that was just acknowledged to another client', async () => {
     for (const user of names('user', 50)) {
-      await clients[0]!.call('login', { user }, PATIENCE)
-      const { users, stale } = await clients[1]!.call('users', {}, PATIENCE)
+      await clients[0]!.call('login', { user }, LONG_DEADLINE)
+      const { users, stale } = await clients[1]!.call('users', {}, LONG_DEADLINE)
       // Only the built-in engine may answer from an older state, if a server is slow, and then it says so.
       assert.ok(users.includes(user) || (stale && engine.name === 'built-in'), user)
     }
@@ -47,22 +47,22 @@ onEachEngine({ prepare }, (engine) => {
   test('an RPC worker is recorded and called, and stays listed when it has gone', async () => {
     const serving = clients[0]!.serve('echo', { summary: 'Echoes.' }, ({ text }) => text)
     await serving.ready
-    assert.equal((await clients[1]!.call('echo', { text: 'olá' }, PATIENCE)).result, 'olá')
+    assert.equal((await clients[1]!.call('echo', { text: 'olá' }, LONG_DEADLINE)).result, 'olá')
     await serving.stop()
-    const { services } = await clients[2]!.call('services', {}, PATIENCE)
+    const { services } = await clients[2]!.call('services', {}, LONG_DEADLINE)
     assert.deepEqual(services, [{ name: 'echo', summary: 'Echoes.', schema: null, workers: 0 }])
   })
 
   test('a request that three servers get at once takes effect once', async () => {
-    await clients[0]!.call('channel', { channel: 'copies' }, PATIENCE)
+    await clients[0]!.call('channel', { channel: 'copies' }, LONG_DEADLINE)
     const ids = names('copy', 50)
     for (const id of ids)
       await Promise.all(
         clients.map((client) =>
-          client.call('publish', { user: 'ana', channel: 'copies', message: id }, { id, ...PATIENCE }),
+          client.call('publish', { user: 'ana', channel: 'copies', message: id }, { id, ...LONG_DEADLINE }),
         ),
       )
-    await clients[0]!.call('login', { user: 'last' }, PATIENCE)
+    await clients[0]!.call('login', { user: 'last' }, LONG_DEADLINE)
     await assertSettled(cluster, [], [])
     const files = cluster.publicFiles()
     assert.deepEqual(

@@ -16,7 +16,7 @@ const IDLE_KIB = 50
 const EMPTY_MIB = 120
 const BOUND_MIB = 512
 /** Generous, for a machine that is busy with other work. */
-const PATIENCE_MS = 120_000
+const WAIT_TIMEOUT_MS = 120_000
 
 /** Opens `count` connections, fifty at a time. A handshake that times out on a busy machine is repeated. */
 async function openMany(count: number, open: () => Promise<RawPeer>, atEnd: (undo: () => unknown) => void) {
@@ -29,7 +29,7 @@ async function openMany(count: number, open: () => Promise<RawPeer>, atEnd: (und
     for (const one of opened) if (one.status === 'fulfilled') peers.push(one.value)
     return peers.length >= count
   }
-  await waitFor(openSome, () => `${count} connections; there are ${peers.length}`, PATIENCE_MS)
+  await waitFor(openSome, () => `${count} connections; there are ${peers.length}`, WAIT_TIMEOUT_MS)
   return peers
 }
 
@@ -88,7 +88,7 @@ test('the broker stays small, disconnects clients that never read large replies,
     // The replies amount to 1.5 GB, of which the kernel's buffers hold a tenth.
     for (const { socket } of mute) for (let i = 0; i < 60; i++) socket.write(asks)
     const ask = plainClient(ports.front, atEnd)
-    await waitFor(() => ask(request('sum')).then(() => served >= 3000), 'everything to be served', PATIENCE_MS)
+    await waitFor(() => ask(request('sum')).then(() => served >= 3000), 'everything to be served', WAIT_TIMEOUT_MS)
     const before = peakOf(broker.child.pid!)
     await until(async () => {
       // If many of a client's replies were dropped or given up, the rest fits into the kernel's buffers, and it may stay.

@@ -15,7 +15,7 @@ async function newPlace(): Promise<{ env: Record<string, string | number>; url: 
 }
 
 /** Asks ref until it answers; it may not have started yet. */
-async function insist(url: string, service: string, data: Data = {}): Promise<Data> {
+async function callUntilAnswered(url: string, service: string, data: Data = {}): Promise<Data> {
   let answer: Data | null = null
   await until(async () => {
     answer = await ask({ url, port: 'ref' }, service, data).catch((error: unknown) => {
@@ -37,14 +37,14 @@ test('ranks survive a kill -9', async () => {
       ['ana', 1],
       ['bia', 2],
     ] as const)
-      assert.equal((await insist(url, 'rank', { user })).rank, rank)
+      assert.equal((await callUntilAnswered(url, 'rank', { user })).rank, rank)
     const file = join(directory, 'ref', 'ref_servers.json')
     assert.deepEqual(JSON.parse(readFileSync(file, 'utf8')).names, { ana: 1, bia: 2 })
     ref.child.kill('SIGKILL')
     await ref.stop()
     ref = startRole('ref', env)
-    assert.equal((await insist(url, 'rank', { user: 'bia' })).rank, 2)
-    assert.equal((await insist(url, 'rank', { user: 'ana' })).rank, 1)
+    assert.equal((await callUntilAnswered(url, 'rank', { user: 'bia' })).rank, 2)
+    assert.equal((await callUntilAnswered(url, 'rank', { user: 'ana' })).rank, 1)
     assert.equal(await ref.stop(), 0)
   })
 })
@@ -72,7 +72,7 @@ test('a second ref on the same directory is refused', async () => {
     atEnd(() => rmSync(directory, { recursive: true, force: true }))
     const ref = startRole('ref', env)
     atEnd(() => ref.stop())
-    await insist(url, 'list')
+    await callUntilAnswered(url, 'list')
     const [port] = await freePorts(1)
     const second = startRole('ref', { ...env, REF_PORT: port! })
     await until(() => second.child.exitCode !== null, `the end of the second (${LIMIT_MS} ms)`)

@@ -51,17 +51,17 @@ export async function untilCertain<Reply>(ask: () => Promise<Reply>): Promise<Re
     const { stale, reason } = reply as Data
     return stale !== true && reason !== 'uncertain' && [reply]
   }
-  return (await waitFor(certain, 'an answer that is certain', PATIENCE_MS))[0]
+  return (await waitFor(certain, 'an answer that is certain', WAIT_TIMEOUT_MS))[0]
 }
 
 /** Longer than any restart takes, even on a busy machine. */
-const PATIENCE_MS = 60_000
+const WAIT_TIMEOUT_MS = 60_000
 
 /** The same for the client library, which repeats a request with the same id until its deadline. */
 export function retrying(client: Client): Ask {
   return async (service, data) => {
     try {
-      return await client.call(service, data, { deadlineMs: PATIENCE_MS })
+      return await client.call(service, data, { deadlineMs: WAIT_TIMEOUT_MS })
     } catch (error) {
       if (!(error instanceof CallError)) throw error
       if (error.code === 'timeout') throw error
@@ -151,11 +151,11 @@ export function startWriter({ ask, user, channel, to, orderedWith = user }: Writ
 
 /** Logs users in and creates a channel; either may exist already. */
 export async function prepareChat(ask: Ask, channel: string, users: readonly string[]): Promise<void> {
-  for (const user of users) await insist(() => ask('login', { user }))
-  await insist(() => ask('channel', { channel, user: users[0]! }))
+  for (const user of users) await callUntilAnswered(() => ask('login', { user }))
+  await callUntilAnswered(() => ask('channel', { channel, user: users[0]! }))
 }
 
-async function insist(attempt: () => Promise<Data>): Promise<void> {
+async function callUntilAnswered(attempt: () => Promise<Data>): Promise<void> {
   const reply = await waitFor(async () => {
     const data = await attempt()
     return data.retriable === true ? null : data

@@ -1,7 +1,7 @@
 /** Clients that repeat a step throughout a test. pace.ts says how fast. */
 
 import { waitFor } from '../wait.ts'
-import { PATIENCE_MS } from './operator.ts'
+import { WAIT_TIMEOUT_MS } from './operator.ts'
 import { atFullSpeed, nextTurn } from './pace.ts'
 
 export type Loops = {
@@ -30,7 +30,7 @@ export function startLoops(steps: readonly ((number: number) => Promise<unknown>
     async more(count) {
       const goals = counts.map((made) => made + count)
       const isOver = (): boolean => failures.length > 0 || goals.every((goal, index) => counts[index]! >= goal)
-      await atFullSpeed(waitFor(isOver, () => `the steps ${goals}; the loops are at ${counts}`, PATIENCE_MS))
+      await atFullSpeed(waitFor(isOver, () => `the steps ${goals}; the loops are at ${counts}`, WAIT_TIMEOUT_MS))
       if (failures.length > 0) throw failures[0]
     },
     async stop() {

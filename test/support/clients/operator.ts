@@ -11,7 +11,7 @@ import { compasso } from './command.ts'
 import { patiently, peerOf } from './storage.ts'
 
 export const SERVERS = ['server-1', 'server-2', 'server-3']
-export const PATIENCE_MS = 90_000
+export const WAIT_TIMEOUT_MS = 90_000
 
 /** The variables with which a command finds the cluster. */
 export const variablesOf = ({ dataDir, portOffset }: Cluster): Record<string, string> => ({
@@ -27,7 +27,7 @@ export const until = <T>(cluster: Cluster, condition: () => T | Promise<T>, what
   waitFor(
     condition,
     () => `${typeof what === 'string' ? what : what()}; the log ends\n${cluster.log().slice(-6000)}`,
-    PATIENCE_MS,
+    WAIT_TIMEOUT_MS,
     100,
   )
 

@@ -3,14 +3,14 @@ import { type Client, connect } from '../../../src/client/client.ts'
 import type { ReplyOf, RequestOf, ServiceName } from '../../../src/client/types.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { untilCertain } from './clients.ts'
-import { PATIENCE_MS } from './operator.ts'
+import { WAIT_TIMEOUT_MS } from './operator.ts'
 
 /** Connects a client whose calls have a long deadline by default. */
 export function connectPatiently({ config }: Cluster): Omit<Client, 'clock'> {
   const client = connect({ broker: config.brokerUrls, proxy: config.proxyOutUrls })
   return {
     ...client,
-    call: (service, data, options) => client.call(service, data, { deadlineMs: PATIENCE_MS, ...options }),
+    call: (service, data, options) => client.call(service, data, { deadlineMs: WAIT_TIMEOUT_MS, ...options }),
   }
 }
 

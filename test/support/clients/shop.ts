@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Cluster } from '../cluster/cluster.ts'
 import { startLoops } from './loops.ts'
-import { PATIENCE_MS, SERVERS, until } from './operator.ts'
+import { SERVERS, until, WAIT_TIMEOUT_MS } from './operator.ts'
 import type { PatientClient } from './patient-client.ts'
 import { storedLines, untilSame } from './storage.ts'
 
@@ -41,7 +41,7 @@ export async function startShop(cluster: Cluster, client: PatientClient): Promis
     (number) => call('publish', { user, channel: 'ledger', payload: number }),
     async (number) => {
       const { n } = await call('enqueue', { user, channel: 'orders', payload: { number, note: PADDING } })
-      assert.equal(await client.result('orders', n, { signal: AbortSignal.timeout(PATIENCE_MS) }), number)
+      assert.equal(await client.result('orders', n, { signal: AbortSignal.timeout(WAIT_TIMEOUT_MS) }), number)
     },
     () => call('publish', { user, channel: 'sensors', message: PADDING }),
   ])

@@ -3,14 +3,14 @@ import { test } from 'node:test'
 import { OVERTAKEN_MS } from '../../../src/broker/dispatch.ts'
 import { Stall } from '../../../src/broker/stall.ts'
 
-const PATIENCE_MS = 500
+const ALLOWED_SILENCE_MS = 500
 
 /** A worker that took this long for its last reply, and has owed the next one since time 0. */
 function afterReplyIn(ms: number): (now: number, othersRepliedAt: number) => boolean {
   const stall = new Stall()
   stall.begin(-ms)
   stall.replied(0)
-  return (now, othersRepliedAt) => stall.check(now, othersRepliedAt, PATIENCE_MS)
+  return (now, othersRepliedAt) => stall.check(now, othersRepliedAt, ALLOWED_SILENCE_MS)
 }
 
 test('a quick worker has stalled soon after the others reply again without it', () => {
@@ -30,9 +30,9 @@ test('a worker whose replies come in bursts may be silent for twice as long as b
 test('a reply ends the suspicion, and time without requests does not count', () => {
   const stall = new Stall()
   stall.begin(0)
-  stall.check(600, 600, PATIENCE_MS)
+  stall.check(600, 600, ALLOWED_SILENCE_MS)
   stall.replied(610)
-  assert.equal(stall.check(800, 800, PATIENCE_MS), false)
+  assert.equal(stall.check(800, 800, ALLOWED_SILENCE_MS), false)
   stall.begin(60_000)
-  for (const now of [60_100, 60_400]) assert.equal(stall.check(now, now, PATIENCE_MS), false)
+  for (const now of [60_100, 60_400]) assert.equal(stall.check(now, now, ALLOWED_SILENCE_MS), false)
 })

@@ -203,7 +203,7 @@ test('a survey says what a policy would remove', () => {
   const rules = { ...storage.policies, default: { ms: 0, bytes: 1000 } }
   const { stays, goes } = surveyOf(history, rules).files.publications!
   const kept = newest(history, lines, 1000)
-  assert.deepEqual([stays[0]![2], stays[0]![3], goes[0]![2]], [kept.length, kept[0], 20 - kept.length])
+  assert.deepEqual([stays[0]!.lines, stays[0]!.first, goes[0]!.lines], [kept.length, kept[0], 20 - kept.length])
 })
 
 test('a compaction is agreed only by a majority with the same hash, and is given up if a policy changes', () => {

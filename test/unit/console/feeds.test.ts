@@ -8,7 +8,7 @@ import type { Page } from '../../../src/client/subscriptions/pages.ts'
 import { type Sink, streamEvents } from '../../../src/gateway/events/event-stream.ts'
 import { createFeed, type Feed, itemOf, type Open } from '../../../src/gateway/events/feeds.ts'
 import { onAbort } from '../../../src/platform/base/waiting.ts'
-import { createTurns, type Turns } from '../../../src/rpc/turns.ts'
+import { createSemaphore, type Semaphore } from '../../../src/rpc/semaphore.ts'
 
 const PAGE_ITEMS = 3
 
@@ -73,7 +73,13 @@ function createHistory() {
 type History = ReturnType<typeof createHistory>
 
 /** Takes so many events between two pauses, and none in them. */
-function createReader(history: History, feed: Feed, from: number, pace: number, turns: Turns = createTurns(2)) {
+function createReader(
+  history: History,
+  feed: Feed,
+  from: number,
+  pace: number,
+  semaphore: Semaphore = createSemaphore(2),
+) {
   const ids: number[] = []
   const abort = new AbortController()
   let room = pace
@@ -95,7 +101,7 @@ function createReader(history: History, feed: Feed, from: number, pace: number, 
         })
       }),
   }
-  const done = streamEvents({ feed, turns, read: history.read }, from, sink, abort.signal)
+  const done = streamEvents({ feed, semaphore, read: history.read }, from, sink, abort.signal)
   const drain = (): void => {
     room = pace
     for (const go of waiting) go()
@@ -137,13 +143,13 @@ test('every reader gets all events after its position, once and in order', async
         newest: async () => history.position(),
         onFailure: (error) => failures.push(error),
       })
-      const turns = createTurns(2)
-      const readers = [createReader(history, feed, 0, 2, turns)]
+      const semaphore = createSemaphore(2)
+      const readers = [createReader(history, feed, 0, 2, semaphore)]
       for (const one of acts) {
         if ('say' in one) history.say(one.say, one.others)
         else if ('drain' in one) readers[one.drain % readers.length]!.drain()
         else if ('join' in one)
-          readers.push(createReader(history, feed, Math.round(one.join * history.position()), one.pace, turns))
+          readers.push(createReader(history, feed, Math.round(one.join * history.position()), one.pace, semaphore))
         else for (let i = 0; i < one.turns; i++) await pass()
       }
       const expected = ({ from }: { from: number }) => history.items.map(({ n }) => n).filter((n) => n > from)
@@ -155,7 +161,7 @@ test('every reader gets all events after its position, once and in order', async
       for (const reader of readers) assert.deepEqual(reader.ids, expected(reader))
       for (const reader of readers) reader.end()
       await Promise.all(readers.map(({ done }) => done))
-      assert.equal(turns.taken, 0)
+      assert.equal(semaphore.taken, 0)
       feed.close()
       assert.deepEqual(failures, [])
     }),
@@ -180,9 +186,9 @@ test('a reader catches up by pages, and then joins the feed without its own subs
   // Of the last positions nothing is in the channel.
   history.others(5)
   const feed = await createLateFeed(history)
-  const turns = createTurns(1)
-  const reader = createReader(history, feed, 0, 1000, turns)
-  while (reader.ids.length < 10 || turns.taken > 0) await turn()
+  const semaphore = createSemaphore(1)
+  const reader = createReader(history, feed, 0, 1000, semaphore)
+  while (reader.ids.length < 10 || semaphore.taken > 0) await turn()
   const pages = history.pages()
   for (let i = 0; i < 10; i++) {
     history.say(10, i % 3)
@@ -202,16 +208,16 @@ test('stalled readers hold no turn, so a later reader gets all events, and they 
   const history = createHistory()
   for (let i = 0; i < 20; i++) history.say(10, 0)
   const feed = await createLateFeed(history)
-  const turns = createTurns(2)
-  const mute = Array.from({ length: 9 }, () => createReader(history, feed, 0, 2, turns))
-  const eager = createReader(history, feed, 0, 1000, turns)
+  const semaphore = createSemaphore(2)
+  const mute = Array.from({ length: 9 }, () => createReader(history, feed, 0, 2, semaphore))
+  const eager = createReader(history, feed, 0, 1000, semaphore)
   const isOver = async (until: () => boolean): Promise<void> => {
     for (let i = 0; !until(); i++) {
-      assert.ok(i < 5000, `it hangs: ${eager.ids.length} events, ${turns.taken} turns taken`)
+      assert.ok(i < 5000, `it hangs: ${eager.ids.length} events, ${semaphore.taken} slots taken`)
       await pass()
     }
   }
-  await isOver(() => eager.ids.length === 20 && turns.taken === 0)
+  await isOver(() => eager.ids.length === 20 && semaphore.taken === 0)
   assert.deepEqual(eager.ids, history.ids())
   const pages = history.pages()
   for (let i = 0; i < 200; i++) await pass()
@@ -232,20 +238,20 @@ test('a reader that disconnects releases the turn that it holds or waits for', a
   const history = createHistory()
   for (let i = 0; i < 10; i++) history.say(10, 0)
   const feed = await createLateFeed(history)
-  const turns = createTurns(1)
-  const [holder, waiter, last] = [2, 1000, 1000].map((pace) => createReader(history, feed, 0, pace, turns))
+  const semaphore = createSemaphore(1)
+  const [holder, waiter, last] = [2, 1000, 1000].map((pace) => createReader(history, feed, 0, pace, semaphore))
   while (holder!.ids.length < 2) await turn()
   waiter!.end()
   await waiter!.done
   assert.deepEqual(waiter!.ids, [])
-  assert.equal(turns.taken, 1, 'the first still has it')
+  assert.equal(semaphore.taken, 1, 'the first still has it')
   holder!.end()
   await holder!.done
   while (last!.ids.length < 10) await turn()
   assert.deepEqual(last!.ids, history.ids())
   last!.end()
   await last!.done
-  assert.equal(turns.taken, 0)
+  assert.equal(semaphore.taken, 0)
   feed.close()
 })
 
@@ -253,13 +259,13 @@ test('a permanent refusal of history ends the stream with the reason, and releas
   const history = createHistory()
   history.say(10, 0)
   const feed = await createLateFeed(history)
-  const turns = createTurns(1)
+  const semaphore = createSemaphore(1)
   const refusal = new Error('unknown channel')
-  const source = { feed, turns, read: () => Promise.reject(refusal) }
+  const source = { feed, semaphore, read: () => Promise.reject(refusal) }
   const sink = { write: () => true, drained: async () => {} }
   const end = new AbortController()
   await assert.rejects(streamEvents(source, 0, sink, end.signal), refusal)
-  assert.equal(turns.taken, 0)
+  assert.equal(semaphore.taken, 0)
   feed.close()
 })
 
@@ -343,7 +349,12 @@ test('a reader gets from the history what the feed had before it came, because t
   const abort = new AbortController()
   const texts: string[] = []
   const sink: Sink = { write: (text) => texts.push(text) > 0, drained: async () => {} }
-  const done = streamEvents({ feed, cameAt: 3, turns: createTurns(2), read: history.read }, 0, sink, abort.signal)
+  const done = streamEvents(
+    { feed, cameAt: 3, semaphore: createSemaphore(2), read: history.read },
+    0,
+    sink,
+    abort.signal,
+  )
   while (texts.length < 2) await turn()
   abort.abort()
   feed.close()
@@ -371,7 +382,7 @@ test('a feed whose position has expired begins again, and its readers hear it fr
   const feed = createFeed({ open, newest: async () => history.position(), onFailure: (error) => assert.ifError(error) })
   await feed.begun
   const sink: Sink = { write: () => assert.fail('an event after a gap'), drained: async () => {} }
-  const source = { feed, turns: createTurns(2), read: () => Promise.reject(expired) }
+  const source = { feed, semaphore: createSemaphore(2), read: () => Promise.reject(expired) }
   const done = streamEvents(source, 0, sink, new AbortController().signal)
   history.others(50)
   resume()

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { patienceMs } from '../../../src/core/ref/patience.ts'
 import type { RefEffect } from '../../../src/core/ref/ref.ts'
-import { type Report, readReport } from '../../../src/protocol/replica.ts'
+import { type Report, readReport, toWireReport } from '../../../src/protocol/replica.ts'
 import { beat, fresh, members, rank, run, type Server, settled } from './ref-harness.ts'
 
 const SLOW = { silent: [rank(3)], slow: [rank(3)] }
@@ -91,7 +91,7 @@ test('the patience is added to the time for which heartbeats may be missing', ()
 
 test('a report is refused if its slow members are not among the silent ones, or outnumber them', () => {
   const { report } = settled().ref.servers.values().next().value!.heard
-  assert.deepEqual(readReport({ ...report, ...SLOW })?.slow, [3])
+  assert.deepEqual(readReport({ ...toWireReport(report), ...SLOW })?.slow, [3])
   for (const slow of [[2], 3, ['3'], null, Array(200_000).fill(3)])
-    assert.equal(readReport({ ...report, ...SLOW, slow }), null)
+    assert.equal(readReport({ ...toWireReport(report), ...SLOW, slow }), null)
 })

@@ -58,7 +58,7 @@ export function beat(ref: RefState, now: number, server: Server, more: Partial<R
     quorum: server.known > 0 ? 2 : 0,
     position: 0,
     joining: server.joining,
-    level: true,
+    isCaughtUp: true,
     silent: [],
     hears: [],
     ...more,

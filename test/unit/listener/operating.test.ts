@@ -5,8 +5,8 @@ import { judgeListeners } from '../../../src/cli/commands/doctor/listeners.ts'
 import { describeListeners } from '../../../src/cli/commands/status/listeners.ts'
 import { describeSummary } from '../../../src/cli/commands/top/view.ts'
 import { type Sample, summarise } from '../../../src/console/operate/summary.ts'
+import { LogFormatter } from '../../../src/platform/logger/formatter.ts'
 import type { LogRecord } from '../../../src/platform/logger/phrases.ts'
-import { Story } from '../../../src/platform/logger/story.ts'
 import type { Readings } from '../../../src/platform/metrics/measure.ts'
 
 const RECORDS: LogRecord[] = [
@@ -19,8 +19,10 @@ const RECORDS: LogRecord[] = [
 ]
 
 function tell(who: string | null): string[] {
-  const story = new Story()
-  const told = RECORDS.flatMap((record, index) => story.tell({ level: 30, time: index * 60_000, ...record }, who, 80))
+  const formatter = new LogFormatter()
+  const told = RECORDS.flatMap((record, index) =>
+    formatter.format({ level: 30, time: index * 60_000, ...record }, who, 80),
+  )
   return told.map(({ text }) => text)
 }
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { LogFormatter } from '../../../src/platform/logger/formatter.ts'
 import { createLogger } from '../../../src/platform/logger/logger.ts'
 import { byMessage, type LogRecord } from '../../../src/platform/logger/phrases.ts'
-import { Story } from '../../../src/platform/logger/story.ts'
 import { told } from '../../../src/protocol/log-messages.ts'
 import type { Rank } from '../../../src/protocol/replica.ts'
 
@@ -12,8 +12,8 @@ const logger = createLogger({ logLevel: 'info', logFormat: 'json' }, 'test', { w
 
 /** The sentences for what was logged since the last call. */
 function sentences(): string[] {
-  const story = new Story()
-  return records.splice(0).flatMap((record) => story.tell(record, null, 80).map(({ text }) => text))
+  const formatter = new LogFormatter()
+  return records.splice(0).flatMap((record) => formatter.format(record, null, 80).map(({ text }) => text))
 }
 
 test('a message of the table becomes its sentence, also if only its ending is fixed', () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { loadConfig } from '../../../src/platform/config/config.ts'
+import { LogFormatter } from '../../../src/platform/logger/formatter.ts'
 import { createLogger } from '../../../src/platform/logger/logger.ts'
 import { recentLog } from '../../../src/platform/logger/recent-log.ts'
-import { Story } from '../../../src/platform/logger/story.ts'
 
 function logged(env: Record<string, string>): string[] {
   const lines: string[] = []
@@ -27,6 +27,6 @@ test('LOG_TEXTS=0 leaves the texts out of the output and the kept records, and n
   const lines = logged({ LOG_TEXTS: '0' })
   assert.doesNotMatch(JSON.stringify([lines, recentLog.read()]), /hunter2/)
   const [said, , sent] = lines.map((line) => JSON.parse(line))
-  assert.equal(new Story().tell(said, null, 80)[0]!.text, 'clock 5  #samba  ana')
+  assert.equal(new LogFormatter().format(said, null, 80)[0]!.text, 'clock 5  #samba  ana')
   assert.deepEqual([sent.message, sent.clock], ['00ff', 7])
 })

@@ -6,7 +6,7 @@ import { CallError, type CallOptions, type Client, type Data } from '../../../sr
 import { createInvoke } from '../../../src/rpc/calls.ts'
 import { answer, readMessage } from '../../../src/rpc/json-rpc.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
-import { createTurns } from '../../../src/rpc/turns.ts'
+import { createSemaphore } from '../../../src/rpc/semaphore.ts'
 import { createApplication } from '../../../src/services/index.ts'
 
 const methods = createMethods(createApplication().services)
@@ -18,11 +18,11 @@ function createGateway(most: number) {
   const asked: Asked[] = []
   const call = (service: string, _: Data, { deadlineMs }: CallOptions = {}): Promise<Data> =>
     new Promise((resolve) => asked.push({ service, deadlineMs, answer: resolve }))
-  const turns = createTurns(most)
-  const options = { client: { call } as Pick<Client, 'call'>, methods, discover: () => ({}), turns }
+  const semaphore = createSemaphore(most)
+  const options = { client: { call } as Pick<Client, 'call'>, methods, discover: () => ({}), semaphore }
   return {
     asked,
-    turns,
+    semaphore,
     /** A batch of so many. */
     request(methods: readonly string[], noRoom: () => CallError | null = () => null) {
       const invoke = createInvoke(options, null, noRoom)
@@ -33,7 +33,7 @@ function createGateway(most: number) {
 const times = (count: number): string[] => Array.from({ length: count }, () => 'history')
 
 test('history calls are limited to two for each request and to a total; other services run at once', async () => {
-  const { asked, request, turns } = createGateway(5)
+  const { asked, request, semaphore } = createGateway(5)
   const [first] = request(times(10))
   request(times(10))
   await turn()
@@ -57,11 +57,11 @@ test('history calls are limited to two for each request and to a total; other se
     await turn()
   }
   assert.equal(asked.length, 23)
-  assert.equal(turns.taken, 0)
+  assert.equal(semaphore.taken, 0)
 })
 
 test('once a result does not fit, the request makes no further history calls', async () => {
-  const { asked, request, turns } = createGateway(5)
+  const { asked, request, semaphore } = createGateway(5)
   let full: CallError | null = null
   const outcomes = Promise.all(request([...times(9), 'publish'], () => full))
   await turn()
@@ -76,11 +76,11 @@ test('once a result does not fit, the request makes no further history calls', a
     retriable: false,
     service: 'history',
   })
-  assert.equal(turns.taken, 0)
+  assert.equal(semaphore.taken, 0)
 })
 
 test('once a result does not fit, queued history calls are refused, and new ones are refused at once', async () => {
-  const { asked, request, turns } = createGateway(1)
+  const { asked, request, semaphore } = createGateway(1)
   let full: CallError | null = null
   const [first, second] = request(times(2), () => full)
   await turn()
@@ -91,12 +91,12 @@ test('once a result does not fit, queued history calls are refused, and new ones
   assert.ok('result' in (await first!))
   assert.ok('error' in (await second!))
   assert.equal(asked.length, 1)
-  assert.equal(turns.taken, 0)
+  assert.equal(semaphore.taken, 0)
 })
 
 test('a call that waited too long is told to retry, and a late call gets only the remaining time', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] })
-  const { asked, request, turns } = createGateway(1)
+  const { asked, request, semaphore } = createGateway(1)
   const [first, second] = request(times(2))
   await turn()
   assert.ok(asked[0]!.deadlineMs! <= 15_000 && asked[0]!.deadlineMs! > 5000)
@@ -108,12 +108,17 @@ test('a call that waited too long is told to retry, and a late call gets only th
   asked[0]!.answer({})
   assert.deepEqual(await first, { result: {} })
   assert.equal(asked.length, 1)
-  assert.equal(turns.taken, 0)
+  assert.equal(semaphore.taken, 0)
 })
 
 test('wait_ms is taken as 0 in a batch, and where no wait is offered, as in the AMQP gateway', async () => {
   const call = async (_: string, data: Data): Promise<unknown> => data.wait_ms
-  const options = { client: { call } as Pick<Client, 'call'>, methods, discover: () => ({}), turns: createTurns(1) }
+  const options = {
+    client: { call } as Pick<Client, 'call'>,
+    methods,
+    discover: () => ({}),
+    semaphore: createSemaphore(1),
+  }
   const waitOf = (index: number | null, beginWait?: () => AbortSignal | null) =>
     createInvoke(options, null, () => null, beginWait)({ method: 'queue.take', params: { wait_ms: 500 }, index })
   const allow = (): AbortSignal => new AbortController().signal
@@ -125,7 +130,12 @@ test('wait_ms is taken as 0 in a batch, and where no wait is offered, as in the 
 
 test('a worker gets all digits of an integer, and its reply keeps a time beside bytes', async () => {
   const call = async (_: string, data: Data) => ({ ...data, more: [new Date(0), Buffer.of(255)] })
-  const options = { client: { call } as Pick<Client, 'call'>, methods, discover: () => ({}), turns: createTurns(1) }
+  const options = {
+    client: { call } as Pick<Client, 'call'>,
+    methods,
+    discover: () => ({}),
+    semaphore: createSemaphore(1),
+  }
   const body = Buffer.from('{"jsonrpc":"2.0","id":1,"method":"echo","params":{"ids":[9007199254740993]}}')
   const { response } = answer(
     readMessage(body),
@@ -136,7 +146,12 @@ test('a worker gets all digits of an integer, and its reply keeps a time beside 
 
 test('a number that would reach a worker changed is refused', async () => {
   const call = async (_: string, data: Data) => data
-  const options = { client: { call } as Pick<Client, 'call'>, methods, discover: () => ({}), turns: createTurns(1) }
+  const options = {
+    client: { call } as Pick<Client, 'call'>,
+    methods,
+    discover: () => ({}),
+    semaphore: createSemaphore(1),
+  }
   const invoke = createInvoke(options, null, () => null)
   const send = async (method: string, number: string) => {
     const body = Buffer.from(`{"jsonrpc":"2.0","id":1,"method":"${method}","params":{"a":${number}}}`)

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { ChannelSummary } from '../../../src/compaction/manifest.ts'
-import { Story } from '../../../src/platform/logger/story.ts'
+import { LogFormatter } from '../../../src/platform/logger/formatter.ts'
 import type { ReplicaMessage } from '../../../src/protocol/replica.ts'
 import { createStorage, type RetentionPolicy } from '../../../src/protocol/storage.ts'
 import { REPORT_CHANNELS } from '../../../src/protocol/storage-tools.ts'
 import { isPublic } from '../../../src/server/accounts/privacy.ts'
 import { findHeld } from '../../../src/server/storage/held.ts'
+import { createMutex } from '../../../src/server/storage/mutex.ts'
 import { createPending } from '../../../src/server/storage/pending.ts'
 import { summarise } from '../../../src/server/storage/summary.ts'
-import { createTurns } from '../../../src/server/storage/turns.ts'
 import type { Queues } from '../../../src/services/queues/types.ts'
 
 /** Work that notes when it begins, and ends when it is told to or its signal is aborted. */
@@ -31,10 +31,10 @@ function createWorks() {
 }
 
 test('a switch waits for the survey that is running, and goes before those that wait', async () => {
-  const [turns, { begun, work, end }] = [createTurns(), createWorks()]
-  const surveys = [turns.survey(work('first')), turns.survey(work('second'))]
+  const [mutex, { begun, work, end }] = [createMutex(), createWorks()]
+  const surveys = [mutex.survey(work('first')), mutex.survey(work('second'))]
   await nextTurn()
-  const switched = turns.switch(false, work('switch'))
+  const switched = mutex.switch(false, work('switch'))
   await nextTurn()
   assert.deepEqual(begun, ['first'])
   await end('first')
@@ -45,11 +45,11 @@ test('a switch waits for the survey that is running, and goes before those that 
 })
 
 test('an urgent switch interrupts a survey, which begins again also if the switch fails', async () => {
-  const [turns, { begun, work, end }] = [createTurns(), createWorks()]
-  const survey = turns.survey(work('survey'))
+  const [mutex, { begun, work, end }] = [createMutex(), createWorks()]
+  const survey = mutex.survey(work('survey'))
   await nextTurn()
   await assert.rejects(
-    turns.switch(true, () => Promise.reject(new Error('no room'))),
+    mutex.switch(true, () => Promise.reject(new Error('no room'))),
     /no room/,
   )
   await nextTurn()
@@ -86,7 +86,13 @@ test('work for which nobody asks any more is given up, and only so much is under
 test('the summary of many channels has the largest and the named ones, and counts all lines', () => {
   const stays = Array.from(
     { length: 5000 },
-    (_, index): ChannelSummary => [`c${index}`, 100 + index, 2, index + 7, 1000 + index],
+    (_, index): ChannelSummary => ({
+      name: `c${index}`,
+      bytes: 100 + index,
+      lines: 2,
+      first: index + 7,
+      time: 1000 + index,
+    }),
   )
   const publications = { bytes: 0, stays, goes: [], floors: [] }
   const survey = { files: { publications }, erasures: [], freed: 0, room: 0, held: 0 }
@@ -106,7 +112,9 @@ test('a queue holds back its channel if the policy would remove a message that i
     { name: 'far', loaded: 10 },
   ]
   const queues = { channels: new Map([['emails', { name: 'emails', queues: readers }]]) } as unknown as Queues
-  const kept = new Map<string, ChannelSummary>([['emails', ['emails', 1000, 10, 50, 5000]]])
+  const kept = new Map<string, ChannelSummary>([
+    ['emails', { name: 'emails', bytes: 1000, lines: 10, first: 50, time: 5000 }],
+  ])
   const heldWith = (rule: RetentionPolicy | null): string[] =>
     findHeld(queues, { ...createStorage().policies, default: rule }, kept, 9000).map(({ queue }) => queue)
   for (const rule of [
@@ -124,7 +132,7 @@ test("those who watch the servers' messages do not learn what is erased", () => 
 })
 
 test('the common log tells of a compaction once, and of each server that has installed a snapshot or is clean', () => {
-  const story = new Story()
+  const formatter = new LogFormatter()
   const cut = { cut: 7, position: 90_415, bytes: 61_300_000, ms: 20 }
   const records = [
     { msg: 'began an erasure', rank: 1, erasure: 90_412, kind: 'user' },
@@ -134,7 +142,7 @@ test('the common log tells of a compaction once, and of each server that has ins
   ]
   assert.deepEqual(
     records
-      .flatMap((record) => story.tell({ level: 30, time: 0, ...record }, `server-${record.rank}`, 80))
+      .flatMap((record) => formatter.format({ level: 30, time: 0, ...record }, `server-${record.rank}`, 80))
       .map(({ text }) => text),
     [
       'erasure 90412 has begun: no read returns the lines of that user',

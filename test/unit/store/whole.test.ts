@@ -34,7 +34,7 @@ function fileOf(lines: readonly Line[]): Readable {
 function archive(groups: readonly Line[][], floors: ReadonlyMap<string, number>): ArchivedLog {
   const pieces = groups.map((lines): Segment => {
     const kept = new Set(lines.filter(({ n, channel }) => n > (floors.get(channel) ?? 0)).map(({ channel }) => channel))
-    const owners = [...kept].map((name): Segment['owners'][number] => [name, 0, 0, 0, 0])
+    const owners = [...kept].map((name) => ({ name, bytes: 0, lines: 0, first: 0, time: 0 }))
     return { ...emptyPart(), name: '', first: lines[0]!.n, last: lines.at(-1)!.n, owners }
   })
   return { ...emptyArchived(), pieces, from: pieces.at(-1)?.last ?? 0, floors: [...floors] }

@@ -41,7 +41,7 @@ class Parent(NamedTuple):
                 on_reply(reply)
 
         try:
-            call = Call(self.brokers, service, fields, insists=True, abort=self.ended)
+            call = Call(self.brokers, service, fields, until_answered=True, abort=self.ended)
         except CallError as refusal:
             self.brokers.loop.soon(partial(hear, refusal))
             return None

@@ -7,7 +7,7 @@ import type { Client } from '../../../client/client.ts'
 import { endedBy } from '../../../platform/base/waiting.ts'
 import type { Complain } from '../../../platform/logger/complaints.ts'
 import type { Methods } from '../../../rpc/methods.ts'
-import { createTurns, type Turns } from '../../../rpc/turns.ts'
+import { createSemaphore, type Semaphore } from '../../../rpc/semaphore.ts'
 import { createDialectHandlers } from '../../services/dialects/handlers.ts'
 import { DIALECTS } from '../../services/dialects/table.ts'
 import { type Handler, keyOf, type Reply } from '../../services/request.ts'
@@ -57,7 +57,7 @@ export class OwnRequests {
   readonly #vhost: OwnHost
   readonly #answers: Answers
   readonly #ended: AbortSignal
-  readonly #turns = new Map([...OWN_QUEUES].map((queue): [string, Turns] => [queue, createTurns(AT_ONCE)]))
+  readonly #semaphores = new Map([...OWN_QUEUES].map((queue): [string, Semaphore] => [queue, createSemaphore(AT_ONCE)]))
   /** Of the requests that are not done. They are not in the budget for messages, because they wait for room in that. */
   #bytes = 0
 
@@ -79,7 +79,7 @@ export class OwnRequests {
     const [size, limit] = [sizeOf(request), endedBy(this.#ended)]
     const timer = setTimeout(() => limit.abort(new Error(`it was not done within ${MOST.ms / 1000} s`)), MOST.ms)
     this.#bytes += size
-    void this.#turns
+    void this.#semaphores
       .get(queue)!
       .take(() => this.#answer(queue, request, client, limit.signal), limit.signal)
       .then(

@@ -68,7 +68,7 @@ export class Consumers {
   }
 
   /** @returns false if no consumer has credit */
-  deal(entry: Entry): boolean {
+  dispatch(entry: Entry): boolean {
     for (const consumer of this.#all) {
       if (consumer.credit() > 0) {
         if (!this.#hasSingleActive && this.#all.size > 1 && this.#all.delete(consumer)) this.#all.add(consumer)

@@ -9,7 +9,7 @@ import { showProgress } from '../storage/receipt.ts'
 import { type Finding, firstOf, MAKE_ROOM, warning, wrong } from './finding.ts'
 
 /** A compaction that is younger is simply being built. */
-const PATIENCE_MS = 60_000
+const COMPACTION_OVERDUE_MS = 60_000
 
 export async function checkStorage(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   // The other checks say why the servers cannot be asked.
@@ -46,7 +46,7 @@ export function storageFindings(reports: readonly StorageReport[], now: number):
     const next = `correct the servers' clocks; if they are right, run ${command} keep --confirm-time`
     findings.push(warning('storage', describeJump(jump), next))
   }
-  if (cut === null || now - cut.time < PATIENCE_MS) return findings
+  if (cut === null || now - cut.time < COMPACTION_OVERDUE_MS) return findings
   const minutes = Math.floor((now - cut.time) / 60_000)
   const lacking = cut.ranks.filter((rank) => !cut.built.includes(rank))
   const why = lacking.length === 0 ? 'the results differ' : `not built on server ${lacking.join(', ')}`

@@ -8,7 +8,7 @@ import { EXIT, Failure } from '../../failure.ts'
 import { readQueue, requireRightToRead } from './list.ts'
 
 const LOOK_MS = 100
-const PATIENCE_MS = 60_000
+const STALL_TIMEOUT_MS = 60_000
 /** How long the command asks again after stale answers, ms. One slow server is enough to cause them. */
 const STALE_MS = 5000
 
@@ -27,7 +27,7 @@ export async function dropAll(client: Client, queue: string): Promise<number> {
   const last = await freshPosition(client, queue)
   let dropped = 0
   let after = 0
-  for (let movedAt = performance.now(); performance.now() - movedAt < PATIENCE_MS; ) {
+  for (let movedAt = performance.now(); performance.now() - movedAt < STALL_TIMEOUT_MS; ) {
     const { jobs, next } = await client.call('queue.jobs', { queue, after, limit: LIMITS.historyItems })
     const numbers = jobs.map(({ n }) => n).filter((n) => n <= last)
     dropped += await dropOpen(client, queue, numbers)

@@ -131,13 +131,13 @@ async function queueOf(client: Client, channel: string): Promise<string> {
   throw misuse(`${why} — leave out --wait`)
 }
 
-const PATIENCE_MS = 2000
+const NOTICE_AFTER_MS = 2000
 
 async function printResults(client: Client, queue: string, numbers: readonly number[], json: boolean): Promise<void> {
   for (const n of numbers) {
     const timer = setTimeout(
       () => say(`waiting until a worker has done job ${n}; Ctrl-C leaves it in the queue`),
-      PATIENCE_MS,
+      NOTICE_AFTER_MS,
     )
     const result = (await client.result(queue, n).finally(() => clearTimeout(timer))) ?? null
     printJsonLine(json ? { n, result } : result)

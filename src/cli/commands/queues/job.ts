@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError } from 'commander'
 import type { Data } from '../../../client/client.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
-import type { JobStory } from '../../../services/queues/reads/story.ts'
+import type { JobHistory } from '../../../services/queues/reads/job-history.ts'
 import { mayRead, ownRights } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
@@ -37,18 +37,18 @@ export function addJob(program: Command): void {
     .action((queue: string, n: number | undefined, { dedupe, json }: { dedupe?: string; json?: true }) => {
       if ((n === undefined) === (dedupe === undefined)) throw misuse("give either a job's number or --dedupe")
       return withClient(async (client) => {
-        const story = await client.call('queue.job', { queue, n, dedupe, steps_after: json ? undefined : 0 })
-        const asked = { channel: story.channel, before: story.n + 1, limit: 1 }
-        const page = mayRead(await ownRights(client), story.channel) ? await client.call('history', asked) : undefined
-        const item = page?.items.find((one) => one.n === story.n)
-        if (json === true) return printJson({ ...story, key: item?.key, meta: item?.meta, payload: item?.payload })
-        printStory(story, item, story.behind !== undefined && (await readQueue(client, queue))?.serial === true)
+        const job = await client.call('queue.job', { queue, n, dedupe, steps_after: json ? undefined : 0 })
+        const asked = { channel: job.channel, before: job.n + 1, limit: 1 }
+        const page = mayRead(await ownRights(client), job.channel) ? await client.call('history', asked) : undefined
+        const item = page?.items.find((one) => one.n === job.n)
+        if (json === true) return printJson({ ...job, key: item?.key, meta: item?.meta, payload: item?.payload })
+        printHistory(job, item, job.behind !== undefined && (await readQueue(client, queue))?.serial === true)
       })
     })
 }
 
-function printStory(
-  { n, state, attempt, due, since, until, worker, behind, result, progress, steps, history }: JobStory,
+function printHistory(
+  { n, state, attempt, due, since, until, worker, behind, result, progress, steps, history }: JobHistory,
   item: Data | undefined,
   isSerial: boolean,
 ): void {

@@ -97,10 +97,10 @@ export class StepResults {
       const [step, sentAt] = [this.#unlinked.shift()!, performance.now()]
       const waitMs = this.#polls + this.#unlinked.length >= MOST_POLLS ? TURN_MS : LIMITS.waitMs
       try {
-        const story = await ask('queue.job', { queue: step.queue, n: step.n, wait_ms: waitMs })
-        const hasEnded = story.state === 'done' || story.state === 'dropped' || (story.state === 'dead' && !story.stale)
+        const job = await ask('queue.job', { queue: step.queue, n: step.n, wait_ms: waitMs })
+        const hasEnded = job.state === 'done' || job.state === 'dropped' || (job.state === 'dead' && !job.stale)
         early = !hasEnded && isEarly(sentAt) ? early + 1 : 0
-        if (hasEnded) this.#end(step, story as EndedStep)
+        if (hasEnded) this.#end(step, job as EndedStep)
         else await pause(pauseAfter(early), signal).then(() => this.#unlinked.push(step))
       } catch (error) {
         if (signal.aborted) return

@@ -10,7 +10,7 @@ import { partsOf } from '../parts.ts'
 import { BUSY_MS } from '../polling.ts'
 import type { Ask, Parent, Step } from './step.ts'
 
-const OF_SOME: readonly string[] = ['bad_request', 'too_large', 'full', 'already_exists']
+const PER_JOB_CODES: readonly string[] = ['bad_request', 'too_large', 'full', 'already_exists']
 /** Each refusal is a line in the servers' files, so the pause between two tries grows up to this. */
 const LONGEST_PAUSE_MS = 4000
 
@@ -95,7 +95,7 @@ export class StepSender {
     if (reason === 'too_many_steps') {
       warn('the further steps of a job get no link to it', about)
       this.#isLinked = false
-    } else if (part.length > 1 && OF_SOME.includes(code)) this.#most = part.length >> 1
+    } else if (part.length > 1 && PER_JOB_CODES.includes(code)) this.#most = part.length >> 1
     else if (code === 'full') {
       this.#most = 1
       this.isFull = true

@@ -15,7 +15,7 @@ import { CallError } from '../../error.ts'
 import type { Warn } from '../../warnings.ts'
 import { checkOptions, JOB_OPTIONS } from '../options.ts'
 import { pack } from '../parts.ts'
-import { insist } from '../polling.ts'
+import { callUntilAnswered } from '../polling.ts'
 import type { StepOptions } from '../types.ts'
 import { StepResults } from './results.ts'
 import { type SenderHost, StepSender } from './sender.ts'
@@ -58,7 +58,7 @@ export class Steps {
   constructor(parent: Parent, host: StepsHost) {
     const { signal } = this.#ended
     const ask: Ask = (service, fields, own = signal) =>
-      insist(host.call, service, fields, { signal: own, isCopy: true })
+      callUntilAnswered(host.call, service, fields, { signal: own, isCopy: true })
     const results = new StepResults({
       parent,
       ask,

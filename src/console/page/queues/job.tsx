@@ -1,6 +1,6 @@
-/** A job's story. Its payload and result are shown as the JSON text of the files, so no digit is lost. */
+/** A job's history. Its payload and result are shown as the JSON text of the files, so no digit is lost. */
 import { useLayoutEffect, useRef } from 'preact/hooks'
-import type { Steps as FoundSteps, JobEvent, JobStory } from '../../../services/queues/reads/story.ts'
+import type { Steps as FoundSteps, JobEvent, JobHistory } from '../../../services/queues/reads/job-history.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { call } from '../api.ts'
 import type { Message } from '../messages/composer.tsx'
@@ -11,28 +11,27 @@ import { type Action, Actions, dropOf, retryOf } from './actions.tsx'
 import { MAX_STEPS, Steps } from './steps.tsx'
 import { isClosed, outlookOf, stateNamed, toneOf } from './words.ts'
 
-type Story = Answer & JobStory & { result?: string; progress?: string; steps: FoundSteps }
+type ShownJob = Answer & JobHistory & { result?: string; progress?: string; steps: FoundSteps }
 type Item = Message & { key?: string; dedupe?: string; priority?: number }
 
 /** The `dedupe` of a step: its parent's number and queue, and its name. */
 const STEP = /^(\d{1,15})\/([^/]+)\/(.*)$/s
 
 /** Each reading goes on with the search for steps where the last one has ended. */
-function useStory(queue: string, n: number): Reading<Story> {
+function useJobHistory(queue: string, n: number): Reading<ShownJob> {
   const steps = useRef<FoundSteps>({ found: [], after: 0, more: false })
   const hasRoom = (): boolean => steps.current.found.length < MAX_STEPS
-  const read = async (): Promise<Story> => {
+  const read = async (): Promise<ShownJob> => {
     const { found, after } = steps.current
-    const story = await call<Omit<Story, 'steps'> & Pick<JobStory, 'steps'>>('queue.job', {
+    const job = await call<Omit<ShownJob, 'steps'> & Pick<JobHistory, 'steps'>>('queue.job', {
       queue,
       n,
       steps_after: hasRoom() ? after : null,
     })
-    if (story.steps !== undefined && !story.stale)
-      steps.current = { ...story.steps, found: [...found, ...story.steps.found] }
-    return { ...story, steps: steps.current }
+    if (job.steps !== undefined && !job.stale) steps.current = { ...job.steps, found: [...found, ...job.steps.found] }
+    return { ...job, steps: steps.current }
   }
-  return useReading(read, [], (story) => isClosed(story) && !(story.steps.more && hasRoom()))
+  return useReading(read, [], (job) => isClosed(job) && !(job.steps.more && hasRoom()))
 }
 
 const takeBackOf = (queue: string, n: number): Action => ({
@@ -47,41 +46,41 @@ const takeBackOf = (queue: string, n: number): Action => ({
   },
 })
 
-function actionsOf(queue: string, story: Story): Action[] {
-  if (isClosed(story)) return []
-  const drop = dropOf(queue, [story.n], t('Drop', 'Descartar'))
-  if (story.state === 'dead') return [retryOf(queue, [story.n], t('Retry', 'Repetir')), drop]
-  if (story.state === 'leased') return [takeBackOf(queue, story.n), drop]
-  return story.state === 'delayed' ? [retryOf(queue, [story.n], t('Run now', 'Executar agora')), drop] : [drop]
+function actionsOf(queue: string, job: ShownJob): Action[] {
+  if (isClosed(job)) return []
+  const drop = dropOf(queue, [job.n], t('Drop', 'Descartar'))
+  if (job.state === 'dead') return [retryOf(queue, [job.n], t('Retry', 'Repetir')), drop]
+  if (job.state === 'leased') return [takeBackOf(queue, job.n), drop]
+  return job.state === 'delayed' ? [retryOf(queue, [job.n], t('Run now', 'Executar agora')), drop] : [drop]
 }
 
 export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: number }) {
   const heading = useRef<HTMLHeadingElement>(null)
   useLayoutEffect(() => heading.current!.focus(), [])
-  const reading = useStory(queue, n)
+  const reading = useJobHistory(queue, n)
   const sent = useReading<Answer & { items: Item[]; floor?: number }>(
     () => call('history', { channel, before: n + 1, limit: 1 }),
     [],
     ({ items, floor = 0 }) => items[0]?.n === n || n <= floor,
   )
-  const story = reading.value
+  const job = reading.value
   const item = sent.value?.items.find((one) => one.n === n)
-  const lastStack = story?.history.findLastIndex(({ stack }) => stack !== undefined)
+  const lastStack = job?.history.findLastIndex(({ stack }) => stack !== undefined)
   return (
     <section class="queue-job" aria-labelledby="job-title">
       <h2 id="job-title" ref={heading} tabIndex={-1}>
-        {t('Job', 'Tarefa')} {n} {story !== null && <span class={toneOf(story.state)}>{stateNamed(story.state)}</span>}
+        {t('Job', 'Tarefa')} {n} {job !== null && <span class={toneOf(job.state)}>{stateNamed(job.state)}</span>}
       </h2>
       <Status of={reading} />
-      {story !== null && (
+      {job !== null && (
         <>
-          <p class="faint">{outlookOf(story)}</p>
+          <p class="faint">{outlookOf(job)}</p>
           {item?.dedupe !== undefined && <Parent dedupe={item.dedupe} />}
-          <Actions actions={actionsOf(queue, story)} />
-          {story.progress !== undefined && <Text title={t('Progress', 'Progresso')} text={story.progress} />}
-          <Steps {...story.steps} />
+          <Actions actions={actionsOf(queue, job)} />
+          {job.progress !== undefined && <Text title={t('Progress', 'Progresso')} text={job.progress} />}
+          <Steps {...job.steps} />
           {item === undefined ? <Status of={sent} /> : <Sent item={item} />}
-          {story.result !== undefined && <Text title={t('Result', 'Resultado')} text={story.result} />}
+          {job.result !== undefined && <Text title={t('Result', 'Resultado')} text={job.result} />}
           <h3>{t('Story', 'História')}</h3>
           <ol>
             {item !== undefined && (
@@ -89,8 +88,8 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
                 <time>{timeOf(item.timestamp)}</time> {t('added', 'criada')}
               </li>
             )}
-            {story.history.map((happening, index) => (
-              <Happened key={index} {...happening} isLast={index === lastStack} />
+            {job.history.map((jobEvent, index) => (
+              <Happened key={index} {...jobEvent} isLast={index === lastStack} />
             ))}
           </ol>
           <a href={linkTo('now', 'publications', n)}>{t('how did it get here?', 'como chegou aqui?')}</a>

@@ -1,6 +1,6 @@
 /** The steps of a workflow. Each is a job of another queue, and only those on the screen are read. */
 import { useState } from 'preact/hooks'
-import type { FoundStep, JobStory } from '../../../services/queues/reads/story.ts'
+import type { FoundStep, JobHistory } from '../../../services/queues/reads/job-history.ts'
 import { call } from '../api.ts'
 import { type Answer, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
@@ -48,7 +48,7 @@ export function Steps({ found, more }: { found: FoundStep[]; more: boolean }) {
 }
 
 function StepState({ queue, n }: FoundStep) {
-  const { value, problem } = useReading<Answer & JobStory>(() => call('queue.job', { queue, n }), [], isClosed)
+  const { value, problem } = useReading<Answer & JobHistory>(() => call('queue.job', { queue, n }), [], isClosed)
   if (problem !== null) return <span class="warn">{problem.message}</span>
   return value === null ? <span class="faint">…</span> : <State job={value} />
 }

@@ -1,12 +1,12 @@
 /** The words for jobs and their states. */
-import type { JobEvent, JobStory } from '../../../services/queues/reads/story.ts'
+import type { JobEvent, JobHistory } from '../../../services/queues/reads/job-history.ts'
 import type { OpenState, QueueView } from '../../../services/queues/view.ts'
 import { ageOf, number, t, timeOf } from '../words.ts'
 import type { SeenQueue } from './list.ts'
 
 export const OPEN_STATES: readonly OpenState[] = ['waiting', 'leased', 'delayed', 'dead']
 
-type Named = JobStory['state'] | JobEvent['event'] | 'finished'
+type Named = JobHistory['state'] | JobEvent['event'] | 'finished'
 
 export function stateNamed(state: Named): string {
   const names: Record<Named, string> = {
@@ -66,9 +66,9 @@ export function unattendedIn(queues: SeenQueue[]): string | null {
   return t(`Nobody works on ${what}`, `Ninguém trabalha em ${what}`)
 }
 
-export const isClosed = ({ state }: Pick<JobStory, 'state'>): boolean => state === 'done' || state === 'dropped'
+export const isClosed = ({ state }: Pick<JobHistory, 'state'>): boolean => state === 'done' || state === 'dropped'
 
-export type Outlook = Pick<JobStory, 'worker' | 'since' | 'until' | 'due' | 'behind'> & { ended?: number }
+export type Outlook = Pick<JobHistory, 'worker' | 'since' | 'until' | 'due' | 'behind'> & { ended?: number }
 
 /** Who has a job and for how long, what it waits for, or when it has ended; empty if none of these applies. */
 export function outlookOf({ worker, since, until, due, behind, ended }: Outlook): string {

@@ -7,12 +7,12 @@ import { capitalised, processNamed, t } from '../words.ts'
 
 const POLL_MS = 2000
 
-type Told = Sentence & Pick<LogLine, 'time' | 'process'>
+type LogRow = Sentence & Pick<LogLine, 'time' | 'process'>
 
 export function Log({ processes }: { processes: string[] }) {
   const [filter, setFilter] = useState({ process: '', level: 'info', text: '' })
   const [isPaused, setPaused] = useState(false)
-  const [lines, setLines] = useState<Told[] | null>(null)
+  const [lines, setLines] = useState<LogRow[] | null>(null)
   const [problem, setProblem] = useState('')
   usePoll(
     POLL_MS,
@@ -24,7 +24,7 @@ export function Log({ processes }: { processes: string[] }) {
       )
       if (signal.aborted) return
       setProblem(answer instanceof Error ? answer.message : describeUnread(answer.unread))
-      if (!(answer instanceof Error)) setLines(answer.lines.flatMap(toldOf).reverse())
+      if (!(answer instanceof Error)) setLines(answer.lines.flatMap(rowsOf).reverse())
     },
     [filter, isPaused],
   )
@@ -82,7 +82,7 @@ export function Log({ processes }: { processes: string[] }) {
   )
 }
 
-const toldOf = ({ time, process, sentences }: LogLine): Told[] =>
+const rowsOf = ({ time, process, sentences }: LogLine): LogRow[] =>
   sentences.map((sentence) => ({ ...sentence, time, process }))
 
 function describeUnread(unread: string[] = []): string {
@@ -92,7 +92,7 @@ function describeUnread(unread: string[] = []): string {
 
 const TIME = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' })
 
-function Line({ line: { time, process, level, text } }: { line: Told }) {
+function Line({ line: { time, process, level, text } }: { line: LogRow }) {
   return (
     <li>
       <time class="faint">{TIME.format(time)}</time>

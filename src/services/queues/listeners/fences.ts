@@ -142,7 +142,7 @@ export function viewForListener(queue: Queue, now: number): ListenerView {
   return {
     ready: countWaiting(queue, now) + abandonedJobs(queue, now).length,
     head: headOf(queue, now)?.n ?? 0,
-    changed: queue.stirredAt,
+    changed: queue.lastEventAt,
     lease: strayLeaseOf(queue, 0)?.n ?? 0,
     used: queue.watch === undefined ? null : isUsedNatively(queue, now),
   }

@@ -135,7 +135,7 @@ export function applyRenew({ n, rank, now, body }: QueueEvent, state: QueueState
   if (state.level < LEVELS.fences) return null
   const { watch, closing } = body
   for (const queue of state.queues.byName.values())
-    if (queue.since === watch) Object.assign(queue, { watch: { n, isUsed: false }, stirredAt: n, stirredBy: rank })
+    if (queue.since === watch) Object.assign(queue, { watch: { n, isUsed: false }, lastEventAt: n, lastEventBy: rank })
   if (!Array.isArray(closing)) return null
   state.term.closing = closing
   // Q26: a server that is behind may have accepted a message for one of them.

@@ -26,8 +26,8 @@ export function endLeasesOfTerm(state: QueueState, { n, rank, now }: QueueEvent)
       job.lease = 0
     }
     queue.failed += jobs.length
-    queue.stirredAt = n
-    queue.stirredBy = rank
+    queue.lastEventAt = n
+    queue.lastEventBy = rank
     refill(state, queue, now)
   }
 }

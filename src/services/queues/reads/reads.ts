@@ -1,4 +1,4 @@
-/** Questions about queues and jobs. The server adds what only the files have: results, errors and a job's story. */
+/** Questions about queues and jobs. The server adds what only the files have: results, errors and a job's history. */
 
 import { z } from 'zod'
 import { quote, refuse } from '../../../protocol/errors.ts'
@@ -16,7 +16,7 @@ import type { FinishedJob, ListenerView, QueueDetails } from '../view.ts'
 import { OPEN_STATES, type OpenJob, type QueueView, viewJob, viewQueue } from '../view.ts'
 import { detailsOf } from './details.ts'
 import { OLDER } from './finished.ts'
-import type { JobStory } from './story.ts'
+import type { JobHistory } from './job-history.ts'
 
 /** So many queues with all their workers fit into a frame, and so many jobs with their errors. */
 const MOST_IN_PAGE = 100
@@ -202,13 +202,13 @@ export const readJob = readService({
           channel,
           state: n > queue.loaded && !queue.cancelled.has(n) ? 'waiting' : 'done',
           attempt: 0,
-        } as JobStory,
+        } as JobHistory,
       }
     // A reply has a timestamp of its own.
     const { timestamp: _, ...seen } = viewJob(queue, job, now)
-    return { data: { ...seen, channel, history: [] } as JobStory }
+    return { data: { ...seen, channel, history: [] } as JobHistory }
   },
 })
 
 /** Whether an answer of `queue.job` is about a job that was not in memory. Its state is then only a guess. */
-export const isGuess = (seen: JobStory): boolean => seen.history === undefined
+export const isGuess = (seen: JobHistory): boolean => seen.history === undefined

@@ -37,7 +37,7 @@ export function retrySteps(all: Queues, own: Queue, parent: Job, event: QueueEve
       const job = queue?.steps.has(step.n) ? queue.jobs.get(step.n) : undefined
       if (queue === undefined || job === undefined || !hasDied(queue, job, event.now)) continue
       restartJob(queue, job, event)
-      Object.assign(queue, { stirredAt: event.n, stirredBy: event.rank })
+      Object.assign(queue, { lastEventAt: event.n, lastEventBy: event.rank })
       retried.push(queue.workflows.get(job.n))
     }
 }

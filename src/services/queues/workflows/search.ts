@@ -5,7 +5,7 @@
 
 import type { Data } from '../../../protocol/envelope.ts'
 import { readStepDedupe } from '../../../protocol/steps.ts'
-import type { FoundStep } from '../reads/story.ts'
+import type { FoundStep } from '../reads/job-history.ts'
 
 /** @returns null unless the message is a step of that job */
 export function stepIn({ n, channel, dedupe }: Data, queue: string, parent: number): FoundStep | null {
@@ -27,7 +27,7 @@ export class LeasedSpans {
     this.#end = job
   }
 
-  /** Takes the next line of the job's story. */
+  /** Takes the next line of the job's history. */
   add(line: Data): void {
     if (line.op === 'extend') return
     const outcomes = [line.done, line.failed].flatMap((list) => (list as Data[] | undefined) ?? [])

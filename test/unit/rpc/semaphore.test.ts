@@ -1,13 +1,13 @@
-/** Turns limit concurrency, are granted in order of arrival, and are not lost when a task fails or aborts. */
+/** Slots limit concurrency, are granted in order of arrival, and are not lost when a task fails or aborts. */
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import fc from 'fast-check'
-import { createTurns, type Turns } from '../../../src/rpc/turns.ts'
+import { createSemaphore, type Semaphore } from '../../../src/rpc/semaphore.ts'
 
 /** Work that ends when it is told to. `result`: what became of it, also of what failed. */
-function createWork(turns: Turns, name: number, begun: number[]) {
+function createWork(semaphore: Semaphore, name: number, begun: number[]) {
   const leave = new AbortController()
   let end = (): void => {}
   let fail = (_: Error): void => {}
@@ -21,14 +21,14 @@ function createWork(turns: Turns, name: number, begun: number[]) {
     begun.push(name)
     return gate
   }
-  const result: Promise<unknown> = turns.take(work, leave.signal).catch((error) => error)
+  const result: Promise<unknown> = semaphore.take(work, leave.signal).catch((error) => error)
   return { name, result, leave, end, fail }
 }
 
 test('a limited number of tasks run at once, and the others wait in order of arrival', async () => {
-  const turns = createTurns(2)
+  const semaphore = createSemaphore(2)
   const begun: number[] = []
-  const works = [0, 1, 2, 3, 4].map((name) => createWork(turns, name, begun))
+  const works = [0, 1, 2, 3, 4].map((name) => createWork(semaphore, name, begun))
   await turn()
   assert.deepEqual(begun, [0, 1])
   works[1]!.end()
@@ -42,13 +42,13 @@ test('a limited number of tasks run at once, and the others wait in order of arr
   assert.deepEqual(begun, [0, 1, 2, 3])
   for (const { end } of works) end()
   assert.equal(await works[4]!.result, 4)
-  assert.equal(turns.taken, 0)
+  assert.equal(semaphore.taken, 0)
 })
 
 test('an aborted waiter gets no turn, rejects with the reason, and leaves no listener on the signal', async () => {
-  const turns = createTurns(1)
+  const semaphore = createSemaphore(1)
   const begun: number[] = []
-  const works = [0, 1, 2].map((name) => createWork(turns, name, begun))
+  const works = [0, 1, 2].map((name) => createWork(semaphore, name, begun))
   const [first, second, third] = works
   await turn()
   const reason = new Error('gone')
@@ -61,30 +61,30 @@ test('an aborted waiter gets no turn, rejects with the reason, and leaves no lis
   assert.deepEqual(begun, [0, 2])
   for (const { leave } of works) assert.deepEqual(getEventListeners(leave.signal, 'abort'), [])
   const gone = AbortSignal.abort(reason)
-  const late = turns.take(() => assert.fail('it is too late'), gone).catch((error) => error)
+  const late = semaphore.take(() => assert.fail('it is too late'), gone).catch((error) => error)
   assert.equal(await late, reason)
-  assert.equal(turns.taken, 0)
+  assert.equal(semaphore.taken, 0)
 })
 
 test('the number of turns stays constant when tasks end, fail or abort', async () => {
   const act = fc.record({ act: fc.constantFrom('come', 'come', 'end', 'fail', 'leave', 'turn'), who: fc.nat(30) })
   await fc.assert(
     fc.asyncProperty(fc.integer({ min: 1, max: 4 }), fc.array(act, { maxLength: 80 }), async (most, acts) => {
-      const turns = createTurns(most)
+      const semaphore = createSemaphore(most)
       const begun: number[] = []
       const works: ReturnType<typeof createWork>[] = []
       for (const { act, who } of acts) {
-        if (act === 'come') works.push(createWork(turns, works.length, begun))
+        if (act === 'come') works.push(createWork(semaphore, works.length, begun))
         const work = works[who % works.length]
         if (act === 'end') work?.end()
         if (act === 'fail') work?.fail(new Error('no page'))
         if (act === 'leave') work?.leave.abort(new Error('gone'))
         if (act === 'turn') await turn()
-        assert.ok(turns.taken <= most)
+        assert.ok(semaphore.taken <= most)
       }
       for (const { end } of works) end()
       await Promise.all(works.map(({ result }) => result))
-      assert.equal(turns.taken, 0)
+      assert.equal(semaphore.taken, 0)
       assert.deepEqual(
         begun,
         begun.toSorted((a, b) => a - b),

@@ -2,29 +2,29 @@
 import { Pace } from '../../protocol/pace.ts'
 
 /** Times in ms. `answeredSentAt` is the time of sending of the newest batch that was answered. */
-export type Hearing = { repliedAt: number; answeredSentAt: number; pace: Pace }
+export type ReplyTimes = { repliedAt: number; answeredSentAt: number; pace: Pace }
 
 /** A broker is silent if it has not replied for this long. */
 export const SILENT_MS = 500
 /** A batch is probably lost if another one, sent at least this much later, has been answered. */
 const OVERTAKEN_MS = 100
 /** After this time, a batch counts as lost in any case. */
-const PATIENCE_MS = 4000
+const BATCH_TIMEOUT_MS = 4000
 
-export const createHearing = (): Hearing => ({ repliedAt: 0, answeredSentAt: 0, pace: new Pace() })
+export const createReplyTimes = (): ReplyTimes => ({ repliedAt: 0, answeredSentAt: 0, pace: new Pace() })
 
 /** Records a reply. @param sentAt when its batch was sent */
-export function hearReply(heard: Hearing, sentAt: number, now: number): void {
+export function recordReply(heard: ReplyTimes, sentAt: number, now: number): void {
   heard.answeredSentAt = Math.max(heard.answeredSentAt, sentAt)
   heard.pace.answered(now - sentAt, now)
 }
 
-export const isSilent = (heard: Hearing, now: number): boolean => now - heard.repliedAt >= SILENT_MS
+export const isSilent = (heard: ReplyTimes, now: number): boolean => now - heard.repliedAt >= SILENT_MS
 
 /** Whether a batch without a reply is probably lost. If replies take long at present, all limits are longer. */
-export function isOverdue({ repliedAt, answeredSentAt, pace }: Hearing, sentAt: number, now: number): boolean {
+export function isOverdue({ repliedAt, answeredSentAt, pace }: ReplyTimes, sentAt: number, now: number): boolean {
   const usual = pace.ms(now)
   if (now - repliedAt >= SILENT_MS + usual) return true
   if (answeredSentAt >= sentAt + Math.max(OVERTAKEN_MS, usual)) return true
-  return now - sentAt >= Math.max(PATIENCE_MS, 2 * usual)
+  return now - sentAt >= Math.max(BATCH_TIMEOUT_MS, 2 * usual)
 }

@@ -1,8 +1,9 @@
 /**
- * Long turns. Servers take turns with every request, except in a stream of single publications. There one server takes
- * many in a row: their events then travel and reach the disks together, and a server that the quorum does not need can
- * sleep (core/writes/urgency.ts). The short requests of jobs have long turns at any pace, so that a `queue.finish` and
- * the next `queue.take` share a commit, and only one server waits for the order. Pure: time is an argument.
+ * Affinity keeps related requests with one server, for a *long turn*. Servers take turns with every request, except in
+ * a stream of single publications. There one server takes many in a row: their events then travel and reach the disks
+ * together, and a server that the quorum does not need can sleep (core/writes/urgency.ts). The short requests of jobs
+ * have long turns at any pace, so that a `queue.finish` and the next `queue.take` share a commit, and only one server
+ * waits for the order. Pure: time is an argument.
  *
  * On the workload `publish-200` of `npm run bench`, servers need about a fifth more CPU time without long turns.
  */
@@ -21,7 +22,7 @@ const TURN_REQUESTS = 1024
 const JOB_TURN_MS = 60_000
 /** A turn ends early if its server owes so many replies, or has owed one for this long. */
 const MAX_OWED = 256
-const PATIENCE_MS = 50
+const MAX_OWED_MS = 50
 
 const PUBLISH = Buffer.from('\xa7service\xa7publish', 'latin1')
 
@@ -43,7 +44,7 @@ export function isOfJobs(body: Buffer): boolean {
 
 export type Taker = { unanswered: number; stall: { readonly since: number } }
 
-export class Turns<Worker extends Taker> {
+export class Affinity<Worker extends Taker> {
   #length = 0
   #cameAt = 0
   #worker: Worker | null = null
@@ -88,4 +89,4 @@ export class Turns<Worker extends Taker> {
 }
 
 const isBehind = ({ unanswered, stall }: Taker, now: number): boolean =>
-  unanswered >= MAX_OWED || (unanswered > 0 && now - stall.since >= PATIENCE_MS)
+  unanswered >= MAX_OWED || (unanswered > 0 && now - stall.since >= MAX_OWED_MS)

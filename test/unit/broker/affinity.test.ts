@@ -1,9 +1,9 @@
 /** When a server's turn lasts for many requests. The requests state when they came, so no test depends on time. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { Affinity } from '../../../src/broker/affinity.ts'
 import { createBackEnd } from '../../../src/broker/backend.ts'
 import { Dispatch, type Request } from '../../../src/broker/dispatch.ts'
-import { Turns } from '../../../src/broker/turns.ts'
 import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
@@ -13,7 +13,7 @@ const PUBLISH = { service: 'publish', data: {} }
 const HANG = encode({ service: 'publish', data: 'hang' })
 
 /** Three workers that answer everything except HANG. */
-async function setUp(t: TestContext, options: { keepsTurns?: boolean } = { keepsTurns: true }) {
+async function setUp(t: TestContext, options: { hasAffinity?: boolean } = { hasAffinity: true }) {
   const url = `tcp://127.0.0.1:${(await freePorts(1))[0]}`
   const table = new Dispatch({ redispatchMs: 500, maxRequests: 10_000, maxBytes: 1 << 20 })
   let onReply = (): void => {}
@@ -59,9 +59,9 @@ const afterPause = (): Partial<Request> => ({ cameAt: performance.now() + 6 * ++
 
 /** How many requests each turn had. */
 function turnsOf(workers: readonly number[]): number[] {
-  const turns: number[] = []
-  for (const [i, worker] of workers.entries()) turns.push(worker === workers[i - 1] ? turns.pop()! + 1 : 1)
-  return turns
+  const lengths: number[] = []
+  for (const [i, worker] of workers.entries()) lengths.push(worker === workers[i - 1] ? lengths.pop()! + 1 : 1)
+  return lengths
 }
 
 const ones = (length: number): number[] => Array(length).fill(1)
@@ -116,11 +116,11 @@ test('a turn ends when its server owes 256 replies', async (t) => {
 test('a turn ends when its server has owed a reply for 50 ms, or has gone', () => {
   const table = new Dispatch({ redispatchMs: 500, maxRequests: 10_000, maxBytes: 1 << 20 })
   const workers = [0, 1, 2].map(() => ({ unanswered: 0, stall: { since: 0 } }))
-  const turns = new Turns<(typeof workers)[number]>()
+  const affinity = new Affinity<(typeof workers)[number]>()
   let chosen = 0
   const next = () => workers[chosen++ % 3]!
   const choose = (at: number, hasRoom = true) =>
-    turns.choose(table.add(0, [], encode(PUBLISH), 1, at), at, next, () => hasRoom)!
+    affinity.choose(table.add(0, [], encode(PUBLISH), 1, at), at, next, () => hasRoom)!
   for (let i = 0; i < 70; i++) choose(0)
   const first = choose(0)
   first.unanswered = 1
@@ -134,12 +134,12 @@ test('a turn ends when its server has owed a reply for 50 ms, or has gone', () =
 function forJobs() {
   const table = new Dispatch({ redispatchMs: 500, maxRequests: 10_000, maxBytes: 1 << 20 })
   const workers = [0, 1, 2].map(() => ({ unanswered: 0, stall: { since: 0 } }))
-  const turns = new Turns<(typeof workers)[number]>()
+  const affinity = new Affinity<(typeof workers)[number]>()
   let chosen = 0
   const next = () => workers[chosen++ % 3]!
   const choose = (at: number, body: unknown) =>
-    workers.indexOf(turns.choose(table.add(0, [], encode(body), 1, at), at, next, () => true)!)
-  return { workers, turns, choose }
+    workers.indexOf(affinity.choose(table.add(0, [], encode(body), 1, at), at, next, () => true)!)
+  return { workers, affinity, choose }
 }
 
 test('the short requests of jobs stay with one server for a minute, or until it falls behind', () => {
@@ -157,10 +157,10 @@ test('the short requests of jobs stay with one server for a minute, or until it 
 })
 
 test('a refusal that may be retried ends the turn of jobs, and a final one does not', () => {
-  const { workers, turns, choose } = forJobs()
+  const { workers, affinity, choose } = forJobs()
   const add = { service: 'enqueue', data: {} }
   const after = (retriable: boolean) => {
-    turns.replied(workers[0]!, encode({ ...add, data: { status: 'erro', retriable } }))
+    affinity.replied(workers[0]!, encode({ ...add, data: { status: 'erro', retriable } }))
     return choose(1, add)
   }
   assert.deepEqual([choose(0, add), after(false), after(true)], [0, 0, 1])

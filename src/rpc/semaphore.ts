@@ -1,18 +1,18 @@
 /** Limits how many tasks that need much memory run at the same time. Further tasks wait, and start in the order in which they came. */
 import { onAbort } from '../platform/base/waiting.ts'
 
-export type Turns = {
+export type Semaphore = {
   /** The number of tasks that are running. */
   readonly taken: number
   /**
-   * Waits for a turn, then runs the task.
+   * Waits for a free slot, then runs the task.
    * @throws the error of the task, or the signal's reason if it is aborted during the wait
    */
   take<T>(work: () => Promise<T>, signal: AbortSignal): Promise<T>
 }
 
 /** @param most the number of tasks that may run at the same time */
-export function createTurns(most: number): Turns {
+export function createSemaphore(most: number): Semaphore {
   const waiting = new Set<() => void>()
   let taken = 0
 

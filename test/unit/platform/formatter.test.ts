@@ -3,14 +3,14 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import type { LogRecord } from '../../../src/platform/logger/phrases.ts'
-import { createTeller } from '../../../src/platform/logger/pretty.ts'
+import { createSentenceFormat } from '../../../src/platform/logger/pretty.ts'
 import { decodeRequest } from '../../../src/protocol/msgpack/codec.ts'
 
 const at = (seconds: number): number => Date.parse('2026-12-22T19:54:50') + seconds * 1000
 
 /** Tells records, each `[seconds, who, message, fields]`, and gives the lines without colours. */
 function tell(records: readonly [number, string | undefined, string, LogRecord?][]): string[] {
-  const pretty = createTeller(false)
+  const pretty = createSentenceFormat(false)
   const text = records.map(([seconds, who, msg, fields = {}]) =>
     pretty({ level: 30, time: at(seconds), msg, ...fields }, who),
   )
@@ -103,7 +103,7 @@ test('in a narrow terminal, a chat message is cut to one line', () => {
   const text = 'Does anybody know Brasileirinho, on a seven-string guitar'
   const record = { level: 30, time: at(0), msg: 'said', id: 'a', user: 'iara-pj17', channel: 'samba-1y', text }
   assert.equal(
-    createTeller(false, () => 80)(record, 'server-1'),
+    createSentenceFormat(false, () => 80)(record, 'server-1'),
     '19:54:50  server-1  #samba-1y  iara-pj17: Does anybody know Brasileirinho, on a…\n',
   )
 })

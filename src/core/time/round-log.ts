@@ -10,20 +10,21 @@ const QUIET_MS = 10_000
 /** A round that corrects a clock by more than this is worth an `info` line, ms. */
 const NOTABLE_MS = 5
 
-export type Story = { toldAt: number; told: string }
+export type RoundLog = { loggedAt: number; situation: string }
 
-export const createStory = (): Story => ({ toldAt: Number.NEGATIVE_INFINITY, told: '' })
+export const createRoundLog = (): RoundLog => ({ loggedAt: Number.NEGATIVE_INFINITY, situation: '' })
 
 /** @param now monotonic, ms */
-export function tellRound(story: Story, conclusion: Conclusion, term: number, now: number): LogEffect[] {
+export function logRound(roundLog: RoundLog, conclusion: Conclusion, term: number, now: number): LogEffect[] {
   const { agreement, findings, silent } = conclusion
   const thrownOut = agreement?.thrownOut ?? []
   // The parts of a round's result that do not change all the time.
   const situation = JSON.stringify([term, agreement === null, thrownOut, silent])
-  const isNotable = situation !== story.told || findings.some(({ correction }) => Math.abs(correction) > NOTABLE_MS)
+  const isNotable =
+    situation !== roundLog.situation || findings.some(({ correction }) => Math.abs(correction) > NOTABLE_MS)
   const worries = agreement === null || thrownOut.length > 0
-  const level = !isNotable && now - story.toldAt < QUIET_MS ? 'debug' : worries ? 'warn' : 'info'
-  if (level !== 'debug') Object.assign(story, { toldAt: now, told: situation })
+  const level = !isNotable && now - roundLog.loggedAt < QUIET_MS ? 'debug' : worries ? 'warn' : 'info'
+  if (level !== 'debug') Object.assign(roundLog, { loggedAt: now, situation })
   return [told(level, textOf(conclusion), fieldsOf(conclusion, term))]
 }
 

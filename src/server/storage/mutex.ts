@@ -1,13 +1,13 @@
 /** Lets surveys and switches take turns: a switch replaces the files that a survey reads. */
 
-export type Turns = {
+export type Mutex = {
   /** Runs a survey after those before it, and not during a switch. */
   survey<T>(work: (interrupted: AbortSignal) => Promise<T>): Promise<T>
   /** Runs a switch before all surveys that wait. If it is urgent, the one that is running begins again afterwards. */
   switch(isUrgent: boolean, work: () => Promise<void>): Promise<void>
 }
 
-export function createTurns(): Turns {
+export function createMutex(): Mutex {
   let surveys: Promise<unknown> = Promise.resolve()
   let running: { interrupt: AbortController; ended: Promise<unknown> } | null = null
   let switching: Promise<unknown> | null = null

@@ -3,19 +3,30 @@
  * container. The common log of `npm start` leaves them out.
  */
 import { withoutTryAgain } from '../../protocol/errors.ts'
-import { byMessage, count, cut, listed, megabytes, more, saying, seconds, servers, type Told } from './phrases.ts'
+import {
+  byMessage,
+  count,
+  cut,
+  type LogRecordOf,
+  listed,
+  megabytes,
+  more,
+  saying,
+  seconds,
+  servers,
+} from './phrases.ts'
 
 /** Counts are summed up for this long, ms. */
 const SUM_MS = 15_000
-/** Counts that come after a pause of this length are told at once, ms. */
+/** Counts that come after a pause of this length are logged at once, ms. */
 const PAUSE_MS = 7000
 /** So many origins fit into one line. */
 const ORIGINS_A_LINE = 3
 
 type Counts = Map<string, number>
 
-export class OwnStory {
-  /** The counts that have not been told. A process has only one kind of them. */
+export class RoutineFormatter {
+  /** The counts that have not been logged. A process has only one kind of them. */
   readonly #counts: Counts = new Map()
   #countedAt = Number.NEGATIVE_INFINITY
   #isStopping = false
@@ -25,7 +36,7 @@ export class OwnStory {
   #echoedOn: unknown
 
   /** @returns null if the record is not about routine work */
-  readonly tell = byMessage<string>({
+  readonly format = byMessage<string>({
     stopping: ({ reason }) => {
       this.#isStopping = true
       return `stopping (${reason})`
@@ -33,16 +44,17 @@ export class OwnStory {
     'taking heartbeats': ({ endpoint }) => listening('heartbeats', endpoint),
     'taking requests': ({ endpoint }) => listening('clients', endpoint),
     'taking workers': ({ backEnd, endpoint }) => listening(workersOf(backEnd), endpoint),
-    'a worker connected': (record) => (this.#isStopping ? [] : tellWorkers(record, 'has connected')),
-    'a worker disconnected': (record) => (this.#isStopping ? [] : tellWorkers(record, 'has disconnected')),
-    requests: (record) => (this.#isDue(record, REQUESTS) ? tellRequests(this.#take()) : []),
+    'a worker connected': (record) => (this.#isStopping ? [] : formatWorkers(record, 'has connected')),
+    'a worker disconnected': (record) => (this.#isStopping ? [] : formatWorkers(record, 'has disconnected')),
+    requests: (record) => (this.#isDue(record, REQUESTS) ? formatRequests(this.#take()) : []),
     forwarding: (at) => [listening('servers', at.publishers), listening('subscribers', at.subscribers)],
-    publications: (record) => (this.#isDue(record, PUBLICATIONS) ? tellPublications(this.#take(), record.topics) : []),
+    publications: (record) =>
+      this.#isDue(record, PUBLICATIONS) ? formatPublications(this.#take(), record.topics) : [],
     'listening; waiting for a server to answer': ({ host, port }) => listening('HTTP', `${host}:${port}`),
     'took calls': (record) =>
       this.#isDue(record, ['calls']) ? `took ${count(this.#take().get('calls'), 'call')}` : [],
     'taking AMQP clients': ({ url }) => listening('AMQP clients', url),
-    'served AMQP clients': (record) => (this.#isDue(record, AMQP) ? tellAmqp(this.#take(), record.connections) : []),
+    'served AMQP clients': (record) => (this.#isDue(record, AMQP) ? formatAmqp(this.#take(), record.connections) : []),
     'passing on AMQP clients': ({ time, connections }) =>
       this.#isDue({ time }, []) ? `passing on ${count(connections, 'connection')}` : [],
 
@@ -61,16 +73,16 @@ export class OwnStory {
       // A busy server tells these with its next heartbeat.
       const isAfterPause = time - this.#countedAt > PAUSE_MS
       this.#add(time, origins, Object.keys(origins))
-      return isAfterPause || this.#isStopping ? tellOrigins(this.#take()) : []
+      return isAfterPause || this.#isStopping ? formatOrigins(this.#take()) : []
     },
     heartbeat: ({ rank, clock, position, answered }) => {
       const fate = answered === false ? '; ref does not answer' : ''
       return [
-        ...tellOrigins(this.#take()),
+        ...formatOrigins(this.#take()),
         `heartbeat to ref: rank ${rank}, clock ${clock}, position ${position}${fate}`,
       ]
     },
-    stopped: ({ position }) => [...tellOrigins(this.#take()), `stopped at position ${position}`],
+    stopped: ({ position }) => [...formatOrigins(this.#take()), `stopped at position ${position}`],
 
     'logged in': ({ user }) => {
       this.#user = user
@@ -127,25 +139,25 @@ const listening = (whom: string, endpoint: string): string => `listening for ${w
 const as = (origin: string | null): string => (typeof origin === 'string' ? `; this one writes as ${origin}` : '')
 const workersOf = (backEnd: string): string => (backEnd === 'servers' ? 'servers' : `workers for ${backEnd}`)
 
-function tellWorkers({ backEnd, workers }: Told<'a worker connected'>, verb: string): string {
+function formatWorkers({ backEnd, workers }: LogRecordOf<'a worker connected'>, verb: string): string {
   const who = backEnd === 'servers' ? 'a server' : `a worker for ${backEnd}`
   return `${who} ${verb}; ${workers === 0 ? 'none' : workers} ${workers > 1 ? 'take' : 'takes'} requests`
 }
 
-function tellRequests(counts: Counts): string {
+function formatRequests(counts: Counts): string {
   const [requests, replies, again, refused] = REQUESTS.map((name) => counts.get(name))
   const line = `passed on ${count(requests, 'request')} and ${count(replies, 'reply', 'replies')}`
   return `${line}${again ? `; sent ${again} again` : ''}${refused ? `; gave up on ${refused}` : ''}`
 }
 
-function tellPublications(counts: Counts, topics: number): string[] {
+function formatPublications(counts: Counts, topics: number): string[] {
   const parts = PUBLICATIONS.filter((name) => counts.get(name)).map((name) =>
     count(counts.get(name), name.slice(0, -1)),
   )
   return parts.length === 0 ? [] : [`passed on ${listed(parts)}; ${count(topics, 'topic')} in use`]
 }
 
-function tellAmqp(counts: Counts, open: number): string[] {
+function formatAmqp(counts: Counts, open: number): string[] {
   const parts = (names: readonly string[]): string[] =>
     names.filter((name) => counts.get(name)).map((name) => count(counts.get(name), name, name))
   const [connections, messages] = [parts(['opened', 'closed']), parts(AMQP_MESSAGES)]
@@ -155,7 +167,7 @@ function tellAmqp(counts: Counts, open: number): string[] {
   ]
 }
 
-function tellOrigins(counts: Counts): string[] {
+function formatOrigins(counts: Counts): string[] {
   const origins = [...counts.keys()].sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
   const lines: string[] = []
   while (origins.length > 0) {

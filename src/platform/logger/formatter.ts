@@ -9,13 +9,13 @@ import type { FaultKind } from '../../protocol/faults.ts'
 import { describeRules } from '../../protocol/levels.ts'
 import type { Cause } from '../../protocol/log-messages.ts'
 import { escapeControls } from '../text/controls.ts'
-import { OwnStory } from './own-story.ts'
-import type { LogRecord, Told } from './phrases.ts'
+import type { LogRecord, LogRecordOf } from './phrases.ts'
 import {
   are,
   byMessage,
   count,
   cut,
+  formatPlainly,
   isList,
   listed,
   megabytes,
@@ -23,8 +23,8 @@ import {
   saying,
   seconds,
   servers,
-  tellPlainly,
 } from './phrases.ts'
+import { RoutineFormatter } from './routine-formatter.ts'
 
 /** Between two lines about replicated events, ms. */
 const REPLICATED_MS = 10_000
@@ -33,7 +33,7 @@ const NOTABLE_CLOCK_MS = 50
 /** A longer message is cut, even if the terminal has room for it. Its clock comes on top, up to MAX_COLUMNS. */
 const CHAT_COLUMNS = 72
 const MAX_COLUMNS = 80
-/** In one second, at most so many records with the same message are told for a process. */
+/** In one second, at most so many records with the same message are logged for a process. */
 const MAX_ALIKE = 10
 const MAX_SAID = 100
 
@@ -58,14 +58,14 @@ const CAUSES: Readonly<Record<Cause, string>> = {
 /** A bare text has the level of its record. */
 type Line = string | Sentence
 
-/** A log output has one story, which may be that of several processes. */
-export class Story {
-  readonly #own = new OwnStory()
+/** A log output has one formatter, which may get the records of several processes. */
+export class LogFormatter {
+  readonly #routine = new RoutineFormatter()
   /** For each server, the position that it has reached. */
   readonly #positions = new Map<string, number>()
   /** Of the newest messages: one that was sent again may have been taken by two servers. */
   readonly #said = new Set<unknown>()
-  /** How often each message of each process was told in the current second. */
+  /** How often each message of each process was logged in the current second. */
   readonly #alike = new Map<string, number>()
   #second = 0
   #leftOut = 0
@@ -74,28 +74,29 @@ export class Story {
   #isUnanswered = false
   /** What the first server has said about a missing ref. The others would say the same. */
   #aboutRef: string | null = null
-  /** The last compaction that was told. Each server switches to it. */
+  /** The last compaction that was logged. Each server switches to it. */
   #cut = 0
   #rules = ''
   #events = 0
-  #toldAt = Number.NEGATIVE_INFINITY
+  #loggedAt = Number.NEGATIVE_INFINITY
 
   /**
-   * Tells what a record means, in no, one or several sentences, whose control characters are escaped.
+   * Formats a record as no, one or several sentences, whose control characters are escaped.
    * @param who the process that wrote it; null if the log has only one process
    * @param room the columns that the terminal has for a line
    */
-  tell(record: LogRecord, who: string | null, room: number): Sentence[] {
+  format(record: LogRecord, who: string | null, room: number): Sentence[] {
     const columns = Math.min(room, MAX_COLUMNS)
-    const told = (who === null ? this.#own.tell(record, columns, who) : null) ?? this.#tell(record, who, columns)
+    const formatted =
+      (who === null ? this.#routine.format(record, columns, who) : null) ?? this.#format(record, who, columns)
     const level = levelOf(record)
-    return this.#limit(record, who, told).map((line) =>
+    return this.#limit(record, who, formatted).map((line) =>
       typeof line === 'string' ? { level, text: escapeControls(line) } : { ...line, text: escapeControls(line.text) },
     )
   }
 
   /** Sums up a flood of records of any kind. */
-  #limit({ msg, time }: LogRecord, who: string | null, told: Line[]): Line[] {
+  #limit({ msg, time }: LogRecord, who: string | null, formatted: Line[]): Line[] {
     const lines: Line[] = []
     const second = Math.floor(Number(time) / 1000)
     if (second !== this.#second) {
@@ -104,21 +105,21 @@ export class Story {
       this.#leftOut = 0
       this.#alike.clear()
     }
-    if (told.length === 0) return lines
+    if (formatted.length === 0) return lines
     const alike = (this.#alike.get(`${who} ${msg}`) ?? 0) + 1
     this.#alike.set(`${who} ${msg}`, alike)
-    if (alike <= MAX_ALIKE) return [...lines, ...told]
-    this.#leftOut += told.length
+    if (alike <= MAX_ALIKE) return [...lines, ...formatted]
+    this.#leftOut += formatted.length
     return lines
   }
 
-  #tell(record: LogRecord, who: string | null, columns: number): Line[] {
+  #format(record: LogRecord, who: string | null, columns: number): Line[] {
     // The next view tells that a server has left.
-    if (record.audit !== undefined && record.audit !== 'leave') return [tellAudit(record)]
-    return this.#tellKnown(record, columns, who) ?? (levelOf(record) === 'info' ? [] : [tellPlainly(record)])
+    if (record.audit !== undefined && record.audit !== 'leave') return [formatAudit(record)]
+    return this.#formatKnown(record, columns, who) ?? (levelOf(record) === 'info' ? [] : [formatPlainly(record)])
   }
 
-  readonly #tellKnown = byMessage<Line>({
+  readonly #formatKnown = byMessage<Line>({
     starting: (plan) => `starting ${count(plan.servers, 'server')}, ${count(plan.bots, 'bot')}, and what connects them`,
     'waiting for processes that are not ready': ({ missing }) => `still waiting for ${listed(missing.split(' '))}`,
     'node ready': ({ http, broker, proxy, listener, data, next }) => [
@@ -146,7 +147,7 @@ export class Story {
       if (this.#isStopping) return []
       const issuer =
         record.role === 'server' ? [calm(`this server stands in for ref and issues view ${record.view}`)] : []
-      return [...issuer, ...tellView(record)]
+      return [...issuer, ...formatView(record)]
     },
     'no majority': ({ quorum, total }) => {
       this.#isStalled = true
@@ -160,13 +161,13 @@ export class Story {
       `the machine is too slow, or server ${rank} was paused or cut off: it was alive when it was left out, so time-outs grow`,
     'the usual time-outs again': () => 'the servers answer in time again, and the usual time-outs are back',
     'no direct link: sending through the proxy': (pair, _, who) =>
-      tellOfPair(pair, who, 'have no direct link, and talk through the proxy'),
-    'sending through the proxy': (pair, _, who) => tellOfPair(pair, who, 'talk through the proxy'),
-    'the direct link is back': (pair, _, who) => tellOfPair(pair, who, 'talk directly again'),
+      formatPair(pair, who, 'have no direct link, and talk through the proxy'),
+    'sending through the proxy': (pair, _, who) => formatPair(pair, who, 'talk through the proxy'),
+    'the direct link is back': (pair, _, who) => formatPair(pair, who, 'talk directly again'),
     'following the log': ({ rank, log }) => `server ${rank} follows the log at ${log}`,
-    said: (record, columns) => (this.#isNew(record.id) ? tellMessage(record, columns) : []),
+    said: (record, columns) => (this.#isNew(record.id) ? formatMessage(record, columns) : []),
     'said more': ({ messages }) => `… and ${more(messages)}`,
-    replicated: (record, _, who) => this.#tellReplicated(record, String(who)),
+    replicated: (record, _, who) => this.#formatReplicated(record, String(who)),
     'level of rules': ({ rules }) => {
       const text = `rules: ${describeRules(rules)}`
       if (text === this.#rules) return []
@@ -183,17 +184,17 @@ export class Story {
     'rebased on a cut': ({ rank, cut, position }) =>
       `server ${rank} was too far behind, and goes on from cut ${cut} at position ${position}`,
     'clean after an erasure': ({ rank, cut }) => `server ${rank} has no trace left of what cut ${cut} has erased`,
-    heartbeats: tellHeartbeats,
-    round: tellClocks,
-    'round: clocks that are more than 10 s away are thrown out': tellClocks,
+    heartbeats: formatHeartbeats,
+    round: formatClocks,
+    'round: clocks that are more than 10 s away are thrown out': formatClocks,
     'round: no majority of clocks within 10 s of each other, so no correction': ({ silent }) =>
       isList(silent)
         ? `no clock is corrected in this round: ${servers(silent)} did not tell the time`
         : 'most clocks are more than 10 s apart, so none is corrected',
     "the system's clock was set": ({ by_ms }) =>
       `the system's clock was set ${by_ms < 0 ? 'back' : 'forward'} by ${span(by_ms)}`,
-    'ref is down': (record) => this.#tellOfRef(tellRefDown(record)),
-    'ref is back': ({ away_ms }) => this.#tellOfRef(null, `ref is back after ${seconds(away_ms)}`),
+    'ref is down': (record) => this.#formatRefState(formatRefDown(record)),
+    'ref is back': ({ away_ms }) => this.#formatRefState(null, `ref is back after ${seconds(away_ms)}`),
     'ref does not answer': () => 'ref does not answer: it is stuck, or this server is cut off',
     'ref answers again': () => 'ref answers this server again',
     'the order stands still': ({ silent }) => {
@@ -225,12 +226,12 @@ export class Story {
     // The bots go on trying by themselves.
     'no answer yet, trying again': () => [],
     // Ordinary records that end a warning, or explain a wait.
-    'the disk has room again': tellPlainly,
-    '… works again': tellPlainly,
-    '…; waiting for it to end': tellPlainly,
+    'the disk has room again': formatPlainly,
+    '… works again': formatPlainly,
+    '…; waiting for it to end': formatPlainly,
   })
 
-  #tellOfRef(trouble: string | null, line = trouble ?? ''): string[] {
+  #formatRefState(trouble: string | null, line = trouble ?? ''): string[] {
     const isNews = trouble !== this.#aboutRef
     this.#aboutRef = trouble
     return isNews && !this.#isStopping ? [line] : []
@@ -245,15 +246,15 @@ export class Story {
   }
 
   /** One line for all servers, now and then. */
-  #tellReplicated({ events, position, clock, time }: Told<'replicated'>, who: string): string[] {
+  #formatReplicated({ events, position, clock, time }: LogRecordOf<'replicated'>, who: string): string[] {
     this.#positions.set(who, position)
     const [first] = this.#positions.keys()
     if (who === first) this.#events += events
-    if (time - this.#toldAt < REPLICATED_MS || this.#events === 0) return []
+    if (time - this.#loggedAt < REPLICATED_MS || this.#events === 0) return []
     const reached = Math.min(...this.#positions.values())
     const where = this.#positions.size === 1 ? '' : ` on ${this.#positions.size} servers`
     const line = `${count(this.#events, 'event')} replicated${where}, up to position ${reached}; Lamport time ${clock}`
-    this.#toldAt = time
+    this.#loggedAt = time
     this.#events = 0
     this.#positions.clear()
     return [line]
@@ -268,12 +269,16 @@ const calm = (text: string): Sentence => ({ level: 'info', text })
 const span = (ms: number): string => (Math.abs(ms) < 1000 ? `${Math.abs(ms)} ms` : seconds(ms))
 
 /** Both servers write such a record. In a log of several processes, the lower rank speaks for both. */
-function tellOfPair({ rank, other }: Told<'sending through the proxy'>, who: string | null, what: string): string[] {
+function formatPair(
+  { rank, other }: LogRecordOf<'sending through the proxy'>,
+  who: string | null,
+  what: string,
+): string[] {
   return who !== null && rank > other ? [] : [`${servers([rank, other].sort((a, b) => a - b))} ${what}`]
 }
 
 /** Only the loss of a server is a warning, whatever else has changed with it. */
-function tellView({ members, quorum, left_out, stopped, back, joined, restarted }: Told<'new view'>): Line[] {
+function formatView({ members, quorum, left_out, stopped, back, joined, restarted }: LogRecordOf<'new view'>): Line[] {
   if (restarted === true || (isList(joined) && joined.length === members.length))
     return [calm(`${servers(members)} ${are(members)} the cluster; writes need ${quorum} of them`)]
   const gone = left_out.filter((rank) => !stopped.includes(rank))
@@ -287,28 +292,28 @@ function tellView({ members, quorum, left_out, stopped, back, joined, restarted 
 }
 
 /** A server that is still starting knows no other servers, silent or not. */
-function tellRefDown({ ref, silent }: Told<'ref is down'>): string {
+function formatRefDown({ ref, silent }: LogRecordOf<'ref is down'>): string {
   if (silent === undefined) return `ref is down: this server needs it to start (${ref})`
   return 'ref is down: the servers go on, but no new one can join'
 }
 
-function tellMessage({ user, channel, to, text, event_clock }: Told<'said'>, columns: number): string {
+function formatMessage({ user, channel, to, text, event_clock }: LogRecordOf<'said'>, columns: number): string {
   const clock = event_clock === undefined ? '' : `clock ${event_clock}  `
   const line = to === undefined ? `#${channel}  ${user}${saying(text)}` : `${user} has sent a direct message to ${to}`
   return cut(`${clock}${line}`, Math.min(columns, clock.length + CHAT_COLUMNS))
 }
 
-function tellHeartbeats({ heard, silent }: Told<'heartbeats'>): string {
+function formatHeartbeats({ heard, silent }: LogRecordOf<'heartbeats'>): string {
   if (!isList(heard)) return 'no server sends heartbeats'
   return `heartbeats come from ${servers(heard)}${isList(silent) ? `, but not from ${servers(silent)}` : ''}`
 }
 
-function tellClocks({ correction_ms }: Told<'round'>): string[] {
+function formatClocks({ correction_ms }: LogRecordOf<'round'>): string[] {
   return Object.entries(correction_ms).flatMap(([rank, ms]) => {
     if (ms === null || Math.abs(ms) < NOTABLE_CLOCK_MS) return []
     return `the clock of server ${rank} was ${seconds(ms)} ${ms > 0 ? 'behind' : 'ahead'} and is being corrected`
   })
 }
 
-const tellAudit = ({ msg, suppressed }: LogRecord): string =>
+const formatAudit = ({ msg, suppressed }: LogRecord): string =>
   suppressed === undefined ? String(msg) : `${msg} (${suppressed} more were not logged)`

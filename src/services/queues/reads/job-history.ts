@@ -1,0 +1,105 @@
+/** What became of a job, from the lines of `queues.jsonl` that name it. */
+import type { Data } from '../../../protocol/envelope.ts'
+import { splitError } from '../../../protocol/job-error.ts'
+import { LEASE_RAN_OUT, type OpenJob, type OpenState } from '../view.ts'
+
+/** A name that was too long for its `dedupe` is missing. */
+export type FoundStep = { queue: string; n: number; name?: string }
+
+/** The search has reached the position `after`. With `more`, it has ended there before it was complete. */
+export type Steps = { found: FoundStep[]; after: number; more: boolean }
+
+export type JobEvent = {
+  event: 'failed' | 'expired' | 'released' | 'retried' | 'dropped' | 'done'
+  attempt?: number | undefined
+  timestamp?: number
+  worker?: string | undefined
+  error?: string
+  stack?: string
+}
+
+export type JobHistory = Omit<OpenJob, 'state' | 'timestamp' | 'preview' | 'meta'> & {
+  state: OpenState | 'done' | 'dropped'
+  channel: string
+  result?: unknown
+  steps?: Steps
+  history: JobEvent[]
+}
+
+/** A history keeps only this many events, the newest. */
+const MAX_EVENTS = 100
+
+const entryOf = (list: unknown, n: number): Data | undefined => (list as Data[] | undefined)?.find((one) => one.n === n)
+
+/** The error that a line of `finish` gives for a job. */
+export function errorIn(line: Data, n: number): string | undefined {
+  const entry = entryOf(line.failed, n)
+  return entry && splitError(String(entry.error)).error
+}
+
+/** The progress that a line of `extend` gives for a job. */
+export const progressIn = (line: Data, n: number): unknown => entryOf(line.progress, n)?.value
+
+/**
+ * Adds a line to a job's history. A lease that ran out has no line, but leaves a gap in the numbers of the attempts.
+ */
+export function addToHistory(job: JobHistory, line: Data): void {
+  if (line.op === 'extend') {
+    job.progress = progressIn(line, job.n)
+    return
+  }
+  delete job.progress
+  const isDropped = line.op === 'drop' || line.op === 'purge'
+  const timestamp = line.now as number
+  const worker = line.worker as string | undefined
+  const done = entryOf(line.done, job.n)
+  const entry = done ?? entryOf(line.failed, job.n)
+  if (entry !== undefined) {
+    const attempt = (entry.attempt as number | undefined) ?? 1
+    // The line that retries a step's parent does not name the step.
+    if (line.term === undefined && attempt <= attemptsIn(job)) add(job, { event: 'retried' })
+    addExpired(job, attempt - 1)
+    if (done === undefined)
+      add(job, { event: 'failed', attempt, timestamp, worker, ...splitError(String(entry.error)) })
+    else {
+      add(job, { event: 'done', attempt, timestamp, worker })
+      Object.assign(job, { state: 'done', attempt, result: done.result, worker })
+    }
+  } else if (line.op === 'finish') add(job, { event: 'released', timestamp, worker })
+  else add(job, { event: isDropped ? 'dropped' : 'retried', timestamp })
+  if (isDropped) Object.assign(job, { state: 'dropped', attempt: attemptsIn(job) })
+}
+
+/** For a step that has gone with its parent. No line names it. */
+export function addOrphaned(job: JobHistory): void {
+  add(job, { event: 'dropped' })
+  Object.assign(job, { state: 'dropped', attempt: attemptsIn(job) })
+}
+
+export const isClosedIn = ({ history }: JobHistory): boolean =>
+  history.some(({ event }) => event === 'done' || event === 'dropped')
+
+/** Completes a history when all lines are added. @returns false if the job is not open, and no line has closed it */
+export function completeHistory(job: JobHistory, isOpen: boolean): boolean {
+  const isClosed = isClosedIn(job)
+  if (isClosed || !isOpen) return isClosed
+  addExpired(job, job.state === 'leased' ? job.attempt - 1 : job.attempt)
+  const error = sinceRetry(job).findLast((one) => one.error !== undefined)?.error
+  if (error !== undefined) job.error = error
+  return true
+}
+
+function sinceRetry({ history }: JobHistory): JobEvent[] {
+  return history.slice(history.findLastIndex(({ event }) => event === 'retried') + 1)
+}
+
+const attemptsIn = (job: JobHistory): number => sinceRetry(job).findLast(({ attempt }) => attempt)?.attempt ?? 0
+
+function addExpired(job: JobHistory, upTo: number): void {
+  for (let attempt = Math.max(attemptsIn(job), upTo - MAX_EVENTS) + 1; attempt <= upTo; attempt++)
+    add(job, { event: 'expired', attempt, error: LEASE_RAN_OUT })
+}
+
+function add({ history }: JobHistory, jobEvent: JobEvent): void {
+  if (history.push(jobEvent) > MAX_EVENTS) history.shift()
+}
