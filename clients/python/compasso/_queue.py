@@ -5,8 +5,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic
+from typing import TYPE_CHECKING, Any, Generic, Protocol
 
+from ._calls import Brokers
 from ._generics import Payload, Result
 from ._handle import BaseQueue, NewJob
 from ._job import Job
@@ -17,13 +18,31 @@ from ._worker import Worker
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from ._client import Client
+
+class QueueClient(Protocol):
+    """What a handle needs of its `Client`."""
+
+    @property
+    def _brokers(self) -> Brokers: ...
+
+    def work(
+        self,
+        queue: str,
+        handler: Callable[[Job], Any],
+        *,
+        concurrency: int,
+        batch: int,
+        name: str | None,
+        on_error: Callable[[BaseException, Job], None] | None,
+    ) -> Worker: ...
+
+    def result(self, queue: str, n: int, *, deadline_ms: float | timedelta) -> Any: ...
 
 
 class Queue(BaseQueue[Payload, Result]):
     """What `Client.queue` returns: a queue, and the channel of the same name."""
 
-    def __init__(self, client: "Client", name: str) -> None:
+    def __init__(self, client: QueueClient, name: str) -> None:
         super().__init__(name, lambda: client._brokers)
         self._client = client
 

@@ -190,7 +190,9 @@ class BaseSubscription:
 
     def _read(self, fields: Data, seconds: float) -> Ask:
         request = encode_fields({**self._of, **fields})
-        return Ask(Call(self._brokers, "history", request, until_answered=seconds == math.inf, abort=self._closed), seconds)
+        return Ask(
+            Call(self._brokers, "history", request, until_answered=seconds == math.inf, abort=self._closed), seconds
+        )
 
 
 class Subscription(BaseSubscription):

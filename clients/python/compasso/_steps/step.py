@@ -12,7 +12,7 @@ from .._codec import Data, Fields, encode_fields
 from .._errors import CallError, FinalStepError
 from .._flag import Flag
 
-# In UTF-16 code units, as the servers count.
+# In UTF-16 code units, as the library for Node counts, so that both hash the same names. Servers count code points.
 DEDUPE_LENGTH = 128
 
 
