@@ -11,7 +11,7 @@ import type { ChatState } from './state.ts'
 const user = name('user', "the user's name")
 
 /**
- * The token is checked when the answer leaves, in `clients/outcomes.ts`.
+ * The token is checked when the answer leaves, in `server/outcomes.ts`.
  *
  * @contract account
  * Send the user's `token` too. `protected` is true if the token is valid, and false if the name has no password.
