@@ -283,8 +283,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'incarnation kept over a restart',
     file: 'core/ref/make-view.js',
-    find: 'origin: makeOrigin(server.heard.report.rank, number)',
-    replace: 'origin: makeOrigin(server.heard.report.rank, 1)',
+    find: 'origin: stays ? origin : makeOrigin(rank, number)',
+    replace: 'origin: makeOrigin(rank, 1)',
     profile: 'upgrade',
     seeds: 50,
   },

@@ -26,7 +26,7 @@ export function issueStale(cluster: Cluster): void {
   const look = (): void => {
     if (!world.raging) return
     world.schedule.after(LOOK_MS, look)
-    const issuer = random.pick(servers).deputy?.state.issuer
+    const issuer = random.pick(servers).deputy?.issuer
     if (issuer?.base?.ranks !== undefined && random.chance(COPIES) && copies.push(structuredClone(issuer)) > MAX_COPIES)
       copies.shift()
     if (copies.length === 0) return
