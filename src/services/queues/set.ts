@@ -145,6 +145,7 @@ const channelOf = ({ queue, channel }: Request, state: QueueState): string =>
  * right for the channel even if the request omits `channel`.
  */
 export const setQueue = orderedService({
+  // `warnOfDefault` in server/queues/replies.ts logs a warning if the operator's default overrides `keep_ms`.
   name: 'queue.set',
   summary: 'Creates a queue and its channel, or changes the settings of a queue.',
   schema,

@@ -51,6 +51,7 @@ export type QueuePage = {
  * whether `if_unused` would keep the queue, or nil if the queue was never watched.
  */
 export const listQueues = readService({
+  // `replyToQueues` in server/queues/replies.ts completes `oldest_lease` from the files.
   name: 'queues',
   summary: 'The queues, with their settings and the numbers of their jobs, in pages.',
   schema: z.object({
@@ -102,6 +103,7 @@ export type JobPage = { jobs: OpenJob[]; next: number | null; finished?: Finishe
  * for the queue's channel.
  */
 export const listJobs = readService({
+  // `replyToJobs` in server/queues/replies.ts completes the page from the files.
   name: 'queue.jobs',
   summary: 'The open jobs of a queue, oldest first, in pages. The far end of a long backlog is not listed.',
   largeReplies: true,
@@ -168,6 +170,7 @@ export const noJob = (queue: string, n: number): string => `queue ${quote(queue)
  * limited key gets only the steps that it may read.
  */
 export const readJob = readService({
+  // `replyToJob` in server/queues/replies.ts adds the job's history from the files, and may park the request.
   name: 'queue.job',
   summary: 'The state of a job, with its result or its last error, and all its attempts.',
   largeReplies: true,
