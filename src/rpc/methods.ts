@@ -5,7 +5,7 @@ import { quote, type Refusal, refuse } from '../protocol/errors.ts'
 import { hasLongNumber, hasPayloads, keepDigits, makeExact } from '../protocol/msgpack/json-input.ts'
 import { elementsAt, valueAt } from '../protocol/payload/text.ts'
 import { isOfPlugin } from '../protocol/plugin.ts'
-import type { Schema } from '../protocol/service.ts'
+import { describedBy, type Schema } from '../protocol/service.ts'
 import type { Invocation, Params } from './json-rpc.ts'
 
 export type JsonSchema = Record<string, unknown>
@@ -34,10 +34,11 @@ export function createMethods(services: ReadonlyMap<string, DescribedService>): 
   return new Map(
     names.map((name) => {
       const { summary, schema, largeReplies = false, publication } = services.get(name)!
-      const traits = { hasNoOthers: hasNoOthers(schema), largeReplies, publishes: publication !== undefined }
+      const described = describedBy(schema)
+      const traits = { hasNoOthers: hasNoOthers(described), largeReplies, publishes: publication !== undefined }
       return [
         name,
-        { name, summary, parameters: parametersOf(schema), ...traits, isOfPlugin: isOfPlugin(services.get(name)) },
+        { name, summary, parameters: parametersOf(described), ...traits, isOfPlugin: isOfPlugin(services.get(name)) },
       ]
     }),
   )

@@ -1,6 +1,6 @@
 /** The services that come with Compasso, from their own definitions. They are slow to load, so import this file only when needed. */
 import { z } from 'zod'
-import type { Schema } from '../../protocol/service.ts'
+import { describedBy, type Schema } from '../../protocol/service.ts'
 import { createApplication } from '../../services/index.ts'
 import { Failure } from '../failure.ts'
 import { ambiguityIn, type Field, fieldOf, type JsonSchema, type KnownService, readValue } from './fields.ts'
@@ -20,7 +20,7 @@ export const isBuiltIn = (service: string): boolean => services.has(service)
 /** The fields of a request in the order of its schema. */
 export function fieldsOf(schema: Schema): Field[] {
   const options = { io: 'input', unrepresentable: 'any' } as const
-  const { properties = {}, required = [] } = z.toJSONSchema(schema as unknown as z.ZodType, options) as JsonSchema
+  const { properties = {}, required = [] } = z.toJSONSchema(describedBy(schema) as z.ZodType, options) as JsonSchema
   return Object.entries(properties).map(([name, one]) => fieldOf(name, one, required.includes(name)))
 }
 

@@ -1,7 +1,7 @@
 import { z } from 'zod'
-import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { customSchema } from '../../protocol/service.ts'
 import { writeService } from '../define.ts'
 import { PUBLICATIONS, publicationOf } from '../publication.ts'
 import { name, optionalText, payloadField, text } from '../schema.ts'
@@ -35,10 +35,9 @@ const described = z.object({
 })
 
 /** A request has one of two forms, and each has its own errors. */
-const schema = Object.defineProperty(described, 'safeParse', {
-  value: (data: Data) =>
-    (data.message == null && data.payload !== undefined ? withPayload : withMessage).safeParse(data),
-}) as unknown as z.ZodType<z.output<Forms>, z.input<Forms>>
+const schema = customSchema<z.input<Forms>, z.output<Forms>>(described, (data) =>
+  (data.message == null && data.payload !== undefined ? withPayload : withMessage).safeParse(data),
+)
 
 /**
  * Course rule ◆.

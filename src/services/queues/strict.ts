@@ -2,7 +2,7 @@
 import type { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
-import type { Schema } from '../../protocol/service.ts'
+import { customSchema, describedBy, invalid, type Parsed, type Schema } from '../../protocol/service.ts'
 
 /** Clients add these to every request. */
 export const OF_ANY_REQUEST = ['timestamp', 'clock', 'token', 'user']
@@ -13,14 +13,15 @@ export const unknownField = (field: string, known: readonly string[]): string =>
 /** @param service its schema must be that of a map */
 export function strict<Service extends { schema: Schema }>(service: Service): Service {
   const { schema } = service
-  const fields = Object.keys((schema as unknown as z.ZodObject).shape)
+  const described = describedBy(schema)
+  const fields = Object.keys((described as unknown as z.ZodObject).shape)
   const allowed = new Set([...fields, ...OF_ANY_REQUEST])
-  const safeParse = (data: Data): ReturnType<Schema['safeParse']> => {
+  const safeParse = (data: Data): Parsed => {
     for (const field in data) {
       if (allowed.has(field) || data[field] == null) continue
-      return { success: false, error: { issues: [{ path: [], message: unknownField(field, fields) }] } }
+      return invalid([], unknownField(field, fields))
     }
     return schema.safeParse(data)
   }
-  return { ...service, schema: Object.create(schema, { safeParse: { value: safeParse } }) }
+  return { ...service, schema: customSchema(described, safeParse) }
 }

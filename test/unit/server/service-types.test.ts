@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
+import { describedBy } from '../../../src/protocol/service.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import type { ServiceTypes } from '../../../src/services/types.ts'
 
@@ -47,7 +48,7 @@ test('wrong requests do not compile', () => {
 test('every service has a description, and its request has a JSON schema with descriptions', () => {
   for (const [name, { summary, schema }] of createApplication().services) {
     assert.match(summary, /^[A-Z].*\.$/, name)
-    const json = z.toJSONSchema(schema as z.ZodType, { io: 'input' })
+    const json = z.toJSONSchema(describedBy(schema) as z.ZodType, { io: 'input' })
     assert.equal(json.type, 'object', name)
     for (const [field, value] of Object.entries(json.properties ?? {}))
       assert.ok(typeof value === 'object' && value.description, `${name}.${field} has no description`)
