@@ -1,4 +1,4 @@
-"""Finds out whether a cluster has reached level 9 of the rules, with stacks and many jobs in one `enqueue`."""
+"""Asks a cluster for its level of rules, to find out whether it supports a feature."""
 
 import math
 import time
@@ -7,25 +7,28 @@ from weakref import WeakKeyDictionary
 from ._calls import Brokers, Call
 from ._codec import encode_fields
 from ._errors import CallError
+from ._features import stated_level, supports
 from ._plans import Ask, Plan
 
 ASK_SECONDS = 5
-# A cluster below the level is asked again after this time, because it may have been upgraded. A level never falls.
+# A cluster without a feature is asked again after this time, because it may have been upgraded. A level never falls.
 ASK_AGAIN_SECONDS = 60
+UNKNOWN = 0, -math.inf
 
-# For each client: the answer, and until when it holds.
-_answers: WeakKeyDictionary[Brokers, tuple[bool, float]] = WeakKeyDictionary()
-
-
-def known_full_jobs(brokers: Brokers) -> bool | None:
-    """The answer of `has_full_jobs`, or None if that would have to ask."""
-    has, until = _answers.get(brokers, (False, -math.inf))
-    return has if time.monotonic() < until else None
+# For each client: the highest level that was stated, and when to ask again.
+_answers: WeakKeyDictionary[Brokers, tuple[int, float]] = WeakKeyDictionary()
 
 
-def has_full_jobs(brokers: Brokers) -> Plan[bool]:
+def known_feature(brokers: Brokers, feature: str) -> bool | None:
+    """The answer of `has_feature`, or None if that would have to ask."""
+    level, until = _answers.get(brokers, UNKNOWN)
+    has = supports(level, feature)
+    return has if has or time.monotonic() < until else None
+
+
+def has_feature(brokers: Brokers, feature: str) -> Plan[bool]:
     """It is false if the cluster does not answer. Every key may ask."""
-    if (has := known_full_jobs(brokers)) is not None:
+    if (has := known_feature(brokers, feature)) is not None:
         return has
     try:
         reply = yield Ask(Call(brokers, "queues", encode_fields({"details": True, "limit": 1})), ASK_SECONDS)
@@ -33,6 +36,6 @@ def has_full_jobs(brokers: Brokers) -> Plan[bool]:
         if error.retriable:
             return False
         reply = {}
-    has = reply.get("stacks") is True
-    _answers[brokers] = has, math.inf if has else time.monotonic() + ASK_AGAIN_SECONDS
-    return has
+    level = max(stated_level(reply), _answers.get(brokers, UNKNOWN)[0])
+    _answers[brokers] = level, time.monotonic() + ASK_AGAIN_SECONDS
+    return supports(level, feature)

@@ -3,6 +3,7 @@
 import re
 
 from ._errors import CallError
+from ._features import level_needed_by
 
 # This is frozen: a new refusal gets its reason where it is made. It has the rows of src/protocol/read-reason.ts that
 # can come through a broker.
@@ -18,21 +19,13 @@ SENTENCES = (
     ("unauthorised", r", so only an operator can erase ", "operator_only"),
 )
 
-# Services, and fields after their service, with their level of rules, as in src/client/older-server.ts.
-LATER = (
-    (9, r"schedules|schedule\.(set|delete)|queue\.purge|queue\.extend progress"),
-    (9, r"(enqueue|send) (priority|meta)|enqueue jobs|send dedupe|queue\.set (timeout_ms|rate|concurrency)"),
-    (10, r"channel\.delete|routes(\.set)?|listener(\.hold)?|queue\.take upto|queue\.set (keep_bytes|deletable)"),
-    (12, r"schedule\.set overlap"),
-)
-
 
 def with_needed_level(service: str, error: CallError) -> CallError:
     """Adds the level to the refusal of a server that does not know a service or field yet."""
     found = re.match(r'(?:data|(send)\.\d+): unknown field "(\w+)"', error.description)
     send, field = found.groups() if found else (None, None)
     name = service if error.code == "unknown_service" else f"{send or service} {field}"
-    level = next((level for level, names in LATER if re.fullmatch(names, name)), None)
+    level = level_needed_by(name)
     if level is None:
         return error
     why = f"{field or service} needs level {level} of the rules; compasso status says whether a server is too old"

@@ -5,7 +5,7 @@ import traceback
 
 from ._calls import Brokers
 from ._errors import ERROR_LENGTH, CallError, JobError, cut
-from ._level import has_full_jobs
+from ._level import has_feature
 from ._plans import Plan
 
 MARK = "\n--- stack ---\n"
@@ -23,7 +23,7 @@ def with_stack(brokers: Brokers, text: str, error: BaseException) -> Plan[str]:
     # Without a further mark, reads would take the rest of the text for a stack.
     if whole == text and MARK in text:
         whole = cut(text, ERROR_LENGTH - len(MARK)) + MARK
-    return whole if whole != text and (yield from has_full_jobs(brokers)) else text
+    return whole if whole != text and (yield from has_feature(brokers, "stacks")) else text
 
 
 def _frames(error: BaseException) -> list[str]:

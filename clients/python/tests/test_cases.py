@@ -16,6 +16,7 @@ from msgpack import Timestamp
 from support import BROKER, LIMIT_SECONDS, Case, worker_key
 
 from compasso import CallError, Data, Job, JobError, NewJob
+from compasso._features import stated_level
 from compasso._released import with_needed_level
 from compasso._wire import error_in
 
@@ -178,6 +179,12 @@ class Cases(Case):
 
 
 class Reasons(Case):
+    def test_the_level_is_read_from_the_replies_of_all_releases(self) -> None:
+        self.assertEqual(stated_level({"level": 12, "stacks": True}), 12)
+        self.assertEqual(stated_level({"stacks": True}), 9)
+        self.assertEqual(stated_level({"stacks": False}), 0)
+        self.assertEqual(stated_level({}), 0)
+
     def test_the_refusal_of_an_older_server_names_the_level(self) -> None:
         for service, code, description, needs in CASES["refusals_of_older_servers"]:
             error = with_needed_level(service, CallError(code, description))

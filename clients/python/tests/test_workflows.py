@@ -15,6 +15,7 @@ from support import KEY, LIMIT_MS, LIMIT_SECONDS, Case, worker_key
 from support_aio import cancel, until
 
 from compasso import CallError, Client, Job, JobError, aio
+from compasso._features import FEATURES, Feature
 
 MakeStep = Callable[[Any], Any]
 
@@ -121,7 +122,7 @@ class Coroutines(Case):
         self.assertEqual(self.run_parent(lambda step: asyncio.gather(*map(step, range(2000))), gate), [*range(2000)])
         self.assertLess(len(gate.requests), 500)
 
-    @patch("compasso._lease.WORKFLOWS_LEVEL", 1000)
+    @patch.dict(FEATURES, linked_steps=Feature(1000))
     def test_steps_without_links_take_turns_to_poll(self) -> None:
         self.addCleanup((gate := Gate()).end)
         gate.held.add("queue.job")

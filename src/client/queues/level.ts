@@ -1,7 +1,8 @@
-/** Finds out whether the cluster's rules have the level with many jobs in one `enqueue`, and with stacks. */
+/** Asks the cluster for its level of rules, to find out whether it supports a feature. */
 import type { Data } from '../../protocol/envelope.ts'
+import { type Feature, statedLevel, supports } from '../features.ts'
 
-/** A cluster without that level is asked again after this time, because it may have been upgraded. */
+/** A cluster without the feature is asked again after this time, because it may have been upgraded. */
 const ASK_AGAIN_MS = 60_000
 
 export type Ask = (service: string, fields: Data) => Promise<Data>
@@ -13,13 +14,13 @@ export type LevelCheck = {
   refresh(): Promise<void> | null
 }
 
-export function createLevelCheck(ask: Ask): LevelCheck {
+export function createLevelCheck(ask: Ask, feature: Feature): LevelCheck {
   let askedAt = Number.NEGATIVE_INFINITY
   let asking: Promise<void> | null = null
   const askCluster = async (): Promise<void> => {
     askedAt = performance.now()
     const reply = await ask('queues', { details: true, limit: 1 }).catch(() => null)
-    check.isReached = reply?.stacks === true
+    check.isReached = reply !== null && supports(statedLevel(reply), feature)
     asking = null
   }
   const check = {

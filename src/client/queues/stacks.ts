@@ -36,7 +36,7 @@ type Failed = { error: string }
 
 /** @returns a function that makes a `queue.finish`. Earlier servers would show a stack as part of the error. */
 export function createFinish(ask: Ask): (fields: Data) => Promise<Data> {
-  const level = createLevelCheck(ask)
+  const level = createLevelCheck(ask, 'stacks')
   return (fields) => {
     const failed = (fields.failed ?? []) as Failed[]
     if (level.isReached || !failed.some(({ error }) => error.includes(STACK_MARK))) return ask('queue.finish', fields)

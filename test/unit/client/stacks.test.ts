@@ -52,11 +52,13 @@ test('once the cluster has answered, a failure is sent in the same turn, before 
 
 test('a cluster that would show a stack as part of the error gets none, and is asked once', async () => {
   const error = sentFor(new Error('no'))
-  for (const stacks of [true, false, undefined]) {
+  const withStacks: Data[] = [{ level: 9 }, { level: 13 }, { stacks: true }]
+  for (const reply of [...withStacks, { level: 8 }, { stacks: false }, {}]) {
+    const stacks = withStacks.includes(reply)
     const requests: unknown[] = []
     const finish = createFinish(async (service, { failed }) => {
       requests.push((failed as Data[] | undefined)?.[0]?.error ?? service)
-      return { stacks }
+      return reply
     })
     await finish({ done: [] })
     await Promise.all([1, 2].map((n) => finish({ failed: [{ n, error }] })))

@@ -14,7 +14,7 @@ from .._codec import Data, Fields, encode, join_list, join_map
 from .._errors import CallError
 from .._flag import Flag
 from .._handle import parts_of
-from .._level import has_full_jobs, known_full_jobs
+from .._level import has_feature, known_feature
 from ._plans import follow, post
 from ._runner import spawn
 
@@ -85,16 +85,16 @@ class Turn:
         until = time.monotonic() + DEADLINE_MS / 1000
         if self._open == 0:
             self.ended.set()
-        elif len(adds) == 1 or known_full_jobs(self._brokers) is not None:
+        elif len(adds) == 1 or known_feature(self._brokers, "many_jobs") is not None:
             self._send_all(adds, until)
         else:
             spawn(self._ask_for_level()).add_done_callback(lambda _: self._send_all(adds, until))
 
     async def _ask_for_level(self) -> None:
-        await follow(has_full_jobs(self._brokers))
+        await follow(has_feature(self._brokers, "many_jobs"))
 
     def _send_all(self, adds: list[Add], until: float) -> None:
-        if len(adds) > 1 and known_full_jobs(self._brokers):
+        if len(adds) > 1 and known_feature(self._brokers, "many_jobs"):
             # The erasure of a job's key would let all jobs of its request wait.
             for has_key, run in groupby(adds, lambda add: "key" in add.fields):
                 (self._send_each if has_key else self._send_in_parts)(list(run), until)

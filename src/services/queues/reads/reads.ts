@@ -28,7 +28,9 @@ export type QueuePage = {
   queues: (QueueView & QueueDetails & Partial<ListenerView>)[]
   next: string | null
   entries: number
-  /** With `details`: whether all servers keep a stack apart from its error (protocol/job-error.ts). */
+  /** With `details`: the level of rules in force. */
+  level?: number
+  /** With `details`: whether the level is at least 9. The libraries of version 0.2.0 read this in place of `level`. */
   stacks?: boolean
 }
 
@@ -74,7 +76,7 @@ export const listQueues = readService({
       return details ? { ...view, ...detailsOf(queue, view, now) } : view
     })
     const data = { queues, next: names.length > page.length ? page.at(-1)! : null, entries: all.entries }
-    return { data: details ? { ...data, stacks: state.level >= LEVELS.fullJobs } : data }
+    return { data: details ? { ...data, level: state.level, stacks: state.level >= LEVELS.fullJobs } : data }
   },
 })
 

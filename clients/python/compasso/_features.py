@@ -1,0 +1,42 @@
+"""The level of rules that each feature needs, as in src/client/features.ts."""
+
+import re
+from typing import NamedTuple
+
+from ._codec import Data
+
+
+class Feature(NamedTuple):
+    level: int
+    # Matches the feature's services, and its fields after their service. The fields of `send` belong to follow-ups.
+    names: str | None = None
+
+
+FEATURES = {
+    "many_jobs": Feature(9, r"enqueue jobs"),
+    "stacks": Feature(9),
+    "job_fields": Feature(9, r"(enqueue|send) (priority|meta)|send dedupe|queue\.extend progress"),
+    "queue_controls": Feature(9, r"queue\.(purge|set (timeout_ms|rate|concurrency))"),
+    "schedules": Feature(9, r"schedules|schedule\.(set|delete)"),
+    "listeners": Feature(10, r"routes(\.set)?|listener(\.hold)?|queue\.take upto"),
+    "deletion": Feature(10, r"channel\.delete|queue\.set (keep_bytes|deletable)"),
+    "overlap": Feature(12, r"schedule\.set overlap"),
+    # The servers link steps to their parents, and report which jobs a lease still holds.
+    "linked_steps": Feature(12),
+}
+
+
+def supports(level: int, feature: str) -> bool:
+    return level >= FEATURES[feature].level
+
+
+def level_needed_by(name: str) -> int | None:
+    """The name is a service, or a service and a field with a space between them."""
+    return next((level for level, names in FEATURES.values() if names and re.fullmatch(names, name)), None)
+
+
+def stated_level(reply: Data) -> int:
+    """The level that a reply proves. Servers of version 0.2.0 state only `stacks`, and earlier servers nothing."""
+    if isinstance(level := reply.get("level"), int):
+        return level
+    return FEATURES["stacks"].level if reply.get("stacks") is True else 0
