@@ -45,7 +45,7 @@ function manifestFor(imports) {
   return {
     name: 'compasso-client',
     version,
-    description: 'The client library of Compasso, a replicated cluster for messages, jobs and RPC.',
+    description: 'A replicated job queue and message broker that keeps your work when a machine dies: the Node client.',
     license,
     type,
     engines,
