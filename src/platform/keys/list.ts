@@ -42,7 +42,7 @@ const isSameChange = (one: Entry, other: Entry): boolean =>
   versionOf(one) === versionOf(other) && (isRemoved(one) || isRemoved(other) || isDeepStrictEqual(one.seen, other.seen))
 
 export class KeyList {
-  readonly #directory: string
+  readonly #directory: string | null
   /** By public key, in the order of their last changes. */
   readonly #known = new Map<string, Known>()
   #marks = new Map<string, KeyFiles>()
@@ -52,10 +52,13 @@ export class KeyList {
   readonly #listeners: ((key: ClientKey, change: KeyChange) => void)[] = []
   readonly #entryListeners: ((entry: Entry) => void)[] = []
 
-  /** @throws if a folder exists but cannot be read */
-  constructor(directory: string) {
+  /**
+   * @param directory null for a list that is only in memory
+   * @throws if a folder exists but cannot be read
+   */
+  constructor(directory: string | null) {
     this.#directory = directory
-    this.#compare(listFiles(directory))
+    if (directory !== null) this.#compare(listFiles(directory))
   }
 
   /** Also finds a key that was added on this host just now. A change gives a new object. */
@@ -92,6 +95,7 @@ export class KeyList {
 
   /** Reads the files that have changed. */
   review(): void {
+    if (this.#directory === null) return
     let marks = new Map<string, KeyFiles>()
     try {
       marks = listFiles(this.#directory)
@@ -122,6 +126,7 @@ export class KeyList {
    * @throws the first error of the file system, after the other entries have had their turn
    */
   store(limitMs = Number.POSITIVE_INFINITY): void {
+    if (this.#directory === null) return
     const behind = [...this.#known].filter(([, { files }]) => files === 'behind')
     // Whoever has deleted the whole folder does not want it back.
     if (behind.length === 0 || !existsSync(clusterKeyFile(this.#directory))) return
@@ -156,6 +161,7 @@ export class KeyList {
   }
 
   #read(hex: string): void {
+    if (this.#directory === null) return
     const known = this.#known.get(hex)
     const found = readEntry(this.#directory, Buffer.from(hex, 'hex'))
     if (found === null) {

@@ -1,6 +1,11 @@
-/** The cluster's list of keys, for a command. It works on this host's files, so the cluster need not run. */
+/**
+ * The cluster's list of keys, for a command. On a host of the cluster it works on the files, so the cluster need not
+ * run. A host that has only the secret uses no files: without the cluster's key beside it, a stored list could be that
+ * of another cluster, whose clients the exchange would admit to this one.
+ */
 
 import { createHash } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { hostname, networkInterfaces } from 'node:os'
 import { resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
@@ -15,7 +20,8 @@ import {
   storeEntry,
   storeOrWithdraw,
 } from '../../../platform/keys/client-keys.ts'
-import { type ClusterKey, readClusterKey } from '../../../platform/keys/cluster-key.ts'
+import { type ClusterKey, clusterKeyFile, readClusterKey } from '../../../platform/keys/cluster-key.ts'
+import { KeyList } from '../../../platform/keys/list.ts'
 import { fingerprint } from '../../../platform/keys/pair.ts'
 import { showRights } from '../../../platform/keys/show-rights.ts'
 import type { AskError } from '../../../platform/net/ask.ts'
@@ -28,6 +34,11 @@ export const NEEDS_ACCESS = 'ACCESS=keys is not set here; keys work only if the 
 
 const ONLY_HERE =
   "the change is stored only on this host, so the others still grant the old rights — start this host's broker first, or repeat the command on each of them"
+
+const NO_LIST =
+  'no broker has given its list of keys, and this host keeps none — check PEERS, the secret and ACCESS=keys, or run the command on a node'
+
+const UNCONFIRMED = 'no broker has confirmed the change, and this host keeps no list of keys'
 
 export type SharedList = {
   config: Config
@@ -53,7 +64,8 @@ export async function openList(): Promise<SharedList> {
   const { brokerExchanges, isFromOlderBroker, readList } = await import('../../../platform/net/share-keys.ts')
   const config = loadConfig()
   const clusterKey = readClusterKey(config.keysDir)
-  const list = readList(config.keysDir)
+  const hasFiles = config.secret === null || existsSync(clusterKeyFile(config.keysDir))
+  const list = hasFiles ? readList(config.keysDir) : new KeyList(null)
   const urls = await brokersToAsk(config)
   const brokers = brokerExchanges(list, urls, { credentials: clusterKey.clientCredentials })
   const failures = new Map<string, AskError>()
@@ -65,6 +77,7 @@ export async function openList(): Promise<SharedList> {
   const reached = (): string[] => urls.filter((url) => !failures.has(url))
   const isAlone = (): boolean => reached().length === 0
   await exchange()
+  if (!hasFiles && isAlone()) throw new Failure(NO_LIST)
   const { keys } = list
   const isNew = (entry: Entry): boolean => !keys.some(({ publicKey }) => publicKey.equals(entry.publicKey))
   const restricts = (entry: Entry): boolean => isRemoved(entry) || (entry.rights !== undefined && !isNew(entry))
@@ -84,7 +97,7 @@ export async function openList(): Promise<SharedList> {
       let unstored: string | null = null
       for (const entry of entries) {
         try {
-          storeEntry(config.keysDir, entry)
+          if (hasFiles) storeEntry(config.keysDir, entry)
         } catch (error) {
           unstored = unusable(config.keysDir, error).message
           // A new key can wait, but a removal must reach the other hosts from a full disk too.
@@ -93,6 +106,7 @@ export async function openList(): Promise<SharedList> {
         list.merge(entry)
       }
       await exchange()
+      if (!hasFiles && isAlone()) throw new Failure(`${UNCONFIRMED} — check with ${commandName()} keys list`)
       if (unstored !== null && isAlone()) throw new Failure(`${unstored}, and no broker has taken the change`)
       if (unstored !== null) withdrawOldRights(config.keysDir, entries)
       const until = isAlone() ? 'a process of this host runs and reaches it' : `it reaches ${reached().join(' or ')}`
