@@ -26,7 +26,7 @@ export function addFrontPage(app: FastifyInstance, page: (() => PageFiles) | und
 
 /** @param base the address of the gateway as the client knows it, `http://host:port` */
 function frontPage(base: string): string {
-  return `Compasso: the HTTP gateway of a replicated messaging and RPC cluster.
+  return `Compasso: the HTTP gateway of a replicated broker for jobs, messages and RPC.
 
 POST /rpc                       JSON-RPC 2.0: method = service, params = its data
 POST /session                   log in with user and password; returns a bearer token
@@ -41,6 +41,15 @@ GET  /logs?level=warn           the newest log lines; also process=NAME, text=WO
 GET  /past?position=N           users, channels and playlists as they stood then
 GET  /storage                   what each channel and file keeps, and the erasures
 
+Create a queue, add a job, and list the open jobs:
+curl -s ${base}/rpc -H 'content-type: application/json' \\
+  -d '{"jsonrpc":"2.0","method":"queue.set","params":{"queue":"emails"},"id":1}'
+curl -s ${base}/rpc -H 'content-type: application/json' \\
+  -d '{"jsonrpc":"2.0","method":"enqueue","params":{"channel":"emails","payload":{"to":"rita"}},"id":2}'
+curl -s ${base}/rpc -H 'content-type: application/json' \\
+  -d '{"jsonrpc":"2.0","method":"queue.jobs","params":{"queue":"emails"},"id":3}'
+
+Publish a message, and follow its channel:
 curl -s ${base}/rpc -H 'content-type: application/json' \\
   -d '{"jsonrpc":"2.0","method":"login","params":{"user":"rita"},"id":1}'
 curl -s ${base}/rpc -H 'content-type: application/json' \\
@@ -51,6 +60,7 @@ curl -s ${base}/rpc -H 'content-type: application/json' \\
 curl -sN '${base}/events?channel=choro&from=0'
 
 The console: open ${base} in a browser
+A worker with curl: ${packageFile('docs/guide/http.md')}
 Full description: ${packageFile('docs/reference/http.md')}
 `
 }

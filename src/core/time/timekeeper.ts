@@ -121,11 +121,11 @@ function learnView(k: Timekeeper, view: View | null): TimekeepingEffect[] {
   if (view === null) return []
   k.term = view.number
   const coordinator = coordinatorOf(view)
-  const roundLog = told('info', 'new coordinator', { coordinator, term: k.term })
-  if (coordinator !== k.rank) return [roundLog]
+  const logLine = told('info', 'new coordinator', { coordinator, term: k.term })
+  if (coordinator !== k.rank) return [logLine]
   const others = view.members.map(({ rank }) => rank).filter((rank) => rank !== k.rank)
   k.rounds = createRounds(k.rank, others, k.corrected.round)
-  return [roundLog, { type: 'announce', term: k.term }]
+  return [logLine, { type: 'announce', term: k.term }]
 }
 
 function tick(k: Timekeeper, now: number, wall: number, slackMs: number): TimekeepingEffect[] {

@@ -81,7 +81,7 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
           <Steps {...job.steps} />
           {item === undefined ? <Status of={sent} /> : <Sent item={item} />}
           {job.result !== undefined && <Text title={t('Result', 'Resultado')} text={job.result} />}
-          <h3>{t('Story', 'História')}</h3>
+          <h3>{t('History', 'Histórico')}</h3>
           <ol>
             {item !== undefined && (
               <li>
