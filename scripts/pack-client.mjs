@@ -6,7 +6,7 @@
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, posix } from 'node:path'
 import { npmCommand, root, setup } from './setup.mjs'
 import { copyLibrary, writeDeclarations } from './types.mjs'
 
@@ -24,7 +24,7 @@ const imports = [...copyLibrary(join(root, 'dist'), join(folder, 'dist'), '.js')
 writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifestFor(imports), null, 2)}\n`)
 for (const path of ['LICENSE', 'scripts/require.cjs', 'scripts/require-module.cjs'])
   cpSync(join(root, path), join(folder, path))
-cpSync(join(root, 'clients', 'node', 'README.md'), join(folder, 'README.md'))
+writeFileSync(join(folder, 'README.md'), packedReadme())
 
 // npm runs a script in the checkout, but the paths in the arguments are relative to the caller's folder.
 const cwd = process.env.npm_lifecycle_event === 'pack:client' ? process.env.INIT_CWD : undefined
@@ -32,6 +32,17 @@ const [command, ...first] = npmCommand()
 const done = spawnSync(command, [...first, 'pack', folder, ...process.argv.slice(2)], { cwd, stdio: 'inherit' })
 if (done.error !== undefined) throw done.error
 process.exitCode = done.status ?? 1
+
+/**
+ * The package does not contain the manual, so each link to another file becomes that file's path in the repository.
+ * @returns {string}
+ */
+function packedReadme() {
+  return readFileSync(join(root, 'clients', 'node', 'README.md'), 'utf8').replace(
+    /\[([^[\]]+)\]\((\.\.\/[^)]+)\)/g,
+    (_link, text, target) => `${text} (\`${posix.join('clients/node', target)}\`)`,
+  )
+}
 
 /**
  * Derives the client's package.json from that of the cluster.

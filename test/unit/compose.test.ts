@@ -46,6 +46,18 @@ test('.env.example lists every variable of docker-compose.yml', () => {
   )
 })
 
+test('.env.example states every default of docker-compose.yml', () => {
+  const example = read('.env.example')
+  const statedFor = (name: string): string[] => {
+    const [, comment = '', hash, value = ''] = new RegExp(`((?:^# .*\n)*)^(#?)${name}=(\\S*)`, 'm').exec(example)!
+    return hash ? (comment.split('Default: ')[1] ?? '').split(/[\s;,]+/) : [value]
+  }
+  const wrong = [...yaml.matchAll(/\$\{(\w+):-([^}]+)\}/g)]
+    .filter(([, name, value]) => value !== '/dev/null' && !statedFor(name!).includes(value!))
+    .map(([text]) => text)
+  assert.deepEqual(wrong, [])
+})
+
 test('no service waits for another to be healthy, so a slow process cannot abort the start', () => {
   for (const text of [yaml, read('examples/orders/compose.yml')]) assert.doesNotMatch(text, /service_healthy/)
 })

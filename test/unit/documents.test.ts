@@ -141,6 +141,38 @@ test('the index in the glossary has every invariant that a comment in src cites'
   assert.deepEqual(unknown, [])
 })
 
+test('every command and flag that a document shows exists', () => {
+  const api = read('api/commands.txt')
+  const isKnown = (words: string): boolean => new RegExp(`^compasso ${words}( |$)`, 'm').test(api)
+  const commandLine = /(?:\.\/|`|^|(?:ref|npx|--|&&) )compasso ([a-z][^`\n#|;&)]*)/gm
+  checkAll((text, document) => {
+    if (document === 'CHANGELOG.md') return []
+    const code = found(text, /(```[\s\S]*?```|`[^`]*`)/g).join('\n')
+    return found(code, commandLine).filter((line) => {
+      const [first = '', second = ''] = found(line, /(?:^| )([\w-]*)/g)
+      // Only a command with subcommands has its own "help".
+      const command = isKnown(`${first} help`) && /^[a-z]/.test(second) ? `${first} ${second}` : first
+      const flags = found(line.split(' -- ')[0]!, / (--?[a-z][\w-]*)/g)
+      return !isKnown(command) || flags.some((flag) => !isKnown(`${command} ${flag}`))
+    })
+  })
+})
+
+test('no placeholder is rendered as an HTML tag', () => {
+  checkAll((text) => found(withoutBlocks(text).replace(/`[^`]*`/g, ''), /(?<!\\)(<(?!picture|br)[a-z][\w -]*>)/gi))
+})
+
+test('every row of a table has as many cells as its head', () => {
+  // A pipe ends a cell even between backticks.
+  const cellsOf = (row: string): number => row.split(/(?<!\\)\|/).length
+  checkAll((text) =>
+    found(withoutBlocks(text), /((?:^ *\|.*\n)+)/gm).flatMap((table) => {
+      const [head = '', ...rows] = table.trimEnd().split('\n')
+      return rows.filter((row) => cellsOf(row) !== cellsOf(head))
+    }),
+  )
+})
+
 test('prose stays within 120 columns', () => {
   const isTableOrLink = /^\s*(\||(- )?!?\[[^\]]*\]\(\S+\)\W*$)/
   checkAll((text) =>

@@ -42,10 +42,18 @@ const schema = z.object({
   lease_ms: optional(
     LIMITS.leaseMs.least,
     LIMITS.leaseMs.most,
-    'how long a lease lasts unless it is extended, ms; 30000 by default',
+    `how long a lease lasts unless it is extended, ms; ${DEFAULTS.lease_ms} by default`,
   ),
-  attempts: optional(0, 1_000_000, 'after how many attempts a job is dead; 0 for no limit; 15 by default'),
-  backoff_ms: optional(0, 3_600_000, 'the pause after the first failure, ms; it doubles each time; 1000 by default'),
+  attempts: optional(
+    0,
+    1_000_000,
+    `after how many attempts a job is dead; 0 for no limit; ${DEFAULTS.attempts} by default`,
+  ),
+  backoff_ms: optional(
+    0,
+    3_600_000,
+    `the pause after the first failure, ms; it doubles each time; ${DEFAULTS.backoff_ms} by default`,
+  ),
   serial: flag('whether all jobs run one after the other, in order'),
   limit: optional(0, Number.MAX_SAFE_INTEGER, 'with so many open jobs, further ones are refused; 0 for no limit'),
   paused: flag('whether workers get no jobs'),

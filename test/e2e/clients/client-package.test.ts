@@ -163,6 +163,7 @@ test('the client has at most 10 packages and 15 MB, in the versions of package.j
   const bytes = paths.reduce((sum, path) => sum + statSync(join(modules, path)).size, 0)
   assert.ok(bytes <= 15_000_000, `${bytes} bytes`)
   for (const name of ['LICENSE', 'README.md']) assert.ok(paths.includes(`compasso-client/${name}`), name)
+  assert.doesNotMatch(readFileSync(join(modules, 'compasso-client/README.md'), 'utf8'), /\]\(\.\.\//)
 
   const whole = readJson(root, 'package.json')
   const { version, dependencies, peerDependencies } = readJson(modules, 'compasso-client/package.json')
