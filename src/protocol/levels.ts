@@ -34,6 +34,8 @@ export const LEVELS = {
   fences: 11,
   /** Q27 and the later ones there: steps that belong to their parents, and schedules with owners that recover. */
   workflows: 12,
+  /** Jobs that a worker takes ahead, and other work that shares a commit. */
+  fewerCommits: 13,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

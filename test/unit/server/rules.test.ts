@@ -29,6 +29,7 @@ const KNOWN: Record<number, object> = {
   10: { effects: '7168954e4b92a31b', erasures: '81df020bb5ba19a1' },
   11: { effects: '4ffdbd60b951caa6', erasures: '9f858d023b5d2e97' },
   12: { effects: '6d0bbb819d253305', erasures: '31d3816913eb201c' },
+  13: { effects: '6526cac87f5fab9f', erasures: '9612fbebfd4765e8' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
