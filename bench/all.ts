@@ -19,10 +19,12 @@ const BESIDE_PEERS =
 const STEPS: readonly Part[][] = [
   // V8 compiles for about six seconds, and a new cluster is slower until then.
   [bench('peers', `--peers --work ${BESIDE_PEERS} --rounds 3 --seconds 1 --warm-up 6`)],
-  [bench('jobs', '--peers --work all-jobs --rounds 5 --seconds 3 --warm-up 5')],
-  [bench('amqp', '--peers --work amqp --rounds 5 --seconds 15 --warm-up 5')],
+  [bench('goals', '--peer rabbitmq --nodes --work goals --rounds 5 --seconds 3 --warm-up 30')],
+  [bench('jobs', '--peers --work jobs,jobs-many,jobs-1,jobs-64k --rounds 5 --seconds 3')],
+  // Each of these rounds is long enough to contain a compaction.
+  [bench('amqp', '--peers --work amqp-jobs --rounds 5 --seconds 15')],
   [bench('amqp-steady', '--work amqp-steady')],
-  [bench('queues', '--work publish-queue,pipeline --rounds 3 --seconds 1 --warm-up 3')],
+  [bench('queues', '--work publish-queue,pipeline --rounds 3 --seconds 1')],
   [bench('retention', '--work retention --history 10 --rounds 2')],
   [bench('failover', '--peers --work failover --rounds 2'), bench('idle', '--work idle --rounds 1')],
   [bench('schedules', '--work idle-schedules --rounds 1')],

@@ -25,8 +25,8 @@ export type Cluster = System & {
   /** Whether the server is a member and takes requests. */
   isReady(server: string): Promise<boolean>
   healthUrl(server: string): string
-  /** Only for a version with `amqp`. */
-  amqpUrl(): string
+  /** That of the active listener. Only for a version with `amqp`. */
+  amqpUrl(): Promise<string>
   /** Resolves when `ref` answers and all servers are members. */
   becomesWhole(): Promise<void>
   /** The highest number of a view in the log so far. */
@@ -108,7 +108,7 @@ export async function createCluster(version: Version, servers: number, log?: Tes
     stop,
     isReady,
     healthUrl: (server) => launched!.healthUrl(server),
-    amqpUrl: () => `amqp://guest:guest@127.0.0.1:${launched!.config.amqpPort}`,
+    amqpUrl: async () => `amqp://guest:guest@127.0.0.1:${launched!.config.amqpPort}`,
     becomesWhole,
     newestView: () => newestView,
     async expose({ withRef }, server) {

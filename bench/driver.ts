@@ -24,12 +24,14 @@ export type Operation =
  * - `job` ends when a job is confirmed and its handler has ended. `pipeline` does the same for a job and its follow-up.
  * - `jobMany` is `job` with the library's method for many jobs, if it has one. `jobPython` is `job` in Python.
  * - `drain` ends when a worker has done one job of a backlog, and `result` when a job's sender has its result.
+ * - `drainAhead` is `drain` with the worker's option `ahead`, if the library has it.
+ * - Only AMQP has `get`, which is `basic.get` and an ack, and `delay`, which is Celery's.
  * - `handOver` is `job`, but its time ends when the worker has the job.
  * - `publishQueued` is `publish` to a channel that has a queue and no worker.
  */
-type QueueOperation = (typeof WORKED)[number] | 'jobPython' | 'pipeline' | 'publishQueued'
+type QueueOperation = (typeof WORKED)[number] | 'jobPython' | 'delay' | 'pipeline' | 'publishQueued'
 
-const WORKED = ['job', 'jobMany', 'handOver', 'drain', 'result'] as const
+const WORKED = ['job', 'jobMany', 'handOver', 'drain', 'drainAhead', 'get', 'result'] as const
 
 /** Whether the operation needs one sender and one worker in the process that makes the load. */
 export const isWorked = (operation: Operation): boolean => WORKED.some((one) => one === operation)

@@ -26,7 +26,7 @@ async function main(options: Options): Promise<void> {
   }
   const { filesAreEqual, failed, versions } = await run(options, { say, found })
   const machine = { cores: availableParallelism(), cpu: cpus()[0]?.model, node: process.version }
-  if (options.peers && !options.json) console.log(`peers: ${describeVersions(versions)}`)
+  if (options.peers.length > 0 && !options.json) console.log(`peers: ${describeVersions(versions)}`)
   const results = { machine, versions, engines: options.engines, nodes: options.nodes, filesAreEqual, failed, rows }
   if (options.json) console.log(JSON.stringify(results, null, 2))
   else console.log(`files of all servers: ${filesAreEqual ? 'equal' : 'DIFFERENT'}`)

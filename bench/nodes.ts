@@ -1,5 +1,7 @@
-/** Runs a cluster of nodes for the benchmark, each as `compasso node` does, with console and listener. */
+/** Runs a cluster of nodes for the benchmark, each as the image does: with its flags, a console and a listener. */
 import { join } from 'node:path'
+import { MALLOC_ENV, V8_FLAGS } from '../src/cluster/launch.ts'
+import type { ListenerHealth } from '../src/protocol/listener-health.ts'
 import { HEALTH_OFFSETS } from '../src/protocol/ports.ts'
 import { planNodes, type TestNode } from '../test/support/cluster/nodes.ts'
 import { atEnd } from './cleanup.ts'
@@ -7,7 +9,7 @@ import { areFilesEqual, type Cluster, type Version } from './cluster.ts'
 import { until } from './until.ts'
 
 export async function createNodes({ name, root }: Version, count: number): Promise<Cluster> {
-  const { nodes, folder, remove } = await planNodes(count, { LOG_FORMAT: 'json' })
+  const { nodes, folder, remove } = await planNodes(count, { ...MALLOC_ENV, LOG_FORMAT: 'json' }, V8_FLAGS)
   atEnd(remove)
   const dataDir = join(folder, 'data')
   for (const { env } of nodes) env.DATA_DIR = dataDir
@@ -48,7 +50,7 @@ export async function createNodes({ name, root }: Version, count: number): Promi
     stop: async () => void (await Promise.all(nodes.map((node) => node.end()))),
     isReady,
     healthUrl: (server) => `http://127.0.0.1:${nodeOf(server).config.healthPort + HEALTH_OFFSETS.server}/healthz`,
-    amqpUrl: () => nodes[0]!.amqp,
+    amqpUrl: () => findActiveListener(nodes),
     becomesWhole,
     newestView: () => Math.max(...nodes.flatMap((node) => node.log().match(/(?<="view":)\d+/g) ?? []).map(Number)),
     async expose({ withRef }, server) {
@@ -63,4 +65,13 @@ export async function createNodes({ name, root }: Version, count: number): Promi
     },
     filesAreEqual: () => areFilesEqual(dataDir),
   }
+}
+
+/** A standby would pass every byte on, whereas RabbitMQ's clients connect to the queue's leader. */
+async function findActiveListener(nodes: readonly TestNode[]): Promise<string> {
+  for (const { config, amqp } of nodes) {
+    const response = await fetch(`http://127.0.0.1:${config.healthPort + HEALTH_OFFSETS.listener}/healthz`)
+    if (((await response.json()) as ListenerHealth).standing === 'active') return amqp
+  }
+  throw new Error('no node has the active listener')
 }

@@ -1,11 +1,23 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from 'node:util'
-import { AMQP_WORKS, BACKLOG_WORKS, FAILOVER_WORKS, JOB_WORKS, RETENTION_WORKS, STEADY_WORKS, WORKS } from './works.ts'
+import { PEER_DRIVERS } from './peers/peers.ts'
+import { WARM_UP } from './warm-up.ts'
+import {
+  AMQP_WORKS,
+  BACKLOG_WORKS,
+  FAILOVER_WORKS,
+  GOAL_WORKS,
+  JOB_WORKS,
+  RETENTION_WORKS,
+  STEADY_WORKS,
+  WORKS,
+} from './works.ts'
 
 export const USAGE = `usage: npm run bench -- [options]
 
   --work publish,sum-1,…   what to measure; by default all works below;
                            failover stands for ${FAILOVER_WORKS.join(', ')};
+                           goals stands for the ${GOAL_WORKS.length} works of the comparison with RabbitMQ in bench/README.md;
                            all-jobs stands for all works that begin with jobs or drain;
                            amqp stands for ${AMQP_WORKS.join(', ')};
                            amqp-steady stands for all works that begin with amqp-steady-;
@@ -18,6 +30,7 @@ export const USAGE = `usage: npm run bench -- [options]
   --peers                  also measures RabbitMQ, NATS, Redis, BullMQ, Moleculer and etcd, if they are installed
                            (bench/install-peers.sh); prints ratios. NATS 2.10 or newer is also measured as
                            "NATS sync", with sync_interval: always
+  --peer rabbitmq,…        the same with only these peers: ${PEER_DRIVERS.join(', ')}
   --servers 1,3,5          numbers of servers (3)
   --history 0,1,5          millions of events that exist before the measurement, such as 0.5 (0);
                            for backlog, millions of waiting jobs, and at least 0.1;
@@ -25,8 +38,8 @@ export const USAGE = `usage: npm run bench -- [options]
   --bytes 100,4096         lengths of messages, 20 to 65536 (100); the works with 16k and 64k have their own
   --rounds N               how often each work is measured (3)
   --seconds N              length of a round (4); the works with 16k and 64k end theirs after 256 MiB
-  --warm-up N              seconds of load before the first round, and three times as many with queues (3)
-  --quick                  one round of 2 seconds
+  --warm-up N              seconds of load before the first round, for every work (${WARM_UP.plain}, or ${WARM_UP.queues} with queues)
+  --quick                  one round of 2 seconds, after a warm-up of 1
   --json                   prints all measurements as JSON
 
 works:
@@ -40,13 +53,13 @@ export type Options = {
   engines: boolean
   keys: boolean
   nodes: boolean
-  peers: boolean
+  peers: string[]
   servers: number[]
   history: number[]
   bytes: number[]
   rounds: number
   seconds: number
-  warmUpSeconds: number
+  warmUpSeconds: number | null
   json: boolean
 }
 
@@ -62,6 +75,7 @@ const NOT_FOR_NODES = ['recover', 'catch-up', ...BACKLOG_WORKS, ...RETENTION_WOR
 
 const GROUPS = new Map([
   ['failover', FAILOVER_WORKS],
+  ['goals', GOAL_WORKS],
   ['all-jobs', JOB_WORKS],
   ['amqp', AMQP_WORKS],
   ['amqp-steady', STEADY_WORKS],
@@ -89,7 +103,11 @@ export function readOptions(args: string[]): Options {
   const unknown = works.find((key) => !(key in WORKS))
   if (unknown !== undefined)
     throw new UsageError(`there is no work ${JSON.stringify(unknown)}; one of ${Object.keys(WORKS).join(', ')}`)
-  const isOther = values.against !== undefined || values.engines || values.peers || values.history !== undefined
+  const peers = values.peer?.toLowerCase().split(',') ?? (values.peers ? PEER_DRIVERS : [])
+  const unknownPeer = peers.find((name) => !PEER_DRIVERS.includes(name))
+  if (unknownPeer !== undefined)
+    throw new UsageError(`there is no peer ${JSON.stringify(unknownPeer)}; one of ${PEER_DRIVERS.join(', ')}`)
+  const isOther = values.against !== undefined || values.engines || peers.length > 0 || values.history !== undefined
   if (values.keys && (isOther || works.some((key) => !KEYED_WORKS.includes(key))))
     throw new UsageError('--keys measures only publish and jobs, without --against, --engines, --peers and --history')
   const unfit = values.keys ? '--keys' : works.find((key) => NOT_FOR_NODES.includes(key))
@@ -100,14 +118,14 @@ export function readOptions(args: string[]): Options {
     engines: values.engines ?? false,
     keys: values.keys ?? false,
     nodes: values.nodes ?? false,
-    peers: values.peers ?? false,
+    peers,
     servers: numbers('servers', 3, 1, 99),
     // Ascending, because a cluster's history can only grow.
     history: numbers('history', 0, 0, 100).sort((a, b) => a - b),
     bytes: numbers('bytes', 100, 20, 65_536),
     rounds: number('rounds', values.quick ? 1 : 3, 1, 100),
     seconds: number('seconds', values.quick ? 2 : 4, 1, 600),
-    warmUpSeconds: number('warm-up', values.quick ? 1 : 3, 1, 600),
+    warmUpSeconds: values.quick || values['warm-up'] !== undefined ? number('warm-up', 1, 1, 600) : null,
     json: values.json ?? false,
   }
 }
@@ -125,6 +143,7 @@ function parse(args: string[]) {
         keys: flag,
         nodes: flag,
         peers: flag,
+        peer: text,
         servers: text,
         history: text,
         bytes: text,

@@ -26,6 +26,7 @@ import {
   BACKLOG_WORKS,
   FAILOVER_WORKS,
   forgets,
+  GOAL_WORKS,
   ownBytesOf,
   STEADY_WORKS,
   usesQueues,
@@ -36,6 +37,7 @@ type Name = keyof Setting
 type Results = { rows: Row[]; engines?: boolean; nodes?: boolean; versions?: Record<string, string> }
 
 const DOCS = join(root, 'docs', 'reference')
+const RABBITMQ = 'RabbitMQ'
 const USUAL: Setting = { servers: 3, history: 0, bytes: 100 }
 const LABELS: Record<Name, (value: number) => string> = {
   servers: (value) => `${value} ${value === 1 ? 'server' : 'servers'}`,
@@ -107,13 +109,42 @@ function withRounds(text: string, rows: readonly Row[]): string {
 
 /** How many times better Compasso is than a peer, unless the rounds' ratios and the medians disagree on who is ahead. */
 function advantage(own: Row, peer: Row): string {
-  const { median: ratio, low, high } = peer.ratio!
+  const spread = (own.system === 'this' && peer.separateRatio) || peer.ratio!
+  const { median: ratio, low, high } = spread
   const isAhead = own.value.median > peer.value.median === (own.unit === 'per second')
-  const range = isUnsteady(peer) ? `; ${low.toFixed(2)}–${high.toFixed(2)}` : ''
+  const range = isUnsteady(spread) ? `; ${low.toFixed(2)}–${high.toFixed(2)}` : ''
   return (isAhead === ratio > 1 ? ratio.toFixed(2) : 'level') + range
 }
 
-function besidePeers(groups: readonly Row[][]): string {
+/** If RabbitMQ was also measured with a larger prefetch, that gets a line of its own. */
+function splitByPrefetch(group: Row[]): Row[][] {
+  const larger = group.find(({ system }) => system.startsWith(`${RABBITMQ}, `))
+  if (larger === undefined) return [group]
+  const plain = group.filter((row) => row !== larger)
+  const title = `the same against ${larger.system}`
+  return [plain, plain.map((row) => ({ ...(row.system === RABBITMQ ? larger : row), system: row.system, title }))]
+}
+
+/** Nodes and separate processes, each with its ratio to RabbitMQ. A line is from the last run that has all three. */
+function goals(): string {
+  const wanted = results.filter(isForGoals)
+  const groups = GOAL_WORKS.flatMap((work) => {
+    const measured = wanted.map(({ rows }) => rows.filter((row) => row.work === work && isUsual(row)))
+    const last = measured.findLast((rows) => rows.length > 0)
+    return last === undefined ? [] : splitByPrefetch(last)
+  })
+  if (groups.length === 0) return ''
+  const lines = groups.map((group) => {
+    const peer = group.find(({ system }) => system === RABBITMQ)!
+    return [titled(peer), shown(peer), ...group.slice(0, 2).map((own) => `**${shown(own)}** (${advantage(own, peer)})`)]
+  })
+  const head = ['workload', `${RABBITMQ} ${wanted.at(-1)!.versions![RABBITMQ]}`, 'nodes', 'separate processes']
+  return withRounds(table(head, lines), groups.flat())
+}
+const isForGoals = ({ nodes, versions }: Results): boolean => nodes === true && versions?.[RABBITMQ] !== undefined
+
+function besidePeers(works: readonly Row[][]): string {
+  const groups = works.flatMap(splitByPrefetch)
   const peers = PEER_NAMES.filter((name) => groups.flat().some(({ system }) => system === name))
   const lines = groups.map((group) => [
     titled(group[0]!),
@@ -196,10 +227,11 @@ function engines(): string {
   )
 }
 
-/** Nodes beside separate processes, from all runs with `--nodes`. */
+/** Nodes beside separate processes, from all other runs with `--nodes`. */
 function nodes(): string {
-  const lines = results.flatMap(({ nodes: hasNodes, rows }) =>
-    (hasNodes ? worksIn(rows) : []).map((work) => {
+  const wanted = results.filter((run) => run.nodes === true && !isForGoals(run))
+  const lines = wanted.flatMap(({ rows }) =>
+    worksIn(rows).map((work) => {
       const pair = ['nodes', 'this'].map((name) => rows.find((row) => row.work === work && row.system === name)!)
       const [own, separate] = pair as [Row, Row]
       const { servers, rounds } = own
@@ -237,6 +269,7 @@ const queued = usualRows().filter((rows) => usesQueues(rows[0]!.work) && !apart.
 const isFailover = (rows: readonly Row[]): boolean => FAILOVER_WORKS.includes(rows[0]!.work)
 const compared = usual.filter((rows) => rows.some(isPeer) && !isFailover(rows))
 const sections = {
+  goals: goals(),
   peers: besidePeers(compared),
   failover: failover(usual.filter(isFailover)),
   jobs: besidePeers(queued.filter((rows) => rows.some(isPeer))),
@@ -254,15 +287,18 @@ const sections = {
   nodes: nodes(),
   cpu: whereCpuGoes(compared),
 }
+const unplaced = new Map(Object.entries(sections).filter(([, text]) => text !== ''))
 for (const path of [join(DOCS, 'performance.md'), join(root, 'bench', 'README.md')]) {
   let page = readFileSync(path, 'utf8')
   for (const [name, text] of Object.entries(sections)) {
     const marks = new RegExp(`(<!-- ${name} -->\n)[^]*?(<!-- /${name} -->)`)
+    if (marks.test(page)) unplaced.delete(name)
     // A table without new results stays as it is.
     if (text !== '') page = page.replace(marks, (_, begin, end) => `${begin}${text}${end}`)
   }
   writeFileSync(path, page)
 }
+for (const [name, text] of unplaced) console.error(`bench: no page has <!-- ${name} --> for this table:\n${text}`)
 
 const panels = compared
   .filter((rows) => PICTURED.includes(rows[0]!.work))

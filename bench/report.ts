@@ -21,6 +21,8 @@ export type Row = Setting & {
   value: Spread
   /** How many times better the first system is than this one, compared round by round, if that can be said. */
   ratio?: Spread
+  /** With `--nodes`, the nodes are the first system, and this is the same for the separate processes. */
+  separateRatio?: Spread
   rounds: Sample[]
   /** What Compasso does without this work's queue or cuts, and this row's figure as a multiple of that, round by round. */
   base?: { name: string; value: Spread; multiple: Spread }
@@ -37,7 +39,9 @@ const HEARD = 0.95
 export const NO_ANSWER = `no answer within ${OUTAGE_LIMIT_MS / 1000} s`
 
 /** Whether the rounds' ratios differ by more than a fifth. */
-export const isUnsteady = ({ ratio }: Row): boolean => ratio !== undefined && ratio.high > 1.2 * ratio.low
+export const isUnsteady = (ratio: Spread | undefined): boolean => ratio !== undefined && ratio.high > 1.2 * ratio.low
+
+export const nameWithPrefetch = (peer: string, prefetch: number): string => `${peer}, prefetch ${prefetch}`
 
 const isUnanswered = ({ outage }: Sample): boolean => outage?.firstMs === null
 
@@ -55,15 +59,19 @@ export function rowsOf(
   const unit = unitOf(work)
   return systems.map((system, index) => {
     const rounds = samples[index]!
-    const ratios = rounds.map(({ value }, round) => {
-      const first = samples[0]![round]!.value
-      return unit === 'per second' ? first / value : value / first
-    })
+    const ratio = index > 0 && ratioOf(samples[0]!, rounds, unit)
+    const separateRatio = index > 1 && systems[0] === 'nodes' && ratioOf(samples[1]!, rounds, unit)
     const value = spreadOf(rounds.map((sample) => sample.value))
     const row = { work: key, title: work.title, ...setting, system, unit, value, rounds }
-    const isComparable = unit !== 'views' && ![...samples[0]!, ...rounds].some(isUnanswered)
-    return index === 0 || !isComparable ? row : { ...row, ratio: spreadOf(ratios) }
+    return { ...row, ...(ratio && { ratio }), ...(separateRatio && { separateRatio }) }
   })
+}
+
+/** How many times better `own` is, round by round; null if that cannot be said. */
+function ratioOf(own: readonly Sample[], other: readonly Sample[], unit: Unit): Spread | null {
+  if (unit === 'views' || [...own, ...other].some(isUnanswered)) return null
+  const [above, below] = unit === 'per second' ? [own, other] : [other, own]
+  return spreadOf(above.map(({ value }, round) => value / below[round]!.value))
 }
 
 export function withBase(row: Row, name: string, samples: readonly Sample[]): Row {
@@ -89,12 +97,15 @@ export const doubledIn = ({ rounds }: Row): number | undefined => rounds.at(-1)?
 export function describe(rows: readonly Row[]): string {
   const width = Math.max(...rows.map(({ system }) => system.length))
   const lines = rows.map((row) => {
-    const { system, unit, value, ratio } = row
+    const { system, unit, value, ratio, separateRatio } = row
     const spread = `(${figure(value.low, unit)} to ${figure(value.high, unit)})`
-    const compared = ratio && `  × ${ratio.median.toFixed(2)} (${ratio.low.toFixed(2)} to ${ratio.high.toFixed(2)})`
-    const result = hasNoMedian(row) ? NO_ANSWER : `${figure(value.median, unit)} ${unit}  ${spread}${compared ?? ''}`
+    const result = hasNoMedian(row)
+      ? NO_ANSWER
+      : `${figure(value.median, unit)} ${unit}  ${spread}${describeRatios(row)}`
     const details = [
-      ...(isUnsteady(row) ? ['unsteady: the ratios differ by more than a fifth; longer rounds may help'] : []),
+      ...([ratio, separateRatio].some(isUnsteady)
+        ? ['unsteady: the ratios differ by more than a fifth; longer rounds may help']
+        : []),
       ...describeQueues(row),
       ...describeRetention(row),
       ...describeLoad(row),
@@ -111,6 +122,12 @@ export const describeVersions = (versions: Readonly<Record<string, string>>): st
 
 export const describeSample = (sample: Sample, unit: Unit): string =>
   isUnanswered(sample) ? NO_ANSWER : `${figure(sample.value, unit)} ${unit}`
+
+function describeRatios({ ratio, separateRatio }: Row): string {
+  const one = (label: string, spread: Spread | undefined): string =>
+    spread ? `  ${label}× ${spread.median.toFixed(2)} (${spread.low.toFixed(2)} to ${spread.high.toFixed(2)})` : ''
+  return separateRatio === undefined ? one('', ratio) : one('nodes ', ratio) + one('this ', separateRatio)
+}
 
 function describeQueues(row: Row): string[] {
   const { base, unit } = row

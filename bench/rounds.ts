@@ -6,6 +6,7 @@ import { measureOutage, OUTAGE_LIMIT_MS } from './failover.ts'
 import { type LoadSample, startLoad } from './load-meter.ts'
 import type { Outage } from './outage.ts'
 import type { System } from './system.ts'
+import { type TimedLoad, WARM_UP, warmUp } from './warm-up.ts'
 import type { Unit, Work } from './works.ts'
 
 /** The result of a round: its main figure, and the details. An outage that did not end has its limit as `value`. */
@@ -15,21 +16,22 @@ export type RoundOptions = {
   rounds: number
   /** The length of each round of load. */
   seconds: number
-  warmUpSeconds: number
+  /** If null, it depends on the work. */
+  warmUpSeconds: number | null
 }
 
 /** For works other than load and failover, the system is a cluster of Compasso. */
 export type Turn = { system: System; work: Work }
 
-type Meter = { measure(round: number): Promise<Sample>; stop(): Promise<void> }
+type Meter = { measure(round: number): Promise<Sample>; stop(): Promise<void>; load?: TimedLoad }
 
 /** Systems rest if they use fewer cores than this together. */
 const REST = { cores: 0.4, lookMs: 200, longestMs: 20_000 }
 
 /** With one call in flight the latency matters, with more the throughput. */
 export function unitOf(work: Work): Unit {
-  if ('unit' in work) return work.unit
-  return work.inFlight === 1 ? 'ms' : 'per second'
+  if (!('operation' in work)) return work.unit
+  return work.unit ?? (work.inFlight === 1 ? 'ms' : 'per second')
 }
 
 /**
@@ -47,6 +49,9 @@ export async function measureWork(
   const meters: Meter[] = []
   try {
     for (const { system, work } of turns) meters.push(await startMeter(work, system, bytes, options))
+    const loads = meters.flatMap(({ load }) => load ?? [])
+    const usual = turns.some(({ work }) => 'queues' in work) ? WARM_UP.queues : WARM_UP.plain
+    await warmUp(loads, options.warmUpSeconds ?? usual, options.seconds)
     for (let round = 1; round <= options.rounds; round++) {
       // The order changes with each round, so that no system is always first.
       const order = round % 2 === 1 ? turns.keys() : [...turns.keys()].reverse()
@@ -86,8 +91,8 @@ async function startMeter(work: Work, system: System, bytes: number, options: Ro
     return { measure, stop: async () => {} }
   }
   const { measure, stop } = await startLoad(work, system, bytes)
-  await measure(options.warmUpSeconds)
   return {
+    load: measure,
     async measure() {
       const load = await measure(options.seconds)
       return { value: unitOf(work) === 'ms' ? load.p50 : (load.heardPerSecond ?? load.perSecond), load }

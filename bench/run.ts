@@ -35,7 +35,7 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
   const versions: Version[] = options.keys ? keyed : [{ name: 'this', root }]
   if (options.nodes) versions.unshift({ name: 'nodes', root, nodes: true })
   if (options.against !== null) versions.push(buildRevision(options.against))
-  const peers = options.peers ? await startPeers(options.works, say) : []
+  const peers = options.peers.length > 0 ? await startPeers(options.peers, options.works, say) : []
   const outcome: Outcome = {
     filesAreEqual: true,
     failed: [],

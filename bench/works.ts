@@ -22,6 +22,10 @@ export type LoadWork = {
   listeners?: number
   /** That of the worker, and RabbitMQ's prefetch; 1,000 if left out. */
   concurrency?: number
+  /** The most jobs that a worker with `ahead` holds. RabbitMQ is also measured with this prefetch. */
+  stock?: number
+  /** For a work whose rate matters, although it has only one call in flight. */
+  unit?: 'per second'
   /** The length of its messages, whatever `--bytes` says. */
   bytes?: number
   /** Whether it makes a queue, and so needs a cluster of its own. */
@@ -106,6 +110,15 @@ const drain = (concurrency: number): LoadWork => ({
   queues: true,
 })
 
+const stockOf = (concurrency: number): number => 27 * concurrency
+
+const drainAhead = (concurrency: number): LoadWork => ({
+  ...drain(concurrency),
+  title: `a worker with ahead and a concurrency of ${concurrency} drains a backlog`,
+  operation: 'drainAhead',
+  stock: stockOf(concurrency),
+})
+
 const backlog = (figure: BacklogWork['figure'], what: string, unit: Unit, base = 'no queue'): BacklogWork => ({
   title: `backlog: ${what}`,
   unit,
@@ -122,7 +135,7 @@ const retention = (figure: RetentionWork['figure'], what: string, unit: Unit, ba
   forgets: true,
 })
 
-const amqp = (what: string, load: Pick<LoadWork, 'operation' | 'inFlight' | 'concurrency'>): LoadWork => ({
+const amqp = (what: string, load: Omit<LoadWork, 'title'>): LoadWork => ({
   ...load,
   title: `AMQP: ${what}`,
   queues: true,
@@ -201,6 +214,8 @@ export const WORKS: Readonly<Record<string, Work>> = {
   },
   'drain-1': drain(1),
   'drain-8': drain(8),
+  'drain-ahead-1': drainAhead(1),
+  'drain-ahead-8': drainAhead(8),
   'jobs-1': {
     title: 'from add to a waiting handler, p50',
     operation: 'handOver',
@@ -219,7 +234,11 @@ export const WORKS: Readonly<Record<string, Work>> = {
   'jobs-64k': longJobs(64),
   'amqp-jobs': amqp('whole messages, 1,000 in flight', { operation: 'job', inFlight: 1000 }),
   'amqp-drain-1': amqp('a prefetch of 1 drains a backlog', drain(1)),
+  'amqp-get': amqp('basic.get and ack drain a backlog', { operation: 'get', inFlight: 1, unit: 'per second' }),
+  // Python makes these calls one after another. A pause after each would hide that it waits for the previous one.
+  'amqp-delay': amqp("Celery's delay with rpc://, one caller", { operation: 'delay', inFlight: 20 }),
   'amqp-rpc': amqp('RPC with direct reply-to, one in flight, p50', { operation: 'result', inFlight: 1 }),
+  'amqp-16k': amqp('whole messages of 16 KiB, 16 MiB in flight', longJobs(16)),
   'amqp-steady-disk': steady('disk', 'largest directory'),
   'amqp-steady-memory': steady('memory', 'most memory of a server'),
   'amqp-steady-listener': steady('listener', 'most memory of the listener'),
@@ -266,6 +285,27 @@ export const JOB_WORKS = Object.keys(WORKS).filter((key) => /^(jobs|drain)/.test
 
 /** The works that `--work amqp` stands for. */
 export const AMQP_WORKS = Object.keys(WORKS).filter((key) => 'amqp' in WORKS[key]!)
+
+/** The works that `--work goals` stands for: those with a goal against RabbitMQ, and the drains without `ahead`. */
+export const GOAL_WORKS = [
+  'jobs',
+  'jobs-python',
+  'drain-ahead-1',
+  'drain-1',
+  'drain-ahead-8',
+  'drain-8',
+  'jobs-result',
+  'amqp-jobs',
+  'amqp-drain-1',
+  'amqp-get',
+  'amqp-delay',
+  'publish-1',
+  'publish-200',
+  'jobs-1',
+  'amqp-rpc',
+  'jobs-16k',
+  'amqp-16k',
+]
 
 /** The works that `--work amqp-steady` stands for. */
 export const STEADY_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('amqp-steady-'))

@@ -10,9 +10,9 @@ export const withListeners = (versions: readonly Version[]): Version[] =>
   versions.filter((one) => existsSync(join(one.root, 'src/listener/main.ts'))).map((one) => ({ ...one, amqp: true }))
 
 /** The load comes from RabbitMQ's driver, which gets only another address. */
-export const throughListener = ({ name, pids, amqpUrl }: Cluster): System => ({
+export const throughListener = async ({ name, pids, amqpUrl }: Cluster): Promise<System> => ({
   name,
   pids,
   driver: join(root, 'bench/peers/rabbitmq.mjs'),
-  target: { urls: [amqpUrl()] },
+  target: { urls: [await amqpUrl()] },
 })

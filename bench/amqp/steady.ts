@@ -47,7 +47,7 @@ export async function measureSteady(setting: Setting, { versions, options, say }
 /** @returns the looks during each multiple */
 async function watchLoad(cluster: Cluster, bytes: number, say: Say): Promise<{ looks: Sizes[][]; note: string }> {
   const ports = await peerPortsOf(cluster)
-  const loader = await startLoader(throughListener(cluster), bytes)
+  const loader = await startLoader(await throughListener(cluster), bytes)
   /** @returns how long it took, s */
   const send = async (calls: number): Promise<number> => {
     const job = { operation: 'job', inFlight: 1000, connections: 1, seconds: MULTIPLE_LIMIT_SECONDS, calls } as const

@@ -26,9 +26,11 @@ export async function connectJobs(
   const sender = join()
   await sender.call('queue.set', { queue: QUEUE })
   const add = adderOf(sender, operation === 'jobMany')
+  // In a version without this option, `client.work` ignores it.
+  const options = { concurrency, ...(operation === 'drainAhead' && { ahead: true }) }
   const work = (handler: (payload: JobPayload) => unknown): void =>
-    void join().work<JobPayload>(QUEUE, { concurrency }, ({ payload }) => handler(payload))
-  if (operation === 'drain') {
+    void join().work<JobPayload>(QUEUE, options, ({ payload }) => handler(payload))
+  if (operation === 'drain' || operation === 'drainAhead') {
     const { connection, handle } = drainJobs(bytes, add)
     work(handle)
     return connection

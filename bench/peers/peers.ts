@@ -7,7 +7,7 @@ import { appendFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from '../revision.ts'
 import type { System } from '../system.ts'
-import { AMQP_WORKS } from '../works.ts'
+import { AMQP_WORKS, JOB_WORKS } from '../works.ts'
 import { runNats } from './nats-cluster.ts'
 import { freePorts, makeFolder, runServer, type Server } from './processes.ts'
 import { isAtLeast, versionOfLink, versionOfPackage, versionOfProgram } from './versions.ts'
@@ -30,7 +30,6 @@ const DURABLE = ['publish', 'publish-1', 'publish-200', 'publish-16k', 'publish-
 const PUBLISHING = [...DURABLE, 'relay-3']
 const CONNECTIONS = ['clients-200', 'clients-2000']
 const JOBS = ['jobs', 'jobs-1']
-const MORE_JOBS = ['jobs-many', 'drain-1', 'drain-8', 'jobs-16k', 'jobs-64k', 'jobs-result', 'jobs-python']
 const FAILOVER = ['kill', 'pause']
 const THREE = [0, 1, 2]
 const RABBITMQ = '/usr/lib/rabbitmq/bin/rabbitmq-server'
@@ -39,7 +38,7 @@ const PEERS: readonly Peer[] = [
   {
     name: 'RabbitMQ',
     findVersion: () => versionOfLink(RABBITMQ),
-    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...JOBS, ...MORE_JOBS, ...AMQP_WORKS, ...FAILOVER],
+    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...JOB_WORKS, ...AMQP_WORKS, ...FAILOVER],
     start: startRabbitmq,
   },
   {
@@ -70,15 +69,23 @@ const PEERS: readonly Peer[] = [
 /** The peers that are measured under load. */
 export const PEER_NAMES = PEERS.filter(({ works }) => works !== FAILOVER).map(({ name }) => name)
 
+const driverOf = (name: string): string => name.split(' ')[0]!.toLowerCase()
+
+/** The names that `--peer` takes. */
+export const PEER_DRIVERS = [...new Set(PEERS.map(({ name }) => driverOf(name)))]
+
 /**
- * Starts the peers that support any of the works.
+ * Starts those of the chosen peers that support any of the works.
  * @param say takes messages about progress and about missing peers
  */
 export async function startPeers(
+  chosen: readonly string[],
   works: readonly string[],
   say: (text: string) => void,
 ): Promise<(System & { version: string })[]> {
-  const wanted = PEERS.filter((peer) => peer.works.some((work) => works.includes(work)))
+  const wanted = PEERS.filter(
+    (peer) => chosen.includes(driverOf(peer.name)) && peer.works.some((work) => works.includes(work)),
+  )
   installClients(say)
   const systems = []
   for (const { name, findVersion, leastVersion, works, start } of wanted) {
@@ -88,7 +95,7 @@ export async function startPeers(
       say(`${name} is left out: it needs version ${leastVersion} or newer, and ${version} is installed`)
     else {
       say(`starting ${name} ${version}`)
-      const driver = join(root, 'bench/peers', `${name.split(' ')[0]!.toLowerCase()}.mjs`)
+      const driver = join(root, 'bench/peers', `${driverOf(name)}.mjs`)
       systems.push({ name, version, driver, works, ...(await start(driver)) })
     }
   }

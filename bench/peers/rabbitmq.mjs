@@ -5,9 +5,9 @@
 import amqp from 'amqplib'
 import { HeardBack, isWorked } from '../../dist/bench/driver.js'
 import { answer, sumsThrough } from '../../dist/bench/peers/sum.js'
-import { drainJobs } from '../../dist/bench/queues/drain.js'
+import { drainJobs, keepBacklog } from '../../dist/bench/queues/drain.js'
 import { followJobs, payloadsOf } from '../../dist/bench/queues/jobs.js'
-import { connectPython } from '../../dist/bench/queues/python.js'
+import { connectCelery, connectPython } from '../../dist/bench/queues/python.js'
 import { textsOf } from '../../dist/bench/texts.js'
 
 const KEPT = 'kept'
@@ -26,6 +26,7 @@ export async function open({ urls }, bytes) {
   return {
     async connect(operation, prefetch) {
       if (isWorked(operation)) return connectJobs(url, bytes, operation, prefetch)
+      if (operation === 'delay') return connectCelery(url, JOBS)
       if (operation === 'jobPython') return connectPython('rabbitmq', url, bytes, prefetch)
       const connection = await amqp.connect(url, SOCKET)
       const confirmed = await connection.createConfirmChannel()
@@ -100,9 +101,13 @@ async function connectJobs(url, bytes, operation, prefetch) {
   await sender.assertQueue(JOBS, QUORUM)
   const add = (payload, properties) => publish(sender, '', JOBS, JSON.stringify(payload), properties)
   const worker = await (await amqp.connect(url, SOCKET)).createChannel()
+  if (operation === 'get') {
+    const { prepare, next } = keepBacklog(bytes, add, () => getOne(worker))
+    return { prepare, get: next }
+  }
   await worker.prefetch(prefetch)
   if (operation === 'result') return connectResults(sender, worker, add, payloadsOf(bytes))
-  if (operation === 'drain') {
+  if (operation === 'drain' || operation === 'drainAhead') {
     const { connection, handle } = drainJobs(bytes, add)
     await work(worker, handle)
     return connection
@@ -110,6 +115,13 @@ async function connectJobs(url, bytes, operation, prefetch) {
   const { operations, taken, finished } = followJobs(bytes, add)
   await work(worker, ({ id }) => taken(id), finished)
   return operations
+}
+
+async function getOne(channel) {
+  const message = await channel.get(JOBS)
+  if (message === false) throw new Error('basic.get found no message, although the queue has a backlog')
+  JSON.parse(message.content.toString())
+  channel.ack(message)
 }
 
 /** A result is a direct reply, which is not stored. */

@@ -2,6 +2,7 @@
  * Measures what many waiting jobs cost. The cluster is filled only once, while the queue exists. For the figures
  * without a queue, the queue is deleted, and its jobs remain as publications.
  */
+
 import { connect } from '../../src/client/client.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import type { Cluster } from '../cluster.ts'
@@ -12,6 +13,7 @@ import { memory, recover, startUp } from '../life.ts'
 import { figure } from '../report.ts'
 import type { RoundOptions } from '../rounds.ts'
 import { until } from '../until.ts'
+import { WARM_UP } from '../warm-up.ts'
 import type { BacklogWork } from '../works.ts'
 import { measureUrgent } from './urgent.ts'
 
@@ -123,7 +125,7 @@ async function inTurns(
   progress: (turn: string, value: number) => void,
 ): Promise<Compared> {
   const values: Compared = [[], []]
-  for (const queue of queues) await measure(queue, warmUpSeconds)
+  for (const queue of queues) await measure(queue, warmUpSeconds ?? WARM_UP.plain)
   for (let round = 1; round <= rounds; round++) {
     for (const index of round % 2 === 1 ? [0, 1] : [1, 0]) {
       const value = await measure(queues[index]!, seconds)

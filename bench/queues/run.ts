@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { throughListener, withListeners } from '../amqp/listener.ts'
 import { fill, MILLION, type Say, startClusters, type Version } from '../clusters.ts'
 import type { Options } from '../options.ts'
-import { describeSample, type Row, rowsOf, type Setting, withBase } from '../report.ts'
+import { describeSample, nameWithPrefetch, type Row, rowsOf, type Setting, withBase } from '../report.ts'
 import { measureWork, type Turn, unitOf } from '../rounds.ts'
 import type { System } from '../system.ts'
 import { BACKLOG_WORKS, type BacklogWork, type LifeWork, type LoadWork, WORKS } from '../works.ts'
@@ -16,9 +16,6 @@ import { backlogOf, measureBacklog } from './backlog.ts'
 /** @param versions those that have queues; the first is this one */
 export type Bench = { versions: readonly Version[]; peers: readonly System[]; options: Options; say: Say }
 export type Measured = { rows: Row[]; filesAreEqual: boolean }
-
-/** V8 needs at least 6 s to compile what a job runs through. All systems get this multiple of the usual warm-up. */
-const WARM_UP = 3
 
 export const hasQueues = ({ root }: Version): boolean => existsSync(join(root, 'src/services/queues'))
 
@@ -37,23 +34,31 @@ export async function measureQueueLoad(key: string, setting: Setting, bench: Ben
   try {
     for (const cluster of [...own.clusters, ...plain.clusters])
       await fill(cluster, Math.round(setting.history * MILLION), say)
-    const clusters = isAmqp ? own.clusters.map(throughListener) : own.clusters
-    const systems = [...clusters, ...peers.filter(({ works }) => works?.includes(key))]
-    const turns: Turn[] = [
-      ...plain.clusters.map((system) => ({ system, work: WORKS[work.base!]! })),
-      ...systems.map((system) => ({ system, work })),
+    const clusters = isAmqp ? await Promise.all(own.clusters.map(throughListener)) : own.clusters
+    const ablePeers = peers.filter(({ works }) => works?.includes(key))
+    const compared: Turn[] = [
+      ...[...clusters, ...ablePeers].map((system) => ({ system, work })),
+      ...ablePeers.flatMap((peer) => withLargerPrefetch(peer, work)),
     ]
-    const rounds = { ...options, warmUpSeconds: options.warmUpSeconds * WARM_UP }
-    const samples = await measureWork(turns, setting.bytes, rounds, ({ name }, round, sample) =>
+    const turns = [...plain.clusters.map((system) => ({ system, work: WORKS[work.base!]! })), ...compared]
+    const samples = await measureWork(turns, setting.bytes, options, ({ name }, round, sample) =>
       say(`${key}, ${name}, round ${round} of ${options.rounds}: ${describeSample(sample, unitOf(work))}`),
     )
-    const names = systems.map(({ name }) => name)
+    const names = compared.map(({ system }) => system.name)
     const [first, ...others] = rowsOf(key, work, setting, names, samples.slice(bases.length))
     measured.rows = [work.base === undefined ? first! : withBase(first!, work.base, samples[0]!), ...others]
   } finally {
     measured.filesAreEqual = (await Promise.all([own.stop(), plain.stop()])).every(Boolean)
   }
   return measured
+}
+
+/** Beside a worker that takes ahead, a peer gets a second turn, in which it may hold as many jobs. */
+function withLargerPrefetch(peer: System, work: LoadWork | LifeWork): Turn[] {
+  if (!('stock' in work)) return []
+  const { stock } = work
+  const system = { ...peer, name: nameWithPrefetch(peer.name, stock) }
+  return [{ system, work: { ...work, concurrency: stock, inFlight: 2 * stock } }]
 }
 
 /** All figures of the backlog come from one filling, and only this version with its built-in engine is measured. */

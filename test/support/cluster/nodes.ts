@@ -42,8 +42,12 @@ export type Nodes = {
   remove(): Promise<void>
 }
 
-/** Starts nothing yet. A single node has neither peers nor a secret. */
-export async function planNodes(count: number, variables: Record<string, string> = {}): Promise<Nodes> {
+/** Starts nothing yet. A single node has neither peers nor a secret. @param flags those of Node.js */
+export async function planNodes(
+  count: number,
+  variables: Record<string, string> = {},
+  flags: readonly string[] = [],
+): Promise<Nodes> {
   const folder = mkdtempSync(join(tmpdir(), 'compasso-nodes-'))
   const offsets = await Promise.all(Array.from({ length: count }, () => freeOffset({ AMQP_PORT: '5672' })))
   const PEERS = offsets.map((offset) => `127.0.0.1:${offset}`).join()
@@ -51,7 +55,7 @@ export async function planNodes(count: number, variables: Record<string, string>
   const nodes = offsets.map((offset, index) => {
     const own = { PORT_OFFSET: String(offset), DATA_DIR: join(folder, `host-${index + 1}`) }
     const env: Record<string, string> = { ...common, ...own, ...variables }
-    return createNode(folder, env, loadConfig({ PEERS, ...env }))
+    return createNode(folder, env, loadConfig({ PEERS, ...env }), flags)
   })
   return {
     nodes,
@@ -67,7 +71,7 @@ export async function planNodes(count: number, variables: Record<string, string>
   }
 }
 
-function createNode(cwd: string, env: Record<string, string>, config: Config): TestNode {
+function createNode(cwd: string, env: Record<string, string>, config: Config, flags: readonly string[]): TestNode {
   const host = '127.0.0.1'
   let child: ChildProcess | undefined
   let ended: Promise<number | string> = Promise.resolve('never started')
@@ -85,7 +89,7 @@ function createNode(cwd: string, env: Record<string, string>, config: Config): T
     log: () => log,
     start(changes) {
       // A node stops when this channel closes, so a test that is killed leaves none behind.
-      child = spawn(process.execPath, [PROGRAM, 'node'], {
+      child = spawn(process.execPath, [...flags, PROGRAM, 'node'], {
         cwd,
         // Linux shares the CPU among sessions, and each separate process has one too.
         detached: true,
