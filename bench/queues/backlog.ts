@@ -125,6 +125,7 @@ async function inTurns(
   progress: (turn: string, value: number) => void,
 ): Promise<Compared> {
   const values: Compared = [[], []]
+  // The usual half minute would use up the backlog.
   for (const queue of queues) await measure(queue, warmUpSeconds ?? WARM_UP.plain)
   for (let round = 1; round <= rounds; round++) {
     for (const index of round % 2 === 1 ? [0, 1] : [1, 0]) {

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Took } from '../../../bench/driver.ts'
 import { measureCalls } from '../../../bench/load.ts'
+import { keepBacklog } from '../../../bench/queues/drain.ts'
 import { followJobs, type JobPayload, Outputs } from '../../../bench/queues/jobs.ts'
 
 test('a job is done only when it is both confirmed and finished, in either order', async () => {
@@ -56,4 +57,19 @@ test('a second output of a job is doubled, and a second delivery of one output i
   assert.equal(outputs.doubled, 0)
   outputs.add(1, 9)
   assert.equal(outputs.doubled, 1)
+})
+
+test('a backlog never runs dry, and a round at twice the known rate adds nothing', async () => {
+  let [added, consumed] = [0, 0]
+  const { prepare, next } = keepBacklog(
+    100,
+    async () => added++,
+    () => assert.ok(++consumed <= added),
+  )
+  await prepare(1)
+  for (let i = 0; i < 1500; i++) await next()
+  await prepare(2)
+  const before = added
+  for (let i = 0; i < 6000; i++) await next()
+  assert.equal(added, before)
 })

@@ -67,3 +67,18 @@ test('a workload with queues is shown as a multiple of its baseline, but memory 
   assert.equal(lastLine('idle-schedules', [3], 'idle', [2.5]), 'against idle (2.5 % of a core): 0.5 % of a core more')
   assert.equal(lastLine('backlog-start', [3], 'no queue', [3.5]), 'against no queue (3.5 s): 0.5 s less')
 })
+
+test('nodes and separate processes each have their own ratio to a peer', () => {
+  const rounds = [samples(300), samples(200), samples(100)]
+  const rows = rowsOf('amqp-get', WORKS['amqp-get']!, SETTING, ['nodes', 'this', 'RabbitMQ'], rounds)
+  assert.match(describe(rows), /RabbitMQ {2}100 per second .* nodes × 3\.00 .* this × 2\.00 /)
+  assert.equal(rowsOf('jobs', WORKS.jobs!, SETTING, ['this', 'RabbitMQ', 'NATS'], rounds)[2]!.separateRatio, undefined)
+})
+
+test('--work goals can be measured on nodes, with RabbitMQ as the only peer', () => {
+  const { works, peers } = readOptions(['--work', 'goals', '--nodes', '--peer', 'RabbitMQ'])
+  assert.deepEqual([works.length, peers], [17, ['rabbitmq']])
+  assert.deepEqual(readOptions([]).peers, [])
+  assert.ok(readOptions(['--peers']).peers.includes('nats'))
+  assert.throws(() => readOptions(['--peer', 'rabbit']), /there is no peer "rabbit"; one of rabbitmq, nats, redis, /)
+})
