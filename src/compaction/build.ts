@@ -15,7 +15,7 @@ import {
   type RetentionPolicies,
   type RetentionPolicy,
 } from '../protocol/storage.ts'
-import { bytesByOwner, policyFor, type RetentionLimits, TOLERANCE } from './expiry.ts'
+import { bytesByOwner, OVERSHOOT, policyFor, type RetentionLimits, TOLERANCE } from './expiry.ts'
 import type { FileAccess } from './file-access.ts'
 import { LineFilter } from './filter.ts'
 import { type ArchivedLog, type Manifest, manifestFormatAt, manifestName, showManifest } from './manifest.ts'
@@ -153,7 +153,7 @@ function slackOf(
   let slack = segmentBytes
   const consider = (policy: RetentionPolicy | null | undefined, bytes: number): void => {
     if (isLimit(policy) && policy.bytes > 0)
-      slack = Math.min(slack, Math.ceil(Math.max(1.25 * policy.bytes - bytes, TOLERANCE * policy.bytes)))
+      slack = Math.min(slack, Math.ceil(Math.max(OVERSHOOT * policy.bytes - bytes, TOLERANCE * policy.bytes)))
   }
   const channels = sizesOf(catalog.publications)
   consider(policies.default, 0)

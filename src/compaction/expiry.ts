@@ -31,6 +31,8 @@ export type RetentionLimits = Ages & {
 
 /** The share of a limit by size that counts as a small excess. */
 export const TOLERANCE = 1 / 8
+/** A compaction is due when lines may take this multiple of their limit by size. */
+export const OVERSHOOT = 1.25
 
 type Cursor = {
   /** Lines go up to this position; and up to `undated`, if their own time is at most `time`. */

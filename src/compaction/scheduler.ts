@@ -13,7 +13,7 @@ import {
   type Storage,
 } from '../protocol/storage.ts'
 import type { Manifest } from './manifest.ts'
-import { createStopwatch, followCalendar, readStopwatch, type Stopwatch } from './stopwatch.ts'
+import { createStopwatch, followCalendar, readStopwatch } from './stopwatch.ts'
 import { causeOfCompaction, PACES, type Paces, type Timing, type TimingInputs } from './timing.ts'
 
 /** A snapshot in `archive/` or in the staging folder, with the SHA-256 of its manifest. */
@@ -54,7 +54,6 @@ export type SchedulerInputs = TimingInputs & {
 }
 
 export type Scheduler = Timing & {
-  readonly stopwatch: Stopwatch
   task: CompactionTask | null
   taskAt: number
   /** What the staging folder has. A snapshot that was fetched is agreed. */
