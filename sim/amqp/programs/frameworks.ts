@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { callTx } from '../channel.ts'
 import { askServer } from '../cluster/compaction.ts'
+import { fail } from '../ledger/records.ts'
 import type { Program } from '../stage.ts'
 
 /** Laravel and Symfony declare a queue for each delay, which expires soon after its messages. */
@@ -107,6 +108,32 @@ export const polling: Program = async (stage) => {
     for (let delivery = await channel.get(polled); delivery !== null; delivery = await channel.get(polled))
       channel.settle(delivery, 'ack')
     channel.publish([polled])
+  })
+}
+
+/** The only client of two queues waits for no confirm, and must see what it has done before. */
+export const readBack: Program = async (stage) => {
+  const { random, ledger } = stage
+  const [own, rejects] = await stage.declare({ name: 'own', deadTo: ['rejects'] }, { name: 'rejects', inMemory: true })
+  let connections = 0
+  stage.favoured.push('write of a listener is late')
+  await stage.own([rejects], async (channel) => {
+    // The last get of an earlier connection may take a message, and so may a late take without fences.
+    const isAlone = ++connections === 1 && !stage.isUpgrading
+    const check = (holds: boolean, what: string): unknown =>
+      holds || !isAlone || !stage.isBusy || channel.term !== ledger.term.n || fail('wrong', what)
+    for (let [ready, dead] = [0, 0]; stage.isBusy; await sleep(random.pick([0, 0, 600]))) {
+      for (let left = ready > 0 ? 0 : random.pick([1, 3]); left > 0; left--, ready++) channel.publish([own])
+      if (random.chance(0.5)) {
+        const { messageCount } = await channel.amqp.checkQueue('rejects')
+        check(messageCount === dead, `a count has ${messageCount} of ${dead} dead letters`)
+      }
+      const [delivery, verdict] = [await channel.get(own), random.pick(['ack', 'requeue', 'reject'] as const)]
+      check(delivery !== null, `a get has found none of ${ready} messages`)
+      if (delivery !== null) channel.settle(delivery, verdict)
+      if (verdict !== 'requeue') ready--
+      if (verdict === 'reject') dead++
+    }
   })
 }
 

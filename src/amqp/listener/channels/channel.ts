@@ -83,12 +83,26 @@ export class Channel {
     return null
   }
 
-  /** A method with a reply waits for the channel's earlier work, so that a count or a get sees it. */
   async #answer(method: Method): Promise<void> {
-    await this.#context.work.settled
+    await this.#workBefore(method)
     if (this.isClosed) return
-    const reply = await this.#carryOut(method)
-    if (reply !== null && !method.fields.nowait) this.#context.send(`${method.name}Ok`, reply ?? {})
+    try {
+      const reply = await this.#carryOut(method)
+      if (reply !== null && !method.fields.nowait) this.#context.send(`${method.name}Ok`, reply ?? {})
+    } catch (error) {
+      // A refusal closes the channel, which must send its last confirms first.
+      await this.#context.work.replicated.settled
+      throw error
+    }
+  }
+
+  /** A method with a reply waits for the channel's earlier work, so that a count or a get sees it. */
+  #workBefore({ name, fields }: Method): Promise<unknown> | null {
+    const { work, vhost } = this.#context
+    if (name === 'BasicGet') return work.additions
+    // Celery declares its queue for replies before each task.
+    const isInMemory = name === 'QueueDeclare' && vhost.queues.get(fields.queue)?.store.isShared === false
+    return isInMemory ? work.others.settled : work.settled
   }
 
   /** @returns the fields of the reply, or null if that has been sent */

@@ -6,11 +6,12 @@ import type { Login } from '../access/logins.ts'
 import type { Guard } from '../access/rights.ts'
 import type { Budget } from '../budget.ts'
 import type { Message } from '../message.ts'
-import { Pending } from '../pending.ts'
+import type { Pending } from '../pending.ts'
 import type { Queue } from '../queues/queue.ts'
 import type { Exchange } from '../routing/exchange.ts'
 import type { Vhost } from '../vhost.ts'
 import { type Refusal, refuse } from '../wire/refusal.ts'
+import { Work } from './work.ts'
 
 /** The name under which a client consumes direct replies. The queue behind it has a suffix. */
 export const REPLY_TO = 'amq.rabbitmq.reply-to'
@@ -43,8 +44,7 @@ export class ChannelContext {
   readonly guard: Guard | null
   /** Closes the channel because of work that has failed after its method. */
   readonly fail: (refusal: Refusal) => void
-  /** The publishes and outcomes that have no answer yet. */
-  readonly work = new Pending()
+  readonly work = new Work()
   /** Whether a publish without confirms was not stored. The acks that wait for it then do not count. */
   hasLostPublish = false
   /** It stands for a queue whose name is left empty. */
