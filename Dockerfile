@@ -16,7 +16,7 @@ RUN npx tsc && npx tsc -p src/console/page \
   && find src/console/page \( -name '*.css' -o -name '*.svg' \) -exec cp --parents -t dist {} +
 
 FROM $BASE_IMAGE
-ENV NODE_ENV=production MALLOC_ARENA_MAX=1
+ENV NODE_ENV=production MALLOC_ARENA_MAX=1 MALLOC_MMAP_THRESHOLD_=2097152 MALLOC_TRIM_THRESHOLD_=33554432
 WORKDIR /app
 COPY package.json LICENSE ./
 COPY --from=build /app/production node_modules
@@ -35,4 +35,4 @@ HEALTHCHECK --interval=5s --timeout=4s --start-period=5m CMD ["/app/scripts/cont
 COPY --from=build /app/dist/src dist/src
 COPY scripts scripts
 # Starts as root only to become whoever owns /data, see there.
-ENTRYPOINT ["node", "--max-semi-space-size=4", "--heap-growing-percent=100", "--no-concurrent-array-buffer-sweeping", "/app/scripts/container.mjs"]
+ENTRYPOINT ["node", "--max-semi-space-size=16", "--initial-old-space-size=64", "--heap-growing-percent=100", "--no-concurrent-array-buffer-sweeping", "/app/scripts/container.mjs"]

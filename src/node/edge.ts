@@ -26,8 +26,8 @@ export type Edge = {
 
 const EXIT_MS = 500
 const AGAIN_MS = 1000
-/** This is what `--max-semi-space-size=4` gives a process. */
-const YOUNG_MB = 12
+/** This is what `--max-semi-space-size=16` gives a process. */
+const YOUNG_MB = 48
 
 /** The thread loads its modules at once, while the main thread loads its own. */
 export function loadEdge(env: Environment, logger: Logger, events: RoleEvents): Edge {

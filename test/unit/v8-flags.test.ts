@@ -10,5 +10,6 @@ for (const [file, start] of [
   test(`${file} starts Node with the same settings for memory as the launcher`, () => {
     const text = readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8')
     assert.deepEqual(start.exec(text)?.[0].match(/--[\w=-]+/g), V8_FLAGS)
-    for (const [name, value] of Object.entries(MALLOC_ENV)) assert.match(text, new RegExp(` ${name}=${value}$`, 'm'))
+    for (const [name, value] of Object.entries(MALLOC_ENV))
+      assert.match(text, new RegExp(` ${name}=${value}( |$)`, 'm'))
   })

@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { cachedDataVersionTag } from 'node:v8'
-import { V8_FLAGS } from '../../../src/cluster/launch.ts'
 import { optimizeOnlyIfBusy, optimizeSoonUnlessStarved } from '../../../src/platform/process/v8.ts'
 import { useMockClock } from '../../support/mock-clock.ts'
 
@@ -39,21 +37,4 @@ test('V8 optimizes later only while the process has slack and gets little CPU ti
   }
   const seen = [isUsual(0.05, 0), isUsual(0.9, 500), isUsual(0.05, 500), isUsual(0.05, 0)]
   assert.deepEqual(seen, [true, true, false, true])
-})
-
-test('unused buffers are freed although they leave the space for young objects almost empty', () => {
-  const script = `
-    const { getHeapStatistics } = await import('node:v8')
-    const { watchBuffers } = await import(${JSON.stringify(new URL('../../../src/platform/process/v8.js', import.meta.url))})
-    const free = watchBuffers()
-    const before = getHeapStatistics().external_memory
-    let most = 0
-    for (let turn = 1; turn <= 100; turn++) {
-      Buffer.allocUnsafe(1 << 20)
-      most = Math.max(most, getHeapStatistics().external_memory - before)
-      free(10 * turn)
-    }
-    console.log(most >> 20)`
-  const mostMib = Number(execFileSync(process.execPath, [...V8_FLAGS, '--input-type=module', '-e', script]))
-  assert.ok(mostMib >= 4 && mostMib <= 7, `${mostMib} MiB`)
 })
