@@ -8,6 +8,7 @@ import { DISK_MUTANTS } from './disk.ts'
 import { ISSUER_MUTANTS } from './issuers.ts'
 import { LEVEL_MUTANTS } from './levels.ts'
 import { LISTENER_MUTANTS } from './listener.ts'
+import { LIST_MUTANTS } from './lists.ts'
 import type { Mutant } from './mutant.ts'
 import { QUEUE_MUTANTS } from './queues.ts'
 import { RAW_MUTANTS } from './raw.ts'
@@ -328,6 +329,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LEVEL_MUTANTS,
   ...TIME_MUTANTS,
   ...QUEUE_MUTANTS,
+  ...LIST_MUTANTS,
   ...LISTENER_MUTANTS,
   ...WORKFLOW_MUTANTS,
 ]

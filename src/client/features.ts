@@ -19,6 +19,8 @@ const FEATURES = {
   overlap: { level: LEVELS.workflows, names: /^schedule\.set overlap$/ },
   /** The servers link steps to their parents, and report which jobs a lease still holds. */
   linkedSteps: { level: LEVELS.workflows },
+  /** A take may ask for its jobs as lines. Python does not, because it decodes MessagePack in C. */
+  jobLines: { level: LEVELS.fewerCommits },
 } satisfies Record<string, Row>
 
 export type Feature = keyof typeof FEATURES

@@ -24,7 +24,8 @@ import { noteClosed, noteDeath } from './workflows/links.ts'
 const LONGEST_BACKOFF_MS = 3_600_000
 const MAX_WORKERS = 32
 
-const byPriority = (job: Job): number => -job.priority
+/** `-job.priority` would usually be -0, which V8 allocates for each comparison. */
+const byPriority = (job: Job): number => 0 - job.priority
 const byDue = (job: Job): number => job.due
 const byEnd = (lease: Lease): number => lease.until
 

@@ -63,7 +63,7 @@ export type LineFields = {
   due: number | undefined
   dedupe: string | undefined
   priority: number | undefined
-  meta: Data | Payload | undefined
+  meta: Payload | undefined
 }
 
 /** The fields that a request adds to its line. @param path where the job is in its request */

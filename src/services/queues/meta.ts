@@ -36,8 +36,8 @@ const SOUGHT_KEY = /(?<=[{,]")[pmr](?=(?:ayload|essage|esult)":)/g
  * Readers find a line's last value by the first key `payload` or `message`, without following the nesting
  * (store/files/item.ts). So the first letter of such a key is written as an escape, which JSON reads alike.
  */
-export function metaInLine(meta: Data): Data | Payload {
+export function metaInLine(meta: Data): Payload {
   const text = stringify(meta)
   const hidden = text.replace(SOUGHT_KEY, (letter) => `\\u00${letter.charCodeAt(0).toString(16)}`)
-  return hidden === text ? meta : new Payload(hidden)
+  return new Payload(hidden)
 }

@@ -1,8 +1,10 @@
 /** A payload that stays bytes gives the same lines and replies as one that is a string. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import fc from 'fast-check'
 import { readHead } from '../../../src/core/records/head.ts'
-import { LINE_END, makeLine, makeLineParts } from '../../../src/core/records/lines.ts'
+import { createLineWriter, type LineHead, makeLine, takeLines } from '../../../src/core/records/lines.ts'
+import { writeLine } from '../../../src/core/records/new-lines.ts'
 import { escapeJson } from '../../../src/protocol/escape.ts'
 import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import { toPayloadBytes } from '../../../src/protocol/msgpack/to-json.ts'
@@ -25,13 +27,35 @@ function bytesOf(value: unknown) {
   return toPayloadBytes(packed, 0, packed.length) as Payload
 }
 
+/** @param room how many bytes the writer has left before it must grow */
+function written(head: LineHead, body: Record<string, unknown>, room = 0) {
+  const writer = createLineWriter()
+  const start = writer.bytes.length - room
+  writer.used = start
+  writeLine(writer, head, body)
+  return takeLines(writer).subarray(start).toString()
+}
+
+test('a line has the same bytes with any fields, wherever its buffer has to grow', () => {
+  const text = fc.oneof(fc.string(), fc.string({ unit: 'binary' }))
+  const fields = fc.dictionary(text, fc.oneof(text, fc.maxSafeInteger(), fc.jsonValue(), fc.constant(undefined)))
+  const time = fc.oneof(fc.maxSafeInteger(), fc.double({ noNaN: true, noDefaultInfinity: true }))
+  fc.assert(
+    fc.property(fc.record({ id: text, time, clock: fc.maxSafeNat() }), fields, fc.nat(300), (some, rest, room) => {
+      const head = { ...HEAD, ...some }
+      const body = { ...rest, payload: bytesOf('é') }
+      assert.equal(written(head, body, room), makeLine(head, body))
+    }),
+    { numRuns: 1000 },
+  )
+})
+
 test('the line, its length and the job that is read from it are the same', () => {
   for (const value of VALUES) {
     const text = new Payload(escapeJson(JSON.stringify(value)))
     const fields = { user: undefined, channel: 'forró', key: 'a"b', due: 5, meta: { a: [1.5] } }
     const line = makeLine(HEAD, { ...fields, payload: text })
-    const parts = makeLineParts(HEAD, { ...fields, payload: bytesOf(value) })
-    assert.equal(parts.text + Buffer.from(parts.payload!) + LINE_END, line)
+    assert.equal(written(HEAD, { ...fields, payload: bytesOf(value) }), line)
     assert.equal(
       bytesOfJson({ ...fields, payload: bytesOf(value) }),
       Buffer.byteLength(stringify({ ...fields, payload: text })),
@@ -45,7 +69,7 @@ test('the line, its length and the job that is read from it are the same', () =>
 
 test('a payload that is not the last field keeps its place', () => {
   const body = { payload: bytesOf('é'), after: 1 }
-  assert.deepEqual(makeLineParts(HEAD, body), { text: makeLine(HEAD, body), payload: null })
+  assert.equal(written(HEAD, body), makeLine(HEAD, body))
   assert.match(makeLine(HEAD, body), /"payload":"é","after":1}\n$/)
 })
 

@@ -77,6 +77,25 @@ test('a take leaves out erased jobs, and has no lease if none is left', async ()
   assert.deepEqual([lease, jobs, erased], [null, [], [first, third]])
 })
 
+test('a take gets no lines if one is missing, or if an erasure begins or ends while they are read', async () => {
+  const { call, add, take, completion, lines, disk, cut, state } = setUp()
+  const n = add('eva')
+  const taken = take(1)
+  const read = () => completion.takeLines(taken, lines.length)
+  disk.has.delete(n)
+  assert.equal(await read(), null)
+  disk.has.add(n)
+  const reply = (await read())!
+  assert.deepEqual([JSON.parse(String(reply.lines)).payload, reply.attempts], ['eva', [1]])
+  const before = read()
+  call('(erase)', { kind: 'user', user: 'eva' })
+  assert.equal(await before, null)
+  const during = read()
+  cut()
+  state.storage.lingering = []
+  assert.equal(await during, null)
+})
+
 test("a missing line counts as erased only before the server's snapshot, in a cluster that has erased", async () => {
   const { call, add, disk, cut, completion, state, lines, until, errors, open } = setUp()
   const [gone, kept] = [add('eva'), add('ana')]

@@ -46,7 +46,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '5843d55466735f14',
+      requests: '4e1a4741107cea22',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,

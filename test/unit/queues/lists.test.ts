@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { LIMITS } from '../../../src/protocol/limits.ts'
+import { PayloadBytes } from '../../../src/protocol/payload/payload.ts'
+import { jobField, listOf, mapOf } from '../../../src/services/queues/fields.ts'
+import { quickListOf } from '../../../src/services/queues/lists.ts'
+import { job, message } from '../../../src/services/queues/message.ts'
+
+const payload = new PayloadBytes(Buffer.from('1'))
+const tooLarge = new PayloadBytes(Buffer.alloc(LIMITS.payloadBytes + 1, '1'))
+const VALUES = [
+  null,
+  0,
+  1,
+  -1,
+  1.5,
+  256,
+  2 ** 53,
+  '',
+  ' ',
+  'k',
+  'k'.repeat(129),
+  '2027-01-31T09:00Z',
+  {},
+  [],
+  payload,
+  tooLarge,
+]
+
+for (const [name, shape, valid] of [
+  ['jobs', job, { payload }],
+  ['follow-ups', message, { channel: 'q', payload }],
+  ['results', { n: jobField, result: job.payload.optional() }, { n: 1 }],
+] as const)
+  test(`the quick check of ${name} accepts the same lists as the full one, with the same values`, () => {
+    const [quick, full] = [quickListOf(shape), listOf(mapOf(shape), '')]
+    let accepted = 0
+    const compare = (list: unknown) => {
+      const [got, wanted] = [quick.safeParse(list), full.safeParse(list)]
+      assert.deepEqual([got.success, got.data], [wanted.success, wanted.data])
+      if (got.success) accepted++
+    }
+    for (const value of VALUES) {
+      compare(value)
+      compare([valid, value])
+      for (const field of [...Object.keys(shape), 'delay', 'toString']) {
+        compare([valid, Object.freeze({ ...valid, [field]: value })])
+        compare([{ [field]: value }])
+      }
+    }
+    for (const length of [LIMITS.leaseJobs, LIMITS.leaseJobs + 1]) compare(Array(length).fill(valid))
+    assert.ok(accepted > 10, `${accepted} lists were valid`)
+  })
