@@ -73,6 +73,7 @@ const ROWS: readonly Row[] = [
   ['the sweep ignores native messages', 'reusedNames', `${QUEUES}/replicated.js`, "typeof last === 'string'", 'true'],
   ['a commit ignores the limit on memory', 'fanOut', `${CHANNELS}/channel.js`, 'context.link.throttle()', 'null'],
   ['a get overtakes a publish', 'readBack', `${CHANNELS}/channel.js`, 'work.additions', 'work.others.settled'],
+  ['a held ack is never sent', 'delays', `${CHANNELS}/held-acks.js`, 'this.#resolve();', ''],
   ['a count overtakes a reject', 'readBack', `${CHANNELS}/channel.js`, 'work.others.settled', 'null'],
   ['a message is refused for its priority', 'priorities', `${QUEUES}/outbox.js`, "=== 'no_memory'", "=== 'never'"],
   ['an erased job gets a dead letter', 'retries', `${QUEUES}/forwarder.js`, "fate === 'dropped' &&", ''],

@@ -15,6 +15,20 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     ...COPIES,
   },
   {
+    name: 'queues: a take skips its barrier beyond the promises',
+    file: 'core/writes/ordering.js',
+    find: 'r.clock <= boundOfOrder(r)',
+    replace: 'true',
+    ...CALM,
+  },
+  {
+    name: 'queues: a take skips its barrier before an unordered event',
+    file: 'core/writes/ordering.js',
+    find: 'nextOrigin(r) === null',
+    replace: 'true',
+    ...CALM,
+  },
+  {
     name: 'queues: an old lease can finish a job',
     file: 'services/queues/finish.js',
     find: ': job.lease === lease;',

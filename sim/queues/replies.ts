@@ -32,6 +32,8 @@ const LOADING_MS = 300
 /** The longest time that reading the files takes, and how often a paused server is looked at, ms. */
 const READ_MS = 3
 const PAUSED_MS = 50
+/** An event that a take has missed is usually ordered within this time. */
+const ORDERED_MS = 500
 
 type Reply = (outcome: Outcome, park?: Park) => void
 
@@ -100,6 +102,18 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
     return { ...taken, jobs }
   }
 
+  /** The wake for an event from before the take may have passed the broker already. */
+  const checkWithoutBarrier = (request: ClientRequest): void => {
+    const [{ id, stamp, mayPark }, { position, clock, installed }] = [request, replica]
+    countFault(world, 'take parked without a barrier')
+    if (!mayPark || waitOf(request) === 0) check.fail(`${id} cannot wait, and is answered without a barrier`)
+    later(() => {
+      const next = check.lines.get(position + 1)
+      const isOfView = installed!.view.members.some(({ origin }) => origin === next?.origin)
+      if (isOfView && next!.clock <= stamp && stamp <= clock) check.fail(`Q11: ${id} is parked before line ${next!.n}`)
+    }, ORDERED_MS)
+  }
+
   /** @param again gives the request to the core once more; null if that was done */
   const replyToTake = (request: ClientRequest, data: Taken, reply: Reply, again: (() => void) | null): void => {
     if (data.jobs.length > 0) return later(() => reply({ data: withLines(data) }))
@@ -163,6 +177,7 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
     }
     const replyTo: ParkingAnswer = (outcome) => {
       if (!('data' in outcome)) return reply(outcome)
+      if (request.service === take.name && outcome.stale) checkWithoutBarrier(request)
       if (request.service === take.name)
         return replyToTake(request, outcome.data as Taken, reply, hasWaited ? null : again)
       const queue = findQueue(state, request.data.queue as string)

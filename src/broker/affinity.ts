@@ -11,6 +11,7 @@ import { isAt } from '../protocol/bytes.ts'
 import { encode } from '../protocol/msgpack/codec.ts'
 import { isMapValue } from '../protocol/msgpack/entries.ts'
 import { contentAt, isArrayType, isMapType } from '../protocol/msgpack/values.ts'
+import { isPark } from '../protocol/park.ts'
 import type { Request } from './dispatch.ts'
 
 /** A publication belongs to a stream if it comes this soon after the last one or after a reply, ms. */
@@ -26,7 +27,9 @@ const MAX_OWED_MS = 50
 
 const PUBLISH = Buffer.from('\xa7service\xa7publish', 'latin1')
 
-const OF_JOBS = ['enqueue', 'queue.take', 'queue.finish'].map((name) =>
+/** The listener asks these regularly. On another server, each would end a promise ahead (core/writes/ahead.ts). */
+const OF_LISTENER = ['listener', 'listener.hold', 'queues']
+const OF_JOBS = ['enqueue', 'queue.take', 'queue.finish', ...OF_LISTENER].map((name) =>
   Buffer.concat([encode('service'), encode(name)]),
 )
 /** A longer message is enough work for a commit of its own, and goes to the least busy server. */
@@ -34,6 +37,9 @@ const SHORT_BYTES = 4096
 
 const RETRIABLE = encode({ retriable: true }).subarray(1)
 const REFUSAL_BYTES = 1024
+const STALE = encode({ stale: true }).subarray(1)
+/** Only the timestamp and the clock follow that field. */
+const STALE_BYTES = 48
 
 /** It looks only at the first request of a batch. */
 export function isOfJobs(body: Buffer): boolean {
@@ -81,9 +87,10 @@ export class Affinity<Worker extends Taker> {
     return this.#worker
   }
 
-  /** A server that cannot write, as with a full disk, is never behind. Its refusal ends the turn of jobs. */
+  /** A server with a full disk, or one that is cut off, is never behind. Its refusal or stale read ends the turn. */
   replied(worker: Worker, body: Buffer): void {
-    if (worker === this.#forJobs && body.subarray(0, REFUSAL_BYTES).includes(RETRIABLE))
+    if (worker !== this.#forJobs || isPark(body)) return
+    if (body.subarray(0, REFUSAL_BYTES).includes(RETRIABLE) || body.includes(STALE, -STALE_BYTES))
       this.#jobsSince = Number.NEGATIVE_INFINITY
   }
 }

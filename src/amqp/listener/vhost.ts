@@ -10,6 +10,7 @@ import { type Declarer, type Owners, ownedBy } from './access/owners.ts'
 import { sendNamesOf } from './access/rights.ts'
 import { Budget } from './budget.ts'
 import { Buffers } from './buffers.ts'
+import { HeldAcks } from './channels/held-acks.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
 import { EventCopier } from './own/events.ts'
@@ -41,6 +42,7 @@ export class Vhost {
   readonly unacked = new Budget(LISTENER_LIMITS.unackedBytes)
   readonly buffers = new Buffers()
   readonly unread = new Unread()
+  readonly heldAcks = new HeldAcks()
   readonly requests: OwnRequests
   readonly complain: Complain
   readonly term: Term

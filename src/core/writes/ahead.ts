@@ -4,13 +4,15 @@
  * events with its quorum alone, and the others wake up less often (urgency.ts).
  *
  * - A server that has promised a clock ahead passes it before it takes a request or makes an event.
- * - Only the order uses such a promise. It does not show that its maker is still in the view, which a read must know.
+ * - Such a promise does not show that its maker is still in the view, which a read must know. So only the order uses it,
+ *   and a long poll that is parked. That poll has missed no event of this view, and so no wake. If the view has ended,
+ *   the broker's timer sends it again. The reply that the broker keeps for an early end of the wait is `stale`.
  */
 import { MAX_TRUSTED } from '../../protocol/lamport.ts'
 import type { Replica } from '../state.ts'
 
 /** How far ahead a promise is. A job takes about 30 ticks, and a promise must last until the next delayed ack. */
-const AHEAD_TICKS = 1024
+const AHEAD_TICKS = 4096
 
 /** The clock that the next ack promises ahead, if any. A clock jumps only after a stream, and so seldom. */
 export function promiseAhead(r: Replica): number | undefined {

@@ -6,6 +6,7 @@ import { createBackEnd } from '../../../src/broker/backend.ts'
 import { Dispatch, type Request } from '../../../src/broker/dispatch.ts'
 import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { encode } from '../../../src/protocol/msgpack/codec.ts'
+import { writePark } from '../../../src/protocol/park.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
 import { waitFor } from '../../support/wait.ts'
 
@@ -150,7 +151,7 @@ test('the short requests of jobs stay with one server for a minute, or until it 
     [choose(59_001, { ...add, data: 'x'.repeat(4096) }), choose(59_002, { service: 'queue.job' })],
     [1, 2],
   )
-  assert.equal(choose(59_003, { service: 'queues' }), 0)
+  assert.equal(choose(59_003, { service: 'users' }), 0)
   assert.deepEqual([choose(60_000, take), choose(61_000, add)], [1, 1])
   workers[1]!.unanswered = 1
   assert.deepEqual([choose(61_001, add), choose(61_002, finish)], [2, 2])
@@ -164,4 +165,14 @@ test('a refusal that may be retried ends the turn of jobs, and a final one does 
     return choose(1, add)
   }
   assert.deepEqual([choose(0, add), after(false), after(true)], [0, 0, 1])
+})
+
+test("the listener's reads go to the server of the jobs, until one of them is stale", () => {
+  const { workers, affinity, choose } = forJobs()
+  const stale = encode({ service: 'queues', data: { stale: true, timestamp: 2 ** 41, clock: 2 ** 40 } })
+  for (const service of ['enqueue', 'listener', 'queues']) assert.equal(choose(0, { service }), 0)
+  affinity.replied(workers[0]!, Buffer.from(writePark({ key: 'take q', waitMs: 1, againMs: null }, stale)))
+  assert.equal(choose(1, { service: 'queues' }), 0)
+  affinity.replied(workers[0]!, stale)
+  assert.equal(choose(2, { service: 'queues' }), 1)
 })

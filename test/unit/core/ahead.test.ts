@@ -68,3 +68,20 @@ test('a read on a server that has promised ahead sees a write that was answered 
   const reply = servers[2]!.effects.find((effect) => effect.type === 'reply')
   assert.match(JSON.stringify(reply), /"unheard"/)
 })
+
+/** Whether a take on an empty queue is answered before any other server has heard of it. */
+function skipsBarrier({ stream = 40, wait_ms = 1000, mayPark = true, hasJobOn = 0 }): boolean {
+  const { servers, ask, settle } = startStream(stream)
+  ask(1, requestOf('set', 'queue.set', { queue: 'samba' }))
+  settle()
+  if (hasJobOn > 0) ask(hasJobOn, requestOf('job', 'publish', { user: 'ana', channel: 'samba', message: 'olá' }))
+  settle(2, 3)
+  const stamp = Math.max(...servers.map(({ replica }) => replica.clock)) + 1
+  return isAnswered(ask(1, { ...requestOf('take', 'queue.take', { queue: 'samba', wait_ms }), stamp, mayPark }), 'take')
+}
+
+test('only a take that will be parked, and whose clock the promises ahead cover, needs no barrier', () => {
+  assert.equal(skipsBarrier({}), true)
+  for (const other of [{ stream: 10 }, { wait_ms: 0 }, { mayPark: false }, { hasJobOn: 3 }])
+    assert.equal(skipsBarrier(other), false, JSON.stringify(other))
+})

@@ -44,7 +44,7 @@ export class ChannelContext {
   readonly guard: Guard | null
   /** Closes the channel because of work that has failed after its method. */
   readonly fail: (refusal: Refusal) => void
-  readonly work = new Work()
+  readonly work: Work
   /** Whether a publish without confirms was not stored. The acks that wait for it then do not count. */
   hasLostPublish = false
   /** It stands for a queue whose name is left empty. */
@@ -61,6 +61,7 @@ export class ChannelContext {
     this.vhost = link.vhost
     this.guard = link.login.guard
     this.fail = fail
+    this.work = new Work(link.vhost.heldAcks)
     this.#id = id
   }
 
