@@ -29,6 +29,42 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     ...CALM,
   },
   {
+    name: 'queues: a last attempt is taken ahead',
+    file: 'services/queues/take.js',
+    find: 'const isAlone = ',
+    replace:
+      'const allowsAhead = () => count === 0 || first.attempt >= mostAttempts(queue), isAlone = wanted === max && ',
+    ...CALM,
+  },
+  {
+    name: 'queues: a second attempt is taken ahead',
+    file: 'services/queues/take.js',
+    find: '!isAlone : takesAhead',
+    replace: '!isAlone : !isAlone',
+    ...CALM,
+  },
+  {
+    name: 'queues: jobs are taken ahead despite a concurrency',
+    file: 'services/queues/ahead.js',
+    find: ' || concurrency !== undefined',
+    replace: '',
+    ...URGENT,
+  },
+  {
+    name: 'queues: serial jobs are taken ahead',
+    file: 'services/queues/ahead.js',
+    find: 'serial || ',
+    replace: '',
+    ...CALM,
+  },
+  {
+    name: 'queues: limited attempts are taken ahead by a listener',
+    file: 'services/queues/ahead.js',
+    find: 'attempts > 0',
+    replace: 'false',
+    ...TERMS,
+  },
+  {
     name: 'queues: an old lease can finish a job',
     file: 'services/queues/finish.js',
     find: ': job.lease === lease;',

@@ -72,7 +72,8 @@ export class Ledger {
   take({ n: lease, body }: ParsedLine, handed: readonly Handed[], level: number): void {
     const now = body.now as number
     const { paused, lease_ms } = this.rules
-    if (handed.length > (paused ? 0 : (body.max as number))) this.#fail(`lease ${lease} has too many jobs`)
+    const [max, ahead] = [body.max as number, level >= LEVELS.fewerCommits ? Number(body.ahead ?? 0) : 0]
+    if (handed.length > (paused ? 0 : max + ahead)) this.#fail(`lease ${lease} has too many jobs`)
     if (paused) return
     this.#endLeases(body, level)
     const deadline = now + (this.#pace.timeout_ms ?? Number.POSITIVE_INFINITY)
@@ -98,6 +99,17 @@ export class Ledger {
     if (handed.length === 0) return
     if (!this.rules.serial) this.#checkPriorities(handed, now)
     this.#checkPace(handed.length, now)
+    if (handed.length > max) this.#checkAhead(handed, body)
+  }
+
+  #checkAhead(handed: readonly Handed[], { term }: Data): void {
+    this.#judge.count('job taken ahead')
+    const [pace] = Object.keys(this.#pace)
+    const priorities = new Set(handed.flatMap(({ n }) => (n > this.#since ? this.open.get(n)?.priority : [])))
+    if (this.rules.serial || pace !== undefined) this.#fail(`Q40: jobs are taken ahead despite ${pace ?? 'serial'}`)
+    if (term !== undefined && this.rules.attempts > 0) this.#fail('Q40: a listener takes limited attempts ahead')
+    if (handed.some(({ attempt }) => attempt > 1)) this.#fail('Q40: a lease with jobs ahead has one that was tried')
+    if (priorities.size > 1) this.#fail('Q40: a lease with jobs ahead has several priorities')
   }
 
   #endLeases(body: Data, level: number): void {

@@ -38,7 +38,7 @@ export function startListener(world: World, callers: Callers, name: string, hasT
     }
     if (kind < 0.6 && held.length > 0) return ['queue.finish', { queue, ...finish() }]
     const upto = random.chance(0.2) ? random.between(1, 400) : undefined
-    return ['queue.take', { queue, max: random.between(1, 3), wait_ms: 300, worker: name, upto }]
+    return ['queue.take', { queue, max: random.between(1, 3), ahead: 2, wait_ms: 300, worker: name, upto }]
   }
   const ask = (): void =>
     caller.call('listener.hold', { name, address: caller.name }, (reply) => {

@@ -30,6 +30,7 @@ export function startWorker(
   /** Sends a finish that the next take does not wait for. */
   let finisher: Caller = callers.open(queue)
   let isFinishing = false
+  let takes = 0
 
   const stop = (): void => {
     caller.close()
@@ -47,7 +48,10 @@ export function startWorker(
     restart(random.between(0, RESTART_MS))
   }
   const take = (): void => {
-    const request = { queue, max: random.between(1, 6), wait_ms: WAIT_MS, worker: caller.name }
+    const most = random.between(1, 6)
+    // Every third take asks for all but one of its jobs ahead.
+    const counts = ++takes % 3 === 0 && most > 1 ? { max: 1, ahead: most - 1 } : { max: most }
+    const request = { queue, ...counts, wait_ms: WAIT_MS, worker: caller.name }
     caller.call('queue.take', { ...request, busy: happens('busy') }, ({ code, lease, jobs }) => {
       if (code !== undefined) return caller.after(NO_QUEUE_MS, take)
       for (const { n } of jobs as Job[]) onJob(n)

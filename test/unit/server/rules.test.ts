@@ -16,6 +16,7 @@ import { createApplication } from '../../../src/services/index.ts'
 import { SIZES } from '../../../src/services/queues/snapshot.ts'
 import { stateBytes } from '../../../src/services/snapshot.ts'
 import { PLACED } from '../../support/occasion.ts'
+import { createAheadBench } from '../queues/ahead-state.ts'
 import { createBench } from '../queues/harness.ts'
 import { createLinkedBench } from '../queues/linked-state.ts'
 
@@ -29,7 +30,7 @@ const KNOWN: Record<number, object> = {
   10: { effects: '7168954e4b92a31b', erasures: '81df020bb5ba19a1' },
   11: { effects: '4ffdbd60b951caa6', erasures: '9f858d023b5d2e97' },
   12: { effects: '6d0bbb819d253305', erasures: '31d3816913eb201c' },
-  13: { effects: '6526cac87f5fab9f', erasures: '9612fbebfd4765e8' },
+  13: { effects: 'ca75e72cdeac9921', erasures: '9612fbebfd4765e8' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
@@ -118,6 +119,7 @@ function effects(level: number): unknown {
   if (level >= LEVELS.terms) outcomes.push(terms(level))
   if (level >= LEVELS.fences) outcomes.push(fences(level))
   if (level >= LEVELS.workflows) outcomes.push(links(level))
+  if (level >= LEVELS.fewerCommits) outcomes.push(stateBytes(createAheadBench(level).state).toString('hex'))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!

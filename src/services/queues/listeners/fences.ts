@@ -113,6 +113,13 @@ export function countWaiting({ jobs, unloaded, leased, dead, timers }: Queue, no
   return jobs.size + unloaded - leased - dead - delayed
 }
 
+/** @returns null if a job may become ready before the others without a request of the listener */
+export function backlogOf(queue: Queue): Pick<ListenerView, 'ready' | 'changed'> | null {
+  if (queue.timers.size > 0 || queue.lastOfKey.size > 0) return null
+  for (const { isOfTerm } of queue.leases.values()) if (!isOfTerm) return null
+  return { ready: countWaiting(queue, 0), changed: queue.lastEventAt }
+}
+
 function isUsedNatively({ watch, leases }: Queue, now: number): boolean {
   if (watch?.isUsed) return true
   for (const { isOfTerm, until } of leases.values()) if (!isOfTerm && until > now) return true
