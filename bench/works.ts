@@ -110,7 +110,8 @@ const drain = (concurrency: number): LoadWork => ({
   queues: true,
 })
 
-const stockOf = (concurrency: number): number => 27 * concurrency
+/** A lease has up to 17 jobs for each place, and the finish of the previous one may be unanswered. */
+const stockOf = (concurrency: number): number => 2 * 17 * concurrency
 
 const drainAhead = (concurrency: number): LoadWork => ({
   ...drain(concurrency),

@@ -21,6 +21,7 @@ const FEATURES = {
   linkedSteps: { level: LEVELS.workflows },
   /** A take may ask for its jobs as lines. Python does not, because it decodes MessagePack in C. */
   jobLines: { level: LEVELS.fewerCommits },
+  ahead: { level: LEVELS.fewerCommits, names: /^queue\.take ahead$/ },
 } satisfies Record<string, Row>
 
 export type Feature = keyof typeof FEATURES

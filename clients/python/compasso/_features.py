@@ -23,6 +23,7 @@ FEATURES = {
     "overlap": Feature(12, r"schedule\.set overlap"),
     # The servers link steps to their parents, and report which jobs a lease still holds.
     "linked_steps": Feature(12),
+    "ahead": Feature(13, r"queue\.take ahead"),
 }
 
 

@@ -32,6 +32,7 @@ class QueueClient(Protocol):
         *,
         concurrency: int,
         batch: int,
+        ahead: bool,
         name: str | None,
         on_error: Callable[[BaseException, Job], None] | None,
     ) -> Worker: ...
@@ -67,11 +68,14 @@ class Queue(BaseQueue[Payload, Result]):
         *,
         concurrency: int = 1,
         batch: int = 1,
+        ahead: bool = False,
         name: str | None = None,
         on_error: Callable[[BaseException, Job[Payload]], None] | None = None,
     ) -> Worker:
         """See `Client.work`."""
-        return self._client.work(self.name, handler, concurrency=concurrency, batch=batch, name=name, on_error=on_error)
+        return self._client.work(
+            self.name, handler, concurrency=concurrency, batch=batch, ahead=ahead, name=name, on_error=on_error
+        )
 
     def result(self, n: int, *, deadline_ms: float | timedelta = math.inf) -> Result:
         """See `Client.result`."""

@@ -14,9 +14,11 @@ import time
 from collections.abc import Callable
 from functools import partial
 
+from ._ahead import plan_ahead
 from ._calls import Brokers, Call, Pace
 from ._codec import Data, Fields, encode, encode_fields
 from ._errors import CallError
+from ._features import stated_level, supports
 from ._job import MakeJob
 from ._lease import Lease
 from ._loop import Loop, Timer
@@ -42,6 +44,7 @@ class Taker:
         request: Data,
         concurrency: int,
         *,
+        ahead: bool,
         on_lease: Callable[[Lease], None],
         make_job: MakeJob,
         on_settled: Callable[[Lease], None],
@@ -49,6 +52,11 @@ class Taker:
         on_drained: Callable[[], None],
     ) -> None:
         self.leases: set[Lease] = set()
+        self.job_seconds = math.inf
+        """How long each job of the last lease has taken."""
+        self._wants_ahead = ahead
+        self._takes_ahead = False
+        self._batch: int = request["max"]
         self._brokers = brokers
         self._queue = request["queue"]
         self._fields = encode_fields(request)
@@ -132,12 +140,14 @@ class Taker:
         fields = {**self._fields, "busy": encode(True)} if says_busy else self._fields
         if time.monotonic() >= self._sequential_from:
             fields = {**fields, "sequential": encode(True)}
+        if self._takes_ahead and (ahead := plan_ahead(self.job_seconds, self._batch)):
+            fields = {**fields, "ahead": encode(ahead)}
         is_early = len(self.leases) + len(self._takes) >= self._concurrency
-        ahead = next(reversed(self._followed)) if is_early else None
+        followed = next(reversed(self._followed)) if is_early else None
 
         def is_held() -> bool:
             # After an outage, an early take that overtook its finish might end that lease.
-            return ahead in self._followed or self._is_overdue()
+            return followed in self._followed or self._is_overdue()
 
         take = Call(self._brokers, "queue.take", fields, until_answered=True, is_held=is_held)
         self._takes.add(take)
@@ -150,6 +160,8 @@ class Taker:
         self._takes.discard(take)
         if not isinstance(reply, CallError):
             self._knows_busy = "alone" in reply
+            has_backlog = len(reply["jobs"]) >= self._batch
+            self._takes_ahead = self._wants_ahead and has_backlog and supports(stated_level(reply), "ahead")
             if not reply["jobs"]:
                 # An answer without jobs is not recorded, so a late copy of that take may lease some.
                 take.hear_late(take.release_jobs)
@@ -162,6 +174,8 @@ class Taker:
                 self._suspect_since = math.inf
                 if not self._takes:
                     self._paused_until = time.monotonic() + self._pace.after_empty(sent_at)
+        elif "ahead" in sent and reply.code == "bad_request":
+            self._takes_ahead = False
         elif "sequential" in sent and reply.code == "bad_request":
             self._sequential_from = time.monotonic() + UPGRADE_SECONDS
         elif "busy" in sent and reply.code == "bad_request":
@@ -176,6 +190,8 @@ class Taker:
         else:
             may_run = self._suspects.isdisjoint(self.leases)
         lease = Lease(self._brokers, self._queue, taken, self._make_job, self._end_polls, self._on_settled)
+        if len(taken["jobs"]) > self._batch:
+            lease.limit_waiting()
         self.leases.add(lease)
         if self._last_seconds is not None:
             lease.limit(self._last_seconds)

@@ -35,7 +35,7 @@ const SETTINGS: Readonly<Record<keyof QueueSettings, string>> = {
 }
 
 const NEW_JOB = ['payload', ...JOB_OPTIONS]
-const WORK_OPTIONS: readonly (keyof WorkOptions)[] = ['concurrency', 'name', 'signal', 'onError']
+const WORK_OPTIONS: readonly (keyof WorkOptions)[] = ['concurrency', 'ahead', 'name', 'signal', 'onError']
 
 type Calls = Pick<Requests, 'call'> & Pick<Client, 'work' | 'result'> & { adding: Adding }
 

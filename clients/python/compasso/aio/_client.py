@@ -75,6 +75,7 @@ class Client(BaseClient):
         *,
         concurrency: int = 1,
         batch: int = 1,
+        ahead: bool = False,
         name: str | None = None,
         on_error: Callable[[BaseException, Job], Awaitable[None] | None] | None = None,
     ) -> Worker:
@@ -82,7 +83,7 @@ class Client(BaseClient):
 
         A task is cancelled at the queue's time limit, when its job has left its lease, or when a stop gives it back.
         """
-        worker = Worker(self._brokers, queue, handler, concurrency, batch, name, on_error, Tasks, Job)
+        worker = Worker(self._brokers, queue, handler, concurrency, batch, ahead, name, on_error, Tasks, Job)
         self._workers.append(worker)
         return worker
 
