@@ -40,6 +40,7 @@ export const AMQP_CASES: readonly string[] = [
   ...Object.keys(REASONS).map((reason) => `message dropped: ${reason}`),
   ...['clock is wrong', 'message refused', 'message erased', 'channel erased', 'queue expired', 'queue purged'],
   ...['queue deleted by a client', 'queue deleted with its last consumer', 'step done', 'level has risen'],
+  ...['listener takes ahead', 'worker takes ahead'],
   ...['workers stopped', 'attempt failed: job_dead', 'attempt failed: step_changed'],
 ]
 

@@ -5,6 +5,9 @@ type Row = [name: string, program: string, file: string, find: string, replace: 
 
 const QUEUES = 'amqp/listener/queues'
 const CHANNELS = 'amqp/listener/channels'
+const STORE = `${QUEUES}/cluster-store.js`
+const STOCK = `${QUEUES}/stock.js`
+const AHEAD = 'client/queues/ahead.js'
 const FENCES = 'services/queues/listeners/fences.js'
 
 const ROWS: readonly Row[] = [
@@ -93,6 +96,15 @@ const ROWS: readonly Row[] = [
   ],
   ['the deaths before a publish make a cycle', 'delays', `${QUEUES}/dead-letters.js`, '!old.has(one)', 'true'],
   ['a new term looks for no spent messages', 'poison', `${QUEUES}/queue.js`, 'await this.#dropSpent(', 'void ('],
+  ['a stock overtakes a requeue', 'soleGetter', STORE, 'this.#stock.noteReturn(answered)', ''],
+  ['a stock is not counted', 'soleGetter', STORE, 'return this.#stock.release()', 'return null'],
+  ['a stock overtakes a priority', 'soleGetter', STORE, '!forbidsStock(settings)', 'true'],
+  ['a stock that is released is redelivered', 'soleGetter', STORE, "{ how: 'released' }", "{ how: 'requeued' }"],
+  ['a stock hides new messages from a count', 'soleGetter', STORE, 'this.#stock.noteAdded(numbers)', ''],
+  ['a stock is overtaken on its way back', 'soleGetter', STOCK, 'await this.#releases.settled', ''],
+  ['a stock is forgotten', 'quickConsumers', STOCK, 'this.#source.release(entry)', 'Promise.resolve()'],
+  ['a stock of a worker needs no places', 'quickWorkers', AHEAD, 'splice(0, most)', 'splice(0)'],
+  ['a stock of a worker is forgotten', 'quickWorkers', AHEAD, 'this.#onRelease(job)', 'void job'],
   ['drops are not counted', 'delays', `${QUEUES}/queue.js`, 'counts.dropped[reason]++', ''],
 ]
 

@@ -67,7 +67,8 @@ export class LineJudge {
     }
   }
 
-  #lease(queue: QueueRecord, { n, leased = [], stillLeased }: Line, isOfListener: boolean): void {
+  #lease(queue: QueueRecord, { n, max, leased = [], stillLeased }: Line, isOfListener: boolean): void {
+    if (leased.length > (max as number)) this.#ledger.count(`${isOfListener ? 'listener' : 'worker'} takes ahead`)
     if (!isOfListener) queue.usedAt = performance.now()
     for (const copy of queue.jobs.values()) if (!stillLeased!.has(copy.lease?.n ?? 0)) copy.lease = null
     // The servers count an erased message that is only in their files until they come to load it.

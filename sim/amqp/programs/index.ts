@@ -1,6 +1,7 @@
 /** Every function that these files export is a program. Programs run side by side, so their queues' names differ. */
 
 import type { Program } from '../stage.ts'
+import * as drains from './drains.ts'
 import * as frameworks from './frameworks.ts'
 import * as native from './native.ts'
 import * as overload from './overload.ts'
@@ -15,4 +16,5 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
   ...native,
   ...schedules,
   ...workflows,
+  ...drains,
 }

@@ -199,7 +199,8 @@ export class Listener {
       this.#become({ is: 'waiting', why })
       vhost.keepQueues()
       const closed = [...this.connections].map((connection) => connection.close(new Refusal('CONNECTION_FORCED', why)))
-      await isDoneWithin(Promise.all(closed), LAST_WRITES_MS)
+      const released = Promise.all(closed).then(() => vhost.releaseStocks())
+      await isDoneWithin(released, LAST_WRITES_MS)
     } finally {
       over.abort()
       vhost.close()

@@ -133,6 +133,11 @@ export class Vhost {
     this.#host.keepsQueues = true
   }
 
+  /** Messages that are still in a stock at the end of the term count as delivered. */
+  releaseStocks(): Promise<unknown> {
+    return Promise.all([...this.queues.values()].map(({ store }) => store.releaseStock()))
+  }
+
   /** For the end of the term. */
   close(): void {
     for (const queue of this.queues.values()) queue.close()

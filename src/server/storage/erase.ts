@@ -1,11 +1,13 @@
 /** The tools `erase` and `erasure`: they find the subject, open its erasure or say what would go, and give receipts. */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { findId, NO_OUTCOME } from '../../core/writes/window.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
+import { STOCK_VALID_MS } from '../../protocol/stock.ts'
 import { STORAGE_LIMITS, type Subject } from '../../protocol/storage.ts'
 import type { Coverage, EngineName, ErasePreview, ErasureReply, FoundMessage } from '../../protocol/storage-tools.ts'
 import { streamKeeps } from '../../protocol/storage-tools.ts'
@@ -72,9 +74,10 @@ export async function answerErase(
   signal.throwIfAborted()
   const { open } = requireOpen(host).state.storage
   const same = isRepeated ? undefined : open.find((one) => one.upTo === 0 && isDeepStrictEqual(one.subject, subject))
-  if (same !== undefined) return answerErasure(host, { erasure: same.n })
-  const erasure = (await request(host, erase.name, subject, id)).erasure as number
-  if (!isRepeated) host.context.logger.tell('info', 'began an erasure', { erasure, kind: subject.kind })
+  const erasure = same?.n ?? ((await request(host, erase.name, subject, id)).erasure as number)
+  if (!isRepeated && same === undefined)
+    host.context.logger.tell('info', 'began an erasure', { erasure, kind: subject.kind })
+  if (requireOpen(host).state.term.n !== 0) await sleep(STOCK_VALID_MS)
   return answerErasure(host, { erasure })
 }
 

@@ -6,6 +6,8 @@ export type Consumer = {
   readonly isExclusive: boolean
   /** How many more messages it takes now. */
   credit(): number
+  /** Whether it shares its prefetch with another consumer. */
+  hasRivals(): boolean
   deliver(entry: Entry): void
   /** Its queue has a message that no consumer could take, or no longer has one. */
   onMissed(hasMissed: boolean): void
@@ -27,6 +29,12 @@ export class Consumers {
 
   get size(): number {
     return this.#all.size
+  }
+
+  /** A queue with a stock would win every race for a shared prefetch. */
+  get allowStock(): boolean {
+    for (const consumer of this.#all) if (consumer.hasRivals()) return false
+    return true
   }
 
   /** @param queue its name, for the refusal */

@@ -20,6 +20,9 @@ export type Outcome = {
 /** The limit of the cluster is for the lines, whose length is only estimated here. */
 export const REQUEST_BYTES = 0.9 * LIMITS.chainBytes
 
+/** Outcomes that may wait are sent when no further one has come for this long. */
+const QUIET_MS = 2
+
 type Finish = (made: number, fields: Data, bytes: number) => Promise<unknown>
 
 export class Finisher {
@@ -27,6 +30,8 @@ export class Finisher {
   readonly #onAnswered: (outcomes: readonly Outcome[]) => void
   #gathered: Outcome[] = []
   #sent: Promise<void> | null = null
+  /** Set while all gathered outcomes may wait. */
+  #wait: { timer: NodeJS.Timeout; end(): void } | null = null
   /** The last request with follow-ups. The next one waits for it, so that dead letters keep their order. */
   #lastLetters: Promise<void> = Promise.resolve()
 
@@ -35,14 +40,29 @@ export class Finisher {
     this.#onAnswered = onAnswered
   }
 
-  /** Resolves when the outcome is stored or refused. The outcomes of one turn share their promise. */
-  add(outcome: Outcome): Promise<void> {
+  /**
+   * Resolves when the outcome is stored or refused. The outcomes of one turn share their promise.
+   * @param mayWait whether further outcomes are about to follow, which can share its commit
+   */
+  add(outcome: Outcome, mayWait = false): Promise<void> {
     this.#gathered.push(outcome)
-    this.#sent ??= this.#sendGathered()
+    if (mayWait) this.#wait?.timer.refresh()
+    else this.endWait()
+    this.#sent ??= this.#sendGathered(mayWait)
     return this.#sent
   }
 
-  async #sendGathered(): Promise<void> {
+  endWait(): void {
+    clearTimeout(this.#wait?.timer)
+    this.#wait?.end()
+    this.#wait = null
+  }
+
+  async #sendGathered(mayWait: boolean): Promise<void> {
+    if (mayWait)
+      await new Promise<void>((end) => {
+        this.#wait = { timer: setTimeout(() => this.endWait(), QUIET_MS), end }
+      })
     await turn()
     const all = this.#gathered.splice(0)
     this.#sent = null

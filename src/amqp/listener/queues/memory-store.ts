@@ -105,6 +105,14 @@ export class MemoryStore implements Store {
     return this.length
   }
 
+  countLeft(): Promise<number> {
+    return this.count()
+  }
+
+  releaseStock(): null {
+    return null
+  }
+
   /** Nothing needs it, because these messages end with their listener. */
   async canTakeTried(): Promise<boolean> {
     return false

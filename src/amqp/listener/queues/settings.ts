@@ -67,6 +67,10 @@ export function comparable({ durable, auto_delete, arguments: given }: QueueSett
 export const hasTtlOrLength = ({ arguments: given }: QueueSettings): boolean =>
   (given['x-message-ttl'] ?? given['x-max-length']) !== undefined
 
+/** These arguments depend on which messages are ready, or on how often a message was taken. */
+export const forbidsStock = (settings: QueueSettings): boolean =>
+  hasTtlOrLength(settings) || 'x-max-priority' in settings.arguments || 'x-delivery-limit' in settings.arguments
+
 /** Whether the queue refuses messages beyond its `x-max-length`, instead of dropping its oldest. */
 export const rejectsOverflow = ({ arguments: given }: QueueSettings): boolean =>
   (given['x-overflow'] ?? 'drop-head') !== 'drop-head'

@@ -1,0 +1,118 @@
+/**
+ * The *stock* of a replicated queue: messages that the listener has taken ahead for quick consumers, so that a delivery
+ * needs no commit of its own. For clients they are still the first ready messages (D12). So the stock is released
+ * whenever a message comes back, and before anything else looks at the queue.
+ */
+import { STOCK_VALID_MS } from '../../../protocol/stock.ts'
+import type { Taken } from '../../../services/queues/take.ts'
+import { Pending } from '../pending.ts'
+import { Alarm } from './alarm.ts'
+import type { Entry, TakeOptions } from './store.ts'
+
+/** A stock is released after this time. Its size is planned for half of it. */
+const KEEP_MS = 40
+/** The largest stock, by the number of takes in a row whose messages were wanted quickly. */
+const SIZES = [0, 0, 4, 16, 100]
+
+/** A long poll on a paused queue may see any number of additions. */
+const MOST_NOTED = 100
+
+/** `mayWait` is false if one of the messages must not stay in a stock. */
+export type Fetched = { entries: Entry[]; backlog: Taken['backlog']; mayWait: boolean }
+
+export type StockSource = {
+  fetch(max: number, ahead: number, options: TakeOptions): Promise<Fetched>
+  /** It never rejects. */
+  release(entry: Entry): Promise<void>
+}
+
+export class Stock {
+  readonly #source: StockSource
+  readonly #alarm = new Alarm(() => void this.release())
+  readonly #releases = new Pending()
+  #entries: Entry[] = []
+  #validUntil = 0
+  /** When the last take was answered, and with how many messages; null unless the next one may take ahead. */
+  #last: { at: number; count: number } | null = null
+  #streak = 0
+  /** How many messages are on their way back from consumers. */
+  #returning = 0
+  /** The ready messages, with the stock. Jobs up to `position` were counted by the servers. Null if it is unknown. */
+  #count: { ready: number; position: number } | null = null
+  /** What has happened during the take that is under way. */
+  #meanwhile: { isOutdated: boolean; added: (readonly number[] | null)[] } | null = null
+
+  constructor(source: StockSource) {
+    this.#source = source
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.length === 0
+  }
+
+  /** Directly after a take: how many messages are ready, or null if only a count can tell. */
+  get left(): number | null {
+    return this.#count?.ready ?? null
+  }
+
+  /** Only one call at a time. */
+  async take(max: number, { mayStock = false, ...options }: TakeOptions): Promise<Entry[]> {
+    // The alarm is late after a pause of the process.
+    if (!mayStock || performance.now() > this.#validUntil) void this.release()
+    if (this.isEmpty) return this.#fetch(max, options)
+    const entries = this.#entries.splice(0, max)
+    if (this.#count !== null) this.#count.ready -= entries.length
+    if (this.isEmpty) this.#alarm.set(Number.POSITIVE_INFINITY)
+    return entries
+  }
+
+  /** Resolves when the cluster has all messages of the stock again; null if it has. */
+  release(): Promise<unknown> | null {
+    for (const entry of this.#entries.splice(0)) void this.#releases.track(this.#source.release(entry))
+    if (this.#meanwhile !== null) this.#meanwhile.isOutdated = true
+    this.#alarm.set(Number.POSITIVE_INFINITY)
+    this.#last = null
+    this.#count = null
+    return this.#releases.settled
+  }
+
+  /** A message is on its way back to its old place, which is before the stock. */
+  noteReturn(stored: Promise<void>): void {
+    void this.release()
+    this.#returning++
+    void stored.then(() => this.#returning--)
+  }
+
+  /** @param numbers those of jobs that the listener has added, or null if it does not know them */
+  noteAdded(numbers: readonly number[] | null): void {
+    if (this.#meanwhile !== null) this.#meanwhile.isOutdated ||= this.#meanwhile.added.push(numbers) > MOST_NOTED
+    else if (numbers === null || this.#count === null) this.#count = null
+    else for (const n of numbers) if (n > this.#count.position) this.#count.ready++
+  }
+
+  async #fetch(max: number, options: TakeOptions): Promise<Entry[]> {
+    await this.#releases.settled
+    if (options.endPoll?.aborted) return []
+    const meanwhile = { isOutdated: this.#returning > 0, added: [] }
+    this.#meanwhile = meanwhile
+    this.#validUntil = performance.now() + STOCK_VALID_MS
+    const { entries, backlog, mayWait } = await this.#source.fetch(max, this.#planAhead(max), options).finally(() => {
+      this.#meanwhile = null
+    })
+    this.#last = mayWait && backlog?.ready ? { at: performance.now(), count: entries.length } : null
+    this.#entries = entries.splice(max)
+    this.#count = backlog ? { ready: backlog.ready + this.#entries.length, position: backlog.changed } : null
+    for (const numbers of meanwhile.added) this.noteAdded(numbers)
+    if (meanwhile.isOutdated || (!this.isEmpty && !(mayWait && backlog))) void this.release()
+    if (!this.isEmpty) this.#alarm.set(KEEP_MS)
+    return entries
+  }
+
+  /** A take for many messages shares its commit anyway. */
+  #planAhead(max: number): number {
+    const last = max < SIZES.at(-1)! ? this.#last : null
+    const fitting = last === null ? 0 : Math.floor((last.count * KEEP_MS) / 2 / (performance.now() - last.at))
+    this.#streak = fitting > max ? Math.min(this.#streak + 1, SIZES.length - 1) : 0
+    return this.#streak === 0 ? 0 : Math.min(fitting - max, SIZES[this.#streak]!)
+  }
+}
