@@ -4,8 +4,9 @@ export type WorkOptions = {
   /** How many handlers may run at the same time. Default: 1. In a serial queue, how many jobs are taken at once. */
   concurrency?: number | undefined
   /**
-   * Whether a worker with quick handlers may hold further jobs for up to 20 ms, which drains a backlog much faster. After
-   * a crash, those jobs have lost an attempt, and the jobs that have ended in that time run again. Default: false.
+   * Whether a worker with quick handlers may hold further jobs for up to 20 ms, which drains a backlog much faster.
+   * After a crash, those jobs have lost an attempt, and the jobs that have ended in that time run again.
+   * Default: false.
    */
   ahead?: boolean | undefined
   /** The name that `queues` and a job's history show. Default: the machine's name and the process id. */

@@ -47,7 +47,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '4e1a4741107cea22',
+      requests: '799500d8420a1bcc',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
