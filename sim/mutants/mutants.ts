@@ -13,6 +13,7 @@ import type { Mutant } from './mutant.ts'
 import { QUEUE_MUTANTS } from './queues.ts'
 import { RAW_MUTANTS } from './raw.ts'
 import { REFUSAL_MUTANTS } from './refusals.ts'
+import { RESULT_MUTANTS } from './results.ts'
 import { TIME_MUTANTS } from './time.ts'
 import { WORKFLOW_MUTANTS } from './workflows.ts'
 
@@ -332,6 +333,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LIST_MUTANTS,
   ...LISTENER_MUTANTS,
   ...WORKFLOW_MUTANTS,
+  ...RESULT_MUTANTS,
 ]
 
 /**

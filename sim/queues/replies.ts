@@ -132,7 +132,7 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
     const { n } = seen
     const isClosed = isGuess(seen) && seen.state === 'done'
     const isOver = isClosed || seen.state === 'dead' || (!queue.jobs.has(n) && n <= queue.loaded)
-    const park = isOver || waitOf(request) === 0 ? undefined : waking.parkJob(queue, n, waitOf(request), agreed())
+    const park = isOver || waitOf(request) === 0 ? undefined : waking.parkJobs(queue, [n], waitOf(request), agreed())
     const { position } = replica
     later(() => {
       if (n <= floorOf(server, queue) && !queue.jobs.has(n)) return reply({ refusal: refuse('expired', `job ${n}`) })

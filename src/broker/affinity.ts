@@ -29,7 +29,7 @@ const PUBLISH = Buffer.from('\xa7service\xa7publish', 'latin1')
 
 /** The listener asks these regularly. On another server, each would end a promise ahead (core/writes/ahead.ts). */
 const OF_LISTENER = ['listener', 'listener.hold', 'queues']
-const OF_JOBS = ['enqueue', 'queue.take', 'queue.finish', ...OF_LISTENER].map((name) =>
+const OF_JOBS = ['enqueue', 'queue.take', 'queue.finish', 'queue:results', ...OF_LISTENER].map((name) =>
   Buffer.concat([encode('service'), encode(name)]),
 )
 /** A longer message is enough work for a commit of its own, and goes to the least busy server. */

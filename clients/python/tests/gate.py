@@ -27,6 +27,8 @@ class Gate:
         """The requests for these services wait here."""
         self.unanswered: set[str] = set()
         """The replies of these services wait here."""
+        self.unknown: set[str] = set()
+        """These services get another name, so the servers refuse them as older ones do."""
         self.requests: list[Request] = []
         self._near: zmq.Socket[bytes] = zmq.Context.instance().socket(zmq.ROUTER)
         self._far: zmq.Socket[bytes] = zmq.Context.instance().socket(zmq.DEALER)
@@ -64,6 +66,8 @@ class Gate:
                     requests.append(("", frames))
                 else:
                     self.requests.append(Request(**msgpack.unpackb(frames[-1])))
+                    if self.requests[-1].service in self.unknown:
+                        frames[-1] = msgpack.packb({**msgpack.unpackb(frames[-1]), "service": "no:service"})
                     requests.append((self.requests[-1].service, frames))
             if self._far in ready:
                 frames = self._far.recv_multipart()

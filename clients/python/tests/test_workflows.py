@@ -125,6 +125,7 @@ class Coroutines(Case):
     @patch.dict(FEATURES, linked_steps=Feature(1000))
     def test_steps_without_links_take_turns_to_poll(self) -> None:
         self.addCleanup((gate := Gate()).end)
+        gate.unknown.add("queue:results")
         gate.held.add("queue.job")
 
         async def handle(step: MakeStep) -> None:

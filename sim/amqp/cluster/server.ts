@@ -44,12 +44,19 @@ export type ServerOptions = {
   rules: Offer
 }
 
-export type Server = { process: Process; state: State; onRequests(requests: readonly ClientRequest[]): void }
+export type Server = {
+  process: Process
+  state: State
+  /** Delete a service to make the server refuse it, as an older one does. */
+  services: Map<string, unknown>
+  onRequests(requests: readonly ClientRequest[]): void
+}
 
 export function startServer(role: RoleContext, options: ServerOptions): Server {
   const { ranks, log, rules } = options
   const [process, rank, leased] = [running!, options.rank as Rank, new Map<number, Leases>()]
-  const app = { ...APP, rules, folds: notingLeases(leased) } as Application
+  const services = new Map(APP.services)
+  const app = { ...APP, services, rules, folds: notingLeases(leased) } as Application
   const state = { ...APP.create(), level: options.level, queues: createQueues(options.sizes) }
   const follower = createFollower(
     { app, rank, session: process.name, options: OPTIONS, now: performance.now() },
@@ -60,7 +67,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
   const [clock, complain] = [createClock(() => follower), (text: string): void => role.logger.warn(text)]
   const context = { ...role, time, clock, complain, jobsInMemory: LIMITS.jobsInMemory } as unknown as ServerContext
   const onRequests = (requests: readonly ClientRequest[]): void =>
-    steps.request(requests.filter((request) => !answerAsStale(follower, request)))
+    steps.request(requests.filter((request) => !answerAsStale(follower, request, carryOut)))
   const intake = createIntake(context, { urls: options.brokerUrls, app, onRequests, onExchange() {} })
   const [files, lines] = [new MemoryFiles(), [] as Line[]]
   const parts = { app, rank, intake, publisher: NO_SUBSCRIBERS } as unknown as ServerParts
@@ -99,7 +106,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
   log.follow(process, (entry) => steps.post({ type: 'entry', entry }))
   steps.post({ type: 'connected' })
   setInterval(() => steps.post({ type: 'tick', time: Date.now(), roster: { ranks, live: ranks } }), TICK_MS)
-  return { process, state, onRequests }
+  return { process, state, services, onRequests }
 }
 
 /** @param leased gets the result of each take, by its position */
@@ -118,12 +125,21 @@ function notingLeases(leased: Map<number, Leases>): Application<State>['folds'] 
 }
 
 /** @returns whether it has answered */
-function answerAsStale({ batch, state }: Follower, { service: name, data, replyTo }: ClientRequest): boolean {
-  const service = APP.services.get(name)
+function answerAsStale(
+  follower: Follower,
+  { service: name, data, replyTo }: ClientRequest,
+  carryOut: (effect: FollowerEffect) => void,
+): boolean {
+  const { app, batch, state, position } = follower
+  const service = app.services.get(name)
   if (service?.ack !== 'read' || batch === null || performance.now() - batch.madeAt < STALE_MS) return false
   const checked = checkRequest(service.schema, data)
-  const result =
-    'request' in checked && !service.largeReplies && service.read(checked.request, state as State, Date.now())
-  if (result && 'data' in result) answer(replyTo as ReplyTo, { ...result, stale: true })
-  return result && 'data' in result
+  const isOfResults = name === 'queue:results' || name === 'queue.job'
+  if (!('request' in checked) || (service.largeReplies && !isOfResults)) return false
+  const result = service.read(checked.request, state, Date.now())
+  if (!('data' in result)) return false
+  const outcome = { data: result.data, stale: true as const }
+  if (isOfResults) carryOut({ type: 'reply', replyTo, outcome, position })
+  else answer(replyTo as ReplyTo, outcome)
+  return true
 }

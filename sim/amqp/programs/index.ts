@@ -5,6 +5,7 @@ import * as drains from './drains.ts'
 import * as frameworks from './frameworks.ts'
 import * as native from './native.ts'
 import * as overload from './overload.ts'
+import * as results from './results.ts'
 import * as schedules from './schedules.ts'
 import * as topology from './topology.ts'
 import * as workflows from './workflows.ts'
@@ -17,4 +18,5 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
   ...schedules,
   ...workflows,
   ...drains,
+  ...results,
 }

@@ -30,6 +30,7 @@ const REQUESTS: Record<string, Data> = {
   get_history: { name: 'mine', limit: 1 },
   'queue.jobs': { queue: 'mine', limit: 1 },
   'queue.job': { queue: 'mine', n: 1 },
+  'queue:results': { queue: 'mine', jobs: [1] },
   channel: { name: 'mine' },
   'queue.set': { queue: 'mine' },
   'queue.retry': { queue: 'mine', jobs: [1] },

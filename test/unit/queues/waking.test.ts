@@ -9,7 +9,7 @@ function setUp() {
   bench.call('queue.set', { queue: 'q', lease_ms: 2000, attempts: 1 })
   const { n } = bench.call('enqueue', { channel: 'q', payload: 1, delay_ms: 10_000 })
   const [waking, queue] = [createWaking(2), bench.state.queues.byName.get('q')!]
-  const keys = [waking.parkTake(queue, 30_000, bench.now).key, waking.parkJob(queue, n, 30_000, bench.now).key]
+  const keys = [waking.parkTake(queue, 30_000, bench.now).key, waking.parkJobs(queue, [n], 30_000, bench.now).key]
   const wokenAfter = (ms: number) => {
     bench.now += ms
     return Object.keys(waking.review(bench.state.queues, bench.now) ?? {})

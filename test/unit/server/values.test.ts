@@ -112,6 +112,7 @@ const NEEDED: Record<string, Data> = {
   'routes.set': { routes: [] },
   'queue.finish': { lease: 1, released: [1] },
   'queue.job': { n: 1 },
+  'queue:results': { jobs: [1] },
   'queue.retry': { jobs: [1] },
   'queue.drop': { jobs: [1] },
 }

@@ -1,13 +1,13 @@
 """Waits for the ends of one parent's stored steps, with a bounded number of requests. Only the loop uses it."""
 
 import time
-from collections import deque
 from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from .._awaited import AwaitedJobs, Reader
 from .._calls import Call, Pace
-from .._codec import Data, encode_fields
+from .._codec import Data
 from .._errors import CallError, FinalStepError
 from .._loop import Timer
 from .._wire import WAIT_MS
@@ -19,9 +19,8 @@ MOST_ASKED = 1000
 # A deadlock counts when so many answers in a row have reported it, over at least so long.
 DEADLOCK_ANSWERS = 5
 DEADLOCK_SECONDS = 5
-# Steps without links need a poll each. If they are more than this, they take turns.
+# On an older server, each step without a link needs a poll of its own.
 MOST_POLLS = 100
-TURN_MS = 1000
 
 NEEDS = {
     "place": "for a place, and jobs that wait have all places of that queue; "
@@ -105,34 +104,17 @@ class LinkedResults:
 
 
 class UnlinkedResults:
-    """A `queue.job` for each step."""
+    """Steps without links are awaited as any other jobs are."""
 
     def __init__(self, parent: Parent, on_end: OnEnd) -> None:
-        self._parent = parent
+        self._awaited = AwaitedJobs(parent.brokers.loop, parent.ask, MOST_POLLS)
         self._on_end = on_end
-        self._unasked: deque[Step] = deque()
-        self._polls = 0
-        self._pace = Pace()
 
     def add(self, steps: list[Step]) -> None:
-        self._unasked.extend(steps)
-        while self._unasked and self._polls < MOST_POLLS:
-            wait_ms = TURN_MS if self._polls + len(self._unasked) >= MOST_POLLS else WAIT_MS
-            step = self._unasked.popleft()
-            self._polls += 1
-            fields = encode_fields({"queue": step.queue, "n": step.n, "wait_ms": wait_ms})
-            self._parent.ask("queue.job", fields, partial(self._hear, step, time.monotonic()))
+        self._awaited.add([Reader(step.queue, step.n, partial(self._hear, step)) for step in steps])
 
-    def _hear(self, step: Step, sent_at: float, reply: Data | CallError) -> None:
-        if isinstance(reply, CallError):
-            self._on_end(step, None, step.error_of({"state": "erased"}) if reply.code == "expired" else reply)
-        elif reply["state"] in ("done", "dropped") or (reply["state"] == "dead" and not reply.get("stale")):
-            self._on_end(step, reply.get("result"), step.error_of(reply))
+    def _hear(self, step: Step, end: Data | CallError) -> None:
+        if isinstance(end, CallError):
+            self._on_end(step, None, step.error_of({"state": "erased"}) if end.code == "expired" else end)
         else:
-            self._parent.brokers.loop.after(self._pace.after_empty(sent_at), partial(self._end_poll, [step]))
-            return
-        self._end_poll([])
-
-    def _end_poll(self, still_open: list[Step]) -> None:
-        self._polls -= 1
-        self.add(still_open)
+            self._on_end(step, end.get("result"), step.error_of(end))

@@ -4,6 +4,7 @@ import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Deadlock, EndedStep, EndedSteps } from '../../../protocol/steps.ts'
 import { CallError } from '../../error.ts'
+import { AwaitedJobs } from '../awaited.ts'
 import { isEarly, pauseAfter } from '../polling.ts'
 import { type Ask, FinalStepError, type Parent, type Step } from './step.ts'
 
@@ -11,9 +12,8 @@ import { type Ask, FinalStepError, type Parent, type Step } from './step.ts'
 const LEAST_ASKED = 16
 /** A deadlock counts when so many answers in a row have reported it, over at least so long. */
 const DEADLOCK = { answers: 5, ms: 5000 }
-/** Steps without links need a poll each. If they are more than this, they take turns. */
+/** On an older server, each step without a link needs a poll of its own. */
 const MOST_POLLS = 100
-const TURN_MS = 1000
 
 export type ResultsHost = {
   parent: Parent
@@ -33,18 +33,17 @@ export class StepResults {
   #after = 0
   #poll: AbortController | null = null
   #deadlock: { lease: number; since: number; answers: number } | null = null
-  readonly #unlinked: Step[] = []
-  #polls = 0
+  readonly #unlinked: AwaitedJobs
 
   constructor(host: ResultsHost) {
     this.#host = host
+    this.#unlinked = new AwaitedJobs(host.ask, MOST_POLLS)
   }
 
   /** @param after as `step:add` has returned it, or null for steps without links */
   add(steps: readonly Step[], after: number | null): void {
     if (after === null) {
-      this.#unlinked.push(...steps)
-      while (this.#polls < MOST_POLLS && this.#unlinked.length > 0) void this.#pollUnlinked()
+      for (const step of steps) this.#awaitUnlinked(step)
       return
     }
     for (const step of steps) this.#linked.set(step.n, step)
@@ -90,24 +89,12 @@ export class StepResults {
       throw errorOfDeadlock(this.#host.parent, found)
   }
 
-  async #pollUnlinked(): Promise<void> {
-    const { ask, signal } = this.#host
-    this.#polls++
-    for (let early = 0; this.#unlinked.length > 0; ) {
-      const [step, sentAt] = [this.#unlinked.shift()!, performance.now()]
-      const waitMs = this.#polls + this.#unlinked.length >= MOST_POLLS ? TURN_MS : LIMITS.waitMs
-      try {
-        const job = await ask('queue.job', { queue: step.queue, n: step.n, wait_ms: waitMs })
-        const hasEnded = job.state === 'done' || job.state === 'dropped' || (job.state === 'dead' && !job.stale)
-        early = !hasEnded && isEarly(sentAt) ? early + 1 : 0
-        if (hasEnded) this.#end(step, job as EndedStep)
-        else await pause(pauseAfter(early), signal).then(() => this.#unlinked.push(step))
-      } catch (error) {
-        if (signal.aborted) return
-        this.#host.onError(step, (error as CallError).code === 'expired' ? step.errorOf({ state: 'erased' }) : error)
-      }
-    }
-    this.#polls--
+  #awaitUnlinked(step: Step): void {
+    const { signal, onError } = this.#host
+    this.#unlinked.endOf(step.queue, step.n, signal).then(
+      (ended) => this.#end(step, ended),
+      (error) => signal.aborted || onError(step, error.code === 'expired' ? step.errorOf({ state: 'erased' }) : error),
+    )
   }
 
   #end(step: Step, ended: EndedStep): void {

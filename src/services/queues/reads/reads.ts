@@ -11,7 +11,7 @@ import { name, omissible, oneOf, optional, optionalText } from '../../schema.ts'
 import { findDedupe, isBehind } from '../feed.ts'
 import { findQueue, flag, jobField, lacksQueue, queueField, waitField } from '../fields.ts'
 import { headOf, viewForListener } from '../listeners/fences.ts'
-import type { QueueState } from '../types.ts'
+import type { Queue, QueueState } from '../types.ts'
 import type { FinishedJob, ListenerView, QueueDetails } from '../view.ts'
 import { OPEN_STATES, type OpenJob, type QueueView, viewJob, viewQueue } from '../view.ts'
 import { detailsOf } from './details.ts'
@@ -197,23 +197,23 @@ export const readJob = readService({
           `queue ${quote(queue.name)} knows no job with the dedupe ${quote(request.dedupe)}`,
         ),
       }
-    const job = queue.jobs.get(n)
-    const channel = queue.channel.name
-    // For a job that is not in memory, only the files can tell whether there is such a job, and how it was closed.
-    if (job === undefined)
-      return {
-        data: {
-          n,
-          channel,
-          state: n > queue.loaded && !queue.cancelled.has(n) ? 'waiting' : 'done',
-          attempt: 0,
-        } as JobHistory,
-      }
-    // A reply has a timestamp of its own.
-    const { timestamp: _, ...seen } = viewJob(queue, job, now)
-    return { data: { ...seen, channel, history: [] } as JobHistory }
+    return { data: seeJob(queue, n, now) }
   },
 })
+
+/** What the state knows of a job. */
+export function seeJob(queue: Queue, n: number, now: number): JobHistory {
+  const job = queue.jobs.get(n)
+  const channel = queue.channel.name
+  // For a job that is not in memory, only the files can tell whether there is such a job, and how it was closed.
+  if (job === undefined) {
+    const state = n > queue.loaded && !queue.cancelled.has(n) ? 'waiting' : 'done'
+    return { n, channel, state, attempt: 0 } as JobHistory
+  }
+  // A reply has a timestamp of its own.
+  const { timestamp: _, ...seen } = viewJob(queue, job, now)
+  return { ...seen, channel, history: [] }
+}
 
 /** Whether an answer of `queue.job` is about a job that was not in memory. Its state is then only a guess. */
 export const isGuess = (seen: JobHistory): boolean => seen.history === undefined

@@ -1,0 +1,158 @@
+/** Reads the results and errors of many jobs for one answer to `queue:results` or `step:wait`. */
+import type { Data } from '../../protocol/envelope.ts'
+import type { Refusal } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { bytesOfPayload, Payload } from '../../protocol/payload/payload.ts'
+import type { EndedJob, EndedJobs } from '../../protocol/results.ts'
+import type { EndedStep, EndedSteps } from '../../protocol/steps.ts'
+import { errorIn, type JobHistory } from '../../services/queues/reads/job-history.ts'
+import type { Queue, QueueState } from '../../services/queues/types.ts'
+import { sourceOf } from '../../services/queues/workflows/wait.ts'
+import type { Completion, KnownJob } from './completion.ts'
+
+const ENTRY_BYTES = 32
+/** Each search may read from the disk, and other requests wait for their turn meanwhile. */
+const MOST_SEARCHES = 25
+
+/** What the state knew of a job when it was asked. */
+export type AskedJob = { seen: JobHistory; known: KnownJob }
+
+type Found = Pick<JobHistory, 'state' | 'result' | 'error'> | 'erased' | null
+
+/** Jobs that have ended together share a line, so the line that is read for one job also serves the others. */
+class ResultReader {
+  readonly #completion: Completion
+  readonly #position: number
+  #hidden = new Set<number>()
+  #last: { at: number; line: Data | null } = { at: 0, line: null }
+  /** For each job, the queue and the result in the last line that was read of it. */
+  readonly #done: Map<number, { queue: unknown; result: unknown } | null>
+  #bytes = 0
+  #searches = 0
+
+  private constructor(completion: Completion, jobs: readonly number[], position: number) {
+    this.#completion = completion
+    this.#position = position
+    this.#done = new Map(jobs.map((n) => [n, null]))
+  }
+
+  static async open(completion: Completion, jobs: readonly number[], position: number): Promise<ResultReader> {
+    const reader = new ResultReader(completion, jobs, position)
+    const rising = [...reader.#done.keys()].sort((a, b) => a - b)
+    reader.#hidden = new Set(await completion.hiddenAmong(rising, position))
+    return reader
+  }
+
+  isHidden(n: number): boolean {
+    return this.#hidden.has(n)
+  }
+
+  /** For a job whose line the state does not know. @returns null if there is no such job */
+  async search({ seen, known }: AskedJob): Promise<Found> {
+    if (this.isHidden(seen.n) || this.#completion.isErasedInSharedLine(seen.n)) return 'erased'
+    const done = this.#done.get(seen.n)
+    if (done?.queue === known.queue.name) return { state: 'done', result: done.result }
+    this.#searches++
+    return (await this.#completion.job(seen, known, null, this.#position, (line) => this.#note(line))) as Found
+  }
+
+  /** @returns null if an erasure has removed the line */
+  async lineAt(at: number): Promise<Data | null> {
+    if (this.#last.at === at) return this.#last.line
+    const line = await this.#completion.outcomesAt(at, this.#position)
+    if (line !== null) this.#note(line)
+    this.#last = { at, line }
+    return line
+  }
+
+  /** Call this after the job's line has been read. */
+  resultOf(n: number): unknown {
+    return this.#done.get(n)?.result
+  }
+
+  /** Counts an entry. @returns false if the answer must end before it; never for the first */
+  admits({ result, error = '' }: EndedJob | EndedStep): boolean {
+    const isFirst = this.#bytes === 0
+    this.#bytes += ENTRY_BYTES + Buffer.byteLength(error) + (result instanceof Payload ? bytesOfPayload(result) : 0)
+    return isFirst || (this.#bytes <= LIMITS.leaseBytes && this.#searches <= MOST_SEARCHES)
+  }
+
+  #note({ queue, done = [] }: Data): void {
+    // Another queue of the channel has other results for the same jobs, so `lineAt` must note its line again.
+    this.#last.at = 0
+    for (const { n, result } of done as EndedJob[]) if (this.#done.has(n)) this.#done.set(n, { queue, result })
+  }
+}
+
+/**
+ * @param asked in rising order, without the jobs that the state shows as open and alive
+ * @param refusalOf says why there is no such job
+ */
+export async function completeResults(
+  completion: Completion,
+  queue: Queue,
+  asked: readonly AskedJob[],
+  refusalOf: (n: number, found: 'erased' | null) => Refusal,
+  position: number,
+): Promise<EndedJobs> {
+  const numbersOf = (jobs: readonly AskedJob[]): number[] => jobs.map(({ seen }) => seen.n)
+  const unloaded = numbersOf(asked.filter(({ known }) => known.is === 'unloaded'))
+  const waiting = await completion.backlogAmong(queue, unloaded, position)
+  const others = asked.filter(({ seen }) => !waiting.has(seen.n))
+  const reader = await ResultReader.open(completion, numbersOf(others), position)
+  const entryOf = (n: number, found: Found): EndedJob | null => {
+    if (found === null || found === 'erased') {
+      const { code, description } = refusalOf(n, found)
+      return { n, state: 'missing', code, error: description }
+    }
+    const { state, result, error } = found
+    if (state === 'dead') return error === undefined ? { n, state } : { n, state, error }
+    if (state !== 'done' && state !== 'dropped') return null
+    return result === undefined ? { n, state } : { n, state, result }
+  }
+
+  const ended: EndedJob[] = []
+  for (const job of others) {
+    const entry = entryOf(job.seen.n, await reader.search(job))
+    if (entry === null) continue
+    if (!reader.admits(entry)) break
+    ended.push(entry)
+  }
+  return { ended }
+}
+
+/** @returns the answer, which may end early, and the steps that turn out to have no result */
+export async function completeSteps(
+  completion: Completion,
+  { queues }: QueueState,
+  reply: EndedSteps,
+  position: number,
+): Promise<{ reply: EndedSteps; lost: number[] }> {
+  const numbers = reply.ended.map(({ n }) => n)
+  const reader = await ResultReader.open(completion, numbers, position)
+  const searchAdopted = async (n: number, name: string): Promise<EndedStep> => {
+    const queue = queues.byName.get(name)
+    const seen = { n, channel: name, state: 'done', attempt: 0 } as JobHistory
+    const job = queue && (await reader.search({ seen, known: { queue, lease: 0, is: 'closed' } }))
+    if (job == null || job === 'erased') return { n, state: 'erased' }
+    return job.state === 'done' ? { n, state: 'done', result: job.result } : { n, state: 'dropped' }
+  }
+  const complete = async (entry: EndedStep): Promise<EndedStep> => {
+    const [{ n, state }, { queue, line: at }] = [entry, sourceOf(entry)]
+    if (reader.isHidden(n)) return { n, state: 'erased' }
+    if (at === 0) return state === 'done' ? searchAdopted(n, queue) : entry
+    const line = await reader.lineAt(at)
+    if (state === 'dead') return { n, state, error: (line && errorIn(line, n)) ?? 'its error was erased' }
+    return line === null ? { n, state: 'erased' } : { n, state, result: reader.resultOf(n) }
+  }
+
+  const [ended, lost] = [[] as EndedStep[], [] as number[]]
+  for (const entry of reply.ended) {
+    const whole = await complete(entry)
+    if (!reader.admits(whole)) return { reply: { ended, after: sourceOf(entry).end - 1 }, lost }
+    if (entry.state === 'done' && whole.state !== 'done') lost.push(entry.n)
+    if (whole.result === undefined) delete whole.result
+    ended.push(whole)
+  }
+  return { reply: { ...reply, ended }, lost }
+}
