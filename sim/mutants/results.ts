@@ -17,7 +17,7 @@ const ROWS: readonly Row[] = [
   ['only its first job wakes a poll', 'services/queues/waking.js', 'jobs.some(', 'jobs.slice(0, 1).some('],
   ['one abort ends a shared poll', CLIENT, 'readers.every(', 'readers.some('],
   ['a poll has any number of jobs', CLIENT, 'others.length < LIMITS.awaitedJobs', 'true'],
-  ['the library needs a new server', CLIENT, 'LACKS_SERVICE.includes(refusal.code)', 'false'],
+  ['the library needs a new server', CLIENT, "refusal?.code === 'unknown_service'", 'false'],
 ]
 
 export const RESULT_MUTANTS: readonly Mutant[] = ROWS.map(([name, file, find, replace]) => ({

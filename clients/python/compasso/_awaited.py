@@ -24,8 +24,6 @@ GATHER_SECONDS = 0.001
 ASK_AGAIN_SECONDS = 60
 # The wait of a poll while others wait for their turn.
 TURN_MS = 1000
-# How an older server refuses the service to a full key and to a limited key.
-LACKS_SERVICE = ("unknown_service", "unauthorised")
 
 
 def has_ended(job: Data) -> bool:
@@ -130,14 +128,12 @@ class AwaitedJobs:
         self.add(readers)
 
     def _fail(self, readers: list[Reader], error: CallError) -> None:
-        if error.code == "unknown_service":
+        if error.code == "unknown_service" and not readers[0].is_alone:
             self._alone_until = time.monotonic() + ASK_AGAIN_SECONDS
+            return
         for reader in readers:
-            if error.code in LACKS_SERVICE and not reader.is_alone:
-                reader.is_alone = True
-            else:
-                # A copy, because each thread adds its own traceback.
-                reader.end(CallError(error.code, error.description, error.retriable, error.reason))
+            # A copy, because each thread adds its own traceback.
+            reader.end(CallError(error.code, error.description, error.retriable, error.reason))
 
 
 def _give(ended: list[Data], readers: list[Reader]) -> None:

@@ -1,4 +1,4 @@
-/** Q50, Q51: compares what each `result()` gives with the lines of the log. */
+/** Q41, Q42: compares what each `result()` gives with the lines of the log. */
 import { isDeepStrictEqual } from 'node:util'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Line } from '../cluster/log.ts'

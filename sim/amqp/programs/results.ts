@@ -32,16 +32,17 @@ async function read({ stage, ledger, waits }: Scene, client: Client, queue: stri
 async function call(scene: Scene, client: Client): Promise<void> {
   const [{ stage }, { random }] = [scene, scene.stage]
   const jobs = Array.from({ length: random.pick([1, 3, 10, 45]) }, () => ({
-    payload: random.chance(0.01) ? LONG_RESULT : 0,
+    payload: 0,
     priority: stage.maybe(0.1, 1),
   }))
+  if (scene.ledger.jobs.length === 0 && random.chance(0.3)) jobs[0]!.payload = LONG_RESULT
   for (const [index, { n }] of (await client.queue(CHANNEL).addMany(jobs)).entries())
     for (let left = jobs[index]!.payload > 0 ? 20 : random.pick([1, 2, 8]); left > 0; left--)
       void read(scene, client, random.pick(QUEUES), n)
   void read(scene, client, CHANNEL, random.pick([1, 2 ** 40, random.pick(scene.ledger.jobs)]))
 }
 
-/** It reads the job and its neighbours before and after an erasure, which one server may not have seen yet. */
+/** It reads the job and its neighbours before and after an erasure, which some servers may not have seen yet. */
 async function operate(scene: Scene, client: Client): Promise<void> {
   const [{ ledger }, { random, cluster }] = [scene, scene.stage]
   const n = random.pick(ledger.jobs.slice(-30))
@@ -50,14 +51,18 @@ async function operate(scene: Scene, client: Client): Promise<void> {
   const readAll = (): void => {
     for (const job of ledger.jobs) if (Math.abs(job - n) < 3) void read(scene, client, CHANNEL, job)
   }
-  if (cluster.servers.length > 1 && random.chance(0.5)) {
-    const { process } = random.pick(cluster.servers.slice(1))
-    cluster.log.holdBack(process, 1500)
-    await sleep(600)
+  const lagging = random.chance(0.2) ? cluster.servers.slice(1) : []
+  for (const server of lagging) {
+    cluster.log.holdBack(server.process, 1500)
+    // A server notices its lag when a request has waited.
+    void askServer(server, 'queues', {})
   }
+  if (lagging.length > 0) await sleep(600)
   readAll()
   if ((await askServer(cluster.servers[0]!, '(erase)', { kind: 'message', message: n })) !== null) ledger.erased.add(n)
   readAll()
+  // The broker then turns to the servers that lag.
+  if (lagging.length > 0) cluster.servers[0]!.process.pause(700)
 }
 
 async function settle({ ledger, waits }: Scene): Promise<void> {

@@ -1,7 +1,7 @@
 /**
  * Waits for the ends of jobs. Those of one queue that are awaited in one turn of the event loop share a long poll.
  *
- * Q50: a reader never joins a poll that is under way, because its answer may be older than an erasure that the reader
+ * Q41: a reader never joins a poll that is under way, because its answer may be older than an erasure that the reader
  * knows of. A job with two readers is named twice, so each gets a value of its own.
  */
 import { onAbort, pause } from '../../platform/base/waiting.ts'
@@ -15,8 +15,6 @@ import { isEarly, pauseAfter } from './polling.ts'
 const ASK_AGAIN_MS = 60_000
 /** The wait of a poll while others wait for their turn. */
 const TURN_MS = 1000
-/** How an older server refuses the service to a full key and to a limited key. */
-const LACKS_SERVICE: readonly string[] = ['unknown_service', 'unauthorised']
 const ENDS: readonly unknown[] = ['done', 'dead', 'dropped']
 
 /** Makes a request, and repeats it until it is answered or the signal is aborted. */
@@ -138,12 +136,12 @@ export class AwaitedJobs {
   #fail(readers: readonly Reader[], error: unknown): void {
     const refusal = error instanceof CallError && !readers[0]!.isAlone ? error : null
     if (refusal?.code === 'unknown_service') this.#aloneUntil = performance.now() + ASK_AGAIN_MS
-    for (const reader of readers)
-      if (refusal === null) settle(reader).reject(error)
-      else if (LACKS_SERVICE.includes(refusal.code)) reader.isAlone = true
-      else settle(reader).reject(new CallError(refusal.code, refusal.description, refusal.retriable, refusal.reason))
+    else for (const reader of readers) settle(reader).reject(refusal === null ? error : copyOf(refusal))
   }
 }
+
+const copyOf = ({ code, description, retriable, reason }: CallError): CallError =>
+  new CallError(code, description, retriable, reason)
 
 function settle(reader: Reader): Reader {
   reader.isSettled = true

@@ -396,6 +396,26 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     assert.deepEqual(tracesIn(cluster.dataDir, ['secret 0', 'secret 100', 'secret meta']), [])
   })
 
+  test('a shared poll never gives an erased result, and agrees with queue.job about its neighbours', async () => {
+    const queue = await made<number>('awaited')
+    const jobs = await queue.addMany([0, 1, 2].map((payload) => ({ payload })))
+    const read = () => Promise.all(jobs.map((job) => job.result().catch(({ code }) => code)))
+    const waiting = read()
+    const { lease } = await client.call('queue.take', { queue: 'awaited', max: 3, wait_ms: 30_000 })
+    await client.call('queue.finish', { queue: 'awaited', lease, done: jobs.map(({ n }, result) => ({ n, result })) })
+    assert.deepEqual(await waiting, [0, 1, 2])
+    const { erasure } = await useTool(cluster, 'erase', { kind: 'message', message: jobs[1]!.n, files_only: true })
+    assert.equal((await read())[1], 'not_found')
+    await untilErased(cluster, erasure)
+    const alone = jobs.map(({ n }) =>
+      story('awaited', n).then(
+        ({ result }) => result,
+        ({ code }) => code,
+      ),
+    )
+    assert.deepEqual(await read(), await Promise.all(alone))
+  })
+
   test('a schedule fires each time once while servers are killed, and goes with its erased key', async () => {
     const queue = await made<unknown>('nightly')
     const set = () =>
