@@ -12,7 +12,7 @@ import type { QueueState } from '../types.ts'
  * The request [waits in the broker](protocol.md#waiting) until any of the jobs has ended. Ask again for the jobs that
  * `ended` lacks: a long reply ends early, and a `stale` reply lists none. A job that you name twice is listed twice.
  *
- * A job that is unknown, erased or expired is `missing`. Its `code` and `error` are those with which `queue.job` refuses.
+ * A job that is unknown, erased or expired is `missing`. Its `code` and `error` are those that `queue.job` gives.
  */
 export const readResults = readService({
   // `replyToResults` in server/queues/replies.ts lists the jobs, or parks the request.
