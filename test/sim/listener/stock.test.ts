@@ -14,6 +14,8 @@ const stockTest = (title: string, body: (scene: Scene, held: Message[]) => Promi
   virtualTest(title, {}, async (scene) => {
     await scene.declare({ q: {} })
     await scene.send('q', ...range(50))
+    // Meanwhile the listener begins to watch the head for its expiry.
+    await sleep(3000)
     const held: Message[] = []
     while (held.length < 10) held.push(await scene.get('q'))
     assert.ok((await scene.jobsIn('q'))!.leased > 10)
@@ -79,6 +81,19 @@ virtualTest('messages for a prefetch of 1 share their commits, and consumers sha
   assert.ok(Math.abs(got.filter(({ fields }) => fields.consumerTag === 'a').length - 200) < 10)
   assert.ok(cluster.log.lines.filter(({ log }) => log === 'queues').length < 50)
   assert.deepEqual(await scene.jobsIn('q'), { waiting: 0, leased: 0, done: 400 })
+})
+
+virtualTest('a message expires in the stock', {}, async (scene) => {
+  await scene.declare({ q: {} })
+  await scene.send('q', ...range(4))
+  const sentAt = performance.now()
+  await scene.sendWith('q', 'expired', { expiration: 500 })
+  await scene.send('q', 'last')
+  await sleep(sentAt + 475 - performance.now())
+  for (const _ of range(4)) await scene.get('q')
+  await sleep(sentAt + 510 - performance.now())
+  assert.equal((await scene.jobsIn('q'))!.leased, 6)
+  assert.deepEqual(await scene.drain('q'), ['last'])
 })
 
 for (const name of ['x-message-ttl', 'x-max-length', 'x-max-priority', 'x-delivery-limit'])
