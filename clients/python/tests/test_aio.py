@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import timedelta
 from typing import Any
+from unittest.mock import patch
 
 from support import KEY, LIMIT_MS, LIMIT_SECONDS, Case, worker_key
 from support_aio import cancel, until
@@ -287,3 +288,39 @@ class Workers(Case):
         child.send_signal(signal.SIGTERM)
         self.output(child)
         self.assertEqual([self.job(first).get("result"), self.job(second)["attempt"]], ["ended", 0])
+
+
+@patch("compasso._ahead.KEEP_SECONDS", 600)
+class Ahead(Case):
+    @patch("compasso._lease.KEEP_SECONDS", 600)
+    @in_event_loop
+    async def test_jobs_share_a_lease_and_keep_their_order(self, client: aio.Client) -> None:
+        numbers = self.fill(*range(20))
+        begun: list[Job] = []
+
+        async def handle(job: Job) -> None:
+            begun.append(job)
+
+        client.queue(self.name).work(handle, ahead=True)
+        await client.result(self.name, numbers[-1])
+        self.assertEqual([[job.n for job in begun], len({job.lease for job in begun})], [numbers, 3])
+
+    @in_event_loop
+    async def test_a_slow_job_keeps_no_others_and_its_drop_cancels_only_its_task(self, client: aio.Client) -> None:
+        numbers = self.fill(*range(5))
+        begun: list[tuple[int, int]] = []
+        hanging = Hanging()
+
+        async def handle(job: Job) -> None:
+            begun.append((job.payload, job.attempt))
+            if job.payload == 2:
+                await hanging(job)
+
+        client.work(self.name, handle, ahead=True)
+        await hanging.begun.wait()
+        await until(lambda: [self.job(n)["state"] for n in numbers] == ["done", "done", "leased", "waiting", "waiting"])
+        self.assertFalse(hanging.cancelled.is_set())
+        await client.call("queue.drop", {"queue": self.name, "jobs": numbers[2:4]})
+        await hanging.cancelled.wait()
+        await client.result(self.name, numbers[4])
+        self.assertEqual(begun, [(0, 1), (1, 1), (2, 1), (4, 1)])

@@ -5,6 +5,7 @@
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { isCount } from '../../protocol/replica.ts'
+import { isLikeListenerPolicy, type StorageState } from '../../protocol/storage.ts'
 import type { Job, Queue, QueueEvent } from './types.ts'
 
 /** How many jobs the event of a take may lease beyond its `max`. */
@@ -23,3 +24,9 @@ export function countAhead({ body: { ahead, max, term } }: QueueEvent, { setting
  * again, or may have lost an attempt to such a crash. And a worker runs a lease by number, not by priority.
  */
 export const allowsAhead = (job: Job, first: Job): boolean => job.attempt === 0 && job.priority === first.priority
+
+/** D12: `channel.delete` does not wait for a listener's stock, so a channel that programs may delete has none. */
+export function allowsStock({ storage }: StorageState, { channel }: Queue): boolean {
+  const policy = storage.policies.channels.get(channel.name)
+  return !policy?.deletable || policy.byListener === true || isLikeListenerPolicy(policy)
+}

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { CUTS_LOG, LISTENER_POLICY } from '../../protocol/storage.ts'
+import { CUTS_LOG, isLikeListenerPolicy } from '../../protocol/storage.ts'
 import { orderedService } from '../define.ts'
 import type { ErasableState } from '../forget.ts'
 import { name } from '../schema.ts'
@@ -19,11 +19,9 @@ function describe(code: ErrorCode, { channel }: { channel: string }): string {
 
 /** K13: no client has chosen that such a channel is deletable, and native programs may have come to use it. */
 function isOfListener({ storage, routes }: ErasableState, channel: string): boolean {
-  const { byListener, ms, bytes } = storage.policies.channels.get(channel)!
-  if (byListener) return true
-  // A policy from below level 12 does not say who has asked for it.
-  const isAlike = ms === LISTENER_POLICY.keep_ms && bytes === LISTENER_POLICY.keep_bytes
-  return isAlike && [...routes.values()].some((route) => route.channel === channel)
+  const policy = storage.policies.channels.get(channel)!
+  if (policy.byListener) return true
+  return isLikeListenerPolicy(policy) && [...routes.values()].some((route) => route.channel === channel)
 }
 
 /**

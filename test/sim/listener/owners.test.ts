@@ -10,7 +10,7 @@ import { KEY } from '../../../sim/amqp/cluster/cluster.ts'
 import { storeEntry } from '../../../src/platform/keys/client-keys.ts'
 import { credentialsOfToken } from '../../../src/platform/keys/tokens.ts'
 import { NO_RIGHTS, type Rights } from '../../../src/protocol/rights.ts'
-import { deadTo, KINDS, type Scene, virtualTest } from '../../support/virtual.ts'
+import { deadTo, KINDS, range, type Scene, virtualTest } from '../../support/virtual.ts'
 
 const FIXTURE = join(import.meta.dirname, '../../../../test/vectors/listener-routes-5.jsonl')
 /** The listener reads its folder every second, and tries held letters again soon afterwards. */
@@ -261,4 +261,25 @@ keysTest('a listener without a list from a broker routes nothing while it lacks 
   // The simulated broker never gives a list, so the key comes back as a file.
   setTimeout(() => void keys.set('app', EVERYTHING), 20_000)
   assert.equal(await passes({ ...scene, ...(await scene.restart()) }), true)
+})
+
+keysTest('a consumer that loses its right leaves the stock to others, in order and unmarked', async (scene, keys) => {
+  await scene.declare({ q: {} })
+  await scene.send('q', ...range(1000))
+  const { channel } = await keys.set('app', { work: ['q'] })
+  let [got, isOpen] = [0, true]
+  channel.on('close', () => {
+    isOpen = false
+  })
+  await channel.prefetch(1)
+  await channel.consume('q', (message) => {
+    got++
+    setTimeout(() => isOpen && channel.ack(message!), 1)
+  })
+  await sleep(100)
+  await keys.set('app', { send: ['q'] })
+  assert.ok(!isOpen && got < 1000)
+  assert.ok(scene.cluster.log.lines.some(({ released }) => (released as number[] | undefined)?.length))
+  const rest = (await scene.drain('q')).filter((text) => text !== `${got - 1}*`)
+  assert.deepEqual(rest, range(1000 - got, got))
 })
