@@ -192,7 +192,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: the ready jobs ignore their priorities',
     file: 'services/queues/jobs.js',
-    find: '-job.priority',
+    find: '0 - job.priority',
     replace: '0',
     ...URGENT,
   },
@@ -362,5 +362,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: ' && queue.leases.get(job.lease).isOfTerm',
     replace: '',
     ...TERMS,
+    seeds: 500,
   },
 ]
