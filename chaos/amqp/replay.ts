@@ -89,13 +89,16 @@ function endLeases({ open }: Queue, at: number, ends: (lease: number) => boolean
   for (const job of open.values()) if (job.lease !== null && ends(job.lease.n)) endLease(job, at)
 }
 
-function take({ open, handouts }: Queue, { n, max }: Line, term: number): void {
-  let left = max as number
+/** Q40: a lease has more than `max` jobs only if all are in their first attempt. */
+function take({ open, handouts }: Queue, { n, max, ahead = 0 }: Line, term: number): void {
+  let most = (max as number) + (ahead as number)
+  let count = 0
   for (const job of open.values()) {
     if (job.lease !== null) continue
+    if (job.attempt > 0) most = max as number
+    if (count++ >= most) return
     job.lease = { n, handout: { body: job.body, attempt: ++job.attempt, term, endedAt: null } }
     handouts.push(job.lease.handout)
-    if (--left === 0) return
   }
 }
 
