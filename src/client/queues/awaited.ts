@@ -7,7 +7,7 @@
 import { onAbort, pause } from '../../platform/base/waiting.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import type { EndedJob } from '../../protocol/results.ts'
+import type { EndedJob } from '../../services/queues/reads/job-history.ts'
 import { CallError } from '../error.ts'
 import { isEarly, pauseAfter } from './polling.ts'
 

@@ -9,6 +9,17 @@ export type FoundStep = { queue: string; n: number; name?: string }
 /** The search has reached the position `after`. With `more`, it has ended there before it was complete. */
 export type Steps = { found: FoundStep[]; after: number; more: boolean }
 
+/** For a job that is `missing`, `code` and `error` are those of the refusal that `queue.job` would give. */
+export type EndedJob = {
+  n: number
+  state: 'done' | 'dead' | 'dropped' | 'missing'
+  result?: unknown
+  error?: string
+  code?: string
+}
+
+export type EndedJobs = { ended: EndedJob[] }
+
 export type JobEvent = {
   event: 'failed' | 'expired' | 'released' | 'retried' | 'dropped' | 'done'
   attempt?: number | undefined

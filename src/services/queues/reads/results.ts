@@ -1,11 +1,11 @@
 /** One long poll for many jobs of a queue. Like every read, it waits for a state that has all answered erasures. */
 import { z } from 'zod'
 import { LIMITS } from '../../../protocol/limits.ts'
-import type { EndedJobs } from '../../../protocol/results.ts'
 import type { Refused } from '../../../protocol/service.ts'
 import { readService } from '../../define.ts'
 import { findQueue, jobField, lacksQueue, listOf, queueField, waitField } from '../fields.ts'
 import type { QueueState } from '../types.ts'
+import type { EndedJobs } from './job-history.ts'
 
 /**
  * @contract queue:results
