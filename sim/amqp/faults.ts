@@ -53,13 +53,23 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     network.onSend = null
     await sleep(1000 + ms)
   },
-  'link to a server breaks': (stage) => linkTo(stage, anyServer(stage)).map((socket) => socket.reset()),
+  'link to a server breaks'(stage, ms) {
+    const { process, leave } = stage.random.pick(stage.cluster.servers)
+    if (!stage.cluster.brokers.includes(process)) return linkTo(stage, process).map((socket) => socket.reset())
+    stage.ledger.count('direct connection closes')
+    return leave(ms)
+  },
   'link to a listener stalls': (stage, ms) => linkTo(stage, anyListener(stage)).map((socket) => socket.stall(ms)),
   'link to a listener breaks': (stage) => linkTo(stage, anyListener(stage)).map((socket) => socket.reset()),
   'broker is paused': (stage, ms) => anyBroker(stage).pause(ms),
   async 'broker is killed'(stage, ms) {
-    const { brokers, listeners } = stage.cluster
+    const { brokers, listeners, servers, network } = stage.cluster
     const index = brokers.indexOf(anyBroker(stage))
+    // A simulated server cannot start again, so its process only stands still and loses its connections.
+    if (brokers[index] === servers[0]!.process) {
+      for (const socket of network.sockets) if (socket.peer?.owner === brokers[index]) socket.reset()
+      return brokers[index].pause(ms)
+    }
     // In a node, the listener dies with the broker.
     const listener = brokers.length > 1 && stage.random.chance(0.5) ? listeners[index]?.process : undefined
     brokers[index]!.kill()

@@ -19,6 +19,9 @@ const MIXED_EVERY = 5
 /** Such a run has three brokers and three listeners, as a cluster of nodes does. */
 const NODES = ', nodes'
 const NODES_EVERY = 3
+/** In such a run, the first broker calls the first server directly. */
+const DIRECT = ', direct'
+const DIRECT_EVERY = 4
 const BUSY_MS = 8000
 /** The time that clients and leases need to find each other again after the last fault. */
 const RECOVERY_MS = 2000
@@ -40,7 +43,7 @@ export const AMQP_CASES: readonly string[] = [
   ...Object.keys(REASONS).map((reason) => `message dropped: ${reason}`),
   ...['clock is wrong', 'message refused', 'message erased', 'channel erased', 'queue expired', 'queue purged'],
   ...['queue deleted by a client', 'queue deleted with its last consumer', 'step done', 'level has risen'],
-  ...['listener takes ahead', 'worker takes ahead'],
+  ...['listener takes ahead', 'worker takes ahead', 'direct connection closes'],
   ...['workers stopped', 'attempt failed: job_dead', 'attempt failed: step_changed'],
 ]
 
@@ -64,13 +67,16 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
   const [stage, judge] = [new Stage(cluster, ledger), new LineJudge(ledger)]
   const isMixed = profile === 'amqp' ? seed % MIXED_EVERY === 0 : profile.endsWith(MIXED)
   const hasNodes = profile === 'amqp' ? seed % NODES_EVERY === 0 : profile.includes(NODES)
+  const isDirect = profile === 'amqp' ? seed % DIRECT_EVERY === 0 : profile.includes(DIRECT)
   const options = {
     ...drawCluster(stage.random),
     ...(isMixed && { level: LEVELS.terms }),
     ...(hasNodes && { brokers: 3, listeners: 3 }),
+    isDirect,
   }
   if (hasNodes) stage.favoured.push('broker is killed', 'link to a listener breaks')
-  const programs = programsOf(profile.replace(MIXED, '').replace(NODES, ''), stage.random)
+  if (isDirect) stage.favoured.push('link to a server breaks')
+  const programs = programsOf(profile.replace(MIXED, '').replace(NODES, '').replace(DIRECT, ''), stage.random)
   cluster.log.onLine = (line) => {
     cluster.note(describe(line))
     judge.take(line)
@@ -83,13 +89,14 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
       calmAt = performance.now()
       await drain(stage)
       checkCounters(stage)
+      checkConnections(cluster)
       await checkLeaks(cluster)
       for (const epilogue of stage.epilogues) await epilogue()
     })
     .catch((thrown: Error) => thrown)
   const { now } = cluster.scheduler
   return {
-    profile: `amqp ${programs.join('+')}${hasNodes ? NODES : ''}${isMixed ? MIXED : ''}`,
+    profile: `amqp ${programs.join('+')}${hasNodes ? NODES : ''}${isDirect ? DIRECT : ''}${isMixed ? MIXED : ''}`,
     servers: cluster.servers.length,
     failures: error ? [error instanceof Violation ? error.message : String(error.stack ?? error)] : [],
     crashed: error !== undefined && !(error instanceof Violation),
@@ -187,6 +194,11 @@ async function drain(stage: Stage): Promise<void> {
     () => queues.find(outlives)?.plan.name,
     (name) => fail('stuck', `${name} does not expire`),
   )
+}
+
+function checkConnections({ servers, serversAt }: Cluster): void {
+  if (serversAt.some((count) => count !== servers.length))
+    fail('stuck', `the brokers count ${serversAt.join(', ')} connections to ${servers.length} servers`)
 }
 
 function checkMemory({ active }: Cluster): void {

@@ -4,6 +4,7 @@
  */
 
 import { CUT_MUTANTS } from './cuts.ts'
+import { DIRECT_MUTANTS } from './direct.ts'
 import { DISK_MUTANTS } from './disk.ts'
 import { ISSUER_MUTANTS } from './issuers.ts'
 import { LEVEL_MUTANTS } from './levels.ts'
@@ -334,6 +335,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LISTENER_MUTANTS,
   ...WORKFLOW_MUTANTS,
   ...RESULT_MUTANTS,
+  ...DIRECT_MUTANTS,
 ]
 
 /**

@@ -5,6 +5,9 @@
  * have long turns at any pace, so that a `queue.finish` and the next `queue.take` share a commit, and only one server
  * waits for the order. Pure: time is an argument.
  *
+ * In a node, publications and jobs go to the node's *own server* while that keeps up, which saves two hops. Other
+ * requests still take turns, because a service that computes for long would keep the broker's thread busy.
+ *
  * On the workload `publish-200` of `npm run bench`, servers need about a fifth more CPU time without long turns.
  */
 import { isAt } from '../protocol/bytes.ts'
@@ -25,6 +28,11 @@ const JOB_TURN_MS = 60_000
 const MAX_OWED = 256
 const MAX_OWED_MS = 50
 
+/** After a refusal or a stale read, the own server counts as any other for this long. */
+const OWN_PAUSE_MS = 5000
+/** The own server gets no long message while it owes so many replies, so that other hosts share a heavy load. */
+const OWN_MAX_LONG = 8
+
 const PUBLISH = Buffer.from('\xa7service\xa7publish', 'latin1')
 
 /** The listener asks these regularly. On another server, each would end a promise ahead (core/writes/ahead.ts). */
@@ -32,6 +40,7 @@ const OF_LISTENER = ['listener', 'listener.hold', 'queues']
 const OF_JOBS = ['enqueue', 'queue.take', 'queue.finish', 'queue:results', ...OF_LISTENER].map((name) =>
   Buffer.concat([encode('service'), encode(name)]),
 )
+const FOR_OWN = [PUBLISH, ...OF_JOBS]
 /** A longer message is enough work for a commit of its own, and goes to the least busy server. */
 const SHORT_BYTES = 4096
 
@@ -42,11 +51,12 @@ const STALE = encode({ stale: true }).subarray(1)
 const STALE_BYTES = 48
 
 /** It looks only at the first request of a batch. */
-export function isOfJobs(body: Buffer): boolean {
-  if (body.length >= SHORT_BYTES) return false
+function asksFor(body: Buffer, services: readonly Buffer[]): boolean {
   const first = isArrayType(body[0]!) ? contentAt(body, 0) : 0
-  return isMapType(body[first]!) && OF_JOBS.some((start) => isAt(body, first + 1, start))
+  return isMapType(body[first]!) && services.some((start) => isAt(body, first + 1, start))
 }
+
+export const isOfJobs = (body: Buffer): boolean => body.length < SHORT_BYTES && asksFor(body, OF_JOBS)
 
 export type Taker = { unanswered: number; stall: { readonly since: number } }
 
@@ -56,6 +66,12 @@ export class Affinity<Worker extends Taker> {
   #worker: Worker | null = null
   #jobsSince = 0
   #forJobs: Worker | null = null
+  #own: Worker | null = null
+  #ownFrom = Number.NEGATIVE_INFINITY
+
+  prefer(own: Worker): void {
+    this.#own = own
+  }
 
   /**
    * @param repliedAt the time of the last reply from any worker
@@ -70,6 +86,8 @@ export class Affinity<Worker extends Taker> {
   ): Worker | null {
     const { body, cameAt, attempts, returned } = request
     if (attempts + returned > 0) return next(null)
+    const own = cameAt >= this.#ownFrom ? this.#own : null
+    if (own !== null && hasRoom(own) && isForOwn(request, own)) return own
     // Each kind has its own rotation. Otherwise a regular request of a monitor could take every turn of a server.
     const after = (worker: Worker | null, goesOn: boolean): Worker | null =>
       goesOn && worker !== null && hasRoom(worker) && !isBehind(worker, cameAt) ? worker : next(worker)
@@ -88,12 +106,16 @@ export class Affinity<Worker extends Taker> {
   }
 
   /** A server with a full disk, or one that is cut off, is never behind. Its refusal or stale read ends the turn. */
-  replied(worker: Worker, body: Buffer): void {
-    if (worker !== this.#forJobs || isPark(body)) return
-    if (body.subarray(0, REFUSAL_BYTES).includes(RETRIABLE) || body.includes(STALE, -STALE_BYTES))
-      this.#jobsSince = Number.NEGATIVE_INFINITY
+  replied(worker: Worker, body: Buffer, now: number): void {
+    if ((worker !== this.#forJobs && worker !== this.#own) || isPark(body)) return
+    if (!body.subarray(0, REFUSAL_BYTES).includes(RETRIABLE) && !body.includes(STALE, -STALE_BYTES)) return
+    if (worker === this.#forJobs) this.#jobsSince = Number.NEGATIVE_INFINITY
+    if (worker === this.#own) this.#ownFrom = now + OWN_PAUSE_MS
   }
 }
+
+const isForOwn = ({ body, cameAt }: Request, own: Taker): boolean =>
+  !isBehind(own, cameAt) && (body.length < SHORT_BYTES || own.unanswered < OWN_MAX_LONG) && asksFor(body, FOR_OWN)
 
 const isBehind = ({ unanswered, stall }: Taker, now: number): boolean =>
   unanswered >= MAX_OWED || (unanswered > 0 && now - stall.since >= MAX_OWED_MS)

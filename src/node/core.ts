@@ -1,6 +1,7 @@
 /** The roles of a node's main thread. */
 import { startBroker } from '../broker/start.ts'
 import type { Config } from '../platform/config/config.ts'
+import { showPeer } from '../platform/config/peers.ts'
 import { startProxy } from '../proxy/start.ts'
 import { startRef } from '../ref/start.ts'
 import { startServer } from '../server/server.ts'
@@ -29,5 +30,12 @@ export async function startCore(roles: Roles, { hasRef, onBound, onPublishers }:
     proxyOutUrls: [proxy.subscribers],
     ...(refUrl !== undefined && { refUrl }),
   })
-  await startServer(await roles.open('server', changes))
+  const server = await roles.open('server', changes)
+  await startServer(server, { url: ownBrokerUrl(server.config) ?? broker.servers, direct: broker.direct })
+}
+
+/** The address at which servers reach this node's broker. A temporary cluster has no peers. */
+function ownBrokerUrl({ peers, peerName, brokerBackPort }: Config): string | undefined {
+  const self = peers.find((peer) => peerName === null || peerName === showPeer(peer))
+  return self && `tcp://${self.host}:${brokerBackPort}`
 }

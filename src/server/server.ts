@@ -32,7 +32,7 @@ import type { StoreOptions } from '../store/directory/store.ts'
 import { type Authoriser, createAuthoriser } from './accounts/authorise.ts'
 import { checkSelfErasure } from './accounts/self-erasure.ts'
 import { startBuiltinEngine } from './builtin/start.ts'
-import { createIntake } from './clients/intake.ts'
+import { createIntake, type OwnBroker } from './clients/intake.ts'
 import { createPublisher } from './clients/publisher.ts'
 import type { ServerContext } from './context.ts'
 import type { Engine, ServerParts } from './engine.ts'
@@ -60,7 +60,7 @@ const LEFT_BEHIND = 'if the cluster has moved to a log without this server, move
 const engineAdvice = ({ logAddress }: Config): string =>
   logAddress === null ? `set LOG_URL as for the other servers; ${LEFT_BEHIND}` : `${TO_LOG}; ${LEFT_BEHIND}`
 
-export async function startServer(role: RoleContext): Promise<void> {
+export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Promise<void> {
   const { config, logger, clusterKey, onStop, setHealth, fatal } = role
   keepHeapSmall()
   // Schedules stop with the rights of their keys. This host's folder is also one more copy of the list.
@@ -178,6 +178,7 @@ export async function startServer(role: RoleContext): Promise<void> {
 
   const intake = createIntake(context, {
     urls: isComposed ? [] : config.brokerBackUrls,
+    own: ownBroker,
     app,
     onRequests: (requests) => authorise?.onRequests(requests),
     onRaw: config.logAddress === null ? (request) => authorise?.onRaw(request) : undefined,

@@ -6,7 +6,7 @@ import { counts } from '../../../src/amqp/listener/counts.ts'
 import { LISTENER_LIMITS } from '../../../src/amqp/listener/limits.ts'
 import type { Listener } from '../../../src/amqp/listener/listener.ts'
 import { startListener } from '../../../src/amqp/listener/start.ts'
-import { startBroker } from '../../../src/broker/start.ts'
+import { type Broker, startBroker } from '../../../src/broker/start.ts'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
@@ -31,6 +31,8 @@ export type ClusterOptions = {
   listeners?: number
   /** Up to 3. Servers and clients know all of them. */
   brokers?: number
+  /** Whether the first broker runs in the first server's process, and calls that directly, as in a node. */
+  isDirect?: boolean
   sizes?: Partial<Sizes>
   /** They replace those of the listener during the run. */
   limits?: { [Name in keyof typeof LISTENER_LIMITS]?: unknown }
@@ -60,6 +62,8 @@ export class Cluster {
   readonly trace: string[] = []
   servers: Server[] = []
   readonly brokers: Process[] = []
+  /** How many servers each broker counts as connected. */
+  readonly serversAt: unknown[] = []
   #config = CONFIG
   #access: Partial<Config> = {}
 
@@ -95,8 +99,14 @@ export class Cluster {
   }
 
   startBroker(index = 0): void {
-    const config = BROKER_CONFIGS[index]!
-    this.brokers[index] = this.scheduler.spawn(`broker-${index + 1}`, () => startBroker({ ...this.#role(), config }))
+    this.brokers[index] = this.scheduler.spawn(`broker-${index + 1}`, () => this.#openBroker(index))
+  }
+
+  #openBroker(index: number): Promise<Broker> {
+    const setHealth: RoleContext['setHealth'] = (_, detail) => {
+      this.serversAt[index] = detail?.workers
+    }
+    return startBroker({ ...this.#role(), config: BROKER_CONFIGS[index]!, setHealth })
   }
 
   /** Starts a listener, or starts it again after its death. */
@@ -120,6 +130,7 @@ export class Cluster {
     servers = 1,
     listeners = 1,
     brokers = 1,
+    isDirect = false,
     sizes,
     level = NEWEST_LEVEL,
   }: ClusterOptions): Promise<void> {
@@ -129,11 +140,14 @@ export class Cluster {
     this.#config = { ...CONFIG, brokerUrls: configs.flatMap((one) => one.brokerUrls) }
     const brokerUrls = configs.flatMap((one) => one.brokerBackUrls)
     const common = { ranks, log, rules, level, brokerUrls, sizes: { ...SIZES, ...sizes } }
-    for (const index of configs.keys()) this.startBroker(index)
+    for (const index of configs.keys()) if (index > 0 || !isDirect) this.startBroker(index)
+    const start = async (rank: number): Promise<Server> => {
+      const own = rank === 1 && isDirect ? { url: brokerUrls[0]!, ...(await this.#openBroker(0)) } : undefined
+      if (own !== undefined) this.brokers[0] = running!
+      return startServer(this.#role(), { ...common, rank, own })
+    }
     this.servers = await Promise.all(
-      ranks.map((rank) =>
-        new Process(scheduler, `server-${rank}`).run(() => startServer(this.#role(), { ...common, rank })),
-      ),
+      ranks.map((rank) => new Process(scheduler, `server-${rank}`).run(() => start(rank))),
     )
     void compactRegularly(this.servers[0]!)
     for (let index = 0; index < listeners; index++) {

@@ -11,7 +11,7 @@ import type { Offer } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import type { Cluster, Rank } from '../../../src/protocol/replica.ts'
 import { type Application, checkRequest } from '../../../src/protocol/service.ts'
-import { createIntake } from '../../../src/server/clients/intake.ts'
+import { createIntake, type OwnBroker } from '../../../src/server/clients/intake.ts'
 import { answer, type ReplyTo } from '../../../src/server/clients/replies.ts'
 import type { ServerContext } from '../../../src/server/context.ts'
 import type { ServerParts } from '../../../src/server/engine.ts'
@@ -38,6 +38,7 @@ export type ServerOptions = {
   rank: number
   ranks: number[]
   brokerUrls: string[]
+  own: OwnBroker | undefined
   log: Log
   sizes: Sizes
   level: number
@@ -50,10 +51,12 @@ export type Server = {
   /** Delete a service to make the server refuse it, as an older one does. */
   services: Map<string, unknown>
   onRequests(requests: readonly ClientRequest[]): void
+  /** Closes its connections to the brokers for this time, as an expelled server does. */
+  leave(ms: number): void
 }
 
 export function startServer(role: RoleContext, options: ServerOptions): Server {
-  const { ranks, log, rules } = options
+  const { ranks, log, rules, own } = options
   const [process, rank, leased] = [running!, options.rank as Rank, new Map<number, Leases>()]
   const services = new Map(APP.services)
   const app = { ...APP, services, rules, folds: notingLeases(leased) } as Application
@@ -68,7 +71,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
   const context = { ...role, time, clock, complain, jobsInMemory: LIMITS.jobsInMemory } as unknown as ServerContext
   const onRequests = (requests: readonly ClientRequest[]): void =>
     steps.request(requests.filter((request) => !answerAsStale(follower, request, carryOut)))
-  const intake = createIntake(context, { urls: options.brokerUrls, app, onRequests, onExchange() {} })
+  const intake = createIntake(context, { urls: options.brokerUrls, own, app, onRequests, onExchange() {} })
   const [files, lines] = [new MemoryFiles(), [] as Line[]]
   const parts = { app, rank, intake, publisher: NO_SUBSCRIBERS } as unknown as ServerParts
   const canWrite = (): boolean => stateOf(follower) === 'following'
@@ -92,11 +95,16 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
     if (follower.connection !== null) follower.connection.heardAt = now
     return stepFollower(follower, now, inputs)
   }
+  let awayUntil = 0
+  const leave = (ms: number): void => {
+    awayUntil = performance.now() + ms
+    process.after(0, intake.disconnect)
+  }
   const stepDone = (): void => {
     log.note(lines.splice(0))
     files.switchTo(state.storage.bases.at(-1)?.cut ?? 0)
     outcomes.stepDone()
-    if (canWrite()) intake.connect()
+    if (canWrite() && performance.now() >= awayUntil) intake.connect()
   }
   const steps = createSteps<FollowerInput, FollowerEffect>(step, app, context.time, {
     announce() {},
@@ -106,7 +114,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
   log.follow(process, (entry) => steps.post({ type: 'entry', entry }))
   steps.post({ type: 'connected' })
   setInterval(() => steps.post({ type: 'tick', time: Date.now(), roster: { ranks, live: ranks } }), TICK_MS)
-  return { process, state, services, onRequests }
+  return { process, state, services, onRequests, leave }
 }
 
 /** @param leased gets the result of each take, by its position */

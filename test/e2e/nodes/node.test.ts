@@ -8,6 +8,7 @@ import amqp from 'amqplib'
 import { connect } from '../../../src/client/client.ts'
 import { startCluster } from '../../../src/testing/testing.ts'
 import { compasso } from '../../support/clients/command.ts'
+import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { makeCertificates } from '../../support/cluster/certificates.ts'
 import { planNodes, type TestNode } from '../../support/cluster/nodes.ts'
 import { leftToSoak } from '../../support/soak.ts'
@@ -80,6 +81,28 @@ test('a node alone serves all kinds of clients, and outlives a crash of its list
   assert.equal(await node.end(), 0, node.log())
   const roles = new Set(node.log().match(/(?<=^\d\d:\d\d:\d\d {2})\S+/gm))
   assert.deepEqual([...roles].sort(), ['broker', 'console', 'listener', 'node', 'proxy', 'ref', 'server-1'])
+})
+
+test("each node's broker gives publications to its own server, and reads see them on any server", async (t) => {
+  const { nodes, remove, start } = await planNodes(3)
+  t.after(remove)
+  await start()
+  for (const [index, { broker }] of nodes.entries()) {
+    const [writer, reader, channel] = [connect({ broker }), withFreshReads(connect({ broker })), `news-${index}`]
+    t.after(() => Promise.all([writer.close(0), reader.close(0)]))
+    await writer.call('channel', { channel })
+    // A server that has refused a request while the cluster started is not preferred at first.
+    const origins: string[] = []
+    await waitFor(
+      async () => {
+        await writer.call('publish', { user: 'ana', channel, message: 'hello' })
+        const { items } = await reader.call('history', { channel, limit: 1000 })
+        assert.equal(items.length, origins.push(String(items.at(-1)?.origin)))
+        return origins.slice(-6).filter((origin) => origin.startsWith(`server-${index + 1}@`)).length === 6
+      },
+      () => `six publications in a row on server ${index + 1}: ${origins.slice(-6)}`,
+    )
+  }
 })
 
 test('a node whose AMQP port is taken says so, and ends', { skip: leftToSoak }, async (t) => {

@@ -161,7 +161,7 @@ test('a refusal that may be retried ends the turn of jobs, and a final one does 
   const { workers, affinity, choose } = forJobs()
   const add = { service: 'enqueue', data: {} }
   const after = (retriable: boolean) => {
-    affinity.replied(workers[0]!, encode({ ...add, data: { status: 'erro', retriable } }))
+    affinity.replied(workers[0]!, encode({ ...add, data: { status: 'erro', retriable } }), 1)
     return choose(1, add)
   }
   assert.deepEqual([choose(0, add), after(false), after(true)], [0, 0, 1])
@@ -171,8 +171,40 @@ test("the listener's reads go to the server of the jobs, until one of them is st
   const { workers, affinity, choose } = forJobs()
   const stale = encode({ service: 'queues', data: { stale: true, timestamp: 2 ** 41, clock: 2 ** 40 } })
   for (const service of ['enqueue', 'listener', 'queues']) assert.equal(choose(0, { service }), 0)
-  affinity.replied(workers[0]!, Buffer.from(writePark({ key: 'take q', waitMs: 1, againMs: null }, stale)))
+  affinity.replied(workers[0]!, Buffer.from(writePark({ key: 'take q', waitMs: 1, againMs: null }, stale)), 1)
   assert.equal(choose(1, { service: 'queues' }), 0)
-  affinity.replied(workers[0]!, stale)
+  affinity.replied(workers[0]!, stale, 1)
   assert.equal(choose(2, { service: 'queues' }), 1)
+})
+
+test("a node's own server gets publications and jobs, and other requests take turns", () => {
+  const { workers, affinity, choose } = forJobs()
+  affinity.prefer(workers[2]!)
+  const bodies = [PUBLISH, [PUBLISH, PUBLISH], { service: 'queue.take' }, { service: 'sum' }, { service: 'sum' }]
+  assert.deepEqual(
+    bodies.map((body, minute) => choose(60_000 * minute, body)),
+    [2, 2, 2, 0, 1],
+  )
+})
+
+test('the own server shares long messages while it is busy, and all requests while it is behind', () => {
+  const { workers, affinity, choose } = forJobs()
+  const [own, long] = [workers[2]!, { service: 'enqueue', data: 'x'.repeat(4096) }]
+  affinity.prefer(own)
+  own.unanswered = 7
+  assert.equal(choose(0, long), 2)
+  own.unanswered = 8
+  assert.deepEqual([choose(0, long), choose(49, PUBLISH), choose(50, PUBLISH)], [0, 2, 1])
+  own.unanswered = 0
+  assert.deepEqual([choose(51, PUBLISH), choose(52, PUBLISH)], [2, 2])
+})
+
+test('after a refusal that may be retried, the own server counts as any other for 5 s', () => {
+  const { workers, affinity, choose } = forJobs()
+  affinity.prefer(workers[2]!)
+  affinity.replied(workers[2]!, encode({ ...PUBLISH, data: { status: 'erro', retriable: true } }), 0)
+  assert.deepEqual(
+    [1, 4999, 5000].map((at) => choose(at, { service: 'enqueue' })),
+    [0, 0, 2],
+  )
 })

@@ -70,21 +70,28 @@ const MESSAGE_FRAMES = 1000
 const MAX_GATHERED = 16 * 1024
 
 /** Collects peers that have messages to write, and flushes all of them when `schedule` calls back. */
-function createFlusher(schedule: (flush: () => void) => unknown): (peer: Peer) => void {
+function createFlusher(schedule: (flush: () => void) => unknown): { add(peer: Peer): void; flushAll(): void } {
   const own = perProcess(() => ({ peers: [] as Peer[] }))
   const flushAll = (): void => {
     const sent = own.peers
     own.peers = []
     for (const peer of sent) peer.flush()
   }
-  return (peer) => {
+  const add = (peer: Peer): void => {
     if (own.peers.push(peer) === 1) schedule(flushAll)
   }
+  return { add, flushAll }
 }
 
 /** Also after the event's promise callbacks, which may send more. */
-const flushAfterEvent = createFlusher((flush) => queueMicrotask(() => process.nextTick(flush)))
-const flushAfterTurn = createFlusher((flush) => setImmediate(flush))
+const afterEvent = createFlusher((flush) => queueMicrotask(() => process.nextTick(flush)))
+const afterTurn = createFlusher((flush) => setImmediate(flush))
+
+/** Writes the queued messages of all connections of this thread now. */
+export function flushAllPeers(): void {
+  afterEvent.flushAll()
+  afterTurn.flushAll()
+}
 
 export class Peer {
   /** The identity of the other side; empty if it has none. */
@@ -218,8 +225,8 @@ export class Peer {
 
   #flushLater(): void {
     this.#isFlushing = true
-    if (this.#gathers) flushAfterTurn(this)
-    else flushAfterEvent(this)
+    if (this.#gathers) afterTurn.add(this)
+    else afterEvent.add(this)
   }
 
   get hasMessage(): boolean {
