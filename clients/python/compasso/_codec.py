@@ -2,6 +2,7 @@
 
 import dataclasses
 import re
+from collections import deque
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -20,13 +21,25 @@ Fields = dict[str, bytes]
 MAYBE_TIMESTAMP = re.compile(rb"\xff(?<=[\xd6\xd7\x04\x08\x0c]\xff)")
 # The size of an extension before its content, by its first byte.
 EXTENSION_HEADS = {0xD6: 2, 0xD7: 2, 0xC7: 3, 0xC8: 4, 0xC9: 6}
+# A packer's buffer never shrinks, so one that has held more is not used again.
+KEPT_BYTES = 256 * 1024
+
+# Making a packer takes longer than encoding a job. It leaves this list while it works, because another thread, the
+# handler of a signal or the value itself may encode meanwhile.
+_packers: deque[Any] = deque(maxlen=2)
 
 
 def encode(value: Any, what: str = "the data") -> bytes:
     try:
-        encoded: bytes = msgpack.packb(value, default=_plain)
+        packer = _packers.pop()
+    except IndexError:
+        packer = msgpack.Packer(default=_plain)
+    try:
+        encoded: bytes = packer.pack(value)
     except Exception as error:
         raise CallError("bad_request", f"{what} cannot be encoded: {text_of(error)}") from None
+    if len(encoded) <= KEPT_BYTES:
+        _packers.append(packer)
     return encoded
 
 

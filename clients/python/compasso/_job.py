@@ -191,13 +191,13 @@ class Outcome(NamedTuple):
     send: Sequence[bytes] = ()
 
 
-def attempt(handler: Callable[[Any], Any], job: BaseJob) -> Plan[tuple[Outcome, BaseException | None]]:
+def attempt(handler: Callable[[Any], Any], job: BaseJob, following: int) -> Plan[tuple[Outcome, BaseException | None]]:
     """Runs the handler. Returns the outcome, and the error if that is a failure.
 
     Raises TypeError if the result is a coroutine, as behind a decorator. That is not the job's fault.
     """
     try:
-        result, error = yield Invoke(handler, job, job._over)
+        result, error = yield Invoke(handler, job, job._over, following)
         error = yield from job._end_handler(error)
     finally:
         job._has_ended = True
@@ -207,7 +207,7 @@ def attempt(handler: Callable[[Any], Any], job: BaseJob) -> Plan[tuple[Outcome, 
         if job._origin is not None:
             text = yield from with_stack(job._origin.brokers, text, error)
         return failed(job, error, text), error
-    if inspect.iscoroutine(result):
+    if result is not None and inspect.iscoroutine(result):
         result.close()
         raise TypeError("the handler has returned a coroutine; await it with compasso.aio, or use asyncio.run")
     try:

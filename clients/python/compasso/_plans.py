@@ -46,6 +46,8 @@ class Invoke:
     function: Callable[[Any], Any]
     argument: Any
     abort: Flag | None = None
+    following: int = 0
+    """So many more are likely to follow directly."""
 
 
 Wait = Ask | Pause | Until | Invoke

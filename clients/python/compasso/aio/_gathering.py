@@ -23,6 +23,8 @@ LEAST_GRACE_SECONDS = 2
 MOST_GRACE_SECONDS = 60
 # These refusals may be about only some jobs of a request. They also hold for any earlier copy of it.
 OF_SOME = ("bad_request", "too_large", "full")
+# How a job without options begins.
+BEFORE_PAYLOAD = join_map({"payload": b""})
 
 
 class Add:
@@ -109,7 +111,7 @@ class Turn:
     def _send_in_parts(self, adds: list[Add], until: float) -> None:
         adds = [add for add in adds if not add.answer.done()]
         start = 0
-        for jobs in parts_of([join_map(add.fields) for add in adds]):
+        for jobs in parts_of([_in_list(add) for add in adds]):
             part = adds[start : start + len(jobs)]
             start += len(jobs)
             self._request(part, {"jobs": join_list(jobs)} if len(part) > 1 else _alone(part[0]), until)
@@ -141,9 +143,13 @@ class Turn:
             self._send_each(adds, time.monotonic() + DEADLINE_MS / 1000)
 
 
+def _in_list(add: Add) -> bytes:
+    return BEFORE_PAYLOAD + add.fields["payload"] if len(add.fields) == 1 else join_map(add.fields)
+
+
 def _alone(add: Add) -> Fields:
     # Only the form for many jobs says which job has the name.
-    return {"jobs": join_list([join_map(add.fields)])} if "dedupe" in add.fields else add.fields
+    return {"jobs": join_list([_in_list(add)])} if "dedupe" in add.fields else add.fields
 
 
 def _fail(adds: list[Add], error: CallError) -> None:

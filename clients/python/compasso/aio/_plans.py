@@ -1,11 +1,9 @@
 """Carries out plans in an event loop. The library's own thread has the connections, and passes the replies on."""
 
 import asyncio
-import inspect
 import math
-import warnings
 from collections.abc import Callable
-from contextlib import closing, nullcontext, suppress
+from contextlib import closing, suppress
 from functools import partial
 from typing import Any, TypeVar
 
@@ -36,7 +34,7 @@ async def perform(wait: Wait) -> Any:
                 wait.call.abandon()
                 raise
         case Invoke():
-            return await _invoke(wait)
+            raise TypeError("only a Series runs functions of the program")
         case Pause(seconds, None):
             return await asyncio.sleep(seconds)
         case Pause(seconds, int(file)):
@@ -68,39 +66,3 @@ def post(loop: asyncio.AbstractEventLoop, function: Callable[..., object], *argu
 def resolve(future: "asyncio.Future[Any]", value: object = None) -> None:
     if not future.done():
         future.set_result(value)
-
-
-async def _invoke(invoke: Invoke) -> tuple[Any, BaseException | None]:
-    """The function gets a task of its own, so that cancelling it does not end the plan."""
-    abort = invoke.abort
-    loop = asyncio.get_running_loop()
-    ended = loop.create_future()
-    wake = partial(resolve, ended)
-
-    async def run() -> tuple[Any, BaseException | None]:
-        try:
-            result = invoke.function(invoke.argument)
-            if inspect.isawaitable(result):
-                result = await result
-            elif abort is not None:
-                text = f"the handler {invoke.function!r} is not async, so it blocks the event loop while it runs"
-                warnings.warn(text, RuntimeWarning, stacklevel=1)
-            if inspect.iscoroutine(result):
-                result.close()
-                raise TypeError(f"the handler has returned {result.__qualname__}(…) without await")
-            # The task's callback would take one more turn of the event loop for each job.
-            wake()
-            return result, None
-        except (asyncio.CancelledError, GeneratorExit, KeyboardInterrupt):
-            raise
-        except BaseException as error:
-            return None, error
-
-    task = loop.create_task(run())
-    task.add_done_callback(wake)
-    with nullcontext() if abort is None else abort.listening(partial(post, loop, task.cancel)):
-        await ended
-    try:
-        return task.result()
-    except asyncio.CancelledError as error:
-        return None, abort.error() if abort is not None and abort.is_set else error

@@ -9,7 +9,8 @@ from typing import Any
 
 from .._plans import Plan
 from .._runner import OnEnd
-from ._plans import follow, post
+from ._plans import post
+from ._series import Pacing, Series
 
 _current: contextvars.ContextVar["Tasks | None"] = contextvars.ContextVar("compasso", default=None)
 # An event loop refers to its tasks only weakly.
@@ -30,6 +31,7 @@ class Tasks:
         except RuntimeError:
             raise RuntimeError("a worker of compasso.aio must be started in a running event loop") from None
         self._places = asyncio.Semaphore(size)
+        self._pacing = Pacing()
         self._context = contextvars.copy_context()
         self._context.run(_current.set, self)
 
@@ -45,7 +47,7 @@ class Tasks:
 
     async def _follow(self, plan: Plan[None]) -> None:
         async with self._places:
-            await follow(plan)
+            await Series(plan, self._pacing).follow()
 
     def widen(self) -> None:
         post(self._loop, self._places.release)
