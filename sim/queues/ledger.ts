@@ -23,6 +23,8 @@ type Entry = Handed & {
   isNew: boolean
   deadline: number
   isOfTerm?: boolean
+  /** Q42: the lease of the term that had it during a purge. */
+  purgedIn?: number
 }
 type Rules = { lease_ms: number; attempts: number; serial: boolean; paused: boolean; limit: number }
 type Pace = { timeout_ms?: number; concurrency?: number; rate?: { max: number; per_ms: number } }
@@ -156,6 +158,7 @@ export class Ledger {
     this.#judge.count('queue purged')
     this.#endLeases(body, level)
     for (const { n, until } of this.open.values()) if (until === null) this.#close(n, null)
+    if (level >= LEVELS.fewerCommits) for (const job of this.#ofTerm) job.purgedIn = job.lease
   }
 
   #whyNotFree(job: Entry, now: number, handed: readonly Handed[]): string | null {
@@ -181,6 +184,10 @@ export class Ledger {
 
   get #ofTerm(): Entry[] {
     return [...this.open.values()].filter(({ isOfTerm, until }) => isOfTerm && until !== null)
+  }
+
+  get ofWorkers(): number[] {
+    return [...this.open.values()].flatMap(({ n, isOfTerm, until }) => (!isOfTerm && until !== null ? n : []))
   }
 
   /** Q20. */
@@ -218,6 +225,7 @@ export class Ledger {
       )
     for (const job of (released as number[]).map((n) => this.open.get(n)!)) {
       this.#judge.count('job released')
+      if (job.purgedIn === job.lease) this.#close(job.n, null)
       Object.assign(job, { lease: 0, due: 0, until: null, attempt: job.attempt - 1 })
     }
   }

@@ -39,7 +39,7 @@ export class LineJudge {
       fail('lost', `the listener's ${line.op} reaches a native queue that has only the name of ${queue.plan.name}`)
     if (line.op === 'take') this.#lease(queue, line, isOfListener)
     else if (line.op === 'finish') this.#finish(queue, line)
-    else if (line.op === 'purge') this.#purge(queue)
+    else if (line.op === 'purge') this.#purge(queue, line)
     else if (line.op === 'delete') {
       if (isOfListener) this.#checkDeletion(queue)
       this.#ledger.deleted(queue)
@@ -67,10 +67,14 @@ export class LineJudge {
     }
   }
 
-  #lease(queue: QueueRecord, { n, max, leased = [], stillLeased }: Line, isOfListener: boolean): void {
+  #lease(queue: QueueRecord, { n, max, known, leased = [], stillLeased }: Line, isOfListener: boolean): void {
     if (leased.length > (max as number)) this.#ledger.count(`${isOfListener ? 'listener' : 'worker'} takes ahead`)
     if (!isOfListener) queue.usedAt = performance.now()
-    for (const copy of queue.jobs.values()) if (!stillLeased!.has(copy.lease?.n ?? 0)) copy.lease = null
+    for (const copy of queue.jobs.values()) {
+      if (copy.lease === null || stillLeased!.has(copy.lease.n)) continue
+      if (copy.lease.isPurged && copy.lease.n > Number(known)) this.#ledger.close(copy)
+      copy.lease = null
+    }
     // The servers count an erased message that is only in their files until they come to load it.
     let ready = queue.plan.maxLength === undefined ? 0 : queue.ready.length + queue.erased
     for (const copy of leased.flatMap((job) => queue.jobs.get(job) ?? []).sort(inOrder)) {
@@ -85,6 +89,7 @@ export class LineJudge {
     const { done = [], failed = [], released = [] } = line as { done?: Data[]; failed?: Data[]; released?: number[] }
     for (const n of [...released, ...failed.map(({ n }) => n as number)]) {
       const copy = queue.jobs.get(n)
+      if (copy?.lease?.isPurged && released.includes(n)) this.#ledger.close(copy)
       if (copy !== undefined) copy.lease = null
     }
     for (const { n, result } of done) {
@@ -116,9 +121,13 @@ export class LineJudge {
       fail('lost', `${copy} is purged as a dead letter, which is false`)
   }
 
-  #purge(queue: QueueRecord): void {
+  #purge(queue: QueueRecord, { term, stillLeased }: Line): void {
     if (!queue.asked.has('purge')) fail('lost', `nobody has asked to purge ${queue.plan.name}`)
     this.#ledger.count('queue purged')
+    for (const copy of term === undefined ? queue.jobs.values() : []) {
+      if (!stillLeased!.has(copy.lease?.n ?? 0)) copy.lease = null
+      else if (copy.lease!.isOfListener) copy.lease!.isPurged = true
+    }
     for (const copy of queue.ready) this.#ledger.close(copy)
   }
 

@@ -65,7 +65,7 @@ export class Copy {
   priority = 0
   /** When it was first leased. */
   takenAt = NEVER
-  lease: { n: number; isOfListener: boolean } | null = null
+  lease: { n: number; isOfListener: boolean; isPurged?: boolean } | null = null
   /** The takes that may have led to a delivery, and the deliveries that clients have seen. */
   attempts = 0
   deliveries = 0

@@ -1,6 +1,7 @@
 /** Quick clients with a backlog, for which the listener and the library take jobs ahead. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { GetMessage } from 'amqplib'
+import type { Client } from '../../../src/client/client.ts'
 import type { Channel, Delivery } from '../channel.ts'
 import { type Copy, fail, idIn, inOrder, type QueueRecord } from '../ledger/records.ts'
 import type { Program, Stage } from '../stage.ts'
@@ -40,6 +41,19 @@ class SoleClient {
     for (const delivery of this.#held.splice(0)) this.#channel.settle(delivery, 'ack')
   }
 
+  /** Q42. After a purge without an answer, nobody knows what the queue has. @returns whether it was answered */
+  async meetNativePurge(operator: Client): Promise<boolean> {
+    await this.#publish(BURST)
+    for (let left = this.#stage.random.between(1, 15); left > 0; left--) await this.#get()
+    for (const delivery of this.#held.splice(0)) this.#channel.settle(delivery, 'ack')
+    this.#queue.asked.add('purge')
+    if (!(await operator.call('queue.purge', { queue: this.#queue.plan.name }).catch(() => null))) return false
+    this.#ready = []
+    const late = await this.#channel.get(this.#queue)
+    this.#check(late === null, `${late?.copy} is delivered after a native purge`)
+    return true
+  }
+
   async #publish(count: number): Promise<void> {
     for (let left = count; left > 0; left--) {
       const message = this.#stage.ledger.newMessage({ priority: count < BURST ? 1 : undefined })
@@ -77,6 +91,7 @@ class SoleClient {
 /** Each connection has a new queue, because the requests of an earlier one may still be under way. */
 export const soleGetter: Program = async (stage) => {
   let queues = 0
+  const operator = stage.cluster.connect()
   void stage.client({}, async (channel) => {
     // Without fences, a late take may change the order.
     while (stage.isUpgrading) await sleep(100)
@@ -84,7 +99,10 @@ export const soleGetter: Program = async (stage) => {
     const queue = stage.ledger.addQueue({ name: `sole${++queues}`, maxPriority: stage.maybe(0.2, 1) })
     await channel.declare(queue)
     const client = new SoleClient(stage, channel, queue)
-    for (; stage.isBusy; await sleep(stage.random.between(1, PAUSE_MS))) await client.drain()
+    for (; stage.isBusy; await sleep(stage.random.between(1, PAUSE_MS))) {
+      if (stage.random.chance(0.75)) await client.drain()
+      else if (!(await client.meetNativePurge(operator))) return
+    }
   })
 }
 

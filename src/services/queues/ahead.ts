@@ -25,8 +25,16 @@ export function countAhead({ body: { ahead, max, term } }: QueueEvent, { setting
  */
 export const allowsAhead = (job: Job, first: Job): boolean => job.attempt === 0 && job.priority === first.priority
 
-/** D12: `channel.delete` does not wait for a listener's stock, so a channel that programs may delete has none. */
-export function allowsStock({ storage }: StorageState, { channel }: Queue): boolean {
+/**
+ * D12: `channel.delete` does not wait for a listener's stock, so a channel that programs may delete has none. Nor does
+ * `enqueue` wait, so a queue has none after its first job with a priority.
+ */
+export function allowsStock({ storage }: StorageState, { channel, urgentAt }: Queue): boolean {
+  if (urgentAt !== undefined) return false
   const policy = storage.policies.channels.get(channel.name)
   return !policy?.deletable || policy.byListener === true || isLikeListenerPolicy(policy)
 }
+
+/** Leases cannot tell, because a drop may have ended the lease of a stock. */
+export const mayHaveStock = (queue: Queue | undefined, level: number): boolean =>
+  level >= LEVELS.fewerCommits && queue?.lastTake !== undefined

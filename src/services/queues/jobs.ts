@@ -108,7 +108,7 @@ export function addLease(
   worker: string,
   deadline = Number.POSITIVE_INFINITY,
 ): Lease {
-  const lease: Lease = { n, until, deadline, worker, jobs: [], held: 0, isOfTerm: false, at: 0 }
+  const lease: Lease = { n, until, deadline, worker, jobs: [], held: 0, isOfTerm: false, isPurged: false, at: 0 }
   queue.leases.set(n, lease)
   queue.deadlines.add(lease)
   return lease
@@ -136,6 +136,15 @@ export function letWait(queue: Queue, job: Job, due: number, now: number): void 
   move(queue, job, CLOSED)
   job.due = due
   move(queue, job, job.before !== null && !queue.settings.serial ? BLOCKED : due > now ? TIMED : READY)
+}
+
+/** Takes back a job that nobody has begun. Q42: a purge would have dropped it, had the listener not taken it. */
+export function releaseJob(all: Queues, queue: Queue, job: Job, now: number): void {
+  job.attempt--
+  if (queue.leases.get(job.lease)?.isPurged) {
+    closeJob(all, queue, job, now)
+    queue.dropped++
+  } else letWait(queue, job, 0, now)
 }
 
 /** Makes a job due at once, with all its attempts. */

@@ -14,7 +14,8 @@ import { LEASED, type Queue, type QueueEvent, type QueueState, type Queues } fro
 /**
  * @contract queue.purge
  * This includes the jobs of a backlog that are only in the files. For a purged job, `queue.job` answers `dropped`, or
- * `not_found` if anything has been erased since the job was added.
+ * `not_found` if anything has been erased since the job was added. It also drops the jobs that a listener has
+ * [taken ahead](amqp.md#messages-that-are-taken-ahead).
  */
 export const purge = orderedService({
   name: 'queue.purge',
@@ -37,6 +38,9 @@ export const purge = orderedService({
 export function applyPurge({ n, now, body }: QueueEvent, queue: Queue, all: Queues, level: number): null {
   if (level >= LEVELS.fences && body.made !== undefined) keepLeasesOfTerm(queue, now)
   endLeases(queue, body.ends, now)
+  // A listener releases its stock before its own purge.
+  if (level >= LEVELS.fewerCommits && body.term === undefined)
+    for (const lease of queue.leases.values()) lease.isPurged = lease.isOfTerm
   // From the last, so that no job becomes ready because the one before it with its key is closed.
   const jobs = [...queue.jobs.values()].filter(({ place }) => place !== LEASED).reverse()
   for (const job of jobs) closeJob(all, queue, job, now)

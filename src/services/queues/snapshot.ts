@@ -30,6 +30,7 @@ type Head = {
     handed?: Queue['handed']
     /** The leases that belong to the term. */
     ofTerm?: number[] | undefined
+    purged?: number[] | undefined
     lastTake?: Queue['lastTake']
     watch?: Queue['watch']
   }[]
@@ -79,7 +80,8 @@ function headOf({ sizes, channels, byName, schedules }: Queues, workflows: Store
       ),
       jobs: queue.jobs.size,
       ...(queue.handed.length > 0 && { handed: queue.handed }),
-      ofTerm: leasesOfTerm(queue),
+      ofTerm: leasesWith(queue, 'isOfTerm'),
+      purged: leasesWith(queue, 'isPurged'),
       lastTake: queue.lastTake,
       watch: queue.watch,
     })),
@@ -88,8 +90,8 @@ function headOf({ sizes, channels, byName, schedules }: Queues, workflows: Store
   }
 }
 
-function leasesOfTerm({ leases }: Queue): number[] | undefined {
-  const numbers = [...leases.values()].flatMap(({ n, isOfTerm }) => (isOfTerm ? n : []))
+function leasesWith({ leases }: Queue, flag: 'isOfTerm' | 'isPurged'): number[] | undefined {
+  const numbers = [...leases.values()].flatMap((lease) => (lease[flag] ? lease.n : []))
   return numbers.length === 0 ? undefined : numbers
 }
 
@@ -160,6 +162,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     queue.watch = stored.watch
     for (const lease of leases) addLease(queue, ...lease)
     for (const n of ofTerm) queue.leases.get(n)!.isOfTerm = true
+    for (const n of stored.purged ?? []) queue.leases.get(n)!.isPurged = true
     for (let left = jobs; left > 0; left--) readJob(all, queue, next)
   }
   if (head.workflows !== undefined) restoreWorkflows(all, head.workflows, next)

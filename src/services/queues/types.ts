@@ -50,6 +50,8 @@ export type Lease = {
   held: number
   /** Whether it belongs to the current term (listeners/leases.ts). */
   isOfTerm: boolean
+  /** Q42: whether a native purge has met it as a lease of the term. */
+  isPurged: boolean
   at: number
 }
 

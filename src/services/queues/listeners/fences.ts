@@ -12,9 +12,9 @@ import { optional } from '../../schema.ts'
 import { withTerm } from '../../terms.ts'
 import { prolong } from '../extend.ts'
 import { findQueue, flag, lacksQueue } from '../fields.ts'
-import { heldBy, isWaiting, letWait } from '../jobs.ts'
+import { heldBy, isWaiting, releaseJob } from '../jobs.ts'
 import { hasRunOut } from '../outages.ts'
-import type { Job, Lease, Queue, QueueEvent, QueueState } from '../types.ts'
+import type { Job, Lease, Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 import type { ListenerView } from '../view.ts'
 
 const count = (description: string) => optional(0, Number.MAX_SAFE_INTEGER, `with term: ${description}`)
@@ -78,11 +78,10 @@ export function peeksOf({ lastTake, leases }: Queue): number[] {
 }
 
 /** Q23: call this before a take with a turn chooses its jobs. */
-export function beginTurn(queue: Queue, { n, now, body: { turn, known, peek } }: QueueEvent): void {
+export function beginTurn(all: Queues, queue: Queue, { n, now, body: { turn, known, peek } }: QueueEvent): void {
   const stray = strayLeaseOf(queue, known)
   for (const job of stray === undefined ? [] : heldBy(stray)) {
-    letWait(queue, job, 0, now)
-    job.attempt--
+    releaseJob(all, queue, job, now)
     job.lease = 0
   }
   const earlierPeeks = peeksOf(queue)
