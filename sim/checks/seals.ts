@@ -4,7 +4,8 @@
  * this check fails before the further faults that the loss itself would need.
  */
 import type { Replica } from '../../src/core/replica.ts'
-import type { Installed, Origin } from '../../src/protocol/replica.ts'
+import { type Installed, type Origin, readOrigin } from '../../src/protocol/replica.ts'
+import { pastOf } from '../../src/protocol/restored.ts'
 
 /** Each method returns what is wrong, or null. */
 export type Seals = {
@@ -28,8 +29,10 @@ export function createSeals(orderedOf: (origin: Origin, position: number) => num
     return end >= seq ? null : `view ${view.number} ends ${origin} at ${end}, but ${seq} was reported as durable`
   }
   return {
-    stepped({ installed, active }) {
-      if (!active || installed === null || records.has(installed)) return null
+    stepped(replica) {
+      const { installed, active } = replica
+      if (!active) return awaitsBackup(replica)
+      if (installed === null || records.has(installed)) return null
       records.add(installed)
       newest = Math.max(newest, installed.view.number)
       return first([...durable.values()].map((event) => cutOff(installed, event)))
@@ -55,6 +58,14 @@ export function notFrozen({ change, flush, known, origins }: Replica): string | 
       return `holds ${held} of ${origin}, which is outside the view, but its flush reported ${reported}`
   }
   return null
+}
+
+/** E8: no journal has the events of a backup. A member that waits for them hangs, until a later view hides that. */
+function awaitsBackup({ change, cluster }: Replica): string | null {
+  if (change?.phase !== 'fetch') return null
+  const { views } = pastOf(cluster)
+  const old = [...change.targets.keys()].find((origin) => readOrigin(origin)!.incarnation <= views)
+  return old === undefined ? null : `E8: waits for events of ${old}, which the backup has finished`
 }
 
 const first = (findings: readonly (string | null)[]): string | null => findings.find((one) => one !== null) ?? null

@@ -32,7 +32,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
     find: 'pastOf(view.cluster).views',
     replace: '0',
     profile: 'restores',
-    seeds: 200,
+    seeds: 40,
   },
   {
     name: 'V1: a second view with the same number is taken',

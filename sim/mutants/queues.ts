@@ -362,6 +362,5 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: ' && queue.leases.get(job.lease).isOfTerm',
     replace: '',
     ...TERMS,
-    seeds: 500,
   },
 ]

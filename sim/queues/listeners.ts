@@ -14,7 +14,13 @@ const CHANCES = { crash: 0.04, pause: 0.05, release: 0.02, burst: 0.5 }
 
 type Request = [service: string, data: Data]
 
-export function startListener(world: World, callers: Callers, name: string, hasTerms: () => boolean): void {
+export function startListener(
+  world: World,
+  callers: Callers,
+  name: string,
+  hasTerms: () => boolean,
+  jobsOfWorkers: (queue: string) => number[],
+): void {
   const { random } = world
   let caller = callers.open('listener')
   let term: number | null = null
@@ -37,6 +43,9 @@ export function startListener(world: World, callers: Callers, name: string, hasT
       return ['routes.set', { routes: [route(), route()] }]
     }
     if (kind < 0.6 && held.length > 0) return ['queue.finish', { queue, ...finish() }]
+    // A real listener names a worker's job if its own lease of that job has run out.
+    const [foreign] = kind > 0.9 ? jobsOfWorkers(queue) : []
+    if (foreign !== undefined) return ['queue.finish', { queue, done: [{ n: foreign }] }]
     const upto = random.chance(0.2) ? random.between(1, 400) : undefined
     return ['queue.take', { queue, max: random.between(1, 3), ahead: 2, wait_ms: 300, worker: name, upto }]
   }

@@ -66,7 +66,11 @@ export function startQueues(cluster: Cluster): QueueRun {
   workers.push(...startServed(cluster, callers))
   for (let i = 0; i < PRODUCERS; i++) startProducer(world, callers.open('producer'), hasPriorities)
   const hasTerms = (): boolean => oracle.level >= LEVELS.terms
-  for (const name of world.weather.terms ? LISTENERS : []) startListener(world, callers, name, hasTerms)
+  const jobsOfWorkers = (queue: string): number[] => {
+    oracle.catchUp()
+    return oracle.ledgers.get(queue)?.ofWorkers ?? []
+  }
+  for (const name of world.weather.terms ? LISTENERS : []) startListener(world, callers, name, hasTerms, jobsOfWorkers)
 
   const isDrained = (): boolean =>
     operator.isContent() && callers.busy === 0 && [...oracle.ledgers.values()].every(({ open }) => open.size === 0)

@@ -37,11 +37,13 @@ export function restoreBackup(cluster: Cluster, clients: Clients): void {
   const holder = random.pick(servers)
   const backup = restoredDisk(holder)
   const { cluster: restored, position } = backup.saved!.checkpoint
+  // Then the only disk with the backup is too slow to record the first view before it loses power.
+  holder.isStalled = random.chance(0.3)
   ref.kill()
   ref.persisted = null
   for (const server of servers) {
     crashServer(cluster, server, false)
-    const disk = server === holder || random.chance(0.3) ? cloneDisk(backup) : createDisk()
+    const disk = server === holder || (!holder.isStalled && random.chance(0.3)) ? cloneDisk(backup) : createDisk()
     Object.assign(server, { disk, suspect: true })
   }
   // A view that is still on its way would name the old cluster to an empty server.
@@ -50,11 +52,12 @@ export function restoreBackup(cluster: Cluster, clients: Clients): void {
   const starts = [ref.start, ...servers.map((server) => () => startServer(cluster, server))]
   while (starts.length > 0 && wait(random.pick(PAUSES_MS))) starts.splice(random.between(0, starts.length - 1), 1)[0]!()
   for (const until = schedule.now + WHOLE_MS; !ref.state?.view && schedule.now < until && wait(10); );
-  if (random.chance(0.5)) {
+  if (holder.isStalled || random.chance(0.5)) {
     // Another server has lines of the backup, and perhaps no disk has the record of a view yet.
     const hasLines = ({ replica }: SimServer): boolean => replica?.copying.received != null || replica?.active === true
     for (const until = schedule.now + WHOLE_MS; !servers.some(hasLines) && schedule.now < until && wait(1); );
     crashServer(cluster, holder, true)
+    holder.isStalled = false
     startServer(cluster, holder)
   }
   for (let kills = random.between(0, MOST_KILLS); kills > 0; kills--)
