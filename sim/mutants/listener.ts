@@ -11,6 +11,20 @@ const AHEAD = 'client/queues/ahead.js'
 const FENCES = 'services/queues/listeners/fences.js'
 
 const ROWS: readonly Row[] = [
+  [
+    'a long text is a view of a buffer that is used again',
+    'largeMessages',
+    `${QUEUES}/jobs.js`,
+    'Buffer.from(bytes.subarray(contentAt(bytes, start), end))',
+    'bytes.subarray(contentAt(bytes, start), end)',
+  ],
+  [
+    'a long text is stored without its last byte',
+    'largeMessages',
+    `${QUEUES}/jobs.js`,
+    'new Utf8Text(body)',
+    'new Utf8Text(body.subarray(0, -1))',
+  ],
   ['a queue expires before its messages', 'delays', `${QUEUES}/disuse.js`, 'this.#isDueFirst(head, period)', 'false'],
   [
     'properties must fit the meta of a native job',

@@ -23,7 +23,15 @@ import { start } from './calls-harness.ts'
 
 const HEAD = { clock: 7, origin: makeOrigin(1 as Rank, 1), seq: 3, id: scopedId('0123456789abcdef', 'i'), time: 1000 }
 
+const LONG = { channel: 'q', payload: new Payload(JSON.stringify('\ufeffJoão "1"\n😀'.repeat(150))) }
+
+/** Beside long jobs, lines are read as bytes. */
 function assertSameJobs(...bodies: Data[]) {
+  assertSameLease(bodies)
+  assertSameLease(bodies.flatMap((body) => [body, LONG]))
+}
+
+function assertSameLease(bodies: Data[]) {
   const lines = bodies.map((body, n) => Buffer.from(`{"n":${n},${makeLine(HEAD, body).slice(1)}`))
   const attempts = lines.map((_, index) => index + 1)
   const jobs = lines.map((line, index) => ({ ...readItemBytes(line, CATALOG.of('publications')), attempt: index + 1 }))

@@ -11,7 +11,8 @@ import { encodeExactly } from '../../../protocol/msgpack/codec.ts'
 import { asExact } from '../../../protocol/msgpack/payload-values.ts'
 import { KEEP, type ReadPayload } from '../../../protocol/msgpack/split-payloads.ts'
 import { toPayload } from '../../../protocol/msgpack/to-json.ts'
-import { isTextType } from '../../../protocol/msgpack/values.ts'
+import { LONG_TEXT_BYTES, Utf8Text } from '../../../protocol/msgpack/utf8-text.ts'
+import { contentAt, isTextType } from '../../../protocol/msgpack/values.ts'
 import type { Payload } from '../../../protocol/payload/payload.ts'
 import { bytesOfJson, stringify } from '../../../protocol/payload/text.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
@@ -54,9 +55,10 @@ function convert(message: Message, limits: JsonLimits): Data | string {
   if (meta === null)
     return `the properties do not fit into ${limits.bytes} bytes; more need level ${LEVELS.fences} of the rules`
   if (payload !== undefined) return { meta, payload }
-  const text = isUtf8(body) ? body.toString() : null
+  if (!isUtf8(body)) return { meta, payload: body }
+  const text = body.length < LONG_TEXT_BYTES ? body.toString() : new Utf8Text(body)
   const fits = body.length * GROWTH < LIMITS.payloadBytes || Buffer.byteLength(stringify(text)) <= LIMITS.payloadBytes
-  return { meta, payload: text !== null && fits ? text : body }
+  return { meta, payload: fits ? text : body }
 }
 
 /** Adds what only some queues need: the listener's time, for a TTL (ages.ts), and what routes a dead letter. */
@@ -105,9 +107,9 @@ function metaOf({ exchange, routingKey, properties, raw }: Head, limits: JsonLim
  */
 export function messageOf({ meta, payload, message }: Data, queue: string): Message {
   const value = payload === undefined ? message : payload
-  const isJson = typeof value !== 'string' && !(value instanceof Uint8Array)
+  const isJson = typeof value !== 'string' && !(value instanceof Uint8Array || value instanceof Utf8Text)
   const { exchange, routingKey, properties, raw, hiddenKeys, oldDeaths } = headOf(meta, isJson, queue)
-  const body = Buffer.from(isJson ? jsonOf(value) : (value as string))
+  const body = value instanceof Utf8Text ? value.bytes : Buffer.from(isJson ? jsonOf(value) : (value as string))
   const made: Message = { exchange, routingKey, properties, raw, body }
   if (hiddenKeys !== undefined) made.hiddenKeys = hiddenKeys
   if (oldDeaths !== undefined) made.oldDeaths = oldDeaths
@@ -115,9 +117,11 @@ export function messageOf({ meta, payload, message }: Data, queue: string): Mess
   return made
 }
 
-/** Texts and bytes become values, which is fastest. All else stays exact, so that `1.0` does not become `1`. */
-export const readJobPayload: ReadPayload = (bytes, start, end) =>
-  isTextType(bytes[start]!) || BINARY_TYPES.includes(bytes[start]!) ? KEEP : asExact(bytes, start, end)
+/** Short texts and bytes become values, and long texts stay UTF-8. All else stays exact, so that `1.0` does not become `1`. */
+export const readJobPayload: ReadPayload = (bytes, start, end) => {
+  if (!isTextType(bytes[start]!)) return BINARY_TYPES.includes(bytes[start]!) ? KEEP : asExact(bytes, start, end)
+  return end - start < LONG_TEXT_BYTES ? KEEP : new Utf8Text(Buffer.from(bytes.subarray(contentAt(bytes, start), end)))
+}
 
 function headOf(meta: unknown, isJson: boolean, queue: string): Head {
   if (!isJson && lastHead !== null && isSame(lastHead.meta, meta)) return lastHead.head
