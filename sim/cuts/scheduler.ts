@@ -1,7 +1,8 @@
 /**
  * Carries out the tasks of the real compaction scheduler on a simulated server, as server/storage does on a real one.
  */
-import { build, ownLogs } from '../../src/compaction/build.ts'
+import { type BuildOptions, build, ownLogs } from '../../src/compaction/build.ts'
+import type { FileAccess } from '../../src/compaction/file-access.ts'
 import { archivedOf, manifestName } from '../../src/compaction/manifest.ts'
 import {
   type CompactionTask,
@@ -13,9 +14,11 @@ import {
   nextTask,
   type SchedulerInputs,
 } from '../../src/compaction/scheduler.ts'
+import { foldUpTo, writeStateFile } from '../../src/compaction/state-file.ts'
 import { lacksSnapshot, trackReplication } from '../../src/core/restart/switch.ts'
-import type { Input } from '../../src/core/types.ts'
+import type { CapturedState, Input } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
+import type { Application } from '../../src/protocol/service.ts'
 import type { State } from '../../src/services/index.ts'
 import { lastSweptErasure } from '../../src/services/queues/erased.ts'
 import { compact } from '../../src/services/storage/compactions.ts'
@@ -39,6 +42,12 @@ const [SLOW, SLOW_MS] = [0.1, 1500]
 const LOST_WHEN_CLEAN = 0.2
 const AMPLE = 1 << 20
 
+function stateFileOf(app: Application, access: FileAccess, options: BuildOptions): Buffer {
+  const pieces: Uint8Array[] = []
+  writeStateFile({ ...access, write: (_, bytes) => pieces.push(bytes) }, options.cut, foldUpTo(app, access, options))
+  return Buffer.concat(pieces)
+}
+
 /** @param timeOf the time of a server, as its compaction scheduler sees it */
 export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge, timeOf: () => number): SimScheduler {
   const { world, check, times } = cluster
@@ -49,6 +58,7 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
   const scheduler = createScheduler(weather.cuts!.paces)
   let base = readBase(disk)
   let events = 0
+  let captured: CapturedState | null = null
 
   const later = (ms: number, action: () => void): void =>
     schedule.after(ms, () => {
@@ -113,7 +123,16 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
       countFault(world, isWhole ? 'live file linked' : 'part split')
       access.share(path, name, bytes)
     }
-    const manifest = build(replica.app, { ...access, share }, options)
+    if (captured?.checkpoint.position === position) {
+      countFault(world, 'build from the live state')
+      const [live, folded] = [captured, null].map((one) =>
+        stateFileOf(replica.app, access, { ...options, captured: one }),
+      )
+      if (!live!.equals(folded!))
+        check.fail(`K16: the live state of ${server.name} at cut ${cut} is not that of a fold`)
+    }
+    const manifest = build(replica.app, { ...access, share }, { ...options, captured })
+    captured = null
     const local = { manifest, sha256: sha256Of(contents(staging.files.get(manifestName(cut))!)) }
     judge.built(server, local)
     end(local)
@@ -194,6 +213,9 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
     },
     get isIdle() {
       return scheduler.task === null && scheduler.dueAt === null && !disk.isUnclean
+    },
+    offer(offered) {
+      captured = offered
     },
     stepDone() {
       judge.history.stepped(server)

@@ -3,6 +3,7 @@
  * not find a similar mistake either. `find` must occur exactly once in the compiled file.
  */
 
+import { CAPTURE_MUTANTS } from './captures.ts'
 import { CUT_MUTANTS } from './cuts.ts'
 import { DIRECT_MUTANTS } from './direct.ts'
 import { DISK_MUTANTS } from './disk.ts'
@@ -328,6 +329,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RAW_MUTANTS,
   ...DISK_MUTANTS,
   ...CUT_MUTANTS,
+  ...CAPTURE_MUTANTS,
   ...LEVEL_MUTANTS,
   ...TIME_MUTANTS,
   ...QUEUE_MUTANTS,

@@ -8,7 +8,7 @@ import { lastPosition, NEWLINE } from '../core/records/lines.ts'
 import { BlockSums, type Checksummed } from '../core/records/sums.ts'
 import { EMPTY_CHECKPOINT } from '../core/restart/recovery.ts'
 import { orderedSeqs } from '../core/state.ts'
-import type { Checkpoint } from '../core/types.ts'
+import type { CapturedState, Checkpoint } from '../core/types.ts'
 import { absorbLine, absorbPlain, type Ordering } from '../core/writes/ordering.ts'
 import {
   advance,
@@ -21,14 +21,14 @@ import {
 } from '../core/writes/window.ts'
 import { readDigest, showDigest } from '../protocol/hash.ts'
 import { inCluster } from '../protocol/levels.ts'
-import { type Cluster, NO_CLUSTER, type Origin, type Seqs } from '../protocol/replica.ts'
+import { type Cluster, NO_CLUSTER, type Origin } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { asBuffer, chunksUpTo, endOf, type FileAccess } from './file-access.ts'
 import { ARCHIVE, archivedOf, type Manifest, stateFileName } from './manifest.ts'
 
 type Head = {
   formats: { state: number; window: number }
-  checkpoint: { position: number; ordered: Seqs; digest: string; clock: number }
+  checkpoint: CapturedState['checkpoint']
   windowBytes: number
 }
 
@@ -36,17 +36,25 @@ type Head = {
 export type SnapshotState = { checkpoint: Checkpoint; state: unknown; window: Window }
 
 /** @throws if a newer version wrote the bytes */
-export function readStateFile(app: Application, shown: Uint8Array, windowPositions: number): SnapshotState {
+export const readStateFile = (app: Application, shown: Uint8Array, windowPositions: number): SnapshotState =>
+  restore(app, splitStateFile(app, shown), windowPositions)
+
+function splitStateFile(app: Application, shown: Uint8Array): CapturedState {
   const bytes = asBuffer(shown)
   const start = bytes.indexOf(NEWLINE) + 1
   const { formats, checkpoint, windowBytes } = JSON.parse(bytes.toString('utf8', 0, start)) as Head
   if (!(formats.state <= app.stateCodec.format) || formats.window !== WINDOW_FORMAT)
     throw new Error(`the snapshot has the formats ${JSON.stringify(formats)}, which this version does not know`)
-  const window = readWindow(windowPositions, bytes.subarray(start, start + windowBytes))
+  const end = start + windowBytes
+  return { checkpoint, window: bytes.subarray(start, end), state: bytes.subarray(end) }
+}
+
+function restore(app: Application, captured: CapturedState, windowPositions: number): SnapshotState {
+  const window = readWindow(windowPositions, captured.window)
   if (window === null) throw new Error('the snapshot has an id window of another size')
   const state = app.create()
-  app.stateCodec.restore(bytes.subarray(start + windowBytes), state)
-  return { checkpoint: { cluster: NO_CLUSTER, ...checkpoint }, state, window }
+  app.stateCodec.restore(captured.state, state)
+  return { checkpoint: { cluster: NO_CLUSTER, ...captured.checkpoint }, state, window }
 }
 
 /** Makes room in a snapshot's window for the positions up to `to`, whose lines may then be remembered in any order. */
@@ -61,21 +69,42 @@ export type FoldOptions = {
   /** Compasso's own logs. Those of plug-ins are neither applied nor changed. */
   own: readonly string[]
   windowPositions: number
+  /** The server's live state. If it is that at `position`, it can replace the fold (K16). */
+  captured?: CapturedState | null
+}
+
+function startOfFold(app: Application, access: FileAccess, options: FoldOptions): SnapshotState {
+  const { cluster, previous, position, captured, windowPositions } = options
+  const bytes = previous && access.read(`${ARCHIVE}/${stateFileName(previous.cut)}`, 0, previous.snapshot.bytes)
+  const stored = bytes && splitStateFile(app, bytes)
+  const isCaptured = captured?.checkpoint.position === position
+  const start = (isCaptured ? withPast(captured, stored?.checkpoint ?? EMPTY_CHECKPOINT) : null) ?? stored
+  if (start !== null) return restore(app, start, windowPositions)
+  return {
+    checkpoint: EMPTY_CHECKPOINT,
+    state: inCluster(app.create(), cluster),
+    window: createWindow(windowPositions),
+  }
+}
+
+/**
+ * A state file names all origins, but a replica forgets finished ones. So this adds those of the last snapshot.
+ * @returns null if a forgotten origin has lines after that snapshot: the seqs have then grown less than the position
+ */
+function withPast(captured: CapturedState, before: Head['checkpoint']): CapturedState | null {
+  const { checkpoint } = captured
+  let lines = 0
+  for (const [origin, seq] of Object.entries(checkpoint.ordered)) lines += seq - (before.ordered[origin as Origin] ?? 0)
+  if (lines !== checkpoint.position - before.position) return null
+  const ordered = { ...before.ordered, ...checkpoint.ordered }
+  return { ...captured, checkpoint: { ...checkpoint, ordered, clock: Math.max(before.clock, checkpoint.clock) } }
 }
 
 /** Folds the lines from the last snapshot up to a position. @throws if one is missing (K4) */
 export function foldUpTo(whole: Application, access: FileAccess, options: FoldOptions): Ordering {
-  const { previous, position, own, windowPositions } = options
+  const { previous, position, own } = options
   const app = { ...whole, folds: new Map([...whole.folds].filter(([log]) => own.includes(log))) }
-  const stored = previous && access.read(`${ARCHIVE}/${stateFileName(previous.cut)}`, 0, previous.snapshot.bytes)
-  const { checkpoint, state, window } =
-    stored === null
-      ? {
-          checkpoint: EMPTY_CHECKPOINT,
-          state: inCluster(app.create(), options.cluster),
-          window: createWindow(windowPositions),
-        }
-      : readStateFile(app, stored, windowPositions)
+  const { checkpoint, state, window } = startOfFold(app, access, options)
   const past = new Map(Object.entries(checkpoint.ordered)) as Map<Origin, number>
   const { clock, digest } = checkpoint
   const r = { app, state, window, digest: readDigest(digest), position: checkpoint.position, clock, past }

@@ -49,7 +49,7 @@ import type { Queues, RouteState, Term } from './queues/types.ts'
 import { serve } from './served/serve.ts'
 import { listServed } from './served/services.ts'
 import { createServed, type ServedState } from './served/state.ts'
-import { captureState, restoreState, SNAPSHOT_FORMAT } from './snapshot.ts'
+import { captureState, countEntries, restoreState, SNAPSHOT_FORMAT } from './snapshot.ts'
 import { eraseAccount } from './storage/account.ts'
 import { erasure } from './storage/erase.ts'
 import { STORAGE } from './storage/index.ts'
@@ -166,7 +166,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
     rules: { knows: NEWEST_LEVEL, holds: false },
     stateCodec: { format: SNAPSHOT_FORMAT, rules, capture: captureState, restore: restoreState },
     compactable: groups.includes(STORAGE)
-      ? { storage: ({ storage }) => storage, holds: holdsOf, barrier: ({ barrier }) => barrier }
+      ? { storage: ({ storage }) => storage, holds: holdsOf, barrier: ({ barrier }) => barrier, entries: countEntries }
       : undefined,
     create: () => ({
       level: LEVELS.first,

@@ -81,6 +81,22 @@ export function captureState(state: OwnState): Capture {
   }
 }
 
+/** The payloads of schedules count as one entry for this many bytes. */
+const ENTRY_BYTES = 100
+
+/** A measure of the work of `captureState`. */
+export function countEntries(state: OwnState): number {
+  const { entries, byName, channels, dedupe, workflows, schedules } = state.queues
+  let count = entries + byName.size + (dedupe?.size ?? 0) + workflows.steps.size
+  count += schedules.byName.size + schedules.bytes / ENTRY_BYTES + state.storage.policies.channels.size
+  for (const { tail, skip } of channels.values()) count += tail.length - skip
+  for (const field of SNAPSHOT_FIELDS) {
+    const { size, length }: { size?: number; length?: number } = Object(state[field])
+    count += size ?? length ?? 0
+  }
+  return count
+}
+
 function* framed(fields: readonly Iterable<Uint8Array>[], mayEndEarly: boolean): Generator<Uint8Array> {
   for (const pieces of fields) {
     if (mayEndEarly && pieces === fields.at(-1) && Array.isArray(pieces) && pieces.length === 0) return

@@ -18,6 +18,7 @@ const PROFILES = [
 
 /** The rarer cases need the hundreds of seeds of `npm run sim -- --cuts`. */
 const CASES = [
+  'build from the live state',
   ...['cut replaced', 'cut without room', 'part split', 'switch', 'rebase', 'rebase in a view change', 'purge'],
   ...['line expired by age', 'line expired by size', 'line held by a job', 'crash in a switch'],
   ...['message erased', 'key erased', 'channel erased', 'user erased', 'erasure in several cuts'],

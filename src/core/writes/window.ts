@@ -62,8 +62,11 @@ export function createWindow(capacity: number = WINDOW_POSITIONS): Window {
 const SLOT_BYTES = 4 + 4 + 1
 
 /** Everything that a window remembers, for `readWindow`: the slots up to the last one with an id. */
-export const showWindow = (window: Window): Uint8Array[] =>
-  partsOf(window, window.outcome.findLastIndex((one) => one !== NO_OUTCOME) + 1)
+export function showWindow(window: Window): Uint8Array[] {
+  let slots = window.outcome.length
+  while (slots > 0 && window.outcome[slots - 1] === NO_OUTCOME) slots--
+  return partsOf(window, slots)
+}
 
 const partsOf = ({ hi, lo, outcome }: Window, slots: number): Uint8Array[] =>
   [hi, lo, outcome].map(({ buffer, BYTES_PER_ELEMENT }) => new Uint8Array(buffer, 0, slots * BYTES_PER_ELEMENT))

@@ -1,6 +1,6 @@
 /** Carries out the core's effects: disk, other servers, clients, subscribers, ref, log output. */
 import type { Replica } from '../../core/replica.ts'
-import type { Effect, Input } from '../../core/types.ts'
+import type { CapturedState, Effect, Input } from '../../core/types.ts'
 import { trace } from '../../platform/logger/trace.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
 import { type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
@@ -22,6 +22,7 @@ export type EffectsOptions = {
   report(): void
   /** Called when a switch, a snapshot installation or a purge is durable. */
   onSwitched(): void
+  onCaptured(captured: CapturedState): void
   /** Called after each step, when the replica's state may have changed. */
   stepDone(): void
 }
@@ -75,6 +76,8 @@ export function createEffects(
           post({ type: 'rebased', base })
           options.onSwitched()
         })
+      case 'captured':
+        return options.onCaptured(effect.captured)
       case 'pledge':
         return store.pledge(effect.level)
       case 'reply':

@@ -1,6 +1,7 @@
 /** What an engine gives to the parts of this folder, and what they share. */
 
 import type { SchedulerInputs } from '../../compaction/scheduler.ts'
+import type { CapturedState } from '../../core/types.ts'
 import type { Window } from '../../core/writes/window.ts'
 import type { Position } from '../../protocol/replica.ts'
 import type { State } from '../../services/index.ts'
@@ -11,6 +12,8 @@ export type OpenDirectory = {
   readonly snapshots: SnapshotStore
   readonly state: State
   readonly window: Window
+  /** The state at the last compaction's event, if the engine has captured it. The next build takes it. */
+  captured?: CapturedState | null
   /** The files must have all lines up to it, whenever no step is running. */
   position(): Position
   /** No origin so far has a higher number. */

@@ -20,6 +20,10 @@ export class Dedupe {
     this.#back = new Uint32Array(capacity)
   }
 
+  get size(): number {
+    return Math.min(this.#count, this.#capacity)
+  }
+
   /** The job of the last name, or 0. */
   get last(): number {
     return this.#count === 0 ? 0 : this.#pairs[2 * ((this.#count - 1) % this.#capacity) + 1]!

@@ -1,0 +1,48 @@
+/** When a build begins with the live state. The simulator compares its files with those of a fold (K16). */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ownLogs } from '../../../src/compaction/build.ts'
+import { type FoldOptions, foldUpTo } from '../../../src/compaction/state-file.ts'
+import type { CapturedState } from '../../../src/core/types.ts'
+import { CAPTURE_LIMITS, captureAtCut } from '../../../src/core/writes/capture.ts'
+import { History } from './history.ts'
+
+function optionsOf({ app, cluster, all }: History): FoldOptions {
+  return { cluster, previous: null, position: all.length, own: ownLogs(app), windowPositions: 200 }
+}
+
+function propose(history: History): CapturedState | null {
+  const { app, state } = history
+  const terms = { after: 0, ranks: [1], known: 0, room: 1 << 30, piece: 2000, eager: true }
+  const position = history.event('cut', { cut: state.storage.cuts + 1, ...terms })
+  return captureAtCut({ ...foldUpTo(app, history.access(), optionsOf(history)), state }, position)
+}
+
+test('a fold from the live state reads no line, unless that state is of another position', () => {
+  const history = new History()
+  history.publish('a', 3)
+  const captured = propose(history)
+  const access = { ...history.access(), read: () => assert.fail('a file was read') }
+  assert.equal(foldUpTo(history.app, access, { ...optionsOf(history), captured }).position, 4)
+  assert.equal(foldUpTo(history.app, history.access(), { ...optionsOf(history), position: 3, captured }).position, 3)
+})
+
+test('the attempt after a compaction without agreement folds', () => {
+  const history = new History()
+  assert.notEqual(propose(history), null)
+  assert.equal(propose(history), null)
+})
+
+test('an erasure folds', () => {
+  const history = new History()
+  history.event('erase', { kind: 'user', user: 'ana' })
+  assert.equal(propose(history), null)
+})
+
+test('a state with many jobs, many names or many bytes is not copied', () => {
+  const [jobs, names, bytes] = [new History(), new History(), new History()]
+  jobs.state.queues.entries = CAPTURE_LIMITS.entries + 1
+  for (let i = 0; i <= CAPTURE_LIMITS.entries; i++) names.state.users.push(`user${i}`)
+  bytes.state.routes.set('long', { n: 1, json: 'x'.repeat(CAPTURE_LIMITS.bytes) })
+  assert.deepEqual([jobs, names, bytes].map(propose), [null, null, null])
+})
