@@ -3,6 +3,14 @@ import type { Mutant } from './mutant.ts'
 
 export const CAPTURE_MUTANTS: readonly Mutant[] = [
   {
+    name: 'K16: the live state names an origin without lines',
+    file: 'compaction/state-file.js',
+    find: 'seq > 0',
+    replace: 'true',
+    profile: 'partitions, batches, cuts',
+    seeds: 40,
+  },
+  {
     name: "K16: the live state has the server's clock",
     file: 'core/writes/ordering.js',
     find: 'captureAtCut(r, event.clock)',

@@ -29,8 +29,8 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'lists: a worker reads the wrong line',
     file: 'client/calls/job-lines.js',
-    find: 'texts[index]',
-    replace: 'texts[0]',
+    find: 'split[index]',
+    replace: 'split[0]',
     profile: 'amqp',
     seeds: 40,
   },

@@ -4,7 +4,7 @@
  */
 
 import { readCopied } from '../core/records/copied.ts'
-import { lastPosition, NEWLINE } from '../core/records/lines.ts'
+import { lastPosition, NEWLINE, REFUSALS, SKIPPED } from '../core/records/lines.ts'
 import { BlockSums, type Checksummed } from '../core/records/sums.ts'
 import { EMPTY_CHECKPOINT } from '../core/restart/recovery.ts'
 import { orderedSeqs } from '../core/state.ts'
@@ -12,6 +12,7 @@ import type { CapturedState, Checkpoint } from '../core/types.ts'
 import { absorbLine, absorbPlain, type Ordering } from '../core/writes/ordering.ts'
 import {
   advance,
+  copyUnusedSlots,
   createWindow,
   NO_OUTCOME,
   readWindow,
@@ -77,9 +78,14 @@ function startOfFold(app: Application, access: FileAccess, options: FoldOptions)
   const { cluster, previous, position, captured, windowPositions } = options
   const bytes = previous && access.read(`${ARCHIVE}/${stateFileName(previous.cut)}`, 0, previous.snapshot.bytes)
   const stored = bytes && splitStateFile(app, bytes)
-  const isCaptured = captured?.checkpoint.position === position
-  const start = (isCaptured ? withPast(captured, stored?.checkpoint ?? EMPTY_CHECKPOINT) : null) ?? stored
-  if (start !== null) return restore(app, start, windowPositions)
+  const isUsable = captured?.checkpoint.position === position && keepsUnusedSlots(access, options)
+  const live = isUsable ? withPast(captured, stored?.checkpoint ?? EMPTY_CHECKPOINT) : null
+  if (live !== null) {
+    const start = restore(app, live, windowPositions)
+    copyUnusedSlots(start.window, stored?.window ?? new Uint8Array())
+    return start
+  }
+  if (stored !== null) return restore(app, stored, windowPositions)
   return {
     checkpoint: EMPTY_CHECKPOINT,
     state: inCluster(app.create(), cluster),
@@ -88,15 +94,28 @@ function startOfFold(app: Application, access: FileAccess, options: FoldOptions)
 }
 
 /**
- * A state file names all origins, but a replica forgets finished ones. So this adds those of the last snapshot.
+ * Whether a fold would leave the last snapshot's bytes in each slot of the id window that ends up without an id. It may
+ * not if it goes round the window, or if it forgets a recorded refusal that it has entered itself.
+ */
+function keepsUnusedSlots(access: FileAccess, { previous, position, windowPositions }: FoldOptions): boolean {
+  if (position - (previous?.position ?? 0) > windowPositions) return false
+  if (!access.logs.includes(SKIPPED)) return true
+  for (const chunk of chunksUpTo(access, SKIPPED, archivedOf(previous, SKIPPED).head.bytes, position))
+    if (chunk.includes(`"${REFUSALS}"`)) return false
+  return true
+}
+
+/**
+ * A state file names all origins with lines. A replica forgets finished ones, so they come from the last snapshot.
  * @returns null if a forgotten origin has lines after that snapshot: the seqs have then grown less than the position
  */
 function withPast(captured: CapturedState, before: Head['checkpoint']): CapturedState | null {
   const { checkpoint } = captured
+  const seqs = Object.entries(checkpoint.ordered).filter(([, seq]) => seq > 0)
   let lines = 0
-  for (const [origin, seq] of Object.entries(checkpoint.ordered)) lines += seq - (before.ordered[origin as Origin] ?? 0)
+  for (const [origin, seq] of seqs) lines += seq - (before.ordered[origin as Origin] ?? 0)
   if (lines !== checkpoint.position - before.position) return null
-  const ordered = { ...before.ordered, ...checkpoint.ordered }
+  const ordered = { ...before.ordered, ...Object.fromEntries(seqs) }
   return { ...captured, checkpoint: { ...checkpoint, ordered, clock: Math.max(before.clock, checkpoint.clock) } }
 }
 

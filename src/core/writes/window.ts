@@ -87,6 +87,21 @@ export function readWindow(capacity: number, shown: Uint8Array): Window | null {
   return window
 }
 
+/**
+ * A slot without an id keeps an old hash, which depends on the server's restarts, and which `showWindow` shows too.
+ * This gives each such slot the hash that it has in an earlier output of `showWindow`.
+ */
+export function copyUnusedSlots({ capacity, hi, lo, outcome }: Window, shown: Uint8Array): void {
+  const slots = shown.length / SLOT_BYTES
+  const hashes = new Uint32Array(2 * slots)
+  new Uint8Array(hashes.buffer).set(shown.subarray(0, hashes.byteLength))
+  for (let slot = 0; slot < capacity; slot++) {
+    if (outcome[slot] !== NO_OUTCOME) continue
+    hi[slot] = slot < slots ? hashes[slot]! : 0
+    lo[slot] = slot < slots ? hashes[slots + slot]! : 0
+  }
+}
+
 /** The outcome of an id, or NO_OUTCOME. Leaves the id's hash in `scratch`. */
 export function findId(window: Window, id: string): number {
   hashText(id, window.scratch)

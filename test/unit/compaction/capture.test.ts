@@ -3,17 +3,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ownLogs } from '../../../src/compaction/build.ts'
 import { type FoldOptions, foldUpTo } from '../../../src/compaction/state-file.ts'
+import { REFUSALS } from '../../../src/core/records/lines.ts'
 import type { CapturedState } from '../../../src/core/types.ts'
 import { CAPTURE_LIMITS, captureAtCut } from '../../../src/core/writes/capture.ts'
+import { showWindow } from '../../../src/core/writes/window.ts'
 import { History } from './history.ts'
 
-function optionsOf({ app, cluster, all }: History): FoldOptions {
-  return { cluster, previous: null, position: all.length, own: ownLogs(app), windowPositions: 200 }
+function optionsOf({ app, cluster, all, base }: History): FoldOptions {
+  return { cluster, previous: base, position: all.length, own: ownLogs(app), windowPositions: 200 }
 }
 
 function propose(history: History): CapturedState | null {
   const { app, state } = history
-  const terms = { after: 0, ranks: [1], known: 0, room: 1 << 30, piece: 2000, eager: true }
+  const terms = { after: history.base?.cut ?? 0, ranks: [1], known: 0, room: 1 << 30, piece: 2000, eager: true }
   const position = history.event('cut', { cut: state.storage.cuts + 1, ...terms })
   return captureAtCut({ ...foldUpTo(app, history.access(), optionsOf(history)), state }, position)
 }
@@ -45,4 +47,29 @@ test('a state with many jobs, many names or many bytes is not copied', () => {
   for (let i = 0; i <= CAPTURE_LIMITS.entries; i++) names.state.users.push(`user${i}`)
   bytes.state.routes.set('long', { n: 1, json: 'x'.repeat(CAPTURE_LIMITS.bytes) })
   assert.deepEqual([jobs, names, bytes].map(propose), [null, null, null])
+})
+
+test('slots without an id get the bytes of a fold, whatever a restart has left in them', () => {
+  const skip = (history: History): number => history.add('skipped', { log: 'logins', skipped: 'duplicate' }, 'id-150')
+  const goRound = (history: History): void => {
+    history.publish('a', 200)
+    skip(history)
+  }
+  const forgetRefusal = (history: History): void => {
+    history.add('skipped', { log: REFUSALS, skipped: 'full' }, 'twice')
+    history.add('logins', { user: 'ana' }, 'twice')
+  }
+  for (const emptySlot of [skip, goRound, forgetRefusal]) {
+    const history = new History()
+    history.publish('a', 250)
+    history.cut()
+    emptySlot(history)
+    const live = propose(history)!
+    const slot = live.window.subarray(8 * 200).indexOf(0)
+    assert.notEqual(slot, -1)
+    live.window.fill(0, 4 * slot, 4 * slot + 4)
+    const windowFrom = (captured: CapturedState | null): Uint8Array[] =>
+      showWindow(foldUpTo(history.app, history.access(), { ...optionsOf(history), captured }).window)
+    assert.deepEqual(windowFrom(live), windowFrom(null), emptySlot.name)
+  }
 })

@@ -60,7 +60,7 @@ test('a message gets nothing of a similar one that was converted just before it'
 })
 
 test('a body is text if it is UTF-8 and fits as JSON, and a message just above a limit is refused', () => {
-  const payloadOf = (body: Buffer) => typeof (jobOf(messageWith({}, body)) as Data).payload
+  const payloadOf = (body: Buffer) => typeof (decode(encode(jobOf(messageWith({}, body)))) as Data).payload
   const most = 180 * 1024
   assert.deepEqual(
     [Buffer.from('\ufeffé'), Buffer.of(0xe9), Buffer.alloc(most, 'a'), Buffer.alloc(most)].map(payloadOf),
