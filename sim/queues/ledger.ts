@@ -23,7 +23,7 @@ type Entry = Handed & {
   isNew: boolean
   deadline: number
   isOfTerm?: boolean
-  /** Q42: the lease of the term that had it during a purge. */
+  /** Q43: the lease of the term that had it during a purge. */
   purgedIn?: number
 }
 type Rules = { lease_ms: number; attempts: number; serial: boolean; paused: boolean; limit: number }

@@ -141,6 +141,15 @@ test('the index in the glossary has every invariant that a comment in src cites'
   assert.deepEqual(unknown, [])
 })
 
+test('no two invariants of a document have the same number', () => {
+  const repeated = documents.flatMap((path) =>
+    found(read(path), /^- \*\*([A-Z]\d+)\b/gm)
+      .filter((name, index, names) => names.indexOf(name) < index)
+      .map((name) => `${path}: ${name}`),
+  )
+  assert.deepEqual(repeated, [])
+})
+
 test('every command and flag that a document shows exists', () => {
   const api = read('api/commands.txt')
   const isKnown = (words: string): boolean => new RegExp(`^compasso ${words}( |$)`, 'm').test(api)

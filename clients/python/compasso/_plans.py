@@ -47,7 +47,7 @@ class Invoke:
     argument: Any
     abort: Flag | None = None
     following: int = 0
-    """So many more are likely to follow directly."""
+    """How many more functions the plan expects to run directly after this one."""
 
 
 Wait = Ask | Pause | Until | Invoke

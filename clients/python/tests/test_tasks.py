@@ -195,6 +195,21 @@ class Isolation(Batch):
         self.assertIsNone(self.follow(plan()))
         self.assertEqual(sent, [*range(0, JOBS, MIDDLE)])
 
+    def test_all_callbacks_run_before_the_end_of_their_batch_is_reported(self) -> None:
+        events: list[object] = []
+
+        async def handle(_: object) -> None:
+            asyncio.get_running_loop().call_soon(events.append, "flushed")
+
+        async def main() -> None:
+            self.prepare(asyncio.get_running_loop())
+            ended: asyncio.Future[int] = asyncio.Future()
+            plan = (Invoke(handle, object(), None, JOBS) for _ in range(JOBS))
+            Tasks(1).run(plan, lambda _: ended.set_result(len(events)))
+            self.assertEqual(await asyncio.wait_for(ended, 60), JOBS)
+
+        asyncio.run(main())
+
     def test_a_plan_may_wait_end_or_fail_between_two_jobs(self) -> None:
         async def handle(n: int) -> int:
             return n

@@ -41,7 +41,7 @@ class SoleClient {
     for (const delivery of this.#held.splice(0)) this.#channel.settle(delivery, 'ack')
   }
 
-  /** Q42. After a purge without an answer, nobody knows what the queue has. @returns whether it was answered */
+  /** Q43. After a purge without an answer, nobody knows what the queue has. @returns whether it was answered */
   async meetNativePurge(operator: Client): Promise<boolean> {
     await this.#publish(BURST)
     for (let left = this.#stage.random.between(1, 15); left > 0; left--) await this.#get()

@@ -6,6 +6,7 @@
  * - Requests that the server does not read count as unsent, which makes the broker choose other servers.
  * - After `close`, nothing arrives on either side, and the broker sends the unanswered requests to other servers.
  * - The server must not change the bytes of a request, because the broker may send them again.
+ * - The server must not use the bytes of a reply again, because the broker writes its own clock into them.
  */
 import { flushAllPeers } from './zmtp/peer.ts'
 import { sizeOf } from './zmtp/wire.ts'

@@ -35,6 +35,6 @@ export function allowsStock({ storage }: StorageState, { channel, urgentAt }: Qu
   return !policy?.deletable || policy.byListener === true || isLikeListenerPolicy(policy)
 }
 
-/** Leases cannot tell, because a drop may have ended the lease of a stock. */
+/** Whether the active listener has ever taken from the queue. Leases cannot tell, because a drop may have ended one. */
 export const mayHaveStock = (queue: Queue | undefined, level: number): boolean =>
   level >= LEVELS.fewerCommits && queue?.lastTake !== undefined

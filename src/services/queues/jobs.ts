@@ -138,7 +138,7 @@ export function letWait(queue: Queue, job: Job, due: number, now: number): void 
   move(queue, job, job.before !== null && !queue.settings.serial ? BLOCKED : due > now ? TIMED : READY)
 }
 
-/** Takes back a job that nobody has begun. Q42: a purge would have dropped it, had the listener not taken it. */
+/** Takes back a job that nobody has begun. Q43: a purge would have dropped it, had the listener not taken it. */
 export function releaseJob(all: Queues, queue: Queue, job: Job, now: number): void {
   job.attempt--
   if (queue.leases.get(job.lease)?.isPurged) {

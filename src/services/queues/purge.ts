@@ -14,7 +14,7 @@ import { LEASED, type Queue, type QueueEvent, type QueueState, type Queues } fro
 /**
  * @contract queue.purge
  * This includes the jobs of a backlog that are only in the files. For a purged job, `queue.job` answers `dropped`, or
- * `not_found` if anything has been erased since the job was added. It also drops the jobs that a listener has
+ * `not_found` if anything has been erased since the job was added. A purge also drops the jobs that a listener has
  * [taken ahead](amqp.md#messages-that-are-taken-ahead).
  */
 export const purge = orderedService({

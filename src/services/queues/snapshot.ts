@@ -137,7 +137,7 @@ export function showQueues(all: Queues): Uint8Array[] {
   ]
 }
 
-/** @param pieces the parts of `showQueues`, joined or split anywhere but inside a number */
+/** @param pieces the bytes of `showQueues`, split anywhere but inside a number; no piece may be empty */
 export function readQueues(pieces: readonly Buffer[]): Queues {
   let index = pieces.findIndex((piece) => piece.includes('\n'))
   let at = pieces[index]!.indexOf('\n') + 1

@@ -50,7 +50,7 @@ export type Lease = {
   held: number
   /** Whether it belongs to the current term (listeners/leases.ts). */
   isOfTerm: boolean
-  /** Q42: whether a native purge has met it as a lease of the term. */
+  /** Q43: whether it belongs to the term, and a native purge has come since its take. */
   isPurged: boolean
   at: number
 }
