@@ -15,8 +15,9 @@ export type Capturing = Pick<Replica, 'app' | 'state' | 'window' | 'digest' | 'p
 
 /** @param clock that of the event that was ordered last  @returns null if the build must fold, or none begins here */
 export function captureAtCut(r: Capturing, clock: number): CapturedState | null {
-  const { compactable, stateCodec } = r.app
-  if (compactable === undefined) return null
+  const { compactable, stateCodec, pluginLogs = [] } = r.app
+  // A fold applies no event of a plug-in, but such events may have changed the live state.
+  if (compactable === undefined || pluginLogs.length > 0) return null
   const { pending, open, lingering, misses } = compactable.storage(r.state)
   // An erasure trusts only the files. So does the attempt after a compaction on which the servers have not agreed.
   if (pending?.n !== r.position || open.length + lingering.length + misses > 0) return null

@@ -35,6 +35,14 @@ test('the attempt after a compaction without agreement folds', () => {
   assert.equal(propose(history), null)
 })
 
+test('a server whose plug-ins have logs folds', () => {
+  const history = new History()
+  assert.notEqual(propose(history), null)
+  const live = foldUpTo(history.app, history.access(), optionsOf(history))
+  const withLogs = (pluginLogs: string[]) => captureAtCut({ ...live, app: { ...live.app, pluginLogs } }, 1) !== null
+  assert.deepEqual([withLogs([]), withLogs(['counters'])], [true, false])
+})
+
 test('an erasure folds', () => {
   const history = new History()
   history.event('erase', { kind: 'user', user: 'ana' })
