@@ -59,6 +59,8 @@ export class Stage {
 
   /** Enters queues in the ledger, and declares the replicated ones. `own` declares those in memory. */
   async declare<const Plans extends QueuePlan[]>(...plans: Plans): Promise<{ [At in keyof Plans]: QueueRecord }> {
+    for (const { name } of plans)
+      if (this.ledger.queues.has(name)) throw new Error(`two programs declare the queue ${name}; rename one`)
     const queues = plans.map((plan) => this.ledger.addQueue(plan))
     for (const name of plans.flatMap(({ deadTo = [] }) => deadTo))
       if (!this.ledger.queues.has(name))

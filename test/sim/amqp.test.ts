@@ -42,6 +42,8 @@ test('a takeover costs waiting dead letters no delivery', () => check(301821, 'a
 test('at level 10, a trim leaves enough beside a native worker', () =>
   check(500805, 'amqp sharedQueue+topology, mixed'))
 
+test('two programs with dead letters share no queue', () => check(940821, 'amqp readBack+quickConsumers, nodes'))
+
 test('the profile that a run reports repeats it', async () => {
   const once = await runAmqpSeed(5)
   assert.match(once.profile, /^amqp \w+.*, mixed$/)

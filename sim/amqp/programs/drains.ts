@@ -109,8 +109,8 @@ export const soleGetter: Program = async (stage) => {
 /** Consumers with a small prefetch, which now and then requeue, reject, hang or leave. */
 export const quickConsumers: Program = async (stage) => {
   const { random, ledger } = stage
-  const plan = { name: 'quick', singleActive: random.chance(0.3), deadTo: ['rejects'] }
-  const [queue] = await stage.declare(plan, { name: 'rejects' })
+  const plan = { name: 'quick', singleActive: random.chance(0.3), deadTo: ['quickRejects'] }
+  const [queue] = await stage.declare(plan, { name: 'quickRejects' })
   const ownTtls = random.pick([0, 0, 0.2])
   stage.repeat({ pauseMs: PAUSE_MS }, (channel) => {
     for (let left = BURST; left > 0; left--)
