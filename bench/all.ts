@@ -22,7 +22,7 @@ const STEPS: readonly Part[][] = [
   [bench('goals', '--peer rabbitmq --nodes --work goals --rounds 5 --seconds 3 --warm-up 30')],
   [bench('jobs', '--peers --work jobs,jobs-many,jobs-1,jobs-64k --rounds 5 --seconds 3')],
   // Each of these rounds is long enough to contain a compaction.
-  [bench('amqp', '--peers --work amqp-jobs --rounds 5 --seconds 15')],
+  [bench('amqp', '--peer rabbitmq --nodes --work amqp-jobs --rounds 5 --seconds 15')],
   [bench('amqp-steady', '--work amqp-steady')],
   [bench('queues', '--work publish-queue,pipeline --rounds 3 --seconds 1')],
   [bench('retention', '--work retention --history 10 --rounds 2')],
@@ -32,7 +32,7 @@ const STEPS: readonly Part[][] = [
   [bench('backlog', `--work backlog --history 1 --rounds 2 ${SHORT}`)],
   [bench('engines', `--engines --work publish,publish-1 --rounds 2 ${SHORT}`)],
   [bench('nodes-idle', '--nodes --work idle,memory --rounds 1')],
-  [bench('nodes-load', '--nodes --work publish,jobs,kill --rounds 6 --seconds 3')],
+  [bench('nodes-load', '--nodes --work publish,kill --rounds 6 --seconds 3')],
   [bench('nodes-start', '--nodes --servers 1 --work start --rounds 5')],
   [['state.txt', 'state.js', '']],
   [['console-speed.txt', 'console.js', 'speed 1']],

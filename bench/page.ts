@@ -38,6 +38,7 @@ type Results = { rows: Row[]; engines?: boolean; nodes?: boolean; versions?: Rec
 
 const DOCS = join(root, 'docs', 'reference')
 const RABBITMQ = 'RabbitMQ'
+const ABOVE = 'see above'
 const USUAL: Setting = { servers: 3, history: 0, bytes: 100 }
 const LABELS: Record<Name, (value: number) => string> = {
   servers: (value) => `${value} ${value === 1 ? 'server' : 'servers'}`,
@@ -143,13 +144,16 @@ function goals(): string {
 }
 const isForGoals = ({ nodes, versions }: Results): boolean => nodes === true && versions?.[RABBITMQ] !== undefined
 
+/** For a work in the table `goals`, only that table has the figures of Compasso and RabbitMQ. */
 function besidePeers(works: readonly Row[][]): string {
-  const groups = works.flatMap(splitByPrefetch)
+  const isAbove = (row: Row): boolean => GOAL_WORKS.includes(row.work) && (!isPeer(row) || row.system === RABBITMQ)
+  const groups = works.filter((group) => !group.every(isAbove))
   const peers = PEER_NAMES.filter((name) => groups.flat().some(({ system }) => system === name))
   const lines = groups.map((group) => [
     titled(group[0]!),
-    `**${shown(group[0]!)}**`,
+    isAbove(group[0]!) ? ABOVE : `**${shown(group[0]!)}**`,
     ...peers.map((name) => {
+      if (name === RABBITMQ && isAbove(group[0]!)) return ABOVE
       const row = group.find(({ system }) => system === name)
       return row === undefined ? '' : `${shown(row)} (${advantage(group[0]!, row)})`
     }),
@@ -279,7 +283,6 @@ const sections = {
       .map((rows) => rows[0]!)
       .filter((row) => (row.base ?? doubledIn(row)) !== undefined),
   ),
-  amqp: besidePeers(usualRows().filter((rows) => AMQP_WORKS.includes(rows[0]!.work))),
   steady: ownCosts(largest((work) => STEADY_WORKS.includes(work))),
   backlog: backlog(),
   retention: retention(),
