@@ -327,3 +327,24 @@ for (const ms of [0, 50])
       range(50, 1000),
     )
   })
+
+for (const method of ['checkQueue', 'purgeQueue', 'deleteQueue'] as const)
+  virtualTest(`${method} counts the messages for which a prefetch had no room`, {}, async (scene) => {
+    const { channel, declare, collect, send, open } = scene
+    await declare({ q: {} })
+    await channel.prefetch(1, true)
+    for (const _ of range(2)) await collect('q', false)
+    await send('q', ...range(6))
+    const [first, second] = [(await open()).channel, (await open()).channel]
+    await sleep(SETTLE_MS)
+    // The release is slow, so a count that did not wait for it would overtake it.
+    const { term } = scene.vhost()
+    const write = term.writeMessages.bind(term)
+    term.writeMessages = (...given) => sleep(50).then(() => write(...given))
+    // While a slow count keeps the queue busy, the credit and the method arrive. So one pass sees both.
+    scene.cluster.servers[0]!.process.pause(50)
+    const slow = first.checkQueue('q')
+    await sleep(10)
+    const [{ messageCount }] = await Promise.all([second[method]('q'), channel.prefetch(4, true), slow])
+    assert.equal(messageCount, 2)
+  })

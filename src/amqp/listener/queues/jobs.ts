@@ -117,7 +117,7 @@ export function messageOf({ meta, payload, message }: Data, queue: string): Mess
   return made
 }
 
-/** Short texts and bytes become values, and long texts stay UTF-8. All else stays exact, so that `1.0` does not become `1`. */
+/** Short texts and bytes become values, and long texts stay UTF-8. All else stays exact, so `1.0` is not `1`. */
 export const readJobPayload: ReadPayload = (bytes, start, end) => {
   if (!isTextType(bytes[start]!)) return BINARY_TYPES.includes(bytes[start]!) ? KEEP : asExact(bytes, start, end)
   return end - start < LONG_TEXT_BYTES ? KEEP : new Utf8Text(Buffer.from(bytes.subarray(contentAt(bytes, start), end)))

@@ -30,6 +30,7 @@ export const isInOtherQueues = (entry: Entry): boolean => (entry as Kept).shared
 export class MemoryStore implements Store {
   readonly isShared = false
   readonly settled = null
+  readonly returned = null
   readonly #budget: Budget
   readonly #events: Pick<StoreEvents, 'onArrived'>
   readonly #mostPriority: number

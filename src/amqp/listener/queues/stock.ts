@@ -50,6 +50,11 @@ export class Stock {
     return this.#entries.length === 0
   }
 
+  /** Resolves when the cluster has all messages that were released or given back; null if it has. */
+  get returned(): Promise<unknown> | null {
+    return this.#releases.settled
+  }
+
   /** Directly after a take: how many messages are ready, or null if only a count can tell. */
   get left(): number | null {
     return this.#count?.ready ?? null
@@ -66,21 +71,21 @@ export class Stock {
     return entries
   }
 
-  /** Resolves when the cluster has all messages of the stock again; null if it has. */
+  /** @returns `returned` */
   release(): Promise<unknown> | null {
     for (const entry of this.#entries.splice(0)) void this.#releases.track(this.#source.release(entry))
     if (this.#meanwhile !== null) this.#meanwhile.isOutdated = true
     this.#alarm.set(Number.POSITIVE_INFINITY)
     this.#last = null
     this.#count = null
-    return this.#releases.settled
+    return this.returned
   }
 
   /** A message is on its way back to its old place, which is before the stock. */
   noteReturn(stored: Promise<void>): void {
     void this.release()
     this.#returning++
-    void stored.then(() => this.#returning--)
+    void this.#releases.track(stored.then(() => this.#returning--))
   }
 
   /** @param numbers those of jobs that the listener has added, or null if it does not know them */

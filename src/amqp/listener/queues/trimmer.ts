@@ -12,8 +12,6 @@ export type TrimmedQueue = {
   hasCredit(): boolean
   /** How many messages the consumers are about to get. These do not count for the length. */
   credit(): number
-  /** It waits for the messages on their way back. */
-  count(): Promise<number>
   /** Takes messages for no consumer, and leaves at least so many. */
   peek(max: number, leave: number): Promise<Entry[]>
   drop(entries: readonly Entry[]): Promise<unknown>
@@ -68,7 +66,7 @@ export class Trimmer {
   async #trim(kept: () => number, mostDropped: number): Promise<void> {
     const queue = this.#queue
     if (queue.store.length <= this.#most || queue.store.length <= kept()) return
-    let excess = Math.min((await queue.count()) - kept(), mostDropped)
+    let excess = Math.min((await queue.store.count()) - kept(), mostDropped)
     const drop = async (): Promise<void> => {
       while (excess > 0) {
         const entries = await queue.peek(excess, kept())
