@@ -48,18 +48,7 @@ const LABELS: Record<Name, (value: number) => string> = {
 const ENGINE_TITLES: Record<string, string> = { rabbitmq: 'RabbitMQ stream' }
 const NAMES = Object.keys(LABELS) as Name[]
 /** The workloads in the chart. */
-const PICTURED = [
-  'publish',
-  'publish-1',
-  'publish-200',
-  'sum',
-  'sum-alone',
-  'sum-1',
-  'clients-200',
-  'fanout-3',
-  'publish-16k',
-  'publish-64k',
-]
+const PICTURED = ['publish', 'sum', 'sum-alone', 'sum-1', 'clients-200', 'fanout-3', 'publish-16k', 'publish-64k']
 
 const files = process.argv.slice(2)
 if (files.length === 0) {
