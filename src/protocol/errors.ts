@@ -40,7 +40,7 @@ export const ERROR_CODES = [
   'lease_lost',
   /** A queue is at its `limit`, or the cluster can hold no more jobs or routes. Try later with a new id. */
   'full',
-  /** A retention policy has removed the job, the result, or messages after the position `after`. */
+  /** A retention policy has removed the job, the result, or messages after the position `after`. Or an upload has ended. */
   'expired',
 ] as const
 
@@ -103,6 +103,8 @@ export const REASONS = [
   'wrong_port',
   /** With `full`: The servers have no memory to link further steps to their parents. */
   'too_many_steps',
+  /** With `unavailable` or `too_large`: The next job or a result is stored in pieces. Ask again with `large`. */
+  'needs_large',
 ] as const
 
 export type Reason = (typeof REASONS)[number]

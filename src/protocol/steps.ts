@@ -1,4 +1,5 @@
 /** What libraries and servers share about the steps of workflows. docs/reference/protocol.md specifies it. */
+import type { Large } from './large.ts'
 
 /** The start of a step's `dedupe`, which its name follows. */
 export const stepPrefix = (parent: number, queue: string): string =>
@@ -20,6 +21,10 @@ export type EndedStep = {
   n: number
   state: 'done' | 'dead' | 'dropped' | 'erased' | 'hidden'
   result?: unknown
+  /** @internal In place of `result`, together with the step's queue. */
+  large?: Large | undefined
+  /** @internal */
+  queue?: string
   error?: string
 }
 

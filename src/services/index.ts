@@ -46,6 +46,7 @@ import { createListeners } from './queues/listeners/state.ts'
 import { withoutPolicies } from './queues/set.ts'
 import { createQueues } from './queues/snapshot.ts'
 import type { Queues, RouteState, Term } from './queues/types.ts'
+import { withUploads } from './queues/uploads/commit.ts'
 import { serve } from './served/serve.ts'
 import { listServed } from './served/services.ts'
 import { createServed, type ServedState } from './served/state.ts'
@@ -60,7 +61,7 @@ export const SERVICES = [
   users,
   channel,
   channels,
-  withinLimits(publish),
+  withUploads(withinLimits(publish)),
   message,
   history,
   publications,

@@ -6,7 +6,7 @@ export const PUBLICATIONS = 'publications'
 
 /** The map always has `user` and `message`, because some subscribers know nothing of payloads. */
 export function publicationOf(body: Data): Data {
-  if (body.payload === undefined) return { type: 'publication', ...body }
+  if (body.payload === undefined && body.large === undefined) return { type: 'publication', ...body }
   const map: Data = { type: 'publication', user: body.user ?? '', channel: body.channel, message: '' }
   for (const name in body) if (body[name] !== undefined && name !== 'user') map[name] = body[name]
   // See queues/meta.ts.

@@ -9,8 +9,12 @@ import type { Clock } from '../../protocol/lamport.ts'
 import { firstClock, lastClock } from '../../protocol/msgpack/carried.ts'
 import type { ReadPayload } from '../../protocol/msgpack/split-payloads.ts'
 import { WITHDRAW } from '../../protocol/park.ts'
+import { IN_REPLIES, IN_REQUESTS } from '../../protocol/payload/fields.ts'
 import { SHARED_NAMES } from '../../protocol/shared-names.ts'
 import { CallError, keyRefused } from '../error.ts'
+import { withLargeValues, withWholeValues } from '../large/calls.ts'
+import { callWithUploads } from '../large/commit.ts'
+import type { Ask } from '../large/transfer.ts'
 import type { CallOptions } from '../types.ts'
 import type { Call } from './call.ts'
 import { CallTable } from './calls.ts'
@@ -24,6 +28,8 @@ export type WaitOptions = CallOptions & {
   endPoll?: AbortSignal | undefined
   /** Whether the data is the library's own copy, which needs no second one. */
   isCopy?: boolean
+  /** Whether the reply keeps its fields `large`, because the caller fetches their pieces itself, or needs none. */
+  keepsLarge?: boolean
 }
 
 export type Requests = {
@@ -163,11 +169,33 @@ export function createRequests(urls: readonly string[], shared: Shared): Request
         resolve,
         reject,
       }
+      if (Object.hasOwn(IN_REQUESTS, service) || Object.hasOwn(IN_REPLIES, service)) allowLarge(call, options)
       table.add(call)
       schedule.added()
       if (signal !== undefined) whilePending(call, signal, () => abandon(call, signal.reason))
       if (endPoll !== undefined) whilePending(call, endPoll, () => table.withdraw(call, now()))
     })
+  }
+
+  function allowLarge(call: Call, { deadlineMs = DEADLINE_MS, signal, keepsLarge }: WaitOptions): void {
+    const { resolve, reject, envelope } = call
+    const { service, data, id } = envelope
+    const each = { deadlineMs, isCopy: true, alone: true, ...(signal && { signal }) }
+    const ask: Ask = (name, fields) => start(name, fields, each)
+    if (Object.hasOwn(IN_REPLIES, service)) {
+      if (!keepsLarge) call.resolve = (reply) => resolve(withWholeValues(ask, envelope, reply, readPayload) as Data)
+      return
+    }
+    const upload = async (error: CallError): Promise<Data> => {
+      const large = withLargeValues(service, data)
+      if (large === null) throw error
+      const commit = (fields: Data, id: string): Promise<Data> => start(service, fields, { ...each, id })
+      return callWithUploads({ service, data: large, id: id!, ask, commit })
+    }
+    call.reject = (error) =>
+      error instanceof CallError && error.code === 'too_large'
+        ? void upload(error).then(resolve, reject)
+        : reject(error)
   }
 
   /** Rejects a call. A take that waits stays until its answer has come, so that any jobs in it are given back. */

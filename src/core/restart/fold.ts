@@ -4,8 +4,9 @@
  *
  * This does no I/O: it asks for one piece of a file after the other, so long files need no more memory.
  */
+
 import type { Application } from '../../protocol/service.ts'
-import { NEWLINE, parseLine } from '../records/lines.ts'
+import { NEWLINE, parseLine, textBeforePayload } from '../records/lines.ts'
 import { foldWatched, isWatched } from '../writes/applying.ts'
 
 /**
@@ -47,7 +48,9 @@ export function* foldFiles(
     if (first === null || first.n === Number.POSITIVE_INFINITY) return state
     if (first === watched) foldWatched(r, first.log, first.n, rankAt(first), first)
     else {
-      const line = parseLine(first.blob.toString('utf8', first.start, first.end), first.log)
+      const { log, blob, start, end } = first
+      const head = app.folds.get(log)?.skipsPayload && parseLine(textBeforePayload(blob, start, end), log)
+      const line = head || parseLine(blob.toString('utf8', start, end), log)
       if (line === null) throw unreadable(first)
       app.folds.get(line.log)?.apply?.(line, state)
     }

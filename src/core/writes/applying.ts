@@ -1,9 +1,10 @@
 /** What an event does to the services' state. Both engines and every restart come here. */
+
 import type { ErrorCode } from '../../protocol/errors.ts'
 import type { Application } from '../../protocol/service.ts'
 import { type HeldEvent, lineOf } from '../records/event.ts'
 import { readHead } from '../records/head.ts'
-import { codeOfRefusal, REFUSALS, type Span } from '../records/lines.ts'
+import { codeOfRefusal, parseLine, REFUSALS, type Span, textBeforePayload } from '../records/lines.ts'
 import { isOrphan, ORPHAN } from './chains.ts'
 import type { Window } from './window.ts'
 
@@ -23,7 +24,8 @@ export function foldEvent(
   if (isOrphan(r.window, event.id)) return ORPHAN
   const service = r.app.folds.get(log)
   if (service?.apply === undefined) return foldWatched(r, log, r.position + 1, rank, event)
-  const line = lineOf(event)
+  const line =
+    (service.skipsPayload && parseLine(textBeforePayload(event.blob, event.start, event.end), log)) || lineOf(event)
   line.n = r.position + 1
   return service.apply(line, r.state) ?? null
 }

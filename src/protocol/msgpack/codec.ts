@@ -26,6 +26,9 @@ export class MalformedError extends Error {}
  */
 export const decode = (bytes: Uint8Array): unknown => unpack(bytes, scan(bytes))
 
+/** Like `decode`, for a payload, which may be longer than a frame. */
+export const decodePayload = (bytes: Uint8Array): unknown => unpack(bytes, scan(bytes, false, bytes.length))
+
 /** Like `decode`, but returns undefined if the document is malformed. */
 export function tryDecode(bytes: Uint8Array): unknown {
   try {

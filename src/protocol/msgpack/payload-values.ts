@@ -2,7 +2,7 @@
 
 import { LIMITS } from '../limits.ts'
 import { Payload } from '../payload/payload.ts'
-import { decode } from './codec.ts'
+import { decodePayload } from './codec.ts'
 import { KEEP, type ReadPayload } from './split-payloads.ts'
 import { toPayload } from './to-json.ts'
 import {
@@ -58,7 +58,7 @@ const isLongInteger = (bytes: Buffer, at: number): boolean =>
 function readValue(bytes: Buffer, start: number, depth: number): unknown {
   const type = bytes[start]!
   if (isLongInteger(bytes, start)) return longIntegerAt(bytes, start)
-  if (endIfUsual(bytes, start, depth) >= 0) return decode(bytes.subarray(start, endOfValue(bytes, start)))
+  if (endIfUsual(bytes, start, depth) >= 0) return decodePayload(bytes.subarray(start, endOfValue(bytes, start)))
   const count = sizeAt(bytes, start) * (isMapType(type) ? 2 : 1)
   const values: unknown[] = []
   for (let at = contentAt(bytes, start); values.length < count; at = endOfValue(bytes, at))

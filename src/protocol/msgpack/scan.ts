@@ -25,10 +25,10 @@ function aboutRest(bytes: Uint8Array, rest: number): string {
  * @param isInput whether to check the nanoseconds of timestamps too. A stored payload may have too many, and must still
  *   reach its readers.
  */
-export function scan(bytes: Uint8Array, isInput = false): string | null {
+export function scan(bytes: Uint8Array, isInput = false, mostBytes: number = LIMITS.frameBytes): string | null {
   const length = bytes.length
   if (length === 0) return 'the frame is empty'
-  if (length > LIMITS.frameBytes) return `the frame has ${length} bytes, at most ${LIMITS.frameBytes} are allowed`
+  if (length > mostBytes) return `the frame has ${length} bytes, at most ${mostBytes} are allowed`
   let depth = 0
   let declared = 0
   let at = 0

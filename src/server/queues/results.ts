@@ -17,7 +17,11 @@ const MOST_SEARCHES = 25
 /** What the state knew of a job when it was asked. */
 export type AskedJob = { seen: JobHistory; known: KnownJob }
 
-type Found = Pick<JobHistory, 'state' | 'result' | 'error'> | 'erased' | null
+type Found = Pick<JobHistory, 'state' | 'result' | 'large' | 'error'> | 'erased' | null
+type Result = Pick<EndedJob, 'result' | 'large'>
+
+/** The field with the result, if there is one. */
+const resultIn = ({ result, large }: Result): Result => (large ? { large } : result === undefined ? {} : { result })
 
 /** Jobs that have ended together share a line, so the line that is read for one job also serves the others. */
 class ResultReader {
@@ -26,7 +30,7 @@ class ResultReader {
   #hidden = new Set<number>()
   #last: { at: number; line: Data | null } = { at: 0, line: null }
   /** For each job, the queue and the result in the last line that was read of it. */
-  readonly #done: Map<number, { queue: unknown; result: unknown } | null>
+  readonly #done: Map<number, ({ queue: unknown } & Result) | null>
   #bytes = 0
   #searches = 0
 
@@ -51,7 +55,7 @@ class ResultReader {
   async search({ seen, known }: AskedJob): Promise<Found> {
     if (this.isHidden(seen.n) || this.#completion.isErasedInSharedLine(seen.n)) return 'erased'
     const done = this.#done.get(seen.n)
-    if (done?.queue === known.queue.name) return { state: 'done', result: done.result }
+    if (done?.queue === known.queue.name) return { state: 'done', ...resultIn(done) }
     this.#searches++
     return (await this.#completion.job(seen, known, null, this.#position, (line) => this.#note(line))) as Found
   }
@@ -66,21 +70,24 @@ class ResultReader {
   }
 
   /** Call this after the job's line has been read. */
-  resultOf(n: number): unknown {
-    return this.#done.get(n)?.result
+  resultOf(n: number): Result {
+    return resultIn(this.#done.get(n) ?? {})
   }
 
   /** Counts an entry. @returns false if the answer must end before it; never for the first */
-  admits({ result, error = '' }: EndedJob | EndedStep): boolean {
+  admits({ result, large, error = '' }: EndedJob | EndedStep): boolean {
     const isFirst = this.#bytes === 0
     this.#bytes += ENTRY_BYTES + Buffer.byteLength(error) + (result instanceof Payload ? bytesOfPayload(result) : 0)
+    // The caller fetches the large results of an answer before it uses any of them.
+    this.#bytes += large?.bytes ?? 0
     return isFirst || (this.#bytes <= LIMITS.leaseBytes && this.#searches <= MOST_SEARCHES)
   }
 
   #note({ queue, done = [] }: Data): void {
     // Another queue of the channel has other results for the same jobs, so `lineAt` must note its line again.
     this.#last.at = 0
-    for (const { n, result } of done as EndedJob[]) if (this.#done.has(n)) this.#done.set(n, { queue, result })
+    for (const { n, result, large } of done as EndedJob[])
+      if (this.#done.has(n)) this.#done.set(n, { queue, result, large })
   }
 }
 
@@ -105,10 +112,10 @@ export async function completeResults(
       const { code, description } = refusalOf(n, found)
       return { n, state: 'missing', code, error: description }
     }
-    const { state, result, error } = found
+    const { state, error } = found
     if (state === 'dead') return error === undefined ? { n, state } : { n, state, error }
     if (state !== 'done' && state !== 'dropped') return null
-    return result === undefined ? { n, state } : { n, state, result }
+    return { n, state, ...resultIn(found) }
   }
 
   const ended: EndedJob[] = []
@@ -135,7 +142,7 @@ export async function completeSteps(
     const seen = { n, channel: name, state: 'done', attempt: 0 } as JobHistory
     const job = queue && (await reader.search({ seen, known: { queue, lease: 0, is: 'closed' } }))
     if (job == null || job === 'erased') return { n, state: 'erased' }
-    return job.state === 'done' ? { n, state: 'done', result: job.result } : { n, state: 'dropped' }
+    return job.state === 'done' ? { n, state: 'done', ...resultIn(job) } : { n, state: 'dropped' }
   }
   const complete = async (entry: EndedStep): Promise<EndedStep> => {
     const [{ n, state }, { queue, line: at }] = [entry, sourceOf(entry)]
@@ -143,7 +150,7 @@ export async function completeSteps(
     if (at === 0) return state === 'done' ? searchAdopted(n, queue) : entry
     const line = await reader.lineAt(at)
     if (state === 'dead') return { n, state, error: (line && errorIn(line, n)) ?? 'its error was erased' }
-    return line === null ? { n, state: 'erased' } : { n, state, result: reader.resultOf(n) }
+    return line === null ? { n, state: 'erased' } : { n, state, ...reader.resultOf(n) }
   }
 
   const [ended, lost] = [[] as EndedStep[], [] as number[]]
@@ -151,7 +158,7 @@ export async function completeSteps(
     const whole = await complete(entry)
     if (!reader.admits(whole)) return { reply: { ended, after: sourceOf(entry).end - 1 }, lost }
     if (entry.state === 'done' && whole.state !== 'done') lost.push(entry.n)
-    if (whole.result === undefined) delete whole.result
+    if (whole.large !== undefined) whole.queue = sourceOf(entry).queue
     ended.push(whole)
   }
   return { reply: { ...reply, ended }, lost }

@@ -16,6 +16,8 @@ export const flag = (description: string) =>
     .nullish()
     .describe(description)
 
+export const largeField = flag('whether the caller can read a payload or result that is stored in pieces')
+
 /** A list whose length is checked before its items, so that a long one is refused quickly. */
 export const listOf = <Item extends z.ZodType>(item: Item, description: string, most: number = LIMITS.leaseJobs) =>
   z

@@ -10,7 +10,7 @@ import { orderedService } from '../define.ts'
 import { PUBLICATIONS } from '../publication.ts'
 import { admit, isBehind, setLoaded } from './feed.ts'
 import { QUEUES_LOG } from './logs.ts'
-import { messageOfRow, rowTailOf } from './message.ts'
+import { LARGE_BYTES, messageOfRow, rowTailOf } from './message.ts'
 import { hasRoom, type MemoryState, mostStock, placesFor, stockOf } from './room.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
@@ -45,12 +45,13 @@ export function loadOf({ name, since }: Queue, query: Query, items: readonly Dat
   const messages = items.map((item): Row => {
     const { n, timestamp, channel, user, key, dedupe, meta, payload, message } = item
     const last = payload instanceof Payload ? payload.text : JSON.stringify(payload ?? message ?? '')
-    const bytes =
+    const lineBytes =
       FIELDS_BYTES +
       Buffer.byteLength(`${channel}${user}${key}${dedupe}${item.with}`) +
       (item.lineage === undefined ? 0 : FIELDS_BYTES + Buffer.byteLength(`${item.parent_queue}${item.lineage}`)) +
       Buffer.byteLength(last) +
       (meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(meta)))
+    const bytes = item.large === undefined ? lineBytes : LARGE_BYTES
     const row: Row = [(n as number) - position, bytes, Math.floor(timestamp as number) - time, ...rowTailOf(item)]
     position += row[0]
     time += row[2]

@@ -1,3 +1,4 @@
+import { PIECES_LOG } from '../../protocol/large.ts'
 import type { JobLines, LogDeclaration } from '../../protocol/logs.ts'
 import { RESULTS } from '../../protocol/payload/fields.ts'
 
@@ -22,4 +23,5 @@ export const QUEUE_LOGS: Record<string, LogDeclaration> = {
     payloads: RESULTS,
     jobs: JOB_LINES,
   },
+  [PIECES_LOG]: { authors: ['user'], channel: 'channel', key: 'key', indexed: ['upload'] },
 }

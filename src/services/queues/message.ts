@@ -94,6 +94,11 @@ export function lineFieldsOf(sent: SentJob, state: LevelState, now: number, path
  */
 export type Message = { n: number; bytes: number; time: number; key: number; due: number; priority?: number }
 
+/** P6: the `bytes` of a message with a large payload. No line is so long, and no lease has room for a job beside it. */
+export const LARGE_BYTES = 1 << 20
+
+export const isLarge = (message: Message | undefined): boolean => message?.bytes === LARGE_BYTES
+
 export const keyOf = (key: unknown): number => (typeof key === 'string' ? hashOf(key) : 0)
 
 /** Q5: a key outweighs a priority. */
@@ -104,8 +109,9 @@ const withPriority = (message: Message, priority: number): Message =>
   priority > 0 ? { ...message, priority } : message
 
 /** Takes the fields of its line, which may be anything, because a faulty server may have made it. */
-export function messageOfLine(n: number, bytes: number, time: number, fields: Data): Message {
+export function messageOfLine(n: number, lineBytes: number, time: number, fields: Data): Message {
   const { key, due } = fields
+  const bytes = fields.large === undefined ? lineBytes : LARGE_BYTES
   return withPriority({ n, bytes, time, key: keyOf(key), due: isCount(due) ? due : 0 }, priorityOf(fields))
 }
 

@@ -10,6 +10,7 @@ import { MESSAGE_NUMBERS, putMessage, readMessage } from './message.ts'
 import { createUptime } from './outages.ts'
 import { createSchedules, restoreSchedules, type StoredSchedules, storeSchedules } from './schedules/state.ts'
 import type { Channel, Counts, Job, Queue, Queues, Settings, Sizes } from './types.ts'
+import { restoreUploads, type StoredUploads, storeUploads } from './uploads/state.ts'
 import { createWorkflows } from './workflows/links.ts'
 import { restoreWorkflows, type StoredWorkflows, storeWorkflows } from './workflows/stored.ts'
 
@@ -36,6 +37,7 @@ type Head = {
   }[]
   schedules?: StoredSchedules | undefined
   workflows?: StoredWorkflows | undefined
+  uploads?: StoredUploads | undefined
 }
 
 const JOB_NUMBERS = MESSAGE_NUMBERS + 5
@@ -51,6 +53,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     workflows: createWorkflows(),
     schedules: createSchedules(),
     dedupe: null,
+    uploads: restoreUploads(),
     swept: 0,
     accepted: LIMITS.jobsInMemory,
     uptime: createUptime(),
@@ -63,7 +66,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
   return Object.defineProperty(all, 'toJSON', { value: toJSON })
 }
 
-function headOf({ sizes, channels, byName, schedules }: Queues, workflows: StoredWorkflows | undefined): Head {
+function headOf({ sizes, channels, byName, schedules, uploads }: Queues, workflows: StoredWorkflows | undefined): Head {
   return {
     sizes,
     channels: [...channels.values()]
@@ -87,6 +90,7 @@ function headOf({ sizes, channels, byName, schedules }: Queues, workflows: Store
     })),
     schedules: storeSchedules(schedules),
     workflows,
+    uploads: storeUploads(uploads),
   }
 }
 
@@ -151,6 +155,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     return (number | 0) === number ? number | 0 : number
   }
   const all = createQueues(head.sizes)
+  all.uploads = restoreUploads(head.uploads)
   if (head.schedules !== undefined) all.schedules = restoreSchedules(head.schedules)
   const channels = new Map(head.channels.map((one): [string, Channel] => [one.name, { ...one, queues: [], skip: 0 }]))
   for (const stored of head.queues) {

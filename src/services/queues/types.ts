@@ -1,6 +1,7 @@
 /** The state of all queues. It follows from `queues.jsonl`, and from the publications since the first queue. */
 
 import type { Data } from '../../protocol/envelope.ts'
+import type { Large } from '../../protocol/large.ts'
 import type { StorageState } from '../../protocol/storage.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import type { Dedupe } from './dedupe.ts'
@@ -196,6 +197,25 @@ export type Sizes = {
   dedupe: number
 }
 
+/**
+ * A large value that is being stored (uploads/README.md). `pieces` has 0 for each that is missing, and `stored` counts
+ * the bytes of the others. Only a result or a step has `queue`, `job` and `lease`.
+ * @internal
+ */
+export type Upload = Omit<Large, 'preview'> & {
+  channel: string
+  user?: string
+  key?: string
+  queue?: string
+  job?: number
+  lease?: number
+  stored: number
+  isClaimed: boolean
+}
+
+/** `open` is by name. `abandonedAt` is the position at which the last upload was abandoned, or 0. @internal */
+export type Uploads = { open: Map<string, Upload>; abandonedAt: number }
+
 export type Queues = {
   sizes: Sizes
   byName: Map<string, Queue>
@@ -206,6 +226,8 @@ export type Queues = {
   schedules: Schedules
   /** @internal */
   dedupe: Dedupe | null
+  /** @internal */
+  uploads: Uploads
   /** The last erasure for which this server has dropped the leased jobs (erased.ts). No event or snapshot has it. */
   swept: number
   /** This server's JOBS_IN_MEMORY. */

@@ -1,4 +1,5 @@
 /** The servers' agreement on a compaction: one proposes it, and a majority builds the same snapshot. */
+
 import { z } from 'zod'
 import { dateCompaction } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -7,6 +8,7 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { CUTS_LOG, type Storage, type StorageState } from '../../protocol/storage.ts'
 import { orderedService } from '../define.ts'
 import { beginCompaction, type ErasableState, forgetAgain } from '../forget.ts'
+import { forgetUploads } from '../queues/uploads/state.ts'
 import { giveReceipts } from './receipts.ts'
 
 /** A server that is fewer snapshots behind builds them, and need not fetch. */
@@ -63,6 +65,7 @@ export function applyProposal(n: number, body: Data, state: ErasableState): Erro
     erasure.upTo = n
     if (state.level >= LEVELS.safeDeletion) state.barrier = Math.max(state.barrier, erasure.n)
     forgetAgain(state, erasure.subject!, data.now)
+    forgetUploads(state.queues.uploads, erasure)
   }
   return null
 }

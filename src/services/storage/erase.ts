@@ -1,4 +1,5 @@
 /** Opens an erasure, and says where it stands. */
+
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../protocol/errors.ts'
@@ -19,6 +20,7 @@ import { ownLinesOf } from '../claims.ts'
 import { NOTHING, orderedService, readService } from '../define.ts'
 import { type ErasableState, forget } from '../forget.ts'
 import { untilLevel } from '../levels.ts'
+import { forgetUploads } from '../queues/uploads/state.ts'
 import { whole } from '../schema.ts'
 import { isOfOldTerm } from '../terms.ts'
 
@@ -89,6 +91,7 @@ export function applyErase(n: number, now: number, body: Data, state: ErasableSt
   if (!hasRoomFor(state.storage, byUser)) return 'full'
   state.storage.open.push({ n, time: now, kind: data.kind, subject: data, upTo: 0, ...(byUser && { byUser }) })
   forget(state, data, now)
+  forgetUploads(state.queues.uploads, state.storage.open.at(-1)!)
   return null
 }
 

@@ -13,6 +13,7 @@ const GROUPS: Readonly<Record<string, RegExp>> = {
   Jobs: /^(enqueue|queue)/,
   'Schedules and workflows': /^(schedule|step:)/,
   Messages: /^(channel|publi|message|history)/,
+  'Large values': /^upload:/,
   'Users and keys': /^(login|account|users|online|erasure|key:)/,
   'RPC workers': /^(serve|services)$/,
   Listeners: /^(listener|routes)/,

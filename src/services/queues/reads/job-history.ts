@@ -1,6 +1,8 @@
 /** What became of a job, from the lines of `queues.jsonl` that name it. */
+
 import type { Data } from '../../../protocol/envelope.ts'
 import { splitError } from '../../../protocol/job-error.ts'
+import type { Large } from '../../../protocol/large.ts'
 import { LEASE_RAN_OUT, type OpenJob, type OpenState } from '../view.ts'
 
 /** A name that was too long for its `dedupe` is missing. */
@@ -14,6 +16,8 @@ export type EndedJob = {
   n: number
   state: 'done' | 'dead' | 'dropped' | 'missing'
   result?: unknown
+  /** @internal */
+  large?: Large | undefined
   error?: string
   code?: string
 }
@@ -33,6 +37,8 @@ export type JobHistory = Omit<OpenJob, 'state' | 'timestamp' | 'preview' | 'meta
   state: OpenState | 'done' | 'dropped'
   channel: string
   result?: unknown
+  /** @internal */
+  large?: Large | undefined
   steps?: Steps
   history: JobEvent[]
 }
@@ -74,7 +80,7 @@ export function addToHistory(job: JobHistory, line: Data): void {
       add(job, { event: 'failed', attempt, timestamp, worker, ...splitError(String(entry.error)) })
     else {
       add(job, { event: 'done', attempt, timestamp, worker })
-      Object.assign(job, { state: 'done', attempt, result: done.result, worker })
+      Object.assign(job, { state: 'done', attempt, result: done.result, worker }, done.large && { large: done.large })
     }
   } else if (line.op === 'finish') add(job, { event: 'released', timestamp, worker })
   else add(job, { event: isDropped ? 'dropped' : 'retried', timestamp })

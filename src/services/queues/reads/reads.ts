@@ -9,7 +9,7 @@ import type { Refused } from '../../../protocol/service.ts'
 import { NOTHING, readService } from '../../define.ts'
 import { name, omissible, oneOf, optional, optionalText } from '../../schema.ts'
 import { findDedupe, isBehind } from '../feed.ts'
-import { findQueue, flag, jobField, lacksQueue, queueField, waitField } from '../fields.ts'
+import { findQueue, flag, jobField, lacksQueue, largeField, queueField, waitField } from '../fields.ts'
 import { headOf, viewForListener } from '../listeners/fences.ts'
 import type { Queue, QueueState } from '../types.ts'
 import type { FinishedJob, ListenerView, QueueDetails } from '../view.ts'
@@ -183,6 +183,7 @@ export const readJob = readService({
       dedupe: optionalText(LIMITS.keyLength, "instead of n: the sender's name for the job"),
       wait_ms: waitField('until the job is done, dead or dropped'),
       steps_after: optional(0, Number.MAX_SAFE_INTEGER, 'look for its steps after this position; begin with 0'),
+      large: largeField,
     })
     .refine(({ n, dedupe }) => (n == null) !== (dedupe == null), 'give either n or dedupe'),
   needs: ({ queue }) => ({ read: [queue] }),

@@ -1,9 +1,10 @@
 /** One long poll for many jobs of a queue. Like every read, it waits for a state that has all answered erasures. */
+
 import { z } from 'zod'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Refused } from '../../../protocol/service.ts'
 import { readService } from '../../define.ts'
-import { findQueue, jobField, lacksQueue, listOf, queueField, waitField } from '../fields.ts'
+import { findQueue, jobField, lacksQueue, largeField, listOf, queueField, waitField } from '../fields.ts'
 import type { QueueState } from '../types.ts'
 import type { EndedJobs } from './job-history.ts'
 
@@ -23,6 +24,7 @@ export const readResults = readService({
     queue: queueField,
     jobs: listOf(jobField, `the numbers of up to ${LIMITS.awaitedJobs} jobs`, LIMITS.awaitedJobs),
     wait_ms: waitField('until a job is done, dead or dropped'),
+    large: largeField,
   }),
   needs: ({ queue }) => ({ read: [queue] }),
   read: ({ queue }, state: QueueState): { data: EndedJobs } | Refused =>

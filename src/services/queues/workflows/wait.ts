@@ -1,4 +1,5 @@
 /** One long poll for all steps of a job. The server adds their results and errors from its files. */
+
 import { z } from 'zod'
 import { type ErrorCode, refuse } from '../../../protocol/errors.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
@@ -8,7 +9,7 @@ import type { Refused } from '../../../protocol/service.ts'
 import type { EndedStep, EndedSteps } from '../../../protocol/steps.ts'
 import { orderedService, readService } from '../../define.ts'
 import { optional } from '../../schema.ts'
-import { findQueue, lacksQueue, waitField } from '../fields.ts'
+import { findQueue, lacksQueue, largeField, waitField } from '../fields.ts'
 import { heldBy } from '../jobs.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import type { Queue, QueueEvent, QueueState, Queues, Step, Workflow } from '../types.ts'
@@ -71,6 +72,7 @@ export const waitForSteps = readService({
     after: optional(0, Number.MAX_SAFE_INTEGER, 'the value of `after` in an earlier reply; 0 by default'),
     max: optional(1, LIMITS.leaseJobs, `the maximum number of steps; ${LIMITS.leaseJobs} by default`),
     wait_ms: waitField('until a step has ended'),
+    large: largeField,
   }),
   needs: ({ queue }) => ({ work: [queue] }),
   read(request, state: QueueState, now, rights): { data: EndedSteps } | Refused {

@@ -1,0 +1,65 @@
+/** Sends and fetches the pieces of one value. */
+import type { Data } from '../../protocol/envelope.ts'
+import type { Large } from '../../protocol/large.ts'
+import { CallError } from '../error.ts'
+import { LargeValue } from './value.ts'
+
+/** Makes a request without copying its data, in a body of its own, and repeats it as any call. */
+export type Ask = (service: string, data: Data) => Promise<Data>
+
+/** More or larger pieces in flight would delay other programs' messages. The simulator uses small pieces. */
+export const TRANSFER = { pieceBytes: 128 * 1024, inFlight: 2 }
+/** A piece of a text ends between words if it can within so many bytes, so that `grep` finds every word. */
+const LOOK_BACK = 256
+const SEPARATORS = Buffer.from(' \n\t,')
+
+function cut({ as, bytes }: LargeValue): Buffer[] {
+  const pieces: Buffer[] = []
+  for (let start = 0; start < bytes.length; ) {
+    let end = start + TRANSFER.pieceBytes
+    if (as !== 'bytes' && end < bytes.length) {
+      const from = Math.max(start + 1, end - LOOK_BACK)
+      const near = bytes.subarray(from, end + 1)
+      const between = near.findLastIndex((byte) => SEPARATORS.includes(byte))
+      end = from + Math.max(0, between >= 0 ? between : near.findLastIndex((byte) => (byte & 0xc0) !== 0x80))
+    }
+    pieces.push(bytes.subarray(start, end))
+    start = end
+  }
+  return pieces
+}
+
+/** After a failure, no further work begins. */
+async function forEachIndex(count: number, work: (index: number) => Promise<unknown>): Promise<void> {
+  let next = 0
+  const run = async (): Promise<void> => {
+    while (next < count) await work(next++)
+  }
+  try {
+    await Promise.all(Array.from({ length: TRANSFER.inFlight }, run))
+  } finally {
+    next = count
+  }
+}
+
+/** @param owner the further fields of `upload:begin` */
+export async function sendPieces(ask: Ask, upload: string, value: LargeValue, owner: Data): Promise<void> {
+  await ask('upload:begin', { upload, as: value.as, bytes: value.bytes.length, ...owner })
+  const pieces = cut(value)
+  await forEachIndex(pieces.length, (index) => ask('upload:piece', { upload, index, data: pieces[index] }))
+}
+
+/** Whose value it is, as `upload:read` needs to know. */
+export type Source = { n: number; channel: string } | { n: number; queue: string; result?: true }
+
+/** @throws {CallError} with `not_found` if the value has been erased or has expired */
+export async function fetchPieces(ask: Ask, source: Source, { upload, as, bytes, pieces }: Large): Promise<LargeValue> {
+  const parts: Uint8Array[] = []
+  await forEachIndex(pieces.length, async (index) => {
+    parts[index] = (await ask('upload:read', { ...source, upload, piece: pieces[index] })).data as Uint8Array
+  })
+  const joined = Buffer.concat(parts)
+  if (joined.length !== bytes)
+    throw new CallError('internal', `the pieces have ${joined.length} of ${bytes} bytes`, false)
+  return new LargeValue(as, joined)
+}

@@ -1,0 +1,45 @@
+/** Completes `upload:read` from the files. */
+import { readHead } from '../../core/records/head.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { refuse } from '../../protocol/errors.ts'
+import { type Large, PIECES_LOG } from '../../protocol/large.ts'
+import { findQueue } from '../../services/queues/fields.ts'
+import type { QueueState } from '../../services/queues/types.ts'
+import { restorePiece } from '../../services/queues/uploads/piece.ts'
+import { Refused } from '../own-request.ts'
+import { type Completion, type Files, MissingLines, snapshotOf } from './completion.ts'
+import { createLineReader } from './lines.ts'
+
+const GONE = refuse('not_found', 'there is no such piece: its message may have been erased, or may have expired')
+const PAYLOAD_KEY = ',"payload":'
+
+/**
+ * @param position the files have all lines up to it, unless the disk is full
+ * @throws {Refused} or {MissingLines}
+ */
+export type PieceReader = (request: Data, position: number) => Promise<{ data: Buffer }>
+
+export function createPieceReader(files: Files, state: QueueState, completion: Completion): PieceReader {
+  const readLines = createLineReader()
+  return async (request, position) => {
+    const [n, piece, snapshot] = [Number(request.n), Number(request.piece), snapshotOf(files)]
+    /** Up to its snapshot, a server's files are complete. */
+    const lacking = (at: number): Error => (at <= snapshot.position ? new Refused(GONE) : new MissingLines())
+    const queue = request.queue == null ? undefined : findQueue(state, request.queue as string)
+    const channel = request.queue == null ? state.channels.find(request.channel as string) : queue?.channel.name
+    // P4: only the message's line shows whether its pieces are erased.
+    const message = await completion.messageAt(n, position)
+    if (message === 'hidden' || completion.isErasedInSharedLine(n)) throw new Refused(GONE)
+    if (request.result !== true) {
+      if (message === null) throw lacking(n)
+      if (!(message.large as Large | undefined)?.pieces.includes(piece)) throw new Refused(GONE)
+    }
+    const file = files.readable(PIECES_LOG)
+    const [line] = file === null ? [] : await readLines(file, [piece], position, files.manifest())
+    if (line == null) throw lacking(piece)
+    const { fields } = readHead(piece, 0, line, 0, line.length)
+    const isOfJob = request.result !== true || (fields.queue === queue?.name && fields.job === n)
+    if (fields.upload !== request.upload || fields.channel !== channel || !isOfJob) throw new Refused(GONE)
+    return { data: restorePiece(line.subarray(line.indexOf(PAYLOAD_KEY) + PAYLOAD_KEY.length, -'}\n'.length)) }
+  }
+}

@@ -1,0 +1,81 @@
+/** Turns the events of a write with uploads into a chain that claims, names and ends them. */
+import type { Data } from '../../../protocol/envelope.ts'
+import { type ErrorCode, type Refusal, refuse } from '../../../protocol/errors.ts'
+import { type Large, noticeOf, PIECES_LOG } from '../../../protocol/large.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import { IN_REQUESTS, placesOf } from '../../../protocol/payload/fields.ts'
+import type { FollowUp, Occasion, Prepared, WriteService } from '../../../protocol/service.ts'
+import { untilLevel } from '../../levels.ts'
+import { checkChain } from '../chain.ts'
+import type { QueueState, Upload } from '../types.ts'
+import { takingLarge, Uploaded } from './request.ts'
+import { ENDED, endUpload } from './services.ts'
+import { isComplete } from './state.ts'
+
+type Events = Extract<Prepared, { body: Data }>
+
+/** Lets a write service take large values at all places of its payloads. */
+export function withUploads<Service, State>(service: Service & WriteService<State>): Service {
+  const describe = (code: ErrorCode, request: Data): string =>
+    code === 'expired' ? ENDED : (service.describe?.(code, request) ?? code)
+  const prepare = (request: Data, state: State & QueueState, occasion: Occasion): Prepared => {
+    if (request.hasUploads !== true) return service.prepare(request, state, occasion)
+    const prepared = untilLevel(state, LEVELS.largeValues, 'large') ?? service.prepare(request, state, occasion)
+    if (!('body' in prepared)) return prepared
+    const events = prepared.body.payload === undefined ? prepared : behindClaim(service, prepared.body)
+    return commit({ ...events, service: { ...(events.service ?? service), describe } }, state)
+  }
+  return { ...service, schema: takingLarge(service.schema, placesOf(IN_REQUESTS, service.name)), prepare, describe }
+}
+
+/** A publication cannot be refused at its position, so it becomes the follow-up of an event that can. */
+function behindClaim(service: WriteService<unknown>, body: Data): Events {
+  const ordered: WriteService<unknown> = { ...service, ack: 'ordered' }
+  const { publication: _, ...unpublished } = ordered
+  return {
+    body: { op: 'claim' },
+    service: { ...unpublished, log: PIECES_LOG },
+    followUps: [{ log: service.log, body, service: ordered }],
+  }
+}
+
+const OWNER_FIELDS = ['channel', 'user', 'key', 'queue', 'job'] as const
+
+/** P1. @param owner these fields of the message, or of the job whose result or step it is */
+function whyNot(upload: Upload | undefined, owner: Data): Refusal | null {
+  if (upload === undefined || upload.isClaimed) return refuse('expired', ENDED)
+  const other = OWNER_FIELDS.find((field) => upload[field] !== owner[field])
+  if (other !== undefined) return refuse('bad_request', `large: upload:begin has named another ${other}`)
+  if (isComplete(upload)) return null
+  return refuse('bad_request', `large: a piece is missing; the upload has ${upload.stored} of ${upload.bytes} bytes`)
+}
+
+function commit(events: Events, { queues }: QueueState): Prepared {
+  const [uploads, refusals] = [[] as number[], [] as Refusal[]]
+  const nameUpload = ({ upload, preview }: Uploaded, owner: Data): Large | undefined => {
+    const open = queues.uploads.open.get(upload)
+    const refusal = whyNot(open, owner)
+    if (refusal !== null) return void refusals.push(refusal)
+    const { began, as, bytes, pieces } = open!
+    uploads.push(began)
+    return { upload, began, as, bytes, pieces, preview }
+  }
+  const followUps = (events.followUps ?? []).map((line): FollowUp => {
+    const { payload, meta, ...head } = line.body
+    if (!(payload instanceof Uploaded)) return line
+    const large = nameUpload(payload, { ...head, queue: head.parent_queue, job: head.parent })
+    // Readers that know no `large` see an ordinary message, which needs a user.
+    return { ...line, body: { ...head, user: head.user ?? '', large, meta, message: large && noticeOf(large) } }
+  })
+  const { queue } = events.body
+  const channel = queues.byName.get(queue as string)?.channel.name
+  const done = (events.body.done as Data[] | undefined)?.map(({ result, ...job }) =>
+    result instanceof Uploaded
+      ? { ...job, large: nameUpload(result, { channel, queue, job: job.n }) }
+      : { ...job, result },
+  )
+  const body = { ...events.body, done, uploads }
+  followUps.push({ log: PIECES_LOG, body: { op: 'commit', uploads }, service: endUpload })
+  const refusal = refusals[0] ?? checkChain('the lines of this request', body, followUps)
+  return refusal === null ? { ...events, body, followUps } : { refusal }
+}

@@ -1,0 +1,35 @@
+/** The content of a piece in its line: a text if it is one, so that `grep` finds it, and otherwise Base64. */
+import { isUtf8 } from 'node:buffer'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { encodeExactly } from '../../../protocol/msgpack/codec.ts'
+import { packJson } from '../../../protocol/msgpack/from-json.ts'
+import { toPayloadBytes } from '../../../protocol/msgpack/to-json.ts'
+import { Utf8Text } from '../../../protocol/msgpack/utf8-text.ts'
+import { contentAt } from '../../../protocol/msgpack/values.ts'
+import { BIN, PayloadBytes } from '../../../protocol/payload/payload.ts'
+
+const [BEFORE, AFTER] = [`{"${BIN}":"`, '"}']
+const [QUOTE, BACKSLASH] = [0x22, 0x5c]
+/** Escapes can make a text six times as long. With this limit, its line is still shorter than the longest chain. */
+const MOST_TEXT_BYTES = LIMITS.chainBytes - 4096
+
+export function storePiece(data: Buffer): PayloadBytes {
+  if (isUtf8(data)) {
+    const packed = encodeExactly(new Utf8Text(data))
+    const text = toPayloadBytes(packed, 0, packed.length) as PayloadBytes
+    if (text.bytes.length <= MOST_TEXT_BYTES) return text
+  }
+  const base64 = data.toString('base64')
+  const json = Buffer.allocUnsafe(BEFORE.length + base64.length + AFTER.length)
+  let at = 0
+  for (const part of [BEFORE, base64, AFTER]) at += json.write(part, at, 'latin1')
+  return new PayloadBytes(json)
+}
+
+export function restorePiece(json: Buffer): Buffer {
+  if (json[0] !== QUOTE)
+    return Buffer.from(json.toString('latin1', BEFORE.length, json.length - AFTER.length), 'base64')
+  if (!json.includes(BACKSLASH)) return json.subarray(1, -1)
+  const packed = packJson(json)
+  return Buffer.from(packed.subarray(contentAt(packed, 0)))
+}

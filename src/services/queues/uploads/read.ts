@@ -1,0 +1,44 @@
+/** Reads a piece. The right that gives a program the line also gives it the pieces. */
+import { z } from 'zod'
+import { quote, refuse } from '../../../protocol/errors.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import type { Refused } from '../../../protocol/service.ts'
+import { readService } from '../../define.ts'
+import { name, omissible, whole } from '../../schema.ts'
+import { findQueue, flag, jobField, lacksQueue } from '../fields.ts'
+import type { QueueState } from '../types.ts'
+import { uploadField } from './services.ts'
+
+/**
+ * @contract upload:read
+ * For a payload, a reader of its channel sends `channel`, and a worker sends `queue`. For a result, send `queue` and
+ * `result`, which needs `--read`. The answer is `not_found` if the value was erased or has expired.
+ */
+export const readPiece = readService({
+  // `createPieceReader` in server/queues/pieces.ts adds the bytes.
+  name: 'upload:read',
+  summary: 'A piece of a large payload or result.',
+  since: LEVELS.largeValues,
+  largeReplies: true,
+  schema: z
+    .object({
+      n: jobField.describe("the message's position, which is also the job's number"),
+      upload: uploadField.describe('from `large`'),
+      piece: whole(1, Number.MAX_SAFE_INTEGER, 'one of the `pieces` in `large`'),
+      channel: omissible(name('channel', "the message's channel")),
+      queue: omissible(name('queue', "instead of channel: the job's queue")),
+      result: flag("with queue: whether the value is the job's result"),
+    })
+    .refine(({ channel, queue }) => (channel == null) !== (queue == null), 'give either channel or queue')
+    .refine(({ queue, result }) => !result || queue != null, 'result needs queue'),
+  needs({ channel, queue, result }, { channels }: QueueState) {
+    if (queue == null) return { read: [channels.spelt(channel!)] }
+    return result ? { read: [queue] } : { work: [queue] }
+  },
+  read({ channel, queue }, state: QueueState): { data: { data: Uint8Array } } | Refused {
+    if (queue != null && findQueue(state, queue) === undefined) return lacksQueue(queue)
+    if (channel != null && state.channels.find(channel) === undefined)
+      return { refusal: refuse('not_found', `there is no channel ${quote(channel)}`) }
+    return { data: { data: new Uint8Array() } }
+  },
+})

@@ -1,0 +1,59 @@
+/** Lets a request have `large` in place of a payload or result. The service's own schema sees a placeholder there. */
+import type { z } from 'zod'
+import { type Data, isMap } from '../../../protocol/envelope.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import type { PayloadField } from '../../../protocol/payload/fields.ts'
+import { mapHolders } from '../../../protocol/payload/fields.ts'
+import { Payload } from '../../../protocol/payload/payload.ts'
+import { customSchema, describedBy, invalid, type Parsed, type Schema } from '../../../protocol/service.ts'
+import { optionalText } from '../../schema.ts'
+import { mapOf } from '../fields.ts'
+import { uploadField } from './services.ts'
+
+const reference = mapOf({
+  upload: uploadField,
+  preview: optionalText(LIMITS.large.previewLength, "the beginning of the value's JSON"),
+  digest: optionalText(LIMITS.keyLength, 'for a step: a hash of the value'),
+})
+
+export class Uploaded extends Payload {
+  readonly upload: string
+  readonly preview: string
+
+  /** Q29: a step's digest is made from `text`. Without the sender's hash, no two uploads count as equal. */
+  constructor({ upload, preview, digest }: z.output<typeof reference>) {
+    super(JSON.stringify({ $large: digest ?? upload }))
+    this.upload = upload
+    this.preview = preview ?? ''
+  }
+}
+
+/** A request with `large` gets `hasUploads`. Only a request that the service's schema refuses is searched for it. */
+export function takingLarge(schema: Schema, places: readonly PayloadField[]): Schema {
+  return customSchema(describedBy(schema), (data) => {
+    const parsed = schema.safeParse(data)
+    return parsed.success ? parsed : (parseWithLarge(schema, places, data) ?? parsed)
+  })
+}
+
+/** @returns null if the request has no `large` */
+function parseWithLarge(schema: Schema, places: readonly PayloadField[], data: Data): Parsed | null {
+  const [names, faults] = [new Set<string>(), [] as Parsed[]]
+  const replaced = mapHolders(data, places, (holder, field, path) => {
+    const { large, ...others } = holder
+    if (large == null || holder.message != null) return holder
+    const { data: read, error } = reference.safeParse(large)
+    const fault = (message: string, inner: readonly PropertyKey[] = []): Data => {
+      faults.push(invalid([`${path}large`, ...inner.map(String)], message))
+      return holder
+    }
+    if (read === undefined) return fault(error.issues[0]!.message, error.issues[0]!.path)
+    if (holder[field] !== undefined) return fault(`give either ${field} or large`)
+    if (names.has(read.upload)) return fault('each value needs its own upload')
+    names.add(read.upload)
+    return { ...others, [field]: new Uploaded(read) }
+  })
+  if (faults.length > 0 || names.size === 0) return faults[0] ?? null
+  const parsed = schema.safeParse(replaced)
+  return parsed.success && isMap(parsed.data) ? { success: true, data: { ...parsed.data, hasUploads: true } } : parsed
+}
