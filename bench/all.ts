@@ -23,6 +23,7 @@ const STEPS: readonly Part[][] = [
   [bench('jobs', '--peers --work jobs,jobs-many,jobs-1,jobs-64k --rounds 5 --seconds 3')],
   // Each of these rounds is long enough to contain a compaction.
   [bench('amqp', '--peer rabbitmq --nodes --work amqp-jobs --rounds 5 --seconds 10')],
+  [bench('large', '--peer rabbitmq --work large --rounds 5 --seconds 2 --warm-up 10')],
   [bench('amqp-steady', '--work amqp-steady')],
   [bench('queues', '--work publish-queue,pipeline --rounds 3 --seconds 1')],
   [bench('retention', '--work retention --history 10 --rounds 2')],

@@ -8,6 +8,7 @@ import {
   FAILOVER_WORKS,
   GOAL_WORKS,
   JOB_WORKS,
+  LARGE_WORKS,
   RETENTION_WORKS,
   STEADY_WORKS,
   WORKS,
@@ -18,6 +19,7 @@ export const USAGE = `usage: npm run bench -- [options]
   --work publish,sum-1,…   what to measure; by default all works below;
                            failover stands for ${FAILOVER_WORKS.join(', ')};
                            goals stands for the ${GOAL_WORKS.length} works of the comparison with RabbitMQ in bench/README.md;
+                           large for those with messages of 1 and 16 MiB;
                            all-jobs stands for all works that begin with jobs or drain;
                            amqp stands for ${AMQP_WORKS.join(', ')};
                            amqp-steady stands for all works that begin with amqp-steady-;
@@ -76,6 +78,7 @@ const NOT_FOR_NODES = ['recover', 'catch-up', ...BACKLOG_WORKS, ...RETENTION_WOR
 const GROUPS = new Map([
   ['failover', FAILOVER_WORKS],
   ['goals', GOAL_WORKS],
+  ['large', LARGE_WORKS],
   ['all-jobs', JOB_WORKS],
   ['amqp', AMQP_WORKS],
   ['amqp-steady', STEADY_WORKS],

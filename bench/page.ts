@@ -3,6 +3,7 @@
  * docs/reference/performance.md and bench/README.md, and draws the chart. Each line of a table comes from one file,
  * because only results of the same run can be compared.
  */
+
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { drawBars } from './chart.ts'
@@ -27,6 +28,7 @@ import {
   FAILOVER_WORKS,
   forgets,
   GOAL_WORKS,
+  LARGE_WORKS,
   ownBytesOf,
   STEADY_WORKS,
   usesQueues,
@@ -257,7 +259,8 @@ function whereCpuGoes(groups: readonly Row[][]): string {
 }
 
 const usual = usualRows().filter((rows) => !usesQueues(rows[0]!.work))
-const apart = [...BACKLOG_WORKS, ...AMQP_WORKS, ...STEADY_WORKS]
+const large = usualRows().filter((rows) => LARGE_WORKS.includes(rows[0]!.work))
+const apart = [...LARGE_WORKS, ...BACKLOG_WORKS, ...AMQP_WORKS, ...STEADY_WORKS]
 const queued = usualRows().filter((rows) => usesQueues(rows[0]!.work) && !apart.includes(rows[0]!.work))
 const isFailover = (rows: readonly Row[]): boolean => FAILOVER_WORKS.includes(rows[0]!.work)
 const compared = usual.filter((rows) => rows.some(isPeer) && !isFailover(rows))
@@ -272,6 +275,8 @@ const sections = {
       .map((rows) => rows[0]!)
       .filter((row) => (row.base ?? doubledIn(row)) !== undefined),
   ),
+  large: besidePeers(large),
+  beside: featureCosts(large.flatMap(([own]) => (own!.base === undefined ? [] : own!))),
   steady: ownCosts(largest((work) => STEADY_WORKS.includes(work))),
   backlog: backlog(),
   retention: retention(),

@@ -1,13 +1,15 @@
 /** Measures one work on several systems in turns, so that other activity on the machine affects all of them alike. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cluster } from './cluster.ts'
 import { cpuSeconds } from './cpu.ts'
 import { measureOutage, OUTAGE_LIMIT_MS } from './failover.ts'
+import type { LoadMeter } from './load-meter.ts'
 import { type LoadSample, startLoad } from './load-meter.ts'
 import type { Outage } from './outage.ts'
 import type { System } from './system.ts'
 import { type TimedLoad, WARM_UP, warmUp } from './warm-up.ts'
-import type { Unit, Work } from './works.ts'
+import type { LoadWork, Unit, Work } from './works.ts'
 
 /** The result of a round: its main figure, and the details. An outage that did not end has its limit as `value`. */
 export type Sample = { value: number; load?: LoadSample; outage?: Outage }
@@ -90,7 +92,9 @@ async function startMeter(work: Work, system: System, bytes: number, options: Ro
     }
     return { measure, stop: async () => {} }
   }
-  const { measure, stop } = await startLoad(work, system, bytes)
+  const { measure, stop } = await (work.beside
+    ? startLoads(work, work.beside, system, bytes)
+    : startLoad(work, system, bytes))
   return {
     load: measure,
     async measure() {
@@ -98,5 +102,18 @@ async function startMeter(work: Work, system: System, bytes: number, options: Ro
       return { value: unitOf(work) === 'ms' ? load.p50 : (load.heardPerSecond ?? load.perSecond), load }
     },
     stop,
+  }
+}
+
+/** Measures one load while another runs. The failures of both count. */
+async function startLoads(work: LoadWork, beside: LoadWork, system: System, bytes: number): Promise<LoadMeter> {
+  const [measured, other] = [await startLoad(work, system, bytes), await startLoad(beside, system, beside.bytes!)]
+  return {
+    async measure(seconds) {
+      const [load, { failed, error, cpu }] = await Promise.all([measured.measure(seconds), other.measure(seconds)])
+      const others = Math.max(0, load.others - cpu.client!)
+      return { ...(error !== undefined && { error }), ...load, failed: load.failed + failed, others }
+    },
+    stop: () => other.stop().then(measured.stop),
   }
 }

@@ -32,7 +32,9 @@ export type LoadWork = {
   queues?: true
   /** Whether Compasso gets the load through its AMQP listener, from RabbitMQ's driver. */
   amqp?: true
-  /** For a work with queues: the work without queues that it is compared with. */
+  /** A load that another process makes meanwhile, and that is not measured. */
+  beside?: LoadWork
+  /** For a work with queues: the work that it is compared with, on a cluster of its own. */
   base?: string
 }
 
@@ -99,6 +101,14 @@ const longJobs = (kib: number): LoadWork => ({
   title: `whole jobs of ${kib} KiB, 16 MiB in flight`,
   operation: 'job',
   queues: true,
+})
+
+const HAND_OVER = { operation: 'handOver', inFlight: 1, concurrency: 1, queues: true } as const
+
+const large = (mib: number): LoadWork => ({
+  ...HAND_OVER,
+  title: `${mib} MiB of JSON, from add to a waiting handler, p50`,
+  bytes: mib << 20,
 })
 
 const drain = (concurrency: number): LoadWork => ({
@@ -217,13 +227,7 @@ export const WORKS: Readonly<Record<string, Work>> = {
   'drain-8': drain(8),
   'drain-ahead-1': drainAhead(1),
   'drain-ahead-8': drainAhead(8),
-  'jobs-1': {
-    title: 'from add to a waiting handler, p50',
-    operation: 'handOver',
-    inFlight: 1,
-    concurrency: 1,
-    queues: true,
-  },
+  'jobs-1': { ...HAND_OVER, title: 'from add to a waiting handler, p50' },
   'jobs-result': { title: '100 callers that await their results', operation: 'result', inFlight: 100, queues: true },
   'jobs-python': {
     title: 'whole jobs in Python, with batches, 1,000 in flight',
@@ -233,6 +237,14 @@ export const WORKS: Readonly<Record<string, Work>> = {
   },
   'jobs-16k': longJobs(16),
   'jobs-64k': longJobs(64),
+  'jobs-1m': large(1),
+  'jobs-16m': large(16),
+  'jobs-beside-16m': {
+    ...HAND_OVER,
+    title: 'a short job to its handler, beside jobs of 16 MiB, p50',
+    beside: large(16),
+    base: 'jobs-1',
+  },
   'amqp-jobs': amqp('whole messages, 1,000 in flight', { operation: 'job', inFlight: 1000 }),
   'amqp-drain-1': amqp('a prefetch of 1 drains a backlog', drain(1)),
   'amqp-get': amqp('basic.get and ack drain a backlog', { operation: 'get', inFlight: 1, unit: 'per second' }),
@@ -240,6 +252,8 @@ export const WORKS: Readonly<Record<string, Work>> = {
   'amqp-delay': amqp("Celery's delay with rpc://, one caller", { operation: 'delay', inFlight: 20 }),
   'amqp-rpc': amqp('RPC with direct reply-to, one in flight, p50', { operation: 'result', inFlight: 1 }),
   'amqp-16k': amqp('whole messages of 16 KiB, 16 MiB in flight', longJobs(16)),
+  'amqp-1m': amqp('1 MiB of JSON, to a waiting consumer, p50', large(1)),
+  'amqp-16m': amqp('16 MiB of JSON, to a waiting consumer, p50', large(16)),
   'amqp-steady-disk': steady('disk', 'largest directory'),
   'amqp-steady-memory': steady('memory', 'most memory of a server'),
   'amqp-steady-listener': steady('listener', 'most memory of the listener'),
@@ -307,6 +321,9 @@ export const GOAL_WORKS = [
   'jobs-16k',
   'amqp-16k',
 ]
+
+/** The works that `--work large` stands for. */
+export const LARGE_WORKS = Object.keys(WORKS).filter((key) => /-\d+m$/.test(key))
 
 /** The works that `--work amqp-steady` stands for. */
 export const STEADY_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('amqp-steady-'))

@@ -11,7 +11,8 @@ export type Call = (service: string, data: Data) => Promise<Data>
 type Job = { n: number; payload: JobPayload }
 type Lease = { lease: number | null; jobs: Job[] }
 
-const QUEUE = 'jobs'
+/** Two loads may run side by side. */
+const QUEUE = `jobs-${process.pid}`
 /** The most jobs in a lease. */
 const BATCH = 1000
 const WAIT_MS = 5000

@@ -1,5 +1,7 @@
 /** Follows each job from its sender to its worker, in the same way on all systems. Both are in one process. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
+import { LIMITS } from '../../src/protocol/limits.ts'
 import { type Connection, Took } from '../driver.ts'
 import { textsOf } from '../texts.ts'
 
@@ -20,7 +22,9 @@ const REST_MS = 5
 
 /** @param bytes the approximate length of a payload as JSON */
 export function payloadsOf(bytes: number): (id: number) => JobPayload {
-  const textOf = textsOf(Math.max(LEAST_TEXT_BYTES, bytes - FRAME_BYTES))
+  // A large payload must not exceed its size, which may be the limit. So its escapes count too.
+  const growth = bytes > LIMITS.payloadBytes ? Buffer.byteLength(JSON.stringify(textsOf(bytes)(0))) / bytes : 1
+  const textOf = textsOf(Math.max(LEAST_TEXT_BYTES, Math.floor(bytes / growth) - FRAME_BYTES))
   return (id) => ({ id, kind: 'mail', text: textOf(id) })
 }
 
