@@ -26,6 +26,8 @@ const REQUESTS: Record<string, Data> = {
   'queue.finish': { queue: 'mine', lease: 1, released: [1] },
   'step:add': { queue: 'mine', n: 1, lease: 1, to: 'mine-too', jobs: [{ dedupe: '1/mine/a', payload: 1 }] },
   'step:wait': { queue: 'mine', n: 1, lease: 1 },
+  'upload:begin': { upload: 'u'.repeat(16), as: 'text', bytes: 1, channel: 'mine' },
+  'upload:read': { upload: 'u'.repeat(16), n: 1, piece: 1, queue: 'mine-never' },
   history: { channel: 'mine', limit: 1 },
   get_history: { name: 'mine', limit: 1 },
   'queue.jobs': { queue: 'mine', limit: 1 },
@@ -54,6 +56,8 @@ const FOR_ALL = [
   'catalog',
   'key:rights',
   'erasure',
+  'upload:piece',
+  'upload:end',
 ]
 const FOR_FULL_KEYS = [
   ...['login', 'account', 'account.erase', 'users', 'online', 'message', 'private_history', 'publications'],

@@ -19,6 +19,7 @@ import { PLACED } from '../../support/occasion.ts'
 import { createAheadBench } from '../queues/ahead-state.ts'
 import { createBench } from '../queues/harness.ts'
 import { createLinkedBench } from '../queues/linked-state.ts'
+import { createFilledUploadBench } from '../queues/uploading.ts'
 
 const app = createApplication()
 
@@ -31,6 +32,7 @@ const KNOWN: Record<number, object> = {
   11: { effects: '4ffdbd60b951caa6', erasures: '9f858d023b5d2e97' },
   12: { effects: '6d0bbb819d253305', erasures: '31d3816913eb201c' },
   13: { effects: 'ca75e72cdeac9921', erasures: '9612fbebfd4765e8' },
+  14: { effects: 'e15ce009d4c49e3d', erasures: 'f73fbc210e8e41a1' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
@@ -47,7 +49,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '799500d8420a1bcc',
+      requests: '2d9445feae94f478',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
@@ -111,7 +113,7 @@ function effects(level: number): unknown {
   apply('profiles', { user: 'ana', about: 'x', city: 'y', genre: 'samba' })
   apply('profiles', { user: 'ana', about: null, city: 'z' })
   for (const name of ['resize', 'resize', 'Resize']) apply('services', { name, summary: '', schema: null })
-  logs.add('queues').add('cuts').add('_rules').add('routes')
+  logs.add('queues').add('cuts').add('_rules').add('routes').add('_pieces')
   outcomes.push(queues(level))
   if (level >= LEVELS.fairAttempts) outcomes.push(suspects(level), jobsInMemory(level))
   if (level >= LEVELS.fullJobs) outcomes.push(priorities(level), schedules(level))
@@ -120,6 +122,7 @@ function effects(level: number): unknown {
   if (level >= LEVELS.fences) outcomes.push(fences(level))
   if (level >= LEVELS.workflows) outcomes.push(links(level))
   if (level >= LEVELS.fewerCommits) outcomes.push(stateBytes(createAheadBench(level).state).toString('hex'))
+  if (level >= LEVELS.largeValues) outcomes.push(stateBytes(createFilledUploadBench(level).state).toString('hex'))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!

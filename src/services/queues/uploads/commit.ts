@@ -22,7 +22,8 @@ export function withUploads<Service, State>(service: Service & WriteService<Stat
     if (request.hasUploads !== true) return service.prepare(request, state, occasion)
     const prepared = untilLevel(state, LEVELS.largeValues, 'large') ?? service.prepare(request, state, occasion)
     if (!('body' in prepared)) return prepared
-    const events = prepared.body.payload === undefined ? prepared : behindClaim(service, prepared.body)
+    const events =
+      prepared.body.payload === undefined ? prepared : behindClaim(service, { ...prepared.body, with: occasion.id })
     return commit({ ...events, service: { ...(events.service ?? service), describe } }, state)
   }
   return { ...service, schema: takingLarge(service.schema, placesOf(IN_REQUESTS, service.name)), prepare, describe }

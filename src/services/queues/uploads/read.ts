@@ -11,8 +11,8 @@ import { uploadField } from './services.ts'
 
 /**
  * @contract upload:read
- * For a payload, a reader of its channel sends `channel`, and a worker sends `queue`. For a result, send `queue` and
- * `result`, which needs `--read`. The answer is `not_found` if the value was erased or has expired.
+ * A worker sends `queue`. A reader of the channel sends `channel`, and a reader of a result `queue` and `result`; these
+ * two need `--read` instead. The reply has the bytes `data`, or is `not_found` if the value was erased or has expired.
  */
 export const readPiece = readService({
   // `createPieceReader` in server/queues/pieces.ts adds the bytes.

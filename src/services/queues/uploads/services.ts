@@ -56,7 +56,8 @@ function refuseForJob(state: QueueState, { queue: name, job: n, lease }: Partial
 
 /**
  * @contract upload:begin
- * The libraries call this by themselves. The protocol describes [the whole exchange](protocol.md#large-values).
+ * The libraries call this by themselves. The protocol describes [the whole exchange](protocol.md#large-values). The
+ * reply has only its status. A key needs each right only if the request has that field.
  */
 export const beginUpload = orderedService({
   name: 'upload:begin',
