@@ -2,6 +2,7 @@
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Line } from '../cluster/log.ts'
 import type { Ledger } from './ledger.ts'
+import { bodyOf, Pieces } from './pieces.ts'
 import { type Copy, fail, idIn, inOrder, mayBeDead, NEVER, type QueueRecord, REASONS, ROUNDING_MS } from './records.ts'
 
 /** A challenge that is repeated after this time gets the term (docs/reference/services.md). */
@@ -12,6 +13,7 @@ export class LineJudge {
   readonly #channels = new Set<string>()
   /** The channels to which a user has published a text. */
   readonly #chats = new Set<string>()
+  readonly #pieces = new Pieces()
   #active = { name: '', challengedAt: 0 }
 
   constructor(ledger: Ledger) {
@@ -22,6 +24,7 @@ export class LineJudge {
     if (line.log === 'publications') this.#enter(line)
     else if (line.log === 'channels') this.#channels.add(line.channel as string)
     else if (line.log === 'routes') this.#followListeners(line)
+    else if (line.op === 'piece') this.#pieces.add(line)
     else if (line.op === 'erase') this.#erase(line)
     const name = String(line.queue).replace(/^amqp\.(.*)~.*/, '$1')
     const queue = line.log === 'queues' ? this.#ledger.queues.get(name) : undefined
@@ -46,21 +49,23 @@ export class LineJudge {
     }
   }
 
-  #enter({ n, channel, payload, priority = 0 }: Line): void {
-    if (payload === undefined) {
+  #enter(line: Line): void {
+    const { n, channel, payload, large, priority = 0 } = line
+    if (payload === undefined && large === undefined) {
       if (!this.#channels.has(channel as string)) fail('lost', `message ${n} was accepted for a channel that is erased`)
       return void this.#chats.add(channel as string)
     }
-    const binary = (payload as Data).$bin as string | undefined
-    const id = idIn(
-      binary ? atob(binary.slice(0, 40)) : typeof payload === 'string' ? payload : JSON.stringify(payload),
-    )
+    const body = large === undefined ? bodyOf(payload) : this.#pieces.join(line)
+    const id = idIn(body.toString('latin1'))
+    if (large !== undefined) this.#ledger.count('message stored in pieces')
     for (const queue of this.#ledger.queues.values()) {
       if (queue.channel !== channel) continue
       const copy = this.#ledger.explain(queue, id)
       if (copy.n > 0) fail('doubled', `${copy} is stored again as job ${n}`)
       queue.jobs.set(n, Object.assign(copy, { n, priority, isOwed: true, storedAt: performance.now() }))
       const [{ publisher }, number] = [copy.message, Number(id.slice(1))]
+      if (publisher !== undefined && !body.equals(copy.message.body))
+        fail('wrong', `${copy} is stored with other bytes`)
       if (publisher === undefined || copy.parent !== null) continue
       if (number < (queue.lastOf.get(publisher) ?? 0)) fail('wrong', `${copy} was overtaken on its channel`)
       queue.lastOf.set(publisher, number)
