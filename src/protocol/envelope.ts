@@ -44,7 +44,7 @@ export function readEnvelope(value: unknown): Request {
   if (!isName(service)) return bad('', key, `service must be the name of a service, got ${quote(service)}`)
   if (data !== undefined && data !== null && !isMap(data))
     return bad(service, key, `data must be a map, got ${quote(data)}`)
-  const fields = withTexts(data ?? NO_DATA)
+  const fields = withTexts(data ?? NO_DATA, service === 'upload:piece' ? 'data' : null)
   const clock = readClock(fields.clock)
   if (clock === null)
     return bad(service, key, `clock must be a whole number from 0 to 2^53-1, got ${quote(fields.clock)}`)
@@ -85,11 +85,11 @@ export function asText(value: unknown): unknown {
   }
 }
 
-/** The fields of a request, in which bytes have become texts where they are UTF-8. */
-function withTexts(fields: Data): Data {
+/** The fields of a request, in which bytes have become texts where they are UTF-8. @param kept one that stays bytes */
+function withTexts(fields: Data, kept: string | null): Data {
   let texts = fields
   for (const name in fields) {
-    if (!(fields[name] instanceof Uint8Array)) continue
+    if (!(fields[name] instanceof Uint8Array) || name === kept) continue
     if (texts === fields) texts = { ...fields }
     texts[name] = asText(fields[name])
   }

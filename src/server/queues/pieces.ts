@@ -6,9 +6,9 @@ import { type Large, PIECES_LOG } from '../../protocol/large.ts'
 import { findQueue } from '../../services/queues/fields.ts'
 import type { QueueState } from '../../services/queues/types.ts'
 import { restorePiece } from '../../services/queues/uploads/piece.ts'
+import { lineAt } from '../../store/files/lines.ts'
 import { Refused } from '../own-request.ts'
 import { type Completion, type Files, MissingLines, snapshotOf } from './completion.ts'
-import { createLineReader } from './lines.ts'
 
 const GONE = refuse('not_found', 'there is no such piece: its message may have been erased, or may have expired')
 const PAYLOAD_KEY = ',"payload":'
@@ -20,7 +20,6 @@ const PAYLOAD_KEY = ',"payload":'
 export type PieceReader = (request: Data, position: number) => Promise<{ data: Buffer }>
 
 export function createPieceReader(files: Files, state: QueueState, completion: Completion): PieceReader {
-  const readLines = createLineReader()
   return async (request, position) => {
     const [n, piece, snapshot] = [Number(request.n), Number(request.piece), snapshotOf(files)]
     /** Up to its snapshot, a server's files are complete. */
@@ -35,8 +34,8 @@ export function createPieceReader(files: Files, state: QueueState, completion: C
       if (!(message.large as Large | undefined)?.pieces.includes(piece)) throw new Refused(GONE)
     }
     const file = files.readable(PIECES_LOG)
-    const [line] = file === null ? [] : await readLines(file, [piece], position, files.manifest())
-    if (line == null) throw lacking(piece)
+    const line = file && (await lineAt(file, piece))
+    if (line === null) throw lacking(piece)
     const { fields } = readHead(piece, 0, line, 0, line.length)
     const isOfJob = request.result !== true || (fields.queue === queue?.name && fields.job === n)
     if (fields.upload !== request.upload || fields.channel !== channel || !isOfJob) throw new Refused(GONE)

@@ -76,6 +76,24 @@ export async function offsetAfter(file: Readable, n: number): Promise<number> {
   return (await firstLine(file, low))?.start ?? file.length
 }
 
+/**
+ * The line at a position, with its newline; null if there is none. With an index, even a long line takes one read.
+ * @throws {DamageError}
+ */
+export async function lineAt(file: Readable, n: number): Promise<Buffer | null> {
+  const around = await file.index?.around(n)
+  const [start, end] = [around?.start ?? 0, Math.min(around?.end ?? file.length, file.length)]
+  const found = start < end && end - start <= AT_ONCE_BYTES ? lineIn(await file.read(start, end), n) : null
+  return (
+    found ?? lineIn(await chunkAfter(file, { start: await offsetAfter(file, n - 1), end: file.length }, PROBE_BYTES), n)
+  )
+}
+
+function lineIn(lines: Buffer, n: number): Buffer | null {
+  const rest = lines.subarray(offsetIn(lines, n - 1))
+  return rest.length > 0 && positionAt(rest, 0) === n ? rest.subarray(0, rest.indexOf(NEWLINE) + 1) : null
+}
+
 /** The index of the last group in `newest` that does not begin after a position; -1 if there is none. */
 export function groupAround({ newest = [] }: Readable, n: number): number {
   let low = 0

@@ -1,10 +1,10 @@
 /** The content of a piece in its line: a text if it is one, so that `grep` finds it, and otherwise Base64. */
+
 import { isUtf8 } from 'node:buffer'
+import { viewOf } from '../../../protocol/bytes.ts'
+import { GROWTH, putText } from '../../../protocol/json-text.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { encodeExactly } from '../../../protocol/msgpack/codec.ts'
 import { packJson } from '../../../protocol/msgpack/from-json.ts'
-import { toPayloadBytes } from '../../../protocol/msgpack/to-json.ts'
-import { Utf8Text } from '../../../protocol/msgpack/utf8-text.ts'
 import { contentAt } from '../../../protocol/msgpack/values.ts'
 import { BIN, PayloadBytes } from '../../../protocol/payload/payload.ts'
 
@@ -13,11 +13,14 @@ const [QUOTE, BACKSLASH] = [0x22, 0x5c]
 /** Escapes can make a text six times as long. With this limit, its line is still shorter than the longest chain. */
 const MOST_TEXT_BYTES = LIMITS.chainBytes - 4096
 
+let scratch: Buffer | undefined
+
 export function storePiece(data: Buffer): PayloadBytes {
   if (isUtf8(data)) {
-    const packed = encodeExactly(new Utf8Text(data))
-    const text = toPayloadBytes(packed, 0, packed.length) as PayloadBytes
-    if (text.bytes.length <= MOST_TEXT_BYTES) return text
+    scratch ??= Buffer.allocUnsafeSlow(GROWTH * LIMITS.large.pieceBytes + 2)
+    const end = putText(viewOf(scratch), 1, viewOf(data), 0, data.length)
+    for (const at of [0, end]) scratch[at] = QUOTE
+    if (end < MOST_TEXT_BYTES) return new PayloadBytes(Buffer.from(scratch.subarray(0, end + 1)))
   }
   const base64 = data.toString('base64')
   const json = Buffer.allocUnsafe(BEFORE.length + base64.length + AFTER.length)
