@@ -89,6 +89,7 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
       isJoining: cluster.servers.some((one) => one.replica?.origin === null),
       level: state.level,
       storage: state.storage,
+      abandonedAt: state.queues.uploads.abandonedAt,
       position: replica.position,
       canWrite: replica.active && !replica.requests.draining,
       isBehind: lacksSnapshot(replica),
@@ -184,7 +185,12 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
   }
 
   const look = (): void => {
-    if (!mayCompact(state.storage) && !lacksSnapshot(replica) && scheduler.staged === null) return
+    if (
+      !mayCompact(state.storage, state.queues.uploads.abandonedAt) &&
+      !lacksSnapshot(replica) &&
+      scheduler.staged === null
+    )
+      return
     // No guest has jobs in the weather's queues, so a sweep would find nothing.
     if (weather.queues !== null) state.queues.swept = lastSweptErasure(state)
     const task = nextTask(scheduler, see())

@@ -19,7 +19,7 @@ import { bytesByOwner, OVERSHOOT, policyFor, type RetentionLimits, TOLERANCE } f
 import type { FileAccess } from './file-access.ts'
 import { LineFilter } from './filter.ts'
 import { type ArchivedLog, type Manifest, manifestFormatAt, manifestName, showManifest } from './manifest.ts'
-import { planRewrites } from './plan.ts'
+import { DAY_MS, planRewrites } from './plan.ts'
 import { type Rewriting, rewriteFile } from './rewrite.ts'
 import { type FoldOptions, foldUpTo, writeStateFile } from './state-file.ts'
 
@@ -94,8 +94,17 @@ export function build(app: Application, access: FileAccess, options: BuildOption
     const authors = filter.authors.show(manifest.queues.map(([, channel]) => channel))
     Object.assign(manifest, { authors, kept: [], shared, withheld }, filter.leftovers?.show(isErased))
   }
+  if (manifest.format > 2)
+    Object.assign(manifest, { uploads: filter.uploads.named, piecesDueAt: piecesDueAt(limits, files) })
   access.write(manifestName(cut), showManifest(manifest))
   return manifest
+}
+
+function piecesDueAt({ catalog }: RetentionLimits, files: ReadonlyMap<string, ArchivedLog>): number {
+  if (!files.has(catalog.pieces.log)) return 0
+  const logs = [catalog.pieces.log, SKIPPED].flatMap((log) => files.get(log) ?? [])
+  const parts = logs.flatMap(({ pieces: segments, head }) => [...segments, head]).filter(({ dead }) => dead > 0)
+  return parts.reduce((first, { deadAt }) => Math.min(first || Number.POSITIVE_INFINITY, deadAt + DAY_MS), 0)
 }
 
 /** The erased channels, each with the last position of its lines. The manifest must not name them either. */

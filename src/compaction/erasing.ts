@@ -7,13 +7,15 @@
  * 3. The lines about jobs, if their queue reads an erased channel or one of their jobs is an erased message. A user's
  *    own erasure leaves a line that also tells of somebody else's job.
  * 4. For an operator, results that may belong to the subject, because their messages have expired and cannot tell.
+ * 5. All pieces that no line or open upload needs, because they do not say whose they are (P4). For an operator, also
+ *    the previews of large values in `skipped.jsonl`. A program's `channel.delete` removes only those of its channel.
  *
  * The files of plug-ins are never changed.
  */
 import { parseLine, SKIPPED, textOf } from '../core/records/lines.ts'
 import { createMatcher, type Matcher, reaches } from '../protocol/erasure.ts'
 import { hashOf } from '../protocol/hash.ts'
-import { jobsIn, type LogCatalog, namedIn } from '../protocol/logs.ts'
+import { channelIn, jobsIn, type LogCatalog, namedIn } from '../protocol/logs.ts'
 import { CUTS_LOG, type Erasure } from '../protocol/storage.ts'
 import type { Line } from './file-access.ts'
 import type { Shared } from './manifest.ts'
@@ -87,6 +89,19 @@ export class Erasing {
     if (log === CUTS_LOG) return this.#erasures.find((erasure) => erasure.n === n)
     const repeated = file === SKIPPED && this.#ids.size > 0 ? this.#ids.get(idOf(file, line)) : undefined
     return repeated ?? (isOfJobs ? this.#ofJobs(line, owner) : undefined)
+  }
+
+  /** Whether a line of an upload that is not kept, or a skipped line of any upload, must go before the receipt. */
+  mayOwnPiece({ n, log, fields }: Line): boolean {
+    const channel = channelIn(this.#catalog.of(log), fields)
+    const isElsewhere = ({ byUser, subject }: Erasure): boolean =>
+      byUser === true && subject?.kind === 'channel' && subject.channel !== channel
+    return this.#erasures.some((erasure) => reaches(erasure, n) && !isElsewhere(erasure))
+  }
+
+  /** Call this after all messages have been judged. */
+  erasesJob(job: number | undefined): boolean {
+    return this.#jobs.has(job)
   }
 
   /**

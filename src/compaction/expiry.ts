@@ -46,12 +46,13 @@ type Cursor = {
   most: number
 }
 
-/** The policy for an owner's lines in a file. A channel's size counts only its publications. */
+/** The policy for an owner's lines in a file. A channel's size counts only its publications, with their pieces. */
 export function policyFor(
   { catalog, policies, ownLogPolicy }: Pick<RetentionLimits, 'catalog' | 'policies' | 'ownLogPolicy'>,
   log: string,
   owner: string,
 ): RetentionPolicy | null {
+  if (log === catalog.pieces.log) return null
   if (owner === ALL) return catalog.of(log).onlyForState ? ownLogPolicy : (policies.files[log as PolicyFile] ?? null)
   const policy = policyOf(policies, owner)
   return log === catalog.publications || policy === null ? policy : { ms: policy.ms, bytes: 0 }

@@ -56,8 +56,8 @@ export type Line = Span & { n: number; time: number; log: string; fields: Data }
 
 export function* linesIn(catalog: LogCatalog, file: string, blob: Buffer): Generator<Line> {
   const { messages, channel, mentions, authors } = catalog.of(file)
-  // A message ends in a text or payload that may be long, and is not looked at. The last name must precede it.
-  const telling = messages && (channel ?? mentions?.at(-1) ?? authors[0])
+  // A message or piece ends in a text or payload that may be long, and is not looked at. The last name must precede it.
+  const telling = (messages !== undefined || file === catalog.pieces.log) && (channel ?? mentions?.at(-1) ?? authors[0])
   for (let start = 0, end = 0; start < blob.length; start = end) {
     end = blob.indexOf(NEWLINE, start) + 1
     const n = positionAt(blob, start)

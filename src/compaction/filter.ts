@@ -8,11 +8,12 @@ import { authorIn, channelIn, type LogCatalog } from '../protocol/logs.ts'
 import { CUTS_LOG, type Erasure, isPinned } from '../protocol/storage.ts'
 import { Authors } from './authors.ts'
 import { dependentLogs, Erasing, PERHAPS } from './erasing.ts'
-import { ALL, Expiry, type RetentionLimits } from './expiry.ts'
+import { ALL, bytesByOwner, Expiry, type RetentionLimits } from './expiry.ts'
 import { chunksOf, chunksUpTo, type FileAccess, type Line, linesIn } from './file-access.ts'
 import { Leftovers } from './leftovers.ts'
 import { ARCHIVE, archivedOf, type ChannelSummary, joinSummaries, type LogPart, type Manifest } from './manifest.ts'
 import { QueueSpans } from './queue-spans.ts'
+import { KeptUploads } from './uploads.ts'
 
 /** A segment, or the head of a live file, which has no name. `erased` counts lines, whose bytes are among the dead. */
 export type FilteredPart = { path: string; name: string | null; part: LogPart; erased: number }
@@ -42,11 +43,14 @@ export type Verdict = 'stays' | 'held' | 'expired' | Erasure
 /** Adds up the lines of a part. */
 export class Tally {
   readonly #owners: Map<string, ChannelSummary>
+  readonly #piecesOf: (n: number) => number
   dead: number
   held: number
   erased = 0
 
-  constructor({ owners = [], dead = 0, held = 0 }: Partial<LogPart> = {}) {
+  /** @param piecesOf gives the bytes that count for a line's owner beside those of the line */
+  constructor(piecesOf: (n: number) => number, { owners = [], dead = 0, held = 0 }: Partial<LogPart> = {}) {
+    this.#piecesOf = piecesOf
     this.#owners = new Map(owners.map((owner) => [owner.name, { ...owner }]))
     this.dead = dead
     this.held = held
@@ -60,7 +64,7 @@ export class Tally {
     } else {
       const owner =
         this.#owners.get(name) ?? this.#owners.set(name, { name, bytes: 0, lines: 0, first: n, time }).get(name)!
-      owner.bytes += end - start
+      owner.bytes += end - start + this.#piecesOf(n)
       owner.lines++
       owner.last = n
     }
@@ -85,6 +89,7 @@ export class LineFilter {
   /** Null without erasures. */
   leftovers: Leftovers | null = null
   readonly authors: Authors
+  readonly uploads: KeptUploads
   /** For each file and owner, the bytes and lines that have expired in this pass. */
   readonly expired = new Map<string, Tally>()
   readonly #access: FileAccess
@@ -97,39 +102,54 @@ export class LineFilter {
     this.#access = access
     this.#options = options
     this.authors = new Authors(previous)
+    this.uploads = new KeptUploads(catalog, previous, options.holds)
     this.spans = new QueueSpans(catalog.jobs, previous?.queues ?? [], options.open ?? erasures)
     // A line may depend on those of the files before it.
-    const order = (log: string): number => dependentLogs(catalog).indexOf(log)
+    const order = (log: string): number => (log === catalog.pieces.log ? -2 : dependentLogs(catalog).indexOf(log))
     const logs = [...new Set([...access.logs, ...Object.keys(previous?.files ?? {})])].sort()
     for (const log of logs.sort((a, b) => order(a) - order(b))) this.#extend(log)
-    const filtered = [...this.logs.values()].filter(({ log }) => own.includes(log))
+    const filtered = [...this.logs.values()].filter(({ log }) => own.includes(log) && log !== catalog.pieces.log)
     if (erasures.length > 0) this.#erase(filtered)
     for (const file of filtered) this.#expire(file)
+    this.#filterPieces()
   }
 
-  /** The channel with which a line expires, or ALL. */
+  /** The channel or upload with which a line expires, or ALL. */
   ownerOf(file: string, line: Line): string {
     const { catalog } = this
     if (line.log === catalog.jobs.log) return this.spans.channelOf(line)
+    if (file === catalog.pieces.log) return String(catalog.pieces.uploadOf(line.n, line.fields))
     if (file !== catalog.publications && file !== SKIPPED) return ALL
     const channel = channelIn(catalog.of(line.log), line.fields)
     return typeof channel === 'string' ? channel : ALL
   }
 
-  verdictOf({ log, floors }: FilteredLog, line: Line, owner: string): Verdict {
+  verdictOf(file: FilteredLog, line: Line, owner: string): Verdict {
+    const { log } = file
+    if (line.log === this.catalog.pieces.log) {
+      if (log !== SKIPPED && this.uploads.keeps(owner)) return 'stays'
+      return this.#erasing?.mayOwnPiece(line) ? PERHAPS : 'expired'
+    }
     const erasure = this.#erasing?.find(log, line, owner)
     if (erasure !== undefined) return erasure
-    if (this.#erasing !== null && this.#goesWithAnyErasure(line)) return PERHAPS
-    if (line.n > (floors.get(owner) ?? 0) && line.n > (floors.get(ALL) ?? 0)) return 'stays'
-    return isPinned(this.#options.holds, log, line.n) ? 'held' : 'expired'
+    if (this.#erasing !== null && this.#goesWithAnyErasure(log, line)) return PERHAPS
+    return this.#verdictOfFloors(file, line.n, owner)
+  }
+
+  #verdictOfFloors({ log, floors }: FilteredLog, n: number, owner: string): Verdict {
+    if (n > (floors.get(owner) ?? 0) && n > (floors.get(ALL) ?? 0)) return 'stays'
+    return isPinned(this.#options.holds, log, n) ? 'held' : 'expired'
   }
 
   /**
    * Any field of a route may name the subject, such as the key of a binding. The state has the routes that still count.
+   * A skipped line may have the preview of a value that was then stored under another id (P7).
    */
-  #goesWithAnyErasure({ n, log }: Line): boolean {
+  #goesWithAnyErasure(file: string, { n, log, fields }: Line): boolean {
     const { catalog, erasures, level, own } = this.#options
-    if (level < LEVELS.workflows || log === CUTS_LOG || !catalog.of(log).onlyForState) return false
+    const { onlyForState, largeValues } = catalog.of(log)
+    const mayTell = onlyForState || (file === SKIPPED && largeValues?.(fields)?.length)
+    if (level < LEVELS.workflows || log === CUTS_LOG || !mayTell) return false
     return own.includes(log) && erasures.some((erasure) => !erasure.byUser && reaches(erasure, n))
   }
 
@@ -151,7 +171,7 @@ export class LineFilter {
   #extend(log: string): void {
     const { catalog, previous, position, own } = this.#options
     const { pieces: segments, from, head, floors } = archivedOf(previous, log)
-    const [sums, tally] = [BlockSums.from(head), new Tally(head)]
+    const [sums, tally] = [BlockSums.from(head), new Tally(this.uploads.bytesOf, head)]
     let { first, last } = head
     for (const chunk of this.#access.logs.includes(log) ? chunksUpTo(this.#access, log, head.bytes, position) : []) {
       sums.update(chunk)
@@ -162,12 +182,13 @@ export class LineFilter {
         const owner = this.ownerOf(log, line)
         if (log === catalog.publications)
           this.authors.note(owner, authorIn(catalog.of(log), line.fields), line.fields.lineage)
-        tally.add(line, owner, 'stays')
+        this.uploads.note(log, line, owner)
+        tally.add(line, owner, log === SKIPPED && line.log === catalog.pieces.log ? 'expired' : 'stays')
       }
     }
     // Servers differ in which empty files they have.
     if (last === 0 && from === 0) return
-    const part = { ...head, ...sums.encode(), first, last, owners: tally.owners }
+    const part = this.#withDead({ ...head, ...sums.encode(), first, last, owners: tally.owners }, tally.dead)
     const parts: FilteredPart[] = segments.map(({ name, ...part }) => ({
       path: `${ARCHIVE}/${name}`,
       name,
@@ -176,9 +197,10 @@ export class LineFilter {
     }))
     parts.push({ path: `${log}.jsonl`, name: null, part, erased: 0 })
     this.logs.set(log, { log, from, parts, floors: new Map(floors) })
+    if (log === catalog.pieces.log) this.uploads.sizes = bytesByOwner([...segments, part])
   }
 
-  /** An erasure trusts no summary: it reads every line. */
+  /** An erasure trusts no summary: it reads every line, except those of uploads. */
   #erase(files: readonly FilteredLog[]): void {
     const { catalog, erasures, holds, previous, level } = this.#options
     const floors = new Map(archivedOf(previous, catalog.publications).floors)
@@ -198,6 +220,9 @@ export class LineFilter {
           if (typeof verdict !== 'string' && verdict !== PERHAPS && line.log !== CUTS_LOG)
             this.counts.set(verdict.n, this.counts.get(verdict.n)! + 1)
           this.leftovers!.note(file.log, line, owner, typeof verdict !== 'string')
+          // The result of an erased job also loses its pieces if its line stays for the sake of other jobs.
+          for (const { began, job } of catalog.of(file.log).largeValues?.(line.fields) ?? [])
+            if (typeof verdict !== 'string' || this.#erasing!.erasesJob(job)) this.uploads.drop(began)
           return verdict
         })
   }
@@ -207,27 +232,46 @@ export class LineFilter {
     const published = this.logs.get(this.catalog.publications)?.floors ?? new Map()
     const all = parts.map(({ part }) => part)
     const expiry = new Expiry(this.#options, log, all, floors, published)
-    const expired = this.expired.set(log, new Tally()).get(log)!
+    const expired = this.expired.set(log, new Tally(this.uploads.bytesOf)).get(log)!
     for (const filtered of parts) {
       const { part } = filtered
       // Nothing tells that a job was closed, so a part with lines of open jobs is read each time.
       const gone = part.held === 0 ? expiry.takeUnread(part) : null
       for (const owner of gone ?? []) expired.addAll(owner)
       if (gone !== null) {
-        const dead = gone.reduce((sum, { bytes }) => sum + bytes, part.dead)
+        const inPieces = log === this.catalog.publications ? this.uploads.bytesIn(gone) : 0
+        const dead = gone.reduce((sum, { bytes }) => sum + bytes, part.dead - inPieces)
         const names = new Set(gone.map(({ name }) => name))
         const owners = part.owners.filter(({ name }) => !names.has(name))
-        if (dead > part.dead) filtered.part = { ...part, owners, dead, deadAt: part.deadAt || this.#options.now }
+        if (dead > part.dead) filtered.part = this.#withDead({ ...part, owners }, dead)
         continue
       }
       this.#measure(file, filtered, (line, owner, before) => {
         if (before !== 'stays') return before
-        expiry.take(owner, line.n, line.time, line.end - line.start)
+        expiry.take(owner, line.n, line.time, line.end - line.start + this.uploads.bytesOf(line.n))
         const verdict = this.verdictOf(file, line, owner)
         if (verdict !== 'stays') expired.add(line, owner, verdict === 'held' ? 'held' : 'stays')
         return verdict
       })
     }
+  }
+
+  /** Call this after all other lines have been judged. Only an erasure reads a part, and only if some of it stays. */
+  #filterPieces(): void {
+    const file = this.logs.get(this.catalog.pieces.log)
+    if (file === undefined) return
+    for (const [upload, log, n, channel] of this.uploads.named)
+      if (this.#verdictOfFloors(this.logs.get(log)!, n, channel) === 'expired') this.uploads.drop(upload)
+    for (const filtered of file.parts) {
+      const owners = filtered.part.owners.filter(({ name }) => this.uploads.keeps(name))
+      const dead = owners.reduce((rest, { bytes }) => rest - bytes, filtered.part.bytes)
+      filtered.part = this.#withDead({ ...filtered.part, owners }, dead)
+      if (this.#erasing !== null && dead > 0 && owners.length > 0) this.#measure(file, filtered, (_, __, same) => same)
+    }
+  }
+
+  #withDead(part: LogPart, dead: number): LogPart {
+    return { ...part, dead, deadAt: dead === 0 ? 0 : part.deadAt || this.#options.now }
   }
 
   #measure(
@@ -236,10 +280,10 @@ export class LineFilter {
     judge: (line: Line, owner: string, verdict: Verdict) => Verdict,
   ): void {
     const { part } = filtered
-    const tally = new Tally()
+    const tally = new Tally(this.uploads.bytesOf)
     this.readPart(file, filtered, 0, (line, owner, verdict) => tally.add(line, owner, judge(line, owner, verdict)))
     const { owners, dead, held, erased } = tally
-    filtered.part = { ...part, owners, dead, held, deadAt: dead === 0 ? 0 : part.deadAt || this.#options.now }
+    filtered.part = this.#withDead({ ...part, owners, held }, dead)
     filtered.erased = erased
   }
 }

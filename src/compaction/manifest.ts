@@ -7,8 +7,8 @@ import type { Checksummed } from '../core/records/sums.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { LEVELS } from '../protocol/levels.ts'
 
-/** U4: the level of rules from which each format is written. Format 2 has the optional fields of `Manifest`. */
-const FORMATS_SINCE = [LEVELS.first, LEVELS.safeDeletion]
+/** U4: the level of rules from which each format is written. Later ones have the optional fields of `Manifest`. */
+const FORMATS_SINCE = [LEVELS.first, LEVELS.safeDeletion, LEVELS.largeValues]
 export const MANIFEST_FORMAT = FORMATS_SINCE.length
 export const manifestFormatAt = (level: number): number => FORMATS_SINCE.findLastIndex((since) => since <= level) + 1
 
@@ -16,7 +16,8 @@ export const ARCHIVE = 'archive'
 
 /**
  * The lines of a channel that have not expired: position and time of the first, and the position of the last if it is
- * known. `name` is empty for lines without a channel.
+ * known. `name` is empty for lines without a channel. The `bytes` of publications include those of their pieces. In the
+ * log of pieces, `name` is the first position of an upload.
  */
 export type ChannelSummary = { name: string; bytes: number; lines: number; first: number; time: number; last?: number }
 
@@ -61,6 +62,9 @@ export type Authored = [channel: string, after: number, filter: string]
  */
 export type Shared = [line: number, job: number, user: number]
 
+/** An upload, by its first position, whose line stays. `bytes` is the size of the upload's own lines. */
+export type NamedUpload = [upload: number, log: string, line: number, channel: string, bytes: number]
+
 export type Manifest = {
   format: number
   cut: number
@@ -84,6 +88,10 @@ export type Manifest = {
   shared?: Shared[]
   /** The positions of the direct messages that are withheld (protocol/erasure.ts). */
   withheld?: number[]
+  /** This field and the next are new in format 3. */
+  uploads?: NamedUpload[]
+  /** The time from which a compaction would remove the unneeded pieces that this one has left; 0 if there are none. */
+  piecesDueAt?: number
 }
 
 /** Adds later lines of a channel to its earlier ones, if it has any. The result has no `last`. */

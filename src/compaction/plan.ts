@@ -5,7 +5,7 @@ import { ALL, policyFor, type RetentionLimits } from './expiry.ts'
 import type { FilteredLog, FilteredPart } from './filter.ts'
 
 /** An expired line stays in its segment for at most this long, unless half of the segment goes sooner. */
-const DAY_MS = 86_400_000
+export const DAY_MS = 86_400_000
 
 export type PlanOptions = RetentionLimits & Pick<Proposal, 'room' | 'piece'>
 
@@ -32,27 +32,36 @@ const hasPolicy = (options: PlanOptions, log: string, { part }: FilteredPart): b
         isLimit(policyFor(options, options.catalog.publications, owner))),
   )
 
-function isDue({ eager, now }: PlanOptions, { part, erased }: FilteredPart): boolean {
+/** Whether more than half stays of those parts that do not go whole. */
+const isMostlyKept = (parts: readonly FilteredPart[]): boolean =>
+  parts.reduce((sum, one) => sum + (keptBytes(one) > 0 ? keptBytes(one) - one.part.dead : 0), 0) > 0
+
+/** @param deadShare how much of the part must have expired if nothing else makes it due */
+function isDue({ eager, now }: PlanOptions, { part, erased }: FilteredPart, deadShare: number): boolean {
   if (erased > 0) return true
-  return part.dead > 0 && (eager || 2 * part.dead >= part.bytes || now - part.deadAt >= DAY_MS)
+  return part.dead > 0 && (eager || part.dead >= deadShare * part.bytes || now - part.deadAt >= DAY_MS)
 }
 
 export function planRewrites(options: PlanOptions, files: readonly FilteredLog[]): RewritePlan {
   const plan: RewritePlan = { shares: new Map(), room: options.room, isWhole: true }
   const due: FilteredPart[] = []
   const first: FilteredPart[] = []
-  for (const { log, parts } of files)
+  for (const { log, parts } of files) {
+    const hasPieces = log === options.catalog.pieces.log
+    // In a stream of large messages, the rest of a segment expires soon, and then nothing has to be copied.
+    const deadShare = hasPieces && isMostlyKept(parts) ? 1 : 1 / 2
     for (const filtered of parts) {
       const { bytes } = filtered.part
       if (filtered.erased > 0 && dependentLogs(options.catalog).includes(log)) first.push(filtered)
-      else if (isDue(options, filtered)) due.push(filtered)
-      else if (filtered.name === null && bytes >= options.piece && hasPolicy(options, log, filtered)) {
+      else if (isDue(options, filtered, deadShare)) due.push(filtered)
+      else if (filtered.name === null && bytes >= options.piece && (hasPieces || hasPolicy(options, log, filtered))) {
         // Without plenty of room, a long file becomes one segment. It is split when lines leave it.
-        const isSplit = bytes > 2 * options.piece && 2 * bytes <= options.room
+        const isSplit = !hasPieces && bytes > 2 * options.piece && 2 * bytes <= options.room
         if (isSplit) due.push(filtered)
         else plan.shares.set(filtered, 'link')
       }
     }
+  }
   const grant = (filtered: FilteredPart): void => {
     const share = Math.min(keptBytes(filtered), plan.room)
     if (share < keptBytes(filtered)) plan.isWhole = false

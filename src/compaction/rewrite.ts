@@ -108,7 +108,7 @@ function shareBeginning(
   bytes: number,
 ): FilteredPart {
   const { path, part } = filtered
-  const rest = new Tally()
+  const rest = new Tally(filter.uploads.bytesOf)
   filter.readPart(file, filtered, bytes, (line, owner, verdict) => rest.add(line, owner, verdict))
   const gone = new Map(rest.owners.map((owner) => [owner.name, owner]))
   const less = (owner: ChannelSummary): ChannelSummary => {
@@ -140,11 +140,12 @@ class SegmentWriter {
   readonly #segments: Segment[]
   #chunks: Buffer[] = []
   #used = 0
-  #tally = new Tally()
+  #tally: Tally
   #part = emptyPart()
 
   constructor(w: Rewriting, log: string, segments: Segment[]) {
     this.#w = w
+    this.#tally = new Tally(w.filter.uploads.bytesOf)
     this.#log = log
     this.#segments = segments
   }
@@ -176,7 +177,7 @@ class SegmentWriter {
     const { owners, held } = this.#tally
     this.#segments.push({ name, ...this.#part, ...sums.encode(), owners, held })
     this.#chunks = []
-    this.#tally = new Tally()
+    this.#tally = new Tally(this.#w.filter.uploads.bytesOf)
     this.#part = emptyPart()
   }
 

@@ -87,8 +87,8 @@ export const createScheduler = (paces: Paces = PACES): Scheduler => ({
 })
 
 /** Whether `nextTask` may have anything to do. Most clusters never ask for deletion, and then need no timer. */
-export const mayCompact = ({ cuts, ruledAt, open, policies }: Storage): boolean =>
-  cuts + ruledAt + open.length + policies.channels.size > 0
+export const mayCompact = ({ cuts, ruledAt, open, policies }: Storage, abandonedAt = 0): boolean =>
+  cuts + ruledAt + abandonedAt + open.length + policies.channels.size > 0
 
 /** @returns null if there is nothing to do now, or if the last task has not ended */
 export function nextTask(s: Scheduler, inputs: SchedulerInputs): CompactionTask | null {

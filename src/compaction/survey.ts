@@ -32,7 +32,7 @@ export function survey(access: FileAccess, options: SurveyOptions): Survey {
   const held = filter.expired.get(options.catalog.publications)?.held ?? 0
   const result: Survey = { files: {}, erasures: [...filter.counts], freed: 0, room: 0, held }
   for (const { log, parts, floors } of filter.logs.values()) {
-    const stays = new Tally()
+    const stays = new Tally(filter.uploads.bytesOf)
     let bytes = 0
     for (const filtered of parts) {
       bytes += filtered.part.bytes

@@ -32,10 +32,22 @@ export type LogDeclaration = {
   indexed?: readonly string[]
   /** Where a line may have payloads, which readers must keep exact. */
   payloads?: PayloadField
+  /** The large values of a line, whose pieces stay and go with it. Most lines give undefined. */
+  largeValues?(fields: Data): NamedValue[] | undefined
   /** The fields that an item with a payload has even if its line lacks them, in their order. */
   besidePayload?: Data
   /** Set for the one log whose lines tell of jobs, which are messages of channels. They go with those messages. */
   jobs?: JobLines
+}
+
+/** The positions of an upload's first line and of its pieces. A result has its `job`. */
+export type NamedValue = { began: number; pieces: readonly number[]; job?: number }
+
+/** The log with the pieces of large values. A piece is the payload of its line, which also declares a channel. */
+export type PieceLines = {
+  log: string
+  /** @returns the first position of the upload with which the line at position `n` stays and goes */
+  uploadOf(n: number, fields: Data): unknown
 }
 
 export type JobLines = {
@@ -68,6 +80,7 @@ export type LogCatalog = {
   /** The log with the messages of channels. */
   publications: string
   jobs: JobLines & { log: string }
+  pieces: PieceLines
   /** The files in which a position can be erased as a message. */
   messageLogs: readonly string[]
 }

@@ -167,7 +167,13 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
     rules: { knows: NEWEST_LEVEL, holds: false },
     stateCodec: { format: SNAPSHOT_FORMAT, rules, capture: captureState, restore: restoreState },
     compactable: groups.includes(STORAGE)
-      ? { storage: ({ storage }) => storage, holds: holdsOf, barrier: ({ barrier }) => barrier, entries: countEntries }
+      ? {
+          storage: ({ storage }) => storage,
+          holds: holdsOf,
+          barrier: ({ barrier }) => barrier,
+          abandonedAt: ({ queues }) => queues.uploads.abandonedAt,
+          entries: countEntries,
+        }
       : undefined,
     create: () => ({
       level: LEVELS.first,

@@ -5,7 +5,7 @@ import { CHAT_LOGS } from './chat/logs.ts'
 import { MUSIC_LOGS } from './music/logs.ts'
 import { PUBLICATIONS } from './publication.ts'
 import { LISTENER_LOGS } from './queues/listeners/logs.ts'
-import { JOB_LINES, QUEUE_LOGS, QUEUES_LOG } from './queues/logs.ts'
+import { JOB_LINES, PIECE_LINES, QUEUE_LOGS, QUEUES_LOG } from './queues/logs.ts'
 import { SERVED_LOGS } from './served/logs.ts'
 import { STORAGE_LOGS } from './storage/logs.ts'
 
@@ -25,5 +25,6 @@ export const CATALOG: LogCatalog = {
   of: (log) => DECLARED_LOGS.get(log) ?? CUSTOMARY,
   publications: PUBLICATIONS,
   jobs: { ...JOB_LINES, log: QUEUES_LOG },
+  pieces: PIECE_LINES,
   messageLogs: [...[...DECLARED_LOGS].flatMap(([log, { messages }]) => (messages ? log : [])), 'skipped'],
 }

@@ -40,13 +40,15 @@ export type Compactor = {
 }
 
 /** Whether a compaction is under way, or the next one is known to remove lines. */
-function isRemoving({ state, snapshots }: OpenDirectory): boolean {
+function isRemoving({ state, snapshots }: OpenDirectory, abandonedAt: number): boolean {
   const { pending, open, policies, ruledAt, bases: agreed } = state.storage
-  const { cut = 0, position = 0, next = 'settled' } = snapshots.archive.manifest ?? {}
+  const { cut = 0, position = 0, next = 'settled', piecesDueAt = 0 } = snapshots.archive.manifest ?? {}
   const isUnderWay = pending !== null || (agreed.at(-1)?.cut ?? 0) > cut
   return (
     isUnderWay ||
     open.length > 0 ||
+    abandonedAt > position ||
+    (piecesDueAt > 0 && (next === 'more' || next === 'stuck')) ||
     (hasLimits(policies) && (ruledAt > position || next === 'more' || next === 'stuck'))
   )
 }
@@ -60,6 +62,10 @@ export function startCompactor(host: StorageHost): Compactor {
   let savesRoom = false
   const lookForJump = watchJumps(host)
 
+  const abandonedAt = ({ state }: OpenDirectory): number => host.app.compactable?.abandonedAt(state) ?? 0
+  const hasWork = (opened: OpenDirectory): boolean =>
+    mayCompact(opened.state.storage, abandonedAt(opened)) || opened.isBehind()
+
   const inputsOf = (opened: OpenDirectory, free: number): SchedulerInputs => ({
     now: performance.now(),
     time: context.time.agreed(),
@@ -67,6 +73,7 @@ export function startCompactor(host: StorageHost): Compactor {
     ...opened.ranks(),
     level: opened.state.level,
     storage: opened.state.storage,
+    abandonedAt: abandonedAt(opened),
     position: opened.position(),
     canWrite: opened.canWrite(),
     isBehind: opened.isBehind(),
@@ -112,7 +119,7 @@ export function startCompactor(host: StorageHost): Compactor {
     }
     // The room that is saved may end the disk's being full. It must not be taken back before the compactions have used
     // it.
-    savesRoom = (savesRoom || space.isFull) && isRemoving(opened)
+    savesRoom = (savesRoom || space.isFull) && isRemoving(opened, abandonedAt(opened))
     opened.saveRoom?.(savesRoom)
     lookForJump(opened)
     const task = nextTask(kept.scheduler, inputsOf(opened, free))
@@ -124,7 +131,7 @@ export function startCompactor(host: StorageHost): Compactor {
   const wake = (): void => {
     if (isLooking || isStopped) return
     const opened = engine.opened()
-    if (running === null && (opened === null || !(mayCompact(opened.state.storage) || opened.isBehind()))) return
+    if (running === null && (opened === null || !hasWork(opened))) return
     isLooking = true
     setTimeout(look, LOOK_MS).unref()
   }

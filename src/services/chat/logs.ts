@@ -1,4 +1,4 @@
-import type { LogDeclaration } from '../../protocol/logs.ts'
+import type { LogDeclaration, NamedValue } from '../../protocol/logs.ts'
 import { MESSAGES_LOG, PASSWORDS_LOG } from '../../protocol/names.ts'
 import { PAYLOAD } from '../../protocol/payload/fields.ts'
 import { PUBLICATIONS } from '../publication.ts'
@@ -16,6 +16,7 @@ export const CHAT_LOGS: Record<string, LogDeclaration> = {
     messages: 'of channels',
     indexed: ['channel'],
     payloads: PAYLOAD,
+    largeValues: ({ large }) => (large == null ? undefined : [large as NamedValue]),
     // Some readers know nothing of payloads.
     besidePayload: { user: '', channel: undefined, message: '' },
   },

@@ -1,5 +1,6 @@
 /** Q8: the lines that no policy may remove. */
 
+import { PIECES_LOG } from '../../protocol/large.ts'
 import type { Holds } from '../../protocol/storage.ts'
 import { PUBLICATIONS } from '../publication.ts'
 import { QUEUES_LOG } from './logs.ts'
@@ -32,6 +33,7 @@ export function holdsOf({ queues }: QueueState): Holds {
     pinned: new Map([
       [PUBLICATIONS, messages.sort()],
       [QUEUES_LOG, histories.slice(0, lines).sort()],
+      [PIECES_LOG, Float64Array.from(queues.uploads.open.values(), ({ began }) => began).sort()],
     ]),
   }
 }

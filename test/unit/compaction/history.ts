@@ -25,6 +25,8 @@ export class History {
   time = 1_800_000_000_000
   /** The bytes of segments that the last compaction has written. */
   written = 0
+  /** The files that it has read. */
+  readonly opened = new Set<string>()
   readonly cluster: string
 
   constructor(level: number = NEWEST_LEVEL) {
@@ -58,7 +60,10 @@ export class History {
   access(staged = new Map<string, Buffer>()): FileAccess {
     return {
       logs: [...this.files.keys()].filter((path) => !path.includes('/')).map((path) => path.replace('.jsonl', '')),
-      read: (path, from, to) => this.files.get(path)!.subarray(from, to),
+      read: (path, from, to) => {
+        this.opened.add(path)
+        return this.files.get(path)!.subarray(from, to)
+      },
       write: (name, bytes) => {
         if (name.endsWith('.jsonl')) this.written += bytes.length
         staged.set(name, Buffer.concat([staged.get(name) ?? Buffer.alloc(0), bytes]))
@@ -79,6 +84,7 @@ export class History {
       snapshot: base,
       storage,
       level,
+      abandonedAt: this.state.queues.uploads.abandonedAt,
       position: this.all.length,
       now,
       time: this.time,
@@ -115,6 +121,7 @@ export class History {
     // Later lines make no difference.
     this.add('logins', { user: 'late' })
     this.written = 0
+    this.opened.clear()
     const manifest = build(this.app, this.access(staged), options)
     assert.deepEqual(staged, again)
     this.event('built', {
