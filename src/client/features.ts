@@ -22,6 +22,7 @@ const FEATURES = {
   /** A take may ask for its jobs as lines. Python does not, because it decodes MessagePack in C. */
   jobLines: { level: LEVELS.fewerCommits },
   ahead: { level: LEVELS.fewerCommits, names: /^queue\.take ahead$/ },
+  largeValues: { level: LEVELS.largeValues, names: /^upload:(begin|piece|end|read)$/ },
 } satisfies Record<string, Row>
 
 export type Feature = keyof typeof FEATURES

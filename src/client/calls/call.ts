@@ -1,6 +1,18 @@
 /** A call that waits for its reply, and the batches in which calls travel. */
 import type { Data, Envelope } from '../../protocol/envelope.ts'
 import type { CallError } from '../error.ts'
+import type { CallOptions } from '../types.ts'
+
+export type WaitOptions = CallOptions & {
+  /** Aborting it ends a call's wait in the broker. Unlike with `signal`, the caller still gets the answer. */
+  endPoll?: AbortSignal | undefined
+  /** Whether the data is the library's own copy, which needs no second one. */
+  isCopy?: boolean
+  /** Whether the reply keeps its fields `large`, because the caller fetches their pieces itself, or needs none. */
+  keepsLarge?: boolean
+  /** Whether `deadlineMs` begins anew with each piece of a large value, as the default deadline does. */
+  perRequest?: boolean
+}
 
 export type Call = {
   /** Whether it is a take that was answered without jobs. Another copy of it may still lease some. */
@@ -24,7 +36,9 @@ export type Call = {
   /** For a call that waits in the broker: when its wait ends. */
   waitUntil?: number | undefined
   onRetry?: ((refusal: CallError) => void) | undefined
-  resolve(data: Data): void
+  options?: WaitOptions
+  /** @param data a promise if the call goes on outside the table, with its large values */
+  resolve(data: Data | Promise<Data>): void
   /** @param reason a CallError, or the reason with which the caller aborted the call */
   reject(reason: unknown): void
 }

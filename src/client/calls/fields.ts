@@ -25,11 +25,16 @@ export function plainData(data: unknown): Data {
 }
 
 /** @returns the copy, or why a field cannot arrive unchanged. The encoder checks the fields that are texts. */
-export function captureFields(service: string, data: unknown): Data | CallError {
+export function captureFields(
+  service: string,
+  data: unknown,
+  check?: (service: string, fields: Data) => void,
+): Data | CallError {
   try {
     // `timestamp` and `clock` are set on sending. They must come before the spread: after it, V8 creates a slow
     // object (1.5 µs instead of 0.07).
     const fields: Data = { timestamp: 0, clock: 0, ...plainData(data) }
+    check?.(service, fields)
     for (const name in fields) {
       const value = fields[name]
       if (typeof value === 'string' || typeof value === 'number' || value == null) continue

@@ -9,27 +9,24 @@ import type { Clock } from '../../protocol/lamport.ts'
 import { firstClock, lastClock } from '../../protocol/msgpack/carried.ts'
 import type { ReadPayload } from '../../protocol/msgpack/split-payloads.ts'
 import { WITHDRAW } from '../../protocol/park.ts'
-import { IN_REPLIES, IN_REQUESTS } from '../../protocol/payload/fields.ts'
 import { SHARED_NAMES } from '../../protocol/shared-names.ts'
 import { CallError, keyRefused } from '../error.ts'
-import { withLargeValues, withWholeValues } from '../large/calls.ts'
-import { callWithUploads } from '../large/commit.ts'
-import type { Ask } from '../large/transfer.ts'
-import type { CallOptions } from '../types.ts'
-import type { Call } from './call.ts'
-import { CallTable } from './calls.ts'
+import type { Call, WaitOptions } from './call.ts'
+import { CallTable, type CallTableOptions } from './calls.ts'
 import { captureFields } from './fields.ts'
 import { connectBroker } from './link.ts'
 import { createUlids } from './ulid.ts'
 import { LONGEST_TIMER_MS, releaseOf, waitOf } from './waits.ts'
 
-export type WaitOptions = CallOptions & {
-  /** Aborting it ends a call's wait in the broker. Unlike with `signal`, the caller still gets the answer. */
-  endPoll?: AbortSignal | undefined
-  /** Whether the data is the library's own copy, which needs no second one. */
-  isCopy?: boolean
-  /** Whether the reply keeps its fields `large`, because the caller fetches their pieces itself, or needs none. */
-  keepsLarge?: boolean
+export type { WaitOptions }
+
+/** The points at which ../large takes over a call. */
+export type LargeCalls = Required<Pick<CallTableOptions, 'afterReply' | 'afterTooLarge'>> & {
+  /** @throws {CallError} */
+  beforeCopy(service: string, data: Data): void
+  /** @returns null if the request is sent as it is */
+  beforeSending(request: Call['envelope'], options: WaitOptions): Promise<Data> | null
+  transfers: { readonly isIdle: boolean; drain(graceMs: number): Promise<void> }
 }
 
 export type Requests = {
@@ -45,7 +42,7 @@ export type Requests = {
   close(graceMs: number): Promise<void>
 }
 
-const DEADLINE_MS = 15_000
+export const DEADLINE_MS = 15_000
 const SWEEP_MS = 50
 /** A sweep visits every call. If more than this many are pending, all long polls, skip seven sweeps in eight. */
 const MANY_WAITING = 200
@@ -53,6 +50,8 @@ const MANY_WAITING = 200
 export const MAX_PENDING = 100_000
 export const tooManyError = (): CallError =>
   new CallError('unavailable', `more than ${MAX_PENDING} calls wait for an answer`, true, 'overloaded')
+export const closedEarlyError = (): CallError =>
+  new CallError('timeout', 'the client was closed before the reply came', true)
 export const closedError = (): CallError => new CallError('unavailable', 'the client is closed', false)
 
 /** What the calls and the subscriptions of one client have in common. */
@@ -62,12 +61,23 @@ export type Shared = {
   complain: Complain
   messages: MessageLog | null
   readPayload: ReadPayload
+  keepsLarge: boolean
 }
 
-export function createRequests(urls: readonly string[], shared: Shared): Requests {
+export function createRequests<Large extends LargeCalls>(
+  urls: readonly string[],
+  shared: Shared,
+  createLarge: (send: Requests['call'], shared: Shared) => Large,
+): Requests & { large: Large } {
   const { credentials, clock, complain, messages, readPayload } = shared
   const nextUlid = createUlids()
+  const large = createLarge(
+    (service, data, options) => start(service, data, { ...options, isCopy: true, keepsLarge: true }),
+    shared,
+  )
   const table = new CallTable({
+    afterReply: large.afterReply,
+    afterTooLarge: large.afterTooLarge,
     clock,
     brokers: urls.length,
     readPayload,
@@ -123,6 +133,7 @@ export function createRequests(urls: readonly string[], shared: Shared): Request
   }
   let closed = false
   return {
+    large,
     call(service, data, options) {
       if (options?.signal?.aborted) return Promise.reject(options.signal.reason)
       return closed ? Promise.reject(closedError()) : start(service, data, options)
@@ -136,14 +147,19 @@ export function createRequests(urls: readonly string[], shared: Shared): Request
     async close(graceMs) {
       closed = true
       for (const call of [...table.waiting]) abandon(call, closedError())
-      await schedule.idle(graceMs)
+      const until = now() + graceMs
+      // A transfer makes calls, and the answer to a call may begin a transfer.
+      do {
+        if (!large.transfers.isIdle) await large.transfers.drain(Math.max(0, until - now()))
+        await schedule.idle(Math.max(0, until - now()))
+      } while (!large.transfers.isIdle || table.pending > 0)
       for (const link of links) link.close()
     },
   }
 
   function start(service: string, given: Data, options: WaitOptions = {}): Promise<Data> {
     const { id, deadlineMs = DEADLINE_MS, signal, endPoll, alone = false, onRetry } = options
-    const data = options.isCopy ? { timestamp: 0, clock: 0, ...given } : captureFields(service, given)
+    const data = options.isCopy ? { timestamp: 0, clock: 0, ...given } : captureFields(service, given, large.beforeCopy)
     if (data instanceof CallError) return Promise.reject(data)
     const waitMs = waitOf(service, data)
     if ((waitMs > 0 ? table.waiting.size : table.pending - table.waiting.size) >= MAX_PENDING)
@@ -153,6 +169,8 @@ export function createRequests(urls: readonly string[], shared: Shared): Request
     return new Promise((resolve, reject) => {
       const envelope: Call['envelope'] = { service, id: id ?? nextUlid(Date.now()), data }
       if (options.builtIn && SHARED_NAMES.has(service)) envelope.builtin = true
+      const uploaded = large.beforeSending(envelope, options)
+      if (uploaded !== null) return resolve(uploaded)
       const waitUntil = now() + waitMs
       const call: Call = {
         envelope,
@@ -166,36 +184,15 @@ export function createRequests(urls: readonly string[], shared: Shared): Request
         refusal: undefined,
         waitUntil: waitMs > 0 ? waitUntil : undefined,
         onRetry,
+        options,
         resolve,
         reject,
       }
-      if (Object.hasOwn(IN_REQUESTS, service) || Object.hasOwn(IN_REPLIES, service)) allowLarge(call, options)
       table.add(call)
       schedule.added()
       if (signal !== undefined) whilePending(call, signal, () => abandon(call, signal.reason))
       if (endPoll !== undefined) whilePending(call, endPoll, () => table.withdraw(call, now()))
     })
-  }
-
-  function allowLarge(call: Call, { deadlineMs = DEADLINE_MS, signal, keepsLarge }: WaitOptions): void {
-    const { resolve, reject, envelope } = call
-    const { service, data, id } = envelope
-    const each = { deadlineMs, isCopy: true, alone: true, ...(signal && { signal }) }
-    const ask: Ask = (name, fields) => start(name, fields, each)
-    if (Object.hasOwn(IN_REPLIES, service)) {
-      if (!keepsLarge) call.resolve = (reply) => resolve(withWholeValues(ask, envelope, reply, readPayload) as Data)
-      return
-    }
-    const upload = async (error: CallError): Promise<Data> => {
-      const large = withLargeValues(service, data)
-      if (large === null) throw error
-      const commit = (fields: Data, id: string): Promise<Data> => start(service, fields, { ...each, id })
-      return callWithUploads({ service, data: large, id: id!, ask, commit })
-    }
-    call.reject = (error) =>
-      error instanceof CallError && error.code === 'too_large'
-        ? void upload(error).then(resolve, reject)
-        : reject(error)
   }
 
   /** Rejects a call. A take that waits stays until its answer has come, so that any jobs in it are given back. */
@@ -204,7 +201,8 @@ export function createRequests(urls: readonly string[], shared: Shared): Request
     const { service, data } = call.envelope
     call.reject(reason)
     call.onRetry = undefined
-    call.resolve = (reply) => releaseJobs(data, reply)
+    call.options = { keepsLarge: true }
+    call.resolve = (reply) => releaseJobs(data, reply as Data)
     table.withdraw(call, now())
     if (service !== 'queue.take') table.cancel(call, reason)
   }
@@ -272,7 +270,7 @@ function createSchedule(table: CallTable, now: () => number) {
     async idle(graceMs: number): Promise<void> {
       if (table.pending === 0) return stop()
       const giveUp = (): void => {
-        table.abort(new CallError('timeout', 'the client was closed before the reply came', true))
+        table.abort(closedEarlyError())
         settled()
       }
       const timer = setTimeout(giveUp, Math.min(graceMs, LONGEST_TIMER_MS))

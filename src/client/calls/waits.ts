@@ -5,7 +5,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 /** The longest time that Node's timers support. A longer one would fire after 1 ms. */
 export const LONGEST_TIMER_MS = 2 ** 31 - 1
 
-const LONG_POLLS: ReadonlySet<string> = new Set(['queue.take', 'queue.job', 'queue:results', 'step:wait'])
+export const LONG_POLLS: ReadonlySet<string> = new Set(['queue.take', 'queue.job', 'queue:results', 'step:wait'])
 
 /** How long a call asks to wait, in ms. 0 also if the servers will refuse its `wait_ms`. */
 export function waitOf(service: string, data: Data): number {

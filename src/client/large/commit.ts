@@ -1,8 +1,9 @@
 /** Makes a write whose payloads or results include large values. */
-import { createHash, randomUUID } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
 import type { Data } from '../../protocol/envelope.ts'
 import { IN_REQUESTS, mapHolders, placesOf } from '../../protocol/payload/fields.ts'
 import { CallError } from '../error.ts'
+import { digestOf, sha256Of } from './digest.ts'
 import { type Ask, sendPieces } from './transfer.ts'
 import { LargeValue } from './value.ts'
 
@@ -19,7 +20,6 @@ export type LargeWrite = {
 /** Only erasures and long pauses end an upload early, so a second attempt nearly always succeeds. */
 const MOST_ATTEMPTS = 10
 
-const sha256Of = (data: string | Buffer): string => createHash('sha256').update(data).digest('hex')
 const isExpired = (error: unknown): boolean => error instanceof CallError && error.code === 'expired'
 
 /** P7: each attempt has an id that follows from the last one, so a caller's retry with its own id doubles nothing. */
@@ -49,7 +49,7 @@ async function tryOnce(write: LargeWrite, id: string): Promise<Data> {
     if (!(value instanceof LargeValue)) return holder
     const upload = randomUUID()
     uploads.push({ upload, value, owner: ownerOf(write, holder, field) })
-    const digest = service === 'step:add' ? sha256Of(value.bytes) : undefined
+    const digest = service === 'step:add' ? digestOf(value) : undefined
     return { ...others, large: { upload, preview: value.preview, digest } }
   })
   const abandon = (): Promise<unknown> => Promise.allSettled(uploads.map(({ upload }) => ask('upload:end', { upload })))
@@ -66,7 +66,9 @@ async function tryOnce(write: LargeWrite, id: string): Promise<Data> {
   try {
     return await write.commit(data, id)
   } catch (error) {
-    if (refusal === undefined) void abandon()
     throw isExpired(error) ? (refusal ?? error) : error
+  } finally {
+    // Even a success leaves the uploads open if it repeats an earlier answer, or has found the job by its name.
+    if (refusal === undefined) void abandon()
   }
 }

@@ -52,6 +52,8 @@ export async function sendPieces(ask: Ask, upload: string, value: LargeValue, ow
 /** Whose value it is, as `upload:read` needs to know. */
 export type Source = { n: number; channel: string } | { n: number; queue: string; result?: true }
 
+export const isGone = (error: unknown): boolean => error instanceof CallError && error.code === 'not_found'
+
 /** @throws {CallError} with `not_found` if the value has been erased or has expired */
 export async function fetchPieces(ask: Ask, source: Source, { upload, as, bytes, pieces }: Large): Promise<LargeValue> {
   const parts: Uint8Array[] = []

@@ -4,11 +4,13 @@ import { types } from 'node:util'
 import { capture } from '../../protocol/capture.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
+import type { Large } from '../../protocol/large.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Inherited } from '../../protocol/lineage.ts'
 import { encodeExactly } from '../../protocol/msgpack/codec.ts'
 import { CallError } from '../error.ts'
 import { textOf } from '../error-text.ts'
+import { captureValue } from '../large/value.ts'
 import { checkOptions, JOB_OPTIONS, jobFieldsOf } from './options.ts'
 import { withStack } from './stacks.ts'
 import { isFinalStepError } from './steps/step.ts'
@@ -39,10 +41,10 @@ export class JobError extends Error {
 
 /**
  * The handler has done its work, so its job is dead at once: another attempt would repeat that work, and end in the
- * same way. Only a follow-up's missing channel may be there the next time.
+ * same way. Only a follow-up's missing channel, or an upload that has ended early, may differ the next time.
  */
 export class Unstorable extends CallError {
-  readonly final = this.code !== 'unknown_channel'
+  readonly final = this.code !== 'unknown_channel' && this.code !== 'expired'
 
   constructor(what: string, why: Error) {
     const [code, text] = why instanceof CallError ? [why.code, why.description] : ['bad_request', why.message]
@@ -63,10 +65,12 @@ export type Outcome = { job: Attempt; bytes: number } & (
   | { kind: 'released' }
 )
 
+type FollowUp = Data & { payload: ReturnType<typeof captureValue> }
+
 const ENTRY_BYTES = 32
 /** A follow-up is a line of its own. */
 const LINE_BYTES = 256
-const NONE: readonly Data[] = []
+const NONE: readonly FollowUp[] = []
 
 /** @internal */
 export type AttemptHost = {
@@ -91,11 +95,11 @@ export class Attempt implements Job {
   readonly key: string | undefined
   readonly priority: number
   readonly meta: Data | undefined
-  readonly payload: unknown
-  readonly message: string
+  payload: unknown
+  message: string
   readonly user: string
   #controller: AbortController | null = null
-  #send: Data[] | null = null
+  #send: FollowUp[] | null = null
   /** Why a follow-up cannot be stored. The handler is not interrupted for that, because it will not run again. */
   #unsendable: Unstorable | null = null
   #hasEnded = false
@@ -119,6 +123,11 @@ export class Attempt implements Job {
     this.payload = item.payload
     this.message = item.message as string
     this.user = item.user as string
+  }
+
+  /** Set while its payload has yet to be fetched. */
+  get unfetched(): Large | undefined {
+    return this.payload === undefined ? (this.#item.large as Large | undefined) : undefined
   }
 
   /** For a step: the number of its parent. */
@@ -155,7 +164,7 @@ export class Attempt implements Job {
       })
   }
 
-  #add(makeFollowUp: () => Data): void {
+  #add(makeFollowUp: () => FollowUp): void {
     if (this.#hasEnded) throw new TypeError(`job ${this.n} cannot send anything after its handler has ended`)
     this.#send ??= []
     try {
@@ -201,9 +210,10 @@ export class Attempt implements Job {
     if (this.#unsendable !== null) throw this.#unsendable
     const send = this.#send ?? NONE
     try {
-      const result = capture(returned, 'result')
-      let bytes = ENTRY_BYTES + (result === undefined ? 0 : encodeExactly(result).length)
-      if (send.length > 0) bytes += send.length * LINE_BYTES + encodeExactly(send).length
+      const result = captureValue(returned, 'result')
+      let bytes = ENTRY_BYTES + (result?.length ?? 0)
+      for (const { payload, ...fields } of send)
+        bytes += LINE_BYTES + encodeExactly(fields).length + (payload?.length ?? 0)
       return { job: this, bytes, kind: 'done', result, send }
     } catch (error) {
       throw new Unstorable('its result', error as Error)
@@ -231,8 +241,8 @@ export class Attempt implements Job {
   }
 }
 
-const followUpOf = (channel: string, payload: unknown, options: SendOptions): Data =>
-  capture({ channel, ...jobFieldsOf(options), payload }) as Data
+const followUpOf = (channel: string, payload: unknown, options: SendOptions): FollowUp =>
+  Object.assign(capture({ channel, ...jobFieldsOf(options) }) as Data, { payload: captureValue(payload, 'payload') })
 
 function usable(options: SendOptions): SendOptions {
   if (typeof options !== 'object') throw new TypeError(`its options must be an object, got ${quote(options)}`)

@@ -5,6 +5,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { Encoded, encodeExactly } from '../../protocol/msgpack/codec.ts'
 import { PIECE_MIN } from '../calls/batches.ts'
 import type { Requests } from '../calls/requests.ts'
+import { captureValue } from '../large/value.ts'
 import { jobFieldsOf } from './options.ts'
 import type { SendOptions } from './types.ts'
 
@@ -12,6 +13,7 @@ import type { SendOptions } from './types.ts'
 const PART_BYTES = 0.6 * LIMITS.chainBytes
 /** What a job's line has besides its fields. */
 const LINE_BYTES = 200
+const NIL = new Encoded(encodeExactly(null))
 
 /** The fields of a job's request, with the payload encoded, and about how long its line is. */
 export type Packed = { fields: Data; bytes: number }
@@ -20,14 +22,14 @@ export type Added = { n: number; existed: boolean }
 /** @param path what an error puts before the field's name  @throws {TypeError} if the job cannot arrive unchanged */
 export function pack(payload: unknown, options: SendOptions, path = ''): Packed {
   const fields = jobFieldsOf(options)
-  const encoded = encodeExactly(capture(payload ?? null, `${path}payload`))
+  const encoded = captureValue(payload, `${path}payload`) ?? NIL
   let bytes = LINE_BYTES + encoded.length
   for (const name in fields) {
     if (fields[name] === undefined) continue
     fields[name] = capture(fields[name], path + name)
     bytes += name.length + encodeExactly(fields[name]).length
   }
-  fields.payload = new Encoded(encoded)
+  fields.payload = encoded
   return { fields, bytes }
 }
 

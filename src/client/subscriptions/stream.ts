@@ -1,11 +1,14 @@
 /** A queue that is read with `for await`. Its length is limited, in items and in bytes. */
 
+type Load<T> = (item: T) => Promise<T | null>
+
 export type Stream<T> = {
   /**
    * @param bytes the approximate size of the item
+   * @param load makes the item when it is read, while later ones wait; null leaves it out. It must not fail.
    * @returns how many items were dropped: 0, or the oldest half if the queue was full
    */
-  push(item: T, bytes: number): number
+  push(item: T, bytes: number, load?: Load<T>): number
   end(): void
   /** @param onReturn called when the reader leaves its loop */
   iterate(onReturn: () => void): AsyncIterator<T>
@@ -16,11 +19,12 @@ const MAX_ITEMS = 100_000
 const MAX_BYTES = 32 << 20
 
 export function createStream<T>(): Stream<T> {
-  let items: { item: T; bytes: number }[] = []
+  let items: { item: T; bytes: number; load: Load<T> | undefined }[] = []
   let head = 0
   let held = 0
   let ended = false
-  let waiting: ((result: IteratorResult<T>) => void)[] = []
+  let isLoading = false
+  const waiting: ((result: IteratorResult<T>) => void)[] = []
 
   const take = (): T => {
     const { item, bytes } = items[head++]!
@@ -31,16 +35,26 @@ export function createStream<T>(): Stream<T> {
     }
     return item
   }
+  const serve = (): void => {
+    while (!isLoading && waiting.length > 0 && head < items.length) {
+      const { load } = items[head]!
+      isLoading = load !== undefined
+      if (load === undefined) waiting.shift()!({ done: false, value: take() })
+      else void load(take()).then(onLoaded)
+    }
+    if (ended && !isLoading) for (const reader of waiting.splice(0)) reader({ done: true, value: undefined })
+  }
+  const onLoaded = (value: T | null): void => {
+    isLoading = false
+    if (value !== null) waiting.shift()!({ done: false, value })
+    serve()
+  }
   return {
-    push(item, bytes) {
+    push(item, bytes, load) {
       if (ended) return 0
-      const reader = waiting.shift()
-      if (reader !== undefined) {
-        reader({ done: false, value: item })
-        return 0
-      }
-      items.push({ item, bytes })
+      items.push({ item, bytes, load })
       held += bytes
+      serve()
       const waits = items.length - head
       if (waits < MAX_ITEMS && held < MAX_BYTES) return 0
       const dropped = Math.ceil(waits / 2)
@@ -51,14 +65,16 @@ export function createStream<T>(): Stream<T> {
     },
     end() {
       ended = true
-      for (const reader of waiting) reader({ done: true, value: undefined })
-      waiting = []
+      serve()
     },
     iterate: (onReturn) => ({
       next() {
-        if (head < items.length) return Promise.resolve({ done: false, value: take() })
-        if (ended) return Promise.resolve({ done: true, value: undefined })
-        return new Promise((resolve) => waiting.push(resolve))
+        if (!isLoading && head < items.length && items[head]!.load === undefined)
+          return Promise.resolve({ done: false, value: take() })
+        return new Promise((resolve) => {
+          waiting.push(resolve)
+          serve()
+        })
       },
       return() {
         onReturn()

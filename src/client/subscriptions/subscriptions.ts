@@ -19,6 +19,9 @@ import { TOPIC_BYTES } from '../../protocol/topics.ts'
 import { WELCOME_TOPIC } from '../../protocol/welcome.ts'
 import type { Shared } from '../calls/requests.ts'
 import { CallError } from '../error.ts'
+import type { FetchLarge } from '../large/calls.ts'
+import { completePublication } from '../large/live.ts'
+import { hasLarge } from '../large/replies.ts'
 import type { Subscription } from '../types.ts'
 import { createConfirmations } from './confirmations.ts'
 import type { ProxyRefusal } from './proxy-refusal.ts'
@@ -52,7 +55,12 @@ export type Subscriptions = {
   close(): void
 }
 
-export function createSubscriptions(urls: string[], shared: Shared, refusal: ProxyRefusal): Subscriptions {
+export function createSubscriptions(
+  urls: string[],
+  shared: Shared,
+  refusal: ProxyRefusal,
+  fetchLarge: FetchLarge,
+): Subscriptions {
   const { credentials, clock, complain, messages, readPayload } = shared
   const topics = new Map<string, Topic>()
   const closed = new AbortController()
@@ -139,9 +147,15 @@ export function createSubscriptions(urls: string[], shared: Shared, refusal: Pro
       const stream = createStream<Data>()
       let missed = 0
       onAbort(ended.signal, stream.end)
+      const load = (map: Data): Promise<Data | null> =>
+        completePublication(fetchLarge, map, ended.signal).catch((error) => {
+          missed++
+          if (!ended.signal.aborted) complain('a large publication could not be fetched', { error: String(error) })
+          return null
+        })
       const read: Reader = (map, bytes) => {
         if (wanted !== undefined && !wanted(map)) return
-        const dropped = stream.push(map, bytes)
+        const dropped = stream.push(map, bytes, hasLarge(map) && !shared.keepsLarge ? load : undefined)
         missed += dropped
         if (dropped > 0)
           complain('a subscription is read too slowly, so its oldest publications are dropped', { dropped })

@@ -58,7 +58,7 @@ export class Steps {
   constructor(parent: Parent, host: StepsHost) {
     const { signal } = this.#ended
     const ask: Ask = (service, fields, own = signal) =>
-      callUntilAnswered(host.call, service, fields, { signal: own, isCopy: true })
+      callUntilAnswered(host.call, service, fields, { signal: own, isCopy: true, keepsLarge: false })
     const results = new StepResults({
       parent,
       ask,

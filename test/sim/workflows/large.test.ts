@@ -1,0 +1,192 @@
+import './scene.ts'
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Cluster } from '../../../sim/amqp/cluster/cluster.ts'
+import { askServer } from '../../../sim/amqp/cluster/compaction.ts'
+import type { Client, Data } from '../../../src/client/client.ts'
+import { LEVELS } from '../../../src/protocol/levels.ts'
+import { numbers, workflowTest } from './scene.ts'
+
+const TEXT = 'João "x"\n'.repeat(30_000)
+const BYTES = Buffer.alloc(270_000, 'ff00fe', 'hex')
+const openIn = ({ servers }: Cluster) => servers[0]!.state.queues.uploads.open.size
+const erase = ({ servers }: Cluster, message: number) => askServer(servers[0]!, '(erase)', { kind: 'message', message })
+
+/** Resolves when a request with this text is sent. With `ms`, its connection then stands still. */
+const whenSent = ({ network }: Cluster, text: string, ms = 0) =>
+  new Promise<void>((resolve) => {
+    network.onSend = (socket, bytes) => {
+      if (!bytes.includes(text)) return
+      network.onSend = null
+      socket.stall(ms)
+      resolve()
+    }
+  })
+
+/** The servers let reads of pieces wait. @returns a function that ends this */
+function holdPieces({ servers: [server] }: Cluster) {
+  const service = server!.services.get('upload:read') as object
+  const refusal = { code: 'unavailable', description: 'held', retriable: true }
+  server!.services.set('upload:read', { ...service, read: () => ({ refusal }) })
+  return () => server!.services.set('upload:read', service)
+}
+
+async function uploadInvalid(client: Client, owner: Data) {
+  const upload = randomUUID()
+  await client.call('upload:begin', { upload, as: 'json', bytes: 1, ...owner })
+  await client.call('upload:piece', { upload, index: 0, data: '{' })
+  return { upload }
+}
+
+workflowTest(
+  'large payloads, results and follow-ups arrive unchanged',
+  async ({ cluster, client, queue, messages }) => {
+    const [q] = [await queue('q'), await queue('next')]
+    const values = [TEXT, 1, BYTES, { TEXT, id: 2n ** 60n, map: new Map([[1, 2]]) }, '\0'.repeat(50_000)]
+    const jobs = await q.addMany(values.map((payload) => ({ payload })))
+    q.work({ ahead: true }, ({ send, payload, message }) => {
+      send('next', payload)
+      return message || payload
+    })
+    assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), values)
+    await client.call('publish', { channel: 'next', payload: TEXT })
+    assert.deepEqual(
+      (await messages('next')).map(({ payload }) => payload),
+      [...values, TEXT],
+    )
+    assert.equal(openIn(cluster), 0)
+  },
+)
+
+workflowTest('a replay finds its large step, and notices a change', async ({ cluster, queue, messages }) => {
+  const [parents, steps] = [await queue('parents', { attempts: 5 }), await queue('steps')]
+  const results: unknown[] = []
+  steps.work(() => BYTES)
+  parents.work(async ({ step, attempt }) => {
+    results.push(
+      await step(
+        's',
+        steps,
+        [
+          { a: 1, TEXT },
+          { TEXT, a: 1 },
+          { TEXT, a: 2 },
+        ][attempt - 1],
+      ),
+    )
+    throw new Error('again')
+  })
+  await assert.rejects((await parents.add(0)).result(), /step_changed/)
+  assert.deepEqual([results, (await messages('steps')).length, openIn(cluster)], [[BYTES, BYTES], 1, 0])
+})
+
+workflowTest(
+  'a repeated id doubles nothing, also after its upload has ended early',
+  async ({ cluster, client, queue }) => {
+    await queue('q')
+    for (const [index, service] of ['enqueue', 'publish'].entries())
+      for (const at of ['upload:piece', 'preview']) {
+        const add = (by: Client) => by.call(service, { channel: 'q', payload: TEXT }, { id: index + at })
+        const first = add(cluster.connect())
+        await whenSent(cluster, at, 100)
+        await client.call('upload:end', { upload: [...cluster.servers[0]!.state.queues.uploads.open.keys()][0]! })
+        assert.equal((await first).n, (await add(cluster.connect())).n)
+        await sleep(50)
+      }
+    assert.deepEqual([cluster.log.lines.filter(({ log }) => log === 'publications').length, openIn(cluster)], [4, 0])
+  },
+)
+
+workflowTest('large adds take turns, small ones pass them, and close waits', async ({ cluster, client, queue }) => {
+  const q = await queue('q')
+  let most = 0
+  cluster.log.onLine = () => {
+    most = Math.max(most, openIn(cluster))
+  }
+  const large = numbers(6).map(() => client.call('enqueue', { channel: 'q', payload: BYTES }))
+  const small = q.add(1)
+  await client.close()
+  for (const { n } of await Promise.all(large)) assert.ok(n > (await small).n)
+  assert.equal(most, 4)
+})
+
+workflowTest('a signal, a deadline and close end an upload', async ({ cluster, client, queue, messages }) => {
+  await queue('q')
+  const [own, data] = [new AbortController(), { channel: 'q', payload: BYTES }]
+  void whenSent(cluster, 'upload:piece').then(() => own.abort(new Error('mine')))
+  await assert.rejects(client.call('enqueue', data, { signal: own.signal }), /mine/)
+  cluster.log.commitMs = 100
+  await assert.rejects(client.call('enqueue', data, { deadlineMs: 140 }), { code: 'timeout' })
+  await sleep(500)
+  assert.deepEqual([openIn(cluster), await messages('q')], [0, []])
+  const refused = numbers(5).map(() => assert.rejects(client.queue('q').add(BYTES), /closed before/))
+  await Promise.all([client.close(20), ...refused])
+})
+
+workflowTest(
+  'below its level, a large value is refused',
+  async ({ cluster, queue }) => {
+    const q = await queue('q')
+    await assert.rejects(q.add(BYTES), { code: 'too_large', message: /level 14/ })
+    cluster.servers[0]!.services.delete('upload:begin')
+    q.work(() => BYTES)
+    await assert.rejects((await q.add(1)).result(), { code: 'job_dead', message: /level 14/ })
+  },
+  { level: LEVELS.fewerCommits },
+)
+
+workflowTest(
+  'a slow fetch or upload, a stop and an abort cost no attempt',
+  async ({ cluster, client, queue, fate }) => {
+    const q = await queue('q', { leaseMs: 1000, attempts: 1 })
+    const [job, goOn] = [await q.add(BYTES), holdPieces(cluster)]
+    const stopped = q.work(() => assert.fail())
+    await sleep(300)
+    await stopped.stop()
+    await assert.rejects(client.call('queue.take', { queue: 'q' }, { deadlineMs: 3000 }), /held/)
+    q.work({ concurrency: 2 }, ({ payload }) => {
+      cluster.log.commitMs = 300
+      return payload
+    })
+    await sleep(20_000)
+    goOn()
+    assert.deepEqual([await job.result(), await fate('q', job.n)], [BYTES, 'done 1'])
+  },
+)
+
+workflowTest('a fetch ends at the time limit', async ({ cluster, queue }) => {
+  const q = await queue('q', { timeoutMs: 1000, attempts: 1 })
+  holdPieces(cluster)
+  q.work(() => 1)
+  await assert.rejects((await q.add(BYTES)).result(), /time limit/)
+})
+
+workflowTest('a value that is erased during its fetch is left out', async ({ cluster, queue, messages, warnings }) => {
+  const q = await queue('q')
+  const [large, small, goOn] = [await q.add(BYTES), await q.add(1), holdPieces(cluster)]
+  const [page, seen] = [messages('q'), [] as number[]]
+  q.work(({ n }) => seen.push(n))
+  await sleep(50)
+  await erase(cluster, large.n)
+  goOn()
+  await small.result()
+  assert.deepEqual([seen, (await page).map(({ n }) => n), warnings()], [[small.n], [small.n], ''])
+})
+
+workflowTest('an invalid value stops no reader and no queue', async ({ client, queue, messages, fate }) => {
+  const q = await queue('q')
+  const first = await q.add(0)
+  const { lease } = await client.call('queue.take', { queue: 'q' })
+  const done = [{ n: first.n, large: await uploadInvalid(client, { queue: 'q', job: first.n, lease }) }]
+  await client.call('queue.finish' as string, { queue: 'q', lease, done })
+  const { n } = await client.call('enqueue' as string, {
+    channel: 'q',
+    large: await uploadInvalid(client, { channel: 'q' }),
+  })
+  const last = await q.add(1)
+  q.work(() => 2)
+  await Promise.all([assert.rejects(first.result(), /not valid json/), last.result()])
+  assert.equal(await fate('q', n as number), 'dead 1')
+  assert.match(String((await messages('q'))[1]!.message), /not valid json/)
+})
