@@ -1,4 +1,4 @@
-/** Decides which requests say `large` (P6). An older server would refuse the field, so a server must have asked for it. */
+/** Decides which requests say `large` (P6). Older servers refuse the field, so a server must ask for it. */
 import type { Envelope } from '../../protocol/envelope.ts'
 import type { CallError } from '../error.ts'
 import { LONG_POLLS } from './waits.ts'

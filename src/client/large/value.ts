@@ -111,12 +111,20 @@ export function toLarge(packed: Buffer, field: string): LargeValue | null {
   return new LargeValue(as, bytes)
 }
 
+/** Matches what `JSON.parse` would change: tagged values and long integers. A plain client may send any JSON. */
+const INEXACT = /\{\s*"[$\\]|(?<![\d.])\d{16}/
+
 /** @throws {InvalidValue} */
 export function fromLarge({ as, bytes }: LargeValue, readPayload: ReadPayload): unknown {
   try {
     if (as !== 'bytes' && !isUtf8(bytes)) throw new Error('it is not UTF-8')
+    if (readPayload === asValue) {
+      if (as === 'bytes') return bytes
+      const text = bytes.toString()
+      if (as === 'text') return text
+      if (!INEXACT.test(text)) return JSON.parse(text)
+    }
     if (as === 'json') JSON.parse(bytes.toString())
-    else if (readPayload === asValue) return as === 'text' ? bytes.toString() : bytes
     const packed =
       as === 'json' ? Buffer.from(packJson(bytes)) : encodeExactly(as === 'text' ? new Utf8Text(bytes) : bytes)
     const value = readPayload(packed, 0, packed.length)

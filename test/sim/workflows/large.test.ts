@@ -87,7 +87,7 @@ workflowTest(
     await queue('q')
     for (const [index, service] of ['enqueue', 'publish'].entries())
       for (const at of ['upload:piece', 'preview']) {
-        const add = (by: Client) => by.call(service, { channel: 'q', payload: TEXT }, { id: index + at })
+        const add = (by: Client) => by.call(service, { channel: 'q', payload: TEXT }, { id: `${index}-${at.length}` })
         const first = add(cluster.connect())
         await whenSent(cluster, at, 100)
         await client.call('upload:end', { upload: [...cluster.servers[0]!.state.queues.uploads.open.keys()][0]! })
