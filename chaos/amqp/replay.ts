@@ -3,6 +3,7 @@
  * model of a queue, which shares no code with the servers.
  */
 import type { Data } from '../../src/protocol/envelope.ts'
+import type { Large } from '../../src/protocol/large.ts'
 import { LIMITS } from '../../src/protocol/limits.ts'
 import type { Line } from '../../test/support/clients/history.ts'
 
@@ -44,6 +45,7 @@ export function replay(lines: readonly Line[], names: readonly string[]): Replay
   const replayed: Replay = { queues, terms: 0, late: { skipped: 0, effective: [] }, unexplained: [] }
   /** The term of each request. The messages that it adds name it in `with`. */
   const termOfRequest = new Map<unknown, unknown>()
+  const pieces = new Map<number, unknown>()
   let term = NO_TERM
   for (const line of lines) {
     if (line.term !== undefined) termOfRequest.set(line.id, line.term)
@@ -63,9 +65,11 @@ export function replay(lines: readonly Line[], names: readonly string[]): Replay
     if (Array.isArray(line.ends)) endLeases(queue, line.n, (lease) => (line.ends as number[]).includes(lease))
     if (line.op === 'take') take(queue, line, term.n)
     else if (line.op === 'finish') replayed.unexplained.push(...finish(queue, line))
-    else if (typeof line.payload === 'string') {
-      queue.stored.push({ n: line.n, body: line.payload, term: term.n })
-      queue.open.set(line.n, { body: line.payload, attempt: 0, lease: null })
+    else if (line.op === 'piece') pieces.set(line.n, line.payload)
+    else if (typeof line.payload === 'string' || line.large !== undefined) {
+      const body = ((line.large as Large | undefined)?.pieces.map((n) => pieces.get(n)) ?? [line.payload]).join('')
+      queue.stored.push({ n: line.n, body, term: term.n })
+      queue.open.set(line.n, { body, attempt: 0, lease: null })
     }
   }
   return replayed

@@ -10,6 +10,7 @@ import { Ledger } from './ledger/ledger.ts'
 import { LineJudge } from './ledger/lines.ts'
 import { findOutstanding, STUCK_SECONDS, watchProgress } from './ledger/progress.ts'
 import { fail, NEVER, type QueueRecord, REASONS } from './ledger/records.ts'
+import { checkQuotas, SMALL_PIECES, usePieces } from './pieces.ts'
 import { PROGRAMS } from './programs/index.ts'
 import { Stage } from './stage.ts'
 
@@ -22,6 +23,9 @@ const NODES_EVERY = 3
 /** In such a run, the first broker calls the first server directly. */
 const DIRECT = ', direct'
 const DIRECT_EVERY = 4
+/** In such a run, many bodies of all programs are stored in pieces. */
+const PIECES = ', pieces'
+const PIECES_EVERY = { seeds: 7, from: 5 }
 const BUSY_MS = 8000
 /** The time that clients and leases need to find each other again after the last fault. */
 const RECOVERY_MS = 2000
@@ -44,6 +48,7 @@ export const AMQP_CASES: readonly string[] = [
   ...['clock is wrong', 'message refused', 'message erased', 'channel erased', 'queue expired', 'queue purged'],
   ...['queue deleted by a client', 'queue deleted with its last consumer', 'step done', 'level has risen'],
   ...['listener takes ahead', 'worker takes ahead', 'direct connection closes'],
+  ...['message stored in pieces', 'upload ended early'],
   ...['workers stopped', 'attempt failed: job_dead', 'attempt failed: step_changed'],
 ]
 
@@ -68,15 +73,20 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
   const isMixed = profile === 'amqp' ? seed % MIXED_EVERY === 0 : profile.endsWith(MIXED)
   const hasNodes = profile === 'amqp' ? seed % NODES_EVERY === 0 : profile.includes(NODES)
   const isDirect = profile === 'amqp' ? seed % DIRECT_EVERY === 0 : profile.includes(DIRECT)
+  const hasPieces = profile === 'amqp' ? seed % PIECES_EVERY.seeds >= PIECES_EVERY.from : profile.includes(PIECES)
   const options = {
     ...drawCluster(stage.random),
     ...(isMixed && { level: LEVELS.terms }),
     ...(hasNodes && { brokers: 3, listeners: 3 }),
+    ...(hasPieces && { ...SMALL_PIECES, limits: { ...LIMITS, ...SMALL_PIECES.limits } }),
     isDirect,
   }
   if (hasNodes) stage.favoured.push('broker is killed', 'link to a listener breaks')
   if (isDirect) stage.favoured.push('link to a server breaks')
-  const programs = programsOf(profile.replace(MIXED, '').replace(NODES, '').replace(DIRECT, ''), stage.random)
+  const programs = programsOf(
+    [MIXED, NODES, DIRECT, PIECES].reduce((rest, part) => rest.replace(part, ''), profile),
+    stage.random,
+  )
   cluster.log.onLine = (line) => {
     cluster.note(describe(line))
     judge.take(line)
@@ -85,18 +95,20 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
   const error = await cluster
     .run(options, async () => {
       cluster.note(`${programs.join(', ')}; ${JSON.stringify(options)}`)
+      if (hasPieces) usePieces(stage)
       await runBusy(stage, programs, busyMs)
       calmAt = performance.now()
       await drain(stage)
       checkCounters(stage)
       checkConnections(cluster)
       await checkLeaks(cluster)
+      await checkQuotas(cluster)
       for (const epilogue of stage.epilogues) await epilogue()
     })
     .catch((thrown: Error) => thrown)
   const { now } = cluster.scheduler
   return {
-    profile: `amqp ${programs.join('+')}${hasNodes ? NODES : ''}${isDirect ? DIRECT : ''}${isMixed ? MIXED : ''}`,
+    profile: `amqp ${programs.join('+')}${hasNodes ? NODES : ''}${isDirect ? DIRECT : ''}${hasPieces ? PIECES : ''}${isMixed ? MIXED : ''}`,
     servers: cluster.servers.length,
     failures: error ? [error instanceof Violation ? error.message : String(error.stack ?? error)] : [],
     crashed: error !== undefined && !(error instanceof Violation),

@@ -8,6 +8,7 @@ import type { Listener } from '../../../src/amqp/listener/listener.ts'
 import { startListener } from '../../../src/amqp/listener/start.ts'
 import { type Broker, startBroker } from '../../../src/broker/start.ts'
 import { type Client, connect } from '../../../src/client/client.ts'
+import { TRANSFER } from '../../../src/client/large/transfer.ts'
 import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { withTell } from '../../../src/platform/logger/logger.ts'
@@ -36,6 +37,8 @@ export type ClusterOptions = {
   sizes?: Partial<Sizes>
   /** They replace those of the listener during the run. */
   limits?: { [Name in keyof typeof LISTENER_LIMITS]?: unknown }
+  /** It replaces the size of the pieces of large values during the run. */
+  pieceBytes?: number
   /** The level of rules, which stays until `rules.holds` is cleared. */
   level?: number
   /** With this, the listeners admit only the keys in that folder. The rest of the cluster stays open. */
@@ -84,12 +87,14 @@ export class Cluster {
   /** Starts all processes, and runs `main` once a listener is active. @throws the first error of any process */
   async run(options: ClusterOptions, main: () => Promise<unknown>): Promise<void> {
     if (options.keysDir !== undefined) this.#access = { access: 'keys', keysDir: options.keysDir }
-    const usual = { ...LISTENER_LIMITS }
+    const [usual, { pieceBytes }] = [{ ...LISTENER_LIMITS }, TRANSFER]
+    TRANSFER.pieceBytes = options.pieceBytes ?? pieceBytes
     Object.assign(LISTENER_LIMITS, options.limits)
     try {
       await this.scheduler.run(() => this.#start(options).then(main))
     } finally {
       Object.assign(LISTENER_LIMITS, usual)
+      TRANSFER.pieceBytes = pieceBytes
     }
   }
 

@@ -14,6 +14,8 @@ export class Ledger {
   readonly cases = new Map<string, number>()
   /** The current term, or 0, and when that last changed. */
   term = { n: 0, since: 0 }
+  /** It may replace the body that a program has chosen. */
+  reshape = (body: Buffer): Buffer => body
   #messages = 0
 
   count(what: string): void {
@@ -29,7 +31,7 @@ export class Ledger {
   /** @param fill a byte from 128 on makes the body binary */
   newMessage({ bytes = 0, fill = 0x61, ...rest }: Partial<Sent> & { bytes?: number; fill?: number } = {}): Sent {
     const id = `m${++this.#messages}`
-    const body = Buffer.alloc(Math.max(bytes, id.length + 1), fill)
+    const body = this.reshape(Buffer.alloc(Math.max(bytes, id.length + 1), fill))
     body.write(`${id}:`)
     return { id, body, ...rest }
   }

@@ -3,7 +3,7 @@ import { Violation } from '../../checks/violation.ts'
 import { running } from '../../virtual/scheduler.ts'
 
 export const NEVER = Number.POSITIVE_INFINITY
-/** The largest body for a replicated queue, as docs/reference/amqp.md states it. */
+/** The largest body that is stored in one line, as docs/reference/amqp.md states it. */
 export const LARGEST_BYTES = 180 * 1024
 
 export function fail(rule: 'lost' | 'doubled' | 'stuck' | 'silent' | 'unbounded' | 'wrong', what: string): never {
@@ -96,9 +96,9 @@ export class Copy {
     return new Copy(this.message, queue, this, this.takenAt === NEVER ? this.since : this.takenAt)
   }
 
-  /** A dead letter that is too large to be replicated stays in memory, wherever it goes. */
+  /** Below level 14, a dead letter that is too large for a line stays in memory, wherever it goes. */
   get isInMemory(): boolean {
-    return this.queue.plan.inMemory === true || this.message.body.length > LARGEST_BYTES
+    return this.queue.plan.inMemory === true || (this.n === 0 && this.message.body.length > LARGEST_BYTES)
   }
 
   /** Whether its queue, and those in memory before it, have existed all the time. */

@@ -13,11 +13,21 @@ import { Channel } from './channels/channel.ts'
 import type { Link } from './channels/context.ts'
 import { counts } from './counts.ts'
 import { Handshake } from './handshake.ts'
-import { LISTENER_LIMITS } from './limits.ts'
+import { Admission } from './large/admission.ts'
+import type { Share } from './large/quota.ts'
+import { isLargeBody, LISTENER_LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
 import { Pending } from './pending.ts'
 import type { Vhost } from './vhost.ts'
-import { contentFrames, FRAME, type Frame, FrameReader, HEARTBEAT_FRAME, PROTOCOL_HEADER } from './wire/frames.ts'
+import {
+  announcedBytes,
+  contentFrames,
+  FRAME,
+  type Frame,
+  FrameReader,
+  HEARTBEAT_FRAME,
+  PROTOCOL_HEADER,
+} from './wire/frames.ts'
 import { closing, type Method, methodFrame, readMethod } from './wire/methods.ts'
 import { Outlet } from './wire/outlet.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
@@ -27,7 +37,7 @@ import { Refusal, refuse } from './wire/refusal.ts'
  * largest delivery, because a client may write on before it reads.
  */
 const UNSENT = { deliveries: 512 * 1024, reading: LISTENER_LIMITS.bodyBytes + (4 << 20) }
-/** The bytes of one connection's publishes that are not stored yet. */
+/** The bytes of one connection's publishes that are not stored yet. Large messages may have as many again. */
 const UNCONFIRMED_BYTES = 8 << 20
 /** A publisher that has waited for this long is told that it is blocked. */
 const BLOCKED_MS = 1000
@@ -39,6 +49,7 @@ const STEPS_PER_TURN = 20_000
 export class Connection implements Link, Holder {
   readonly vhost: Vhost
   readonly unconfirmed = new Budget(UNCONFIRMED_BYTES)
+  readonly unconfirmedLarge = new Budget(UNCONFIRMED_BYTES)
   readonly storing = new Pending()
   /** Resolves when the socket has closed, and all that the connection had is given back. */
   readonly ended: Promise<void>
@@ -61,6 +72,7 @@ export class Connection implements Link, Holder {
   #silentBeats = 0
   #methodId = 0
   #unfinishedBytes = 0
+  #admission: Admission | null = null
   #consumers = 0
   /** The steps of routing at the time when it last let others have their turn. */
   #yieldedAt = 0
@@ -79,6 +91,7 @@ export class Connection implements Link, Holder {
     })
     socket.on('data', (chunk: Buffer) => {
       this.#silentBeats = 0
+      this.#admission?.noteReceived(chunk.length)
       if (this.#state !== 'closed') this.#frames.add(chunk)
       this.#read()
     })
@@ -188,6 +201,7 @@ export class Connection implements Link, Holder {
   /** A connection that reads no more frames ends within seconds, so it is not worth closing. */
   #account(): void {
     const isOver = this.#state === 'closed' || this.#socket.destroyed
+    if (this.#admission?.update(isOver ? 0 : this.#unfinishedBytes) === false) this.#admission = null
     this.vhost.buffers.set(this, isOver ? 0 : this.#frames.length + this.#unfinishedBytes + this.#outlet.unsent)
   }
 
@@ -251,7 +265,9 @@ export class Connection implements Link, Holder {
     if (method?.name === 'ChannelClose') return this.#closeChannel(id, channel, true)
     if (channel.isClosed) return method?.name === 'ChannelCloseOk' ? this.#closeChannel(id, channel, false) : null
     if (method !== null) return channel.take(method)
-    const waited = type === FRAME.header ? this.throttle() : null
+    const bytes = type === FRAME.header ? announcedBytes(frame.payload) : 0
+    if (isLargeBody(bytes) && bytes <= LISTENER_LIMITS.bodyBytes) return this.#takeLarge(channel, frame, bytes)
+    const waited = type === FRAME.header && !isLargeBody(bytes) ? this.throttle() : null
     if (waited !== null) return this.#takeLater(channel, frame, waited)
     channel.takeContent(frame)
     return null
@@ -316,7 +332,10 @@ export class Connection implements Link, Holder {
 
   get #fullBudget(): Budget | undefined {
     const { memory, buffers } = this.vhost
-    return memory.isFull ? memory : buffers.isFull ? buffers : this.unconfirmed.isFull ? this.unconfirmed : undefined
+    if (memory.isFull) return memory
+    // An admitted connection must go on, because only its next frames free what it has in the buffers.
+    if (buffers.isFull && this.#admission === null) return buffers
+    return this.unconfirmed.isFull ? this.unconfirmed : undefined
   }
 
   throttle(): Promise<unknown> | null {
@@ -341,16 +360,48 @@ export class Connection implements Link, Holder {
     if (this.#state === 'open' && !channel.isClosed) channel.takeContent(header)
   }
 
-  async #untilRoom(): Promise<void> {
+  /** A large message also waits until this publisher's earlier ones are stored, and then for its turn among all. */
+  async #takeLarge(channel: Channel, header: Frame, bytes: number): Promise<void> {
+    let share: Share | undefined
+    const isTurn = (): boolean => {
+      if (this.unconfirmedLarge.isFull) this.unconfirmedLarge.onRoom(this.#noteRoom)
+      else if (this.#admission !== null) return true
+      else share ??= this.vhost.bodies.arriving.request(bytes, () => this.#wake?.())
+      return share?.isGranted === true
+    }
+    const wait = async (): Promise<void> => {
+      if (this.#fullBudget === undefined && isTurn()) return
+      await this.#untilRoom(isTurn)
+      // Small messages and deliveries that have waited for the same room go first.
+      await turn()
+    }
+    // The previous message may have ended the admission.
+    this.#account()
+    try {
+      await this.#takeLater(channel, header, wait())
+    } finally {
+      if (share !== undefined) this.#admission = new Admission(share, () => this.#isHeldUp)
+    }
+  }
+
+  /** Whether it reads nothing, through no fault of its client's. */
+  get #isHeldUp(): boolean {
+    return this.#isWaiting && this.#outlet.unsent < UNSENT.reading
+  }
+
+  /** @param isTurn a further condition, which must see to it that the connection is woken */
+  async #untilRoom(isTurn = (): boolean => true): Promise<void> {
     const blocked = new Blocked(this, this.#handshake.clientHas('connection.blocked'))
     const timer = setInterval(() => {
-      blocked.begin(this.#fullBudget === this.unconfirmed ? 'the cluster takes no writes' : 'low on memory')
+      const full = this.#fullBudget
+      if (full === undefined) blocked.begin('earlier large messages are being stored')
+      else blocked.begin(full === this.unconfirmed ? 'the cluster takes no writes' : 'low on memory')
       // Only a write finds out that a client has died whose socket is not read.
       this.#outlet.add(HEARTBEAT_FRAME)
     }, BLOCKED_MS)
     this.vhost.unread.noteThrottled(1)
-    for (let full = this.#fullBudget; full !== undefined && this.#isReading; full = this.#fullBudget) {
-      full.onRoom(this.#noteRoom)
+    for (let full = this.#fullBudget; (full !== undefined || !isTurn()) && this.#isReading; full = this.#fullBudget) {
+      full?.onRoom(this.#noteRoom)
       await this.#untilWoken()
     }
     clearInterval(timer)
@@ -382,8 +433,7 @@ export class Connection implements Link, Holder {
     clearTimeout(this.#timer)
     if (heartbeatSeconds === 0) return
     this.#timer = setInterval(() => {
-      const isUnread = this.#outlet.unsent >= UNSENT.reading
-      if ((this.#isWaiting && !isUnread) || ++this.#silentBeats <= 4) return this.#outlet.add(HEARTBEAT_FRAME)
+      if (this.#isHeldUp || ++this.#silentBeats <= 4) return this.#outlet.add(HEARTBEAT_FRAME)
       this.vhost.complain('closed a connection that has missed its heartbeats', { user: this.login.user })
       this.#socket.destroy()
     }, heartbeatSeconds * 500)

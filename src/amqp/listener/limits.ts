@@ -2,11 +2,9 @@
 const [KIB, MIB] = [1 << 10, 1 << 20]
 
 export const LISTENER_LIMITS = {
-  /**
-   * The body of a message for a replicated queue. A larger one gets 406, because its Base64 must fit into a payload.
-   */
+  /** A body that is stored in one line. A larger one is stored in pieces, or gets 406 below level 14. */
   replicatedBytes: 180 * KIB,
-  /** The body of a message for a queue in memory. A larger one gets 406. */
+  /** The body of a message. A larger one gets 406. */
   bodyBytes: 16 * MIB,
   /**
    * A frame. A larger one closes the connection. A message's headers and other properties must fit into one frame, or
@@ -55,7 +53,11 @@ export const LISTENER_LIMITS = {
    */
   loginMs: 30_000,
   /** One connection's open transactions and incomplete messages. More gets 406. */
-  unfinishedBytes: 32 * MIB,
+  unfinishedBytes: 65 * MIB,
+  /** Large bodies that are being received or stored. Further publishers of large messages wait for their turn. */
+  arrivingBytes: 64 * MIB,
+  /** Large bodies that are being read from the cluster. Further deliveries and dead letters of such messages wait. */
+  fetchedBytes: 32 * MIB,
   /**
    * Open transactions, incomplete messages and unread deliveries of all connections. Beyond that, publishers and
    * deliveries wait. After 5 s, or at twice the limit, the connections that hold the most are closed with 506.
@@ -82,3 +84,5 @@ export const LISTENER_LIMITS = {
   /** Time until the channel of a deleted queue is removed. */
   sweepMs: 3_600_000,
 } as const
+
+export const isLargeBody = (bytes: number): boolean => bytes > LISTENER_LIMITS.replicatedBytes

@@ -11,6 +11,7 @@ import { sendNamesOf } from './access/rights.ts'
 import { Budget } from './budget.ts'
 import { Buffers } from './buffers.ts'
 import { HeldAcks } from './channels/held-acks.ts'
+import { LargeBodies } from './large/bodies.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
 import { EventCopier } from './own/events.ts'
@@ -43,6 +44,7 @@ export class Vhost {
   readonly buffers = new Buffers()
   readonly unread = new Unread()
   readonly heldAcks = new HeldAcks()
+  readonly bodies: LargeBodies
   readonly requests: OwnRequests
   readonly complain: Complain
   readonly term: Term
@@ -68,6 +70,7 @@ export class Vhost {
   constructor(term: Term, { name: worker, complain, answers, owners }: VhostOptions) {
     this.complain = complain
     this.term = term
+    this.bodies = new LargeBodies(term, this.memory, this.buffers)
     this.#worker = worker
     this.#forwardings = owners && new Forwardings(this, owners, term.ended)
     this.#saved = new SavedRoutes(term)
@@ -329,6 +332,7 @@ export class Vhost {
     const options = {
       term: this.term,
       budget: this.memory,
+      bodies: this.bodies,
       complain: this.complain,
       worker: this.#worker,
       name,

@@ -117,8 +117,7 @@ test('what is not supported, or is too large, is refused by name', async (t) => 
     [declare({ 'x-message-ttl': '1' }), /406 .*x-message-ttl: Compasso needs a whole number/],
     [(channel) => channel.assertExchange('refused', 'x-delayed-message'), /503 .*'x-delayed-message'/],
     [(channel) => channel.consume('shared', () => {}, { priority: 1 }), /406 .*x-priority/],
-    [publish('shared', 180 * 1024 + 1), /406 .*a replicated queue takes at most 184320/],
-    [publish('none', (16 << 20) + 1), /406 .*larger than max size 16777216/],
+    [publish('shared', (16 << 20) + 1), /406 .*larger than max size 16777216/],
   ]
   for (const [attempt, expected] of cases) {
     const { connection, channel } = await open(t)
@@ -132,7 +131,7 @@ test('what is not supported, or is too large, is refused by name', async (t) => 
   assert.equal(`${await once(socket, 'data')}`, 'AMQP\0\0\x09\x01')
 })
 
-test('the largest messages arrive whole, and a consumer that does not read leaves the others in the queue', async (t) => {
+test('long messages arrive whole, and a consumer that does not read leaves the others in the queue', async (t) => {
   const [{ channel }, slow] = [await open(t), await open(t)]
   const body = Buffer.alloc(180 * 1024, 0xfe)
   await channel.assertQueue('large')

@@ -30,6 +30,8 @@ import {
 } from '../../support/virtual.ts'
 
 const { frameBytes, replicatedBytes } = LISTENER_LIMITS
+/** The last level without large values. */
+const OLD = { level: 13 }
 
 virtualTest('a message with a long header and the largest body becomes a dead letter', {}, async (scene) => {
   const { channel, declare, sendWith, get } = scene
@@ -78,7 +80,7 @@ virtualTest('properties that fill a frame arrive whole, also as a dead letter', 
   ])
 })
 
-virtualTest('a dead letter from memory that is too large for a job reaches a replicated queue', {}, async (scene) => {
+virtualTest('a dead letter from memory that is too large for a job reaches a replicated queue', OLD, async (scene) => {
   const { channel, declare, send, get, collect, vhost } = scene
   await declare({ dead: {}, q: { ...IN_MEMORY, ...deadTo('dead') } })
   const letters = await collect('dead')
@@ -193,7 +195,7 @@ virtualTest('the late copy of a refused dead letter from memory doubles none', {
   assert.deepEqual(await drain('dead'), ['only once'])
 })
 
-virtualTest('a large dead letter that is requeued reaches a waiting consumer', {}, async (scene) => {
+virtualTest('a large dead letter that is requeued reaches a waiting consumer', OLD, async (scene) => {
   const { channel, declare, send, get, collect } = scene
   await declare({ dead: {}, q: { ...IN_MEMORY, ...deadTo('dead') } })
   const letters = await collect('dead', false)

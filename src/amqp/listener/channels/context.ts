@@ -28,6 +28,8 @@ export type Link = {
   readonly isFull: boolean
   /** For its publishes that are not stored yet. */
   readonly unconfirmed: Budget
+  /** The same for large ones, which must not hold up its small ones. */
+  readonly unconfirmedLarge: Budget
   /** Its publishes to replicated queues that have no answer yet. */
   readonly storing: Pending
   /** @returns a promise if the next message must wait: for memory, or so that other connections get their turn */

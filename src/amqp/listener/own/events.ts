@@ -4,11 +4,16 @@
  */
 
 import type { Client } from '../../../client/client.ts'
+import { CallError } from '../../../client/error.ts'
+import { fromLarge } from '../../../client/large/value.ts'
 import { type Item, type Page, readPage, watchFloor } from '../../../client/subscriptions/pages.ts'
 import { pause } from '../../../platform/base/waiting.ts'
 import { EVENTS_EXCHANGE } from '../../../protocol/forwarding.ts'
+import type { Large } from '../../../protocol/large.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
+import { asExact } from '../../../protocol/msgpack/payload-values.ts'
 import { eventOf, POLL_MS } from '../../services/events.ts'
+import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
 import { isFromListener } from '../queues/jobs.ts'
 import type { Saved, SavedRoutes } from '../saved.ts'
@@ -80,7 +85,11 @@ export class EventCopier {
       try {
         const page = await this.#read()
         checkFloor(page, this.#position)
-        await Promise.all(page.items.filter(isNative).map((item) => this.#publish(item)))
+        const copies: Promise<unknown>[] = []
+        for (const item of page.items.filter(isNative))
+          if (item.large === undefined) copies.push(this.#publish(item))
+          else await this.#publishLarge(item)
+        await Promise.all(copies)
         this.#position = page.upTo
         isBehind ||= page.items.length > 0
         if (!this.#isWanted || (isBehind && performance.now() - savedAt > SAVE_MS)) {
@@ -100,7 +109,7 @@ export class EventCopier {
   async #read(): Promise<Page> {
     await this.#vhost.memory.untilRoom(this.#term.ended)
     const request = { after: this.#position, limit: LIMITS.historyItems }
-    const options = { deadlineMs: Infinity, signal: this.#term.ended }
+    const options = { deadlineMs: Infinity, signal: this.#term.ended, keepsLarge: true }
     return readPage(await this.#client.call('publications', request, options), this.#position)
   }
 
@@ -111,12 +120,30 @@ export class EventCopier {
     else if (wasSaved) await this.#saved.remove([positionAt(0)])
   }
 
-  #publish(item: Item): Promise<unknown> {
-    const { routingKey, text, contentType, messageId } = eventOf(item)
-    const properties = propertiesOf({ content_type: contentType, message_id: messageId, delivery_mode: 2 })
-    const raw = writeProperties(properties)
-    const message: Message = { exchange: EVENTS_EXCHANGE, routingKey, properties, raw, body: Buffer.from(text) }
-    const copies = this.#vhost.route(message, [routingKey]).map(async (queue) => {
+  async #publishLarge(item: Item): Promise<void> {
+    const [{ bodies, memory }, bare] = [this.#vhost, messageOf(item)]
+    if (this.#vhost.route(bare, [bare.routingKey]).length === 0) return
+    await memory.untilRoom(this.#term.ended)
+    const message = await bodies.withRoomFor(item.large as Large, () => this.#fetch(item))
+    if (message !== null) await this.#publish(item, message)
+  }
+
+  /** An event keeps `large` if its payload is invalid, or too long as JSON. @returns null if it is erased or expired */
+  async #fetch(item: Item): Promise<Message | null> {
+    const { large, ...fields } = item
+    try {
+      const value = await this.#vhost.bodies.fetch({ n: item.n, channel: item.channel as string }, large as Large)
+      const whole = messageOf({ ...fields, message: '', payload: fromLarge(value, asExact) })
+      if (whole.body.length <= LISTENER_LIMITS.bodyBytes) return whole
+      return messageOf({ ...item, message: '[the payload is too large for an event]' })
+    } catch (error) {
+      if (!(error instanceof CallError)) throw error
+      return error.code === 'not_found' ? null : messageOf({ ...item, message: `[${error.description}]` })
+    }
+  }
+
+  #publish(item: Item, message: Message = messageOf(item)): Promise<unknown> {
+    const copies = this.#vhost.route(message, [message.routingKey]).map(async (queue) => {
       const why = await new Promise<string | null>((resolve) => queue.put(message, resolve))
       if (why === null || this.#term.ended.aborted) return
       const fields = { queue: queue.name, first: item.n, last: item.n, why }
@@ -124,6 +151,13 @@ export class EventCopier {
     })
     return Promise.all(copies)
   }
+}
+
+function messageOf(item: Item): Message {
+  const { routingKey, text, contentType, messageId } = eventOf(item)
+  const properties = propertiesOf({ content_type: contentType, message_id: messageId, delivery_mode: 2 })
+  const raw = writeProperties(properties)
+  return { exchange: EVENTS_EXCHANGE, routingKey, properties, raw, body: Buffer.from(text) }
 }
 
 /** Messages that came through a listener are left out. Otherwise a bound queue would feed itself. */

@@ -1,6 +1,7 @@
 /** What Compasso's own queues and its exchange need of the virtual host. */
 import type { Complain } from '../../../platform/logger/complaints.ts'
 import type { Budget } from '../budget.ts'
+import type { LargeBodies } from '../large/bodies.ts'
 import type { Message } from '../message.ts'
 import type { Queue } from '../queues/queue.ts'
 import type { Exchanges } from '../routing/exchanges.ts'
@@ -9,6 +10,7 @@ export type OwnHost = {
   readonly exchanges: Exchanges
   readonly queues: ReadonlyMap<string, Queue>
   readonly memory: Budget
+  readonly bodies: LargeBodies
   readonly complain: Complain
   route(message: Message, keys: readonly string[]): Queue[]
   /** Whether a binding of this exchange outlives the term. */

@@ -7,6 +7,8 @@ import type { Dated, Entry, Store } from './store.ts'
 const QUIET_MS = 100
 /** The pause if the head cannot be read or taken now. It doubles up to the second value. */
 const RETRY_MS = { least: 20, most: 1000 }
+/** Methods wait during a run of drops. For its length, a large message counts as so many small ones. */
+const LARGE_WORK = 400
 
 /**
  * - `idle`: no ready message has a TTL.
@@ -111,7 +113,7 @@ export class Expiry {
   async #dropRun(): Promise<{ count: number; fresh: Entry | undefined }> {
     const queue = this.#queue
     let [count, drops]: [number, Promise<unknown>?] = [0]
-    for (;;) {
+    for (let work = 0; ; ) {
       const entries = await queue.peek(this.#batch)
       await drops
       const firstFresh = entries.findIndex((entry) => !queue.hasExpired(entry))
@@ -119,8 +121,9 @@ export class Expiry {
       drops = Promise.all(entries.map(queue.drop))
       for (const entry of others) queue.release(entry)
       count += entries.length
+      work += entries[0]?.large === undefined ? entries.length : LARGE_WORK
       this.#batch = Math.min(2 * count + 1, LIMITS.leaseJobs)
-      if (others.length === 0 && entries.length > 0 && count < 4 * LIMITS.leaseJobs) continue
+      if (others.length === 0 && entries.length > 0 && work < 4 * LIMITS.leaseJobs) continue
       await drops
       return { count, fresh: others[0] }
     }

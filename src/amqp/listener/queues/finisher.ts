@@ -9,7 +9,7 @@ import type { Ending } from './store.ts'
 export type Outcome = {
   n: number
   made: number
-  ending: Ending | { how: 'held' }
+  ending: Ending | { how: 'held' } | { how: 'dead'; error: string }
   followUps?: readonly Data[]
   /** About what the follow-ups take in the files. */
   bytes?: number
@@ -85,7 +85,7 @@ export class Finisher {
       )
     } catch (error) {
       const half = outcomes.length >> 1
-      if (half > 0 && isRefused(error, 'too_large', 'unknown_channel', 'bad_request', 'lease_lost')) {
+      if (half > 0 && isRefused(error, 'too_large', 'unknown_channel', 'bad_request', 'lease_lost', 'expired')) {
         await this.#send(outcomes.slice(0, half))
         await this.#send(outcomes.slice(half))
       } else for (const outcome of outcomes) outcome.error = error
@@ -114,6 +114,7 @@ function fieldsOf(outcomes: readonly Outcome[]): Data {
   for (const { n, ending, followUps } of outcomes) {
     if (ending.how === 'done') done.push(ending.result === undefined ? { n } : { n, result: ending.result })
     else if (ending.how === 'requeued') failed.push({ n, error: 'requeued', delay_ms: 0 })
+    else if (ending.how === 'dead') failed.push({ n, error: ending.error, final: true })
     else (ending.how === 'held' ? held : released).push(n)
     if (followUps !== undefined) send.push(...followUps)
   }

@@ -7,7 +7,7 @@ import type { Complain } from '../../../platform/logger/complaints.ts'
 import type { Owned } from '../../../protocol/forwarding.ts'
 import type { Budget } from '../budget.ts'
 import { counts } from '../counts.ts'
-import { LISTENER_LIMITS } from '../limits.ts'
+import { isLargeBody, LISTENER_LIMITS } from '../limits.ts'
 import { type Message, sizeOf } from '../message.ts'
 import { Pending } from '../pending.ts'
 import { Alarm } from './alarm.ts'
@@ -19,7 +19,7 @@ import { type Entry, isJob, type Store } from './store.ts'
 
 /** With so many bytes of copies under way, further messages wait. That also bounds the work of one turn. */
 const SENDING_BYTES = 2 << 20
-const RETRY = { ms: 100, routes: 200 }
+const RETRY = { ms: 100, routes: 200, largeMs: 2000 }
 /** Held jobs take memory on the servers too. */
 const MOST_HELD = 10_000
 /** The route of the letters that only a change of queues, bindings or keys can help. */
@@ -62,6 +62,8 @@ type Dead = {
   reached?: Target[]
   route: string
   loggedWhy?: string | null
+  /** Each attempt with a large body writes all its pieces, so the next one waits until this time. */
+  retryAt?: number
   onEnd(): void
 }
 
@@ -179,7 +181,7 @@ export class Forwarder {
       this.#held.delete(route)
       this.#held.set(route, line)
       for (const dead of line) {
-        if (this.#sendingBytes >= SENDING_BYTES) break
+        if (this.#sendingBytes >= SENDING_BYTES || performance.now() < (dead.retryAt ?? 0)) break
         const isSent = this.#trySend(dead, false)
         if (!isSent && dead.route === route) break
         this.#unhold(dead, route)
@@ -206,10 +208,12 @@ export class Forwarder {
     dead.route = whyUnrouted === null ? `\n${routed.map(({ name }) => name).join('\n')}` : UNROUTED
     const isSent = why === null && !(isNew && this.#held.has(dead.route))
     // An attempt that fails has taken time too, so it counts until the next turn.
-    const bytes = sizeOf(letter.message) * Math.max(1, routed.length)
+    const size = sizeOf(letter.message) + (dead.entry.large?.bytes ?? 0)
+    const bytes = size * Math.max(1, routed.length)
     this.#sendingBytes += bytes
     void (isSent ? this.#send(dead, letter, routed) : turn()).then((hasLeft) => {
       this.#sendingBytes -= bytes
+      if (isSent && isLargeBody(size)) dead.retryAt = performance.now() + RETRY.largeMs
       if (hasLeft) this.#end(dead)
       else if (isSent) this.#hold(dead)
       this.#sendWaiting()
@@ -259,16 +263,22 @@ export class Forwarder {
   async #sendJob({ entry, reason }: Dead, letter: DeadLetter, targets: readonly Target[]): Promise<boolean> {
     const inMemory = targets.filter(({ store }) => !store.isShared)
     const replicated = targets.flatMap(({ store }) => (store.isShared ? (store as ClusterStore) : []))
+    const size = sizeOf(letter.message) + (entry.large?.bytes ?? 0)
     const reserve = (sign: number): void => {
       for (const target of inMemory) target.incoming += sign
-      if (inMemory.length > 0) this.#host.memory.add(sign * sizeOf(letter.message))
+      if (inMemory.length > 0) this.#host.memory.add(sign * size)
+    }
+    let { message } = letter
+    const keepBody = (body: Buffer): void => {
+      message = { ...message, body }
     }
     reserve(1)
-    const fate = await (this.#source.store as ClusterStore).drop(entry, reason, letter.message, replicated)
+    const store = this.#source.store as ClusterStore
+    const fate = await store.drop(entry, reason, message, replicated, inMemory.length > 0 ? keepBody : undefined)
     reserve(-1)
     // A job that is lost may have been erased, or may be with somebody else.
     if (fate === 'dropped' && inMemory.length > 0)
-      this.#noteDropped((await putAll(letter, inMemory)).length, 'its queue is deleted')
+      this.#noteDropped((await putAll({ ...letter, message }, inMemory)).length, 'its queue is deleted')
     return fate !== 'refused'
   }
 

@@ -3,8 +3,10 @@
  * that would not give the same properties again, `meta.raw` has their bytes too.
  */
 import { isUtf8 } from 'node:buffer'
+import { LargeValue } from '../../../client/large/value.ts'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { checkJson, type JsonLimits } from '../../../protocol/json-values.ts'
+import type { Large } from '../../../protocol/large.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { encodeExactly } from '../../../protocol/msgpack/codec.ts'
@@ -15,7 +17,7 @@ import { LONG_TEXT_BYTES, Utf8Text } from '../../../protocol/msgpack/utf8-text.t
 import { contentAt, isTextType } from '../../../protocol/msgpack/values.ts'
 import type { Payload } from '../../../protocol/payload/payload.ts'
 import { bytesOfJson, stringify } from '../../../protocol/payload/text.ts'
-import { LISTENER_LIMITS } from '../limits.ts'
+import { isLargeBody, LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
 import { type Properties, plainProperties, propertiesOf, readProperties, writeProperties } from '../wire/properties.ts'
 import { Refusal } from '../wire/refusal.ts'
@@ -37,8 +39,18 @@ type Head = Omit<Message, 'body'>
 let lastJob: { message: Message; job: Data; hasFences: boolean } | null = null
 let lastHead: { meta: Data; head: Head } | null = null
 
-/** @param hasFences whether the cluster takes a listener's larger `meta`  @returns the job, or why there is none */
-export function jobOf(message: Message, hasFences = true): Data | string {
+/**
+ * @param hasFences whether the cluster takes a listener's larger `meta`
+ * @param hasUploads whether it takes a `LargeValue` as the payload
+ * @returns the job, or why there is none
+ */
+export function jobOf(message: Message, hasFences = true, hasUploads = true): Data | string {
+  const { body, payload } = message
+  const most = hasUploads ? LISTENER_LIMITS.bodyBytes : LISTENER_LIMITS.replicatedBytes
+  if (body.length > most && payload === undefined) {
+    const hint = hasUploads ? '' : `; more need level ${LEVELS.largeValues} of the rules`
+    return `the body has ${body.length} bytes, and a replicated queue takes at most ${most}${hint}`
+  }
   if (lastJob?.hasFences !== hasFences) lastJob = null
   if (lastJob?.message === message) return lastJob.job
   const job = convert(message, hasFences ? LIMITS.listenerMeta : LIMITS.meta)
@@ -48,13 +60,11 @@ export function jobOf(message: Message, hasFences = true): Data | string {
 
 function convert(message: Message, limits: JsonLimits): Data | string {
   const { body, payload } = message
-  const most = LISTENER_LIMITS.replicatedBytes
-  if (body.length > most && payload === undefined)
-    return `the body has ${body.length} bytes, and a replicated queue takes at most ${most}`
   const meta = lastJob !== null && isSameHead(lastJob.message, message) ? lastJob.job.meta : metaOf(message, limits)
   if (meta === null)
     return `the properties do not fit into ${limits.bytes} bytes; more need level ${LEVELS.fences} of the rules`
   if (payload !== undefined) return { meta, payload }
+  if (isLargeBody(body.length)) return { meta, payload: new LargeValue(isUtf8(body) ? 'text' : 'bytes', body) }
   if (!isUtf8(body)) return { meta, payload: body }
   const text = body.length < LONG_TEXT_BYTES ? body.toString() : new Utf8Text(body)
   const fits = body.length * GROWTH < LIMITS.payloadBytes || Buffer.byteLength(stringify(text)) <= LIMITS.payloadBytes
@@ -102,10 +112,11 @@ function metaOf({ exchange, routingKey, properties, raw }: Head, limits: JsonLim
 
 /**
  * If a native producer added the job, its `meta` becomes the message's headers. A payload of text or bytes becomes the
- * body unchanged, and any other payload is written as JSON.
+ * body unchanged, and any other payload is written as JSON. A job with `large` gets an empty body.
  * @param queue the routing key for a native producer's job
  */
-export function messageOf({ meta, payload, message }: Data, queue: string): Message {
+export function messageOf({ meta, payload, message, large }: Data, queue: string): Message {
+  if (large !== undefined) return { ...headOf(meta, (large as Large).as === 'json', queue), body: Buffer.alloc(0) }
   const value = payload === undefined ? message : payload
   const isJson = typeof value !== 'string' && !(value instanceof Uint8Array || value instanceof Utf8Text)
   const { exchange, routingKey, properties, raw, hiddenKeys, oldDeaths } = headOf(meta, isJson, queue)
@@ -113,7 +124,7 @@ export function messageOf({ meta, payload, message }: Data, queue: string): Mess
   const made: Message = { exchange, routingKey, properties, raw, body }
   if (hiddenKeys !== undefined) made.hiddenKeys = hiddenKeys
   if (oldDeaths !== undefined) made.oldDeaths = oldDeaths
-  if (body.length > LISTENER_LIMITS.replicatedBytes) made.payload = value
+  if (isLargeBody(body.length)) made.payload = value
   return made
 }
 

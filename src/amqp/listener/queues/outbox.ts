@@ -68,7 +68,7 @@ export class Outbox {
       return this.#send(list)
     }
     // These refusals may be about only some of the jobs, and have added none.
-    if (list.length > 1 && isRefused(error, 'too_large', 'full', 'bad_request')) {
+    if (list.length > 1 && isRefused(error, 'too_large', 'full', 'bad_request', 'expired')) {
       await this.#send(list.slice(0, list.length >> 1))
       await this.#send(list.slice(list.length >> 1))
     } else for (const { onAnswer } of list) onAnswer(error)

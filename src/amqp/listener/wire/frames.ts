@@ -69,11 +69,15 @@ function head(type: number, channel: number, size: number, more = 0): Buffer {
 
 export const HEARTBEAT_FRAME: Buffer = Buffer.concat([head(FRAME.heartbeat, 0, 0), END_BYTE])
 
+/** The size of the body that a content header announces, or 0 if the header is too short. */
+export const announcedBytes = (payload: Buffer): number =>
+  payload.length < SIZES_BYTES ? 0 : payload.readUInt32BE(4) * 2 ** 32 + payload.readUInt32BE(8)
+
 /** @returns the size of the body, and a copy of the properties  @throws {Refusal} */
 export function readContentHeader(payload: Buffer): { size: number; properties: Buffer } {
   if (payload.length < SIZES_BYTES || payload.readUInt16BE(0) !== BASIC_CLASS)
     refuse('UNEXPECTED_FRAME', 'expected the content header of basic.publish')
-  return { size: Number(payload.readBigUInt64BE(4)), properties: Buffer.from(payload.subarray(SIZES_BYTES)) }
+  return { size: announcedBytes(payload), properties: Buffer.from(payload.subarray(SIZES_BYTES)) }
 }
 
 /** The frames that follow a method with content, in pieces. The body is not copied. */
