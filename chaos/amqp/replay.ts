@@ -28,7 +28,7 @@ export type Replay = {
   unexplained: string[]
 }
 
-type Job = { body: string; attempt: number; lease: { n: number; handout: Handout } | null }
+type Job = { body: string; isLarge: boolean; attempt: number; lease: { n: number; handout: Handout } | null }
 
 /** `open` is in the order of positions. */
 type Queue = QueueStory & { open: Map<number, Job> }
@@ -69,7 +69,7 @@ export function replay(lines: readonly Line[], names: readonly string[]): Replay
     else if (typeof line.payload === 'string' || line.large !== undefined) {
       const body = ((line.large as Large | undefined)?.pieces.map((n) => pieces.get(n)) ?? [line.payload]).join('')
       queue.stored.push({ n: line.n, body, term: term.n })
-      queue.open.set(line.n, { body, attempt: 0, lease: null })
+      queue.open.set(line.n, { body, isLarge: line.large !== undefined, attempt: 0, lease: null })
     }
   }
   return replayed
@@ -93,13 +93,14 @@ function endLeases({ open }: Queue, at: number, ends: (lease: number) => boolean
   for (const job of open.values()) if (job.lease !== null && ends(job.lease.n)) endLease(job, at)
 }
 
-/** Q40: a lease has more than `max` jobs only if all are in their first attempt. */
-function take({ open, handouts }: Queue, { n, max, ahead = 0 }: Line, term: number): void {
+/** Q40: a lease has more than `max` jobs only if all are in their first attempt. P6: a large job is alone. */
+function take({ open, handouts }: Queue, { n, max, ahead = 0, large }: Line, term: number): void {
   let most = (max as number) + (ahead as number)
   let count = 0
   for (const job of open.values()) {
     if (job.lease !== null) continue
     if (job.attempt > 0) most = max as number
+    if (job.isLarge) most = large ? 1 : 0
     if (count++ >= most) return
     job.lease = { n, handout: { body: job.body, attempt: ++job.attempt, term, endedAt: null } }
     handouts.push(job.lease.handout)

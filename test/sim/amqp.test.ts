@@ -11,6 +11,8 @@ test('neither do programs that run side by side', async () => {
   for (let seed = 1; seed <= 5; seed++) await check(seed, 'amqp')
 })
 
+test('neither do dead letters in pieces', () => check(2, 'amqp largeMessages+retries, pieces'))
+
 test('the messages that a slow consumer still holds are no leak', () => check(12, 'amqp republishing+topology'))
 
 test("a queue that has waited for the servers' memory delivers everything", () =>
