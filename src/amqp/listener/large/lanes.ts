@@ -1,4 +1,4 @@
-/** D2: while a sender's large message is uploaded, its later ones for that queue wait. Those of other senders do not. */
+/** D2: while a large message is uploaded, its sender's later ones for that queue wait. Other senders go on. */
 
 /** Hands a message on. @returns a promise if the next one must wait, which never rejects */
 type Step = () => Promise<void> | void
