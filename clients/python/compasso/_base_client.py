@@ -12,7 +12,6 @@ import zmq
 
 from ._calls import Brokers
 from ._errors import text_of
-from ._flag import Flag
 from ._plans import Plan, Until
 from ._process import Process, this_process
 from ._running import Running, wait_for_all
@@ -89,15 +88,16 @@ class BaseClient:
         # A child that has only its parent's workers is told so.
         return wait_for_all(self._workers or [one for _, workers in self._processes.values() for one in workers])
 
-    def _close(self, grace_ms: float | None, drained: Flag | None = None) -> Plan[None]:
-        """The connections stay open until the workers have ended and `drained` is set."""
+    def _close(self, grace_ms: float | None) -> Plan[None]:
+        """The connections stay open until the workers and the `Writes` have ended."""
         brokers, workers = self._own()
+        drained = brokers.writes.drain(grace_ms)
 
         def close_after_workers() -> None:
             if (left := next((worker for worker in workers if not worker._ended.is_set), None)) is not None:
                 left._begin_stop(None)
                 left._ended.listen(close_after_workers)
-            elif drained is not None and not drained.is_set:
+            elif not drained.is_set:
                 drained.listen(close_after_workers)
             else:
                 brokers.close()
@@ -116,7 +116,7 @@ class BaseClient:
         if not any(worker._needs_caller() for worker in workers):
             for worker in workers:
                 yield from worker._stop_and_wait(None)
-            if drained is not None and not drained.is_set:
+            if not drained.is_set:
                 yield Until(drained)
             brokers.close()
 

@@ -1,6 +1,7 @@
 """MessagePack. A value is encoded when the program hands it over, and requests are joined from the encoded parts."""
 
 import dataclasses
+import io
 import re
 from collections import deque
 from collections.abc import Mapping, Sequence
@@ -66,6 +67,32 @@ def join_map(fields: Fields, more: int = 0) -> bytes:
 
 def join_list(items: Sequence[bytes]) -> bytes:
     return _head(0x90, 0xDD, len(items)) + b"".join(items)
+
+
+def is_map(kind: int) -> bool:
+    """`kind` is the first byte of a value."""
+    return kind >> 4 == 0x8 or kind in (0xDE, 0xDF)
+
+
+def is_list(kind: int) -> bool:
+    return kind >> 4 == 0x9 or kind in (0xDC, 0xDD)
+
+
+def split_list(encoded: bytes) -> list[bytes]:
+    """For a map, it returns the keys and values in turn."""
+    unpacker = msgpack.Unpacker(io.BytesIO(encoded), max_buffer_size=len(encoded))
+    count = 2 * unpacker.read_map_header() if is_map(encoded[0]) else unpacker.read_array_header()
+    items = []
+    for _ in range(count):
+        start = unpacker.tell()
+        unpacker.skip()
+        items.append(encoded[start : unpacker.tell()])
+    return items
+
+
+def split_map(encoded: bytes) -> Fields:
+    items = split_list(encoded)
+    return {_frozen(decode(name)): value for name, value in zip(items[::2], items[1::2], strict=True)}
 
 
 def _head(short: int, long: int, count: int) -> bytes:

@@ -24,6 +24,7 @@ FEATURES = {
     # The servers link steps to their parents, and report which jobs a lease still holds.
     "linked_steps": Feature(12),
     "ahead": Feature(13, r"queue\.take ahead"),
+    "large_values": Feature(14, r"upload:(begin|piece|end|read)"),
 }
 
 

@@ -9,6 +9,7 @@ from itertools import groupby
 from ._codec import Fields, join_list
 from ._errors import CallError
 from ._job import BaseJob, Outcome, released, unstorable
+from ._large.call import UPLOAD_CUT
 
 # It yields the fields of each request, is sent the refusal or None, and returns whether all was accepted as it is.
 Finishing = Generator[Fields, CallError | None, bool]
@@ -46,7 +47,7 @@ def _parent_of(outcome: Outcome) -> int:
 
 def _is_of_all(refusal: CallError) -> bool:
     # The key may lack only the right for one job's follow-up.
-    return refusal.retriable or (refusal.code in OF_ALL and refusal.reason != "no_right")
+    return refusal.retriable or (refusal.code in OF_ALL and refusal.reason not in ("no_right", UPLOAD_CUT))
 
 
 def finish(outcomes: list[Outcome], is_serial: bool, refusals: Refusals) -> Finishing:
@@ -64,7 +65,9 @@ def finish(outcomes: list[Outcome], is_serial: bool, refusals: Refusals) -> Fini
             rest = [released(outcome.job) for outcome in rest]
         return (yield from finish(rest, is_serial, refusals)) and is_accepted
     for outcome in outcomes:
-        if outcome.kind == "done" and not is_of_all and refusal.code != "lease_lost":
+        if refusal.reason == UPLOAD_CUT:
+            yield _fields([released(outcome.job)])
+        elif outcome.kind == "done" and not is_of_all and refusal.code != "lease_lost":
             failure, refusal = unstorable(outcome.job, refusal)
             yield _fields([failure])
         if outcome.kind != "released":

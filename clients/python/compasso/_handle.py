@@ -5,10 +5,11 @@ from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from ._calls import DEADLINE_MS, Brokers, Call
+from ._calls import DEADLINE_MS, Brokers
 from ._codec import Data, Fields, encode, encode_fields, join_list
 from ._errors import CallError
 from ._generics import Payload, Result
+from ._large.call import WholeCall
 from ._options import JobOptions, ScheduleOptions, Settings, job_fields, schedule_fields, setting_fields
 from ._plans import Ask, Plan
 
@@ -44,7 +45,9 @@ class BaseQueue(Generic[Payload, Result]):
         return f"<Queue {self.name!r}>"
 
     def _call(self, service: str, data: Data, encoded: Fields | None = None) -> Plan[Data]:
-        call = Call(self._brokers(), service, {**encode_fields(data), **(encoded or {})}, builtin=service in SHARED)
+        call = WholeCall(
+            self._brokers(), service, {**encode_fields(data), **(encoded or {})}, builtin=service in SHARED
+        )
         reply: Data = yield Ask(call, DEADLINE_MS / 1000)
         return reply
 

@@ -222,10 +222,10 @@ def attempt(handler: Callable[[Any], Any], job: BaseJob, following: int) -> Plan
 def unstorable(job: BaseJob, refusal: CallError) -> tuple[Outcome, CallError]:
     """The failure is final, because another attempt would repeat the handler's effects and end in the same way.
 
-    Only a follow-up's missing channel may be there the next time.
+    Only a follow-up's missing channel may be there the next time, and an upload that has ended may then succeed.
     """
     error = CallError(refusal.code, f"the handler has run, but its outcome cannot be stored: {refusal.description}")
-    return failed(job, JobError(str(error), final=refusal.code != "unknown_channel")), error
+    return failed(job, JobError(str(error), final=refusal.code not in ("unknown_channel", "expired"))), error
 
 
 def failed(job: BaseJob, error: BaseException, text: str | None = None) -> Outcome:

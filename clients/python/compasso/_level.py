@@ -5,7 +5,7 @@ import time
 from weakref import WeakKeyDictionary
 
 from ._calls import Brokers, Call
-from ._codec import encode_fields
+from ._codec import Data, encode_fields
 from ._errors import CallError
 from ._features import stated_level, supports
 from ._plans import Ask, Plan
@@ -14,6 +14,8 @@ ASK_SECONDS = 5
 # A cluster without a feature is asked again after this time, because it may have been upgraded. A level never falls.
 ASK_AGAIN_SECONDS = 60
 UNKNOWN = 0, -math.inf
+# For the service `queues`.
+LEVEL_QUERY = encode_fields({"details": True, "limit": 1})
 
 # For each client: the highest level that was stated, and when to ask again.
 _answers: WeakKeyDictionary[Brokers, tuple[int, float]] = WeakKeyDictionary()
@@ -31,11 +33,16 @@ def has_feature(brokers: Brokers, feature: str) -> Plan[bool]:
     if (has := known_feature(brokers, feature)) is not None:
         return has
     try:
-        reply = yield Ask(Call(brokers, "queues", encode_fields({"details": True, "limit": 1})), ASK_SECONDS)
+        reply = yield Ask(Call(brokers, "queues", LEVEL_QUERY), ASK_SECONDS)
     except CallError as error:
         if error.retriable:
             return False
         reply = {}
+    return supports(note_level(brokers, reply), feature)
+
+
+def note_level(brokers: Brokers, reply: Data) -> int:
+    """Returns the highest level that the cluster has stated."""
     level = max(stated_level(reply), _answers.get(brokers, UNKNOWN)[0])
     _answers[brokers] = level, time.monotonic() + ASK_AGAIN_SECONDS
-    return supports(level, feature)
+    return level

@@ -11,7 +11,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
 
-from ._calls import Call
+from ._calls import Pending
 from ._errors import CallError
 from ._flag import Flag
 from ._loop import LATE_SECONDS, Loop
@@ -23,7 +23,7 @@ T = TypeVar("T")
 class Ask(NamedTuple):
     """The answer is the reply's data. A CallError is raised in the plan."""
 
-    call: Call
+    call: Pending
     seconds: float = math.inf
 
 

@@ -13,6 +13,7 @@ from ._codec import Data, Fields, encode_fields
 from ._connection import OnReply
 from ._errors import CallError
 from ._flag import Flag
+from ._large.call import WholeCall
 from ._loop import Timer
 from ._plans import Ask, Plan, Until
 
@@ -30,7 +31,7 @@ def result_of(brokers: Brokers, queue: str, n: int, deadline_ms: float | timedel
     can_wait = seconds > 0 and brokers.loop.is_running and threading.current_thread() is not brokers.loop.thread
     end = (yield from _wait(brokers, queue, n, seconds)) if can_wait else None
     if end is None:
-        end = yield Ask(Call(brokers, "queue.job", fields, until_answered=True), LAST_LOOK_SECONDS)
+        end = yield Ask(WholeCall(brokers, "queue.job", fields, until_answered=True), LAST_LOOK_SECONDS)
     job = f"job {n} of queue {queue!r}"
     if end.get("stale"):
         raise CallError("timeout", f"the state of {job} is not certain, because a server does not answer", True)
@@ -88,7 +89,7 @@ def _ask(owner: "weakref.ref[Brokers]", service: str, fields: Fields, on_reply: 
     if (brokers := owner()) is None:
         return None
     try:
-        call = Call(brokers, service, fields, until_answered=True)
+        call = WholeCall(brokers, service, fields, until_answered=True)
     except CallError as refusal:
         brokers.loop.soon(partial(on_reply, refusal))
         return None

@@ -19,6 +19,9 @@ from ._calls import Brokers, Call
 from ._codec import Data, decode, encode_fields
 from ._errors import CallError, forked, log, text_of
 from ._flag import Flag
+from ._large.call import WholeCall
+from ._large.read import fetch_publication, is_large
+from ._large.transfer import Transfer
 from ._plans import Ask, Pause, Plan, Wait, block, resume
 from ._spelling import topics_of
 from ._wire import connect, has_message, no_socket
@@ -149,13 +152,29 @@ class BaseSubscription:
                     seen[id] = None
                 if len(seen) > REMEMBERED_IDS:
                     seen.popitem(last=False)
-                yield item
+                if not is_large(item) or (yield from self._fetch(item)):
+                    yield item
             items = (yield from self._receive(socket, timeout)) or []
             timeout = POLL_SECONDS if items else min(2 * timeout, LONGEST_SILENCE_SECONDS)
             # The silence may mean that the key has become limited.
             if not items and self._wire.has_key and (yield from _is_limited(self._brokers)):
                 self._poll_seconds = LIMITED_POLL_SECONDS
                 yield from self._ordered(socket, "last", is_ready=True)
+
+    def _fetch(self, item: Data) -> Plan[bool]:
+        """Returns False if the payload was erased or has expired."""
+        script = fetch_publication(self._brokers, item)
+        try:
+            yield Ask(Transfer(self._brokers, script, until_answered=True, abort=self._closed))
+        except CallError as error:
+            if error.code != "not_found":
+                raise
+            return False
+        # With PUBLICATION_ENVELOPE, a publication has its fields a second time.
+        if "payload" in item and is_large(again := item.get("data", {})):
+            del again["large"]
+            again.update(payload=item["payload"], message="")
+        return True
 
     def _ordered(self, socket: "zmq.Socket[bytes]", start: int | Literal["last"], is_ready: bool = False) -> Stream:
         after = (yield from self._newest()) if start == "last" else start
@@ -184,14 +203,14 @@ class BaseSubscription:
         return any(one.encode() in self._topics for one in (user, unicodedata.normalize("NFC", user)))
 
     def _newest(self) -> Plan[int]:
-        while (page := (yield self._read({"limit": 1}, READY_SECONDS))).get("stale"):
+        while (page := (yield self._read({"limit": 1}, READY_SECONDS, Call))).get("stale"):
             yield Pause(STALE_SECONDS)
         return int(max([page.get("position") or 0, *(item["n"] for item in page["items"])]))
 
-    def _read(self, fields: Data, seconds: float) -> Ask:
+    def _read(self, fields: Data, seconds: float, kind: type[Call] = WholeCall) -> Ask:
         request = encode_fields({**self._of, **fields})
         return Ask(
-            Call(self._brokers, "history", request, until_answered=seconds == math.inf, abort=self._closed), seconds
+            kind(self._brokers, "history", request, until_answered=seconds == math.inf, abort=self._closed), seconds
         )
 
 

@@ -15,6 +15,7 @@ from collections.abc import Callable
 from functools import partial
 
 from ._ahead import plan_ahead
+from ._budget import MOST_HOLDERS
 from ._calls import Brokers, Call, Pace
 from ._codec import Data, Fields, encode, encode_fields
 from ._errors import CallError
@@ -27,6 +28,7 @@ MOST_TAKES = 32
 OVERDUE_PAUSE_SECONDS = 0.1
 # Jobs wait at most so long for a place. Another worker may be idle, and a crash here would cost them an attempt.
 PLACE_WAIT_SECONDS = 0.1
+FETCH_PAUSE_SECONDS = 0.01
 SUSPECT_PAUSE_SECONDS = 1
 # A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue.
 SUSPECT_WAIT_SECONDS = 60
@@ -72,6 +74,7 @@ class Taker:
         """The leases whose finish is under way, oldest first. Each allows an early take."""
         self._waiting: dict[Lease, Timer] = {}
         """The leases that have no place yet, oldest first."""
+        self._fetching: set[Lease] = set()
         self._width = 1
         self._pace = Pace()
         self._timer = Timer()
@@ -94,6 +97,8 @@ class Taker:
             is_busy = bool(self.leases or self._takes or self._suspects)
             until = max(self._paused_until, self._suspect_seen_at + SUSPECT_PAUSE_SECONDS if is_busy else 0)
             pause = OVERDUE_PAUSE_SECONDS if self._is_overdue() else until - time.monotonic()
+            if self._fetching and self._has_enough_to_fetch():
+                pause = max(pause, FETCH_PAUSE_SECONDS)
             if pause > 0:
                 self._timer = self._brokers.loop.after(pause, self.go_on)
                 return
@@ -111,6 +116,7 @@ class Taker:
 
     def free(self, lease: Lease) -> None:
         self.leases.discard(lease)
+        self._fetching.discard(lease)
         self._suspects.discard(lease)
         self._followed.pop(lease, None)
         self._waiting.pop(lease, Timer()).cancel()
@@ -132,6 +138,11 @@ class Taker:
         """A take would then end the worker's own lease."""
         now = time.monotonic()
         return any(lease.overdue_at < now for lease in self.leases)
+
+    def _has_enough_to_fetch(self) -> bool:
+        """Further large jobs would spend their time limits waiting for the budget, while other workers may be idle."""
+        self._fetching = {lease for lease in self._fetching if lease.fetching is not None}
+        return len(self._fetching) >= MOST_HOLDERS
 
     def _take(self, is_busy: bool) -> None:
         says_busy = is_busy and self._knows_busy and not self._has_waited_enough()
@@ -193,6 +204,8 @@ class Taker:
         if len(taken["jobs"]) > self._batch:
             lease.limit_waiting()
         self.leases.add(lease)
+        if lease.fetching is not None:
+            self._fetching.add(lease)
         if self._last_seconds is not None:
             lease.limit(self._last_seconds)
             lease.settle()
@@ -206,7 +219,7 @@ class Taker:
             self._pace.reset()
             self._suspect_since, self._suspect_seen_at = math.inf, -math.inf
             # A late loop would leave replies unread while their leases run out.
-            is_narrow = taken.get("serial") or self._brokers.loop.is_late
+            is_narrow = taken.get("serial") or self._brokers.loop.is_late or lease.fetching is not None
             self._width = 1 if is_narrow else min(self._width + 1, MOST_TAKES)
             self._waiting[lease] = Timer()
             self._fill_places()

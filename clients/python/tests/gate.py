@@ -10,6 +10,7 @@ import zmq
 from support import BROKER, KEY
 
 from compasso import Data
+from compasso._codec import decode
 
 
 class Request(NamedTuple):
@@ -27,6 +28,8 @@ class Gate:
         """The requests for these services wait here."""
         self.unanswered: set[str] = set()
         """The replies of these services wait here."""
+        self.lost: set[str] = set()
+        """The replies of these services are thrown away."""
         self.unknown: set[str] = set()
         """These services get another name, so the servers refuse them as older ones do."""
         self.requests: list[Request] = []
@@ -65,14 +68,15 @@ class Gate:
                 if frames[-1] == b"withdraw":
                     requests.append(("", frames))
                 else:
-                    self.requests.append(Request(**msgpack.unpackb(frames[-1])))
+                    self.requests.append(Request(**decode(frames[-1])))
                     if self.requests[-1].service in self.unknown:
-                        frames[-1] = msgpack.packb({**msgpack.unpackb(frames[-1]), "service": "no:service"})
+                        frames[-1] = msgpack.packb({**decode(frames[-1]), "service": "no:service"})
                     requests.append((self.requests[-1].service, frames))
             if self._far in ready:
                 frames = self._far.recv_multipart()
-                replies.append((msgpack.unpackb(frames[-1])["service"], [client, *frames]))
+                replies.append((decode(frames[-1])["service"], [client, *frames]))
             requests = _pass_on(requests, self.held.copy(), self._far)
+            replies = [reply for reply in replies if reply[0] not in self.lost]
             replies = _pass_on(replies, self.unanswered.copy(), self._near)
         self._near.close(0)
         self._far.close(0)

@@ -70,7 +70,8 @@ class Calls(Case):
         idle = self.queue("idle")
         waits = [asyncio.ensure_future(client.result(self.name, later)) for _ in range(20)]
         waits.append(asyncio.ensure_future(client.call("queue.take", {"queue": idle.name, "wait_ms": 30_000})))
-        await until(lambda: {call._service for call in client._brokers.calls.copy()} == {"queue:results", "queue.take"})
+        calls: set[Any] = client._brokers.calls
+        await until(lambda: {call._service for call in calls.copy()} == {"queue:results", "queue.take"})
         await cancel(*waits)
         await client.call("users")
         self.assertEqual(client._brokers.calls, set())

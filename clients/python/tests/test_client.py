@@ -28,7 +28,7 @@ class Calls(Case):
         with self.refused("bad_request", "cannot be encoded"):
             self.client.call("publish", {"payload": {1, 2}})
         with self.refused("too_large"):
-            self.client.call("publish", {"payload": bytes(1 << 20)})
+            self.client.call("publish", {"message": "x" * (1 << 20)})
 
     def test_a_write_whose_reply_is_lost_takes_effect_once_through_the_next_broker(self) -> None:
         self.fill()
@@ -158,7 +158,7 @@ class Workers(Case):
                 raise JobError("never \ud800", final=True)
             if job.payload == "channel":
                 job.send("", 1)
-            return {"large": "x" * 300_000, "set": {1}}.get(job.payload, "fine")
+            return {"large": "x" * (17 << 20), "set": {1}}.get(job.payload, "fine")
 
         self.client.work(self.name, handle, batch=10)
         self.assertEqual([self.result(numbers[0]), self.result(numbers[5]), len(leases)], ["fine", "fine", 1])

@@ -90,8 +90,8 @@ class Gathering(Case, unittest.IsolatedAsyncioTestCase):
         self.assertEqual(len(set(await outcomes(self.begin(*range(1002))))), 1002)
         self.assertEqual(self.sizes(), [1000, 2])
         self.gate.requests.clear()
-        ends = await outcomes(self.begin(*["x" * 120_000] * 3, "x" * 400_000, "x" * 2**20))
-        self.assertEqual([list(map(type, ends[:3])), ends[3:]], [[int] * 3, ["too_large"] * 2])
+        ends = await outcomes(self.begin(*["x" * 120_000] * 3, "x" * 400_000, "x" * (17 << 20)))
+        self.assertEqual([list(map(type, ends[:4])), ends[4]], [[int] * 4, "too_large"])
         self.assertEqual(self.sizes(), [2, None, None])
         self.gate.requests.clear()
         # As JSON, each of these characters takes six bytes.

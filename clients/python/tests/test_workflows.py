@@ -26,7 +26,7 @@ class Threads(Case):
 
         def handle(job: Job) -> None:
             with ThreadPoolExecutor(1) as pool:
-                for name, payload in ("twice", 1), ("twice", 2), ("large", "x" * 300_000):
+                for name, payload in ("twice", 1), ("twice", 2), ("large", "x" * (17 << 20)):
                     pool.submit(job.step, name, steps, payload)
 
         steps.work(lambda _: None)
@@ -111,7 +111,7 @@ class Coroutines(Case):
 
     def test_a_refusal_in_a_task_that_nobody_asks_fails_the_parent(self) -> None:
         async def handle(step: MakeStep) -> None:
-            await asyncio.gather(step("x" * 2_000_000), return_exceptions=True)
+            await asyncio.gather(step([[[[[[[[[[["too deep"]]]]]]]]]]]), return_exceptions=True)
             await until(asyncio.create_task(step({1})).done)
 
         with self.refused("job_dead", "cannot be encoded"):

@@ -11,7 +11,11 @@ import { startCluster } from '../../support/cluster/cluster.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { watch } from '../processes/broker-harness.ts'
+import { crossLargeValues } from './python-large.ts'
 import { crossLanguages } from './python-workflow.ts'
+
+/** An erasure lets other requests wait, so this file runs last. */
+const ERASING = 'test_large.py'
 
 test('the Python package passes its tests', { skip: packageIsMissing(), concurrency: 2 }, async (t) => {
   const cluster = await startCluster({ servers: 1, env: { ACCESS: 'keys' } })
@@ -48,10 +52,12 @@ test('the Python package passes its tests', { skip: packageIsMissing(), concurre
     })
   await Promise.all([
     ...readdirSync(cwd)
-      .filter((file) => /^test_.*\.py$/.test(file))
+      .filter((file) => /^test_.*\.py$/.test(file) && file !== ERASING)
       .map(run),
     t.test('Node, threads and asyncio take over a workflow from each other, and no step runs twice', (t) =>
       crossLanguages(t, files.KEY),
     ),
+    t.test('Node and Python agree on large values and on their digests', (t) => crossLargeValues(t, files.KEY)),
   ])
+  await run(ERASING)
 })

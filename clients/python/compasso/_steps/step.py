@@ -11,6 +11,7 @@ from .._calls import Brokers, Call
 from .._codec import Data, Fields, encode_fields
 from .._errors import CallError, FinalStepError
 from .._flag import Flag
+from .._large.call import WholeCall
 
 # In UTF-16 code units, as the library for Node counts, so that both hash the same names. Servers count code points.
 DEDUPE_LENGTH = 128
@@ -41,7 +42,7 @@ class Parent(NamedTuple):
                 on_reply(reply)
 
         try:
-            call = Call(self.brokers, service, fields, until_answered=True, abort=self.ended)
+            call = WholeCall(self.brokers, service, fields, until_answered=True, abort=self.ended)
         except CallError as refusal:
             self.brokers.loop.soon(partial(hear, refusal))
             return None
@@ -85,6 +86,8 @@ class Step:
                 return FinalStepError("job_dead", f"{job} is dead: {ended.get('error') or 'its last lease ran out'}")
             case "dropped":
                 return FinalStepError("job_dropped", f"{job} was dropped")
+            case "missing":
+                return FinalStepError(ended["code"], f"{job} has no result: {ended['error']}")
             case "erased":
                 return FinalStepError("expired", f"{job} has no result: that was erased, or has expired")
         return CallError("unauthorised", f"{job} has ended, but the key lacks --read for its queue", False, "no_right")

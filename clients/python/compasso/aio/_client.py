@@ -6,10 +6,11 @@ from datetime import timedelta
 from typing import Any, Literal
 
 from .._base_client import BaseClient
-from .._calls import DEADLINE_MS, Brokers, Call
+from .._calls import Brokers
 from .._codec import Data, encode_fields
 from .._errors import CallError
 from .._generics import Payload, Result
+from .._large.call import ProgramCall
 from .._plans import Ask
 from .._result import result_of
 from ._gathering import Gathering
@@ -41,11 +42,11 @@ class Client(BaseClient):
         data: Mapping[str, Any] | None = None,
         *,
         id: str | None = None,
-        deadline_ms: float = DEADLINE_MS,
+        deadline_ms: float | None = None,
     ) -> Data:
         """Returns the reply's data. Raises CallError. A write that is cancelled may still take effect."""
-        call = Call(self._brokers, service, encode_fields(dict(data or {})), id=id)
-        reply: Data | CallError = await perform(Ask(call, deadline_ms / 1000))
+        call = ProgramCall(self._brokers, service, encode_fields(dict(data or {})), id, deadline_ms)
+        reply: Data | CallError = await perform(Ask(call, call.seconds))
         if isinstance(reply, CallError):
             raise reply
         return reply
@@ -114,7 +115,7 @@ class Client(BaseClient):
 
         Then it ends all calls and subscriptions.
         """
-        await follow(self._close(grace_ms, self._gathering.drain(grace_ms)))
+        await follow(self._close(grace_ms))
 
     async def __aenter__(self) -> "Client":
         return self

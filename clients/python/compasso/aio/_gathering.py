@@ -6,21 +6,20 @@ refuses `jobs` with a retriable error, which gives no such certainty. So the lev
 
 import asyncio
 import time
+from collections import deque
 from functools import partial
 from itertools import groupby
 
 from .._calls import DEADLINE_MS, Brokers, Call
 from .._codec import Data, Fields, encode, join_list, join_map
 from .._errors import CallError
-from .._flag import Flag
 from .._handle import parts_of
+from .._large.call import WholeCall
+from .._large.value import INLINE_BYTES
 from .._level import has_feature, known_feature
-from ._plans import follow, post
+from ._plans import follow, post, resolve
 from ._runner import spawn
 
-# A client that closes gives its adds the grace, within these bounds. Those of a stopped event loop would never end.
-LEAST_GRACE_SECONDS = 2
-MOST_GRACE_SECONDS = 60
 # These refusals may be about only some jobs of a request. They also hold for any earlier copy of it.
 OF_SOME = ("bad_request", "too_large", "full")
 # How a job without options begins.
@@ -57,9 +56,9 @@ class Turn:
     """The adds of one turn to one queue, until all have ended. Only their event loop uses it."""
 
     def __init__(self, brokers: Brokers, queue: str) -> None:
-        self.ended = Flag()
         self._brokers = brokers
         self._channel = encode(queue)
+        self.ended = brokers.writes.begin()
         self._loop = asyncio.get_running_loop()
         self._adds: list[Add] = []
         self._open = 0
@@ -97,9 +96,8 @@ class Turn:
 
     def _send_all(self, adds: list[Add], until: float) -> None:
         if len(adds) > 1 and known_feature(self._brokers, "many_jobs"):
-            # The erasure of a job's key would let all jobs of its request wait.
-            for has_key, run in groupby(adds, lambda add: "key" in add.fields):
-                (self._send_each if has_key else self._send_in_parts)(list(run), until)
+            for is_alone, run in groupby(adds, _needs_own_request):
+                (self._send_each if is_alone else self._send_in_parts)(list(run), until)
         else:
             self._send_each(adds, until)
 
@@ -118,7 +116,7 @@ class Turn:
 
     def _request(self, adds: list[Add], fields: Fields, until: float) -> None:
         try:
-            call = Call(self._brokers, "enqueue", {"channel": self._channel, **fields})
+            call = WholeCall(self._brokers, "enqueue", {"channel": self._channel, **fields})
             call.submit(partial(post, self._loop, self._hear, adds), until - time.monotonic())
         except CallError as error:
             _fail(adds, error)
@@ -143,6 +141,11 @@ class Turn:
             self._send_each(adds, time.monotonic() + DEADLINE_MS / 1000)
 
 
+def _needs_own_request(add: Add) -> bool:
+    # The erasure of a job's key would let all jobs of its request wait, and so would an upload.
+    return "key" in add.fields or len(add.fields["payload"]) > INLINE_BYTES
+
+
 def _in_list(add: Add) -> bytes:
     return BEFORE_PAYLOAD + add.fields["payload"] if len(add.fields) == 1 else join_map(add.fields)
 
@@ -164,33 +167,28 @@ class Gathering:
     def __init__(self, brokers: Brokers) -> None:
         self._brokers = brokers
         self._current: dict[tuple[asyncio.AbstractEventLoop, str], Turn] = {}
-        self._open: set[Turn] = set()
+        self._unencoded: dict[asyncio.AbstractEventLoop, deque[asyncio.Future[None]]] = {}
+
+    async def add_long(self, queue: str, options: Fields, payload: bytes | str) -> tuple[int, bool]:
+        """Such a payload cannot change, so it is encoded later: one in each turn, which keeps the turns short."""
+        loop = asyncio.get_running_loop()
+        if loop not in self._unencoded:
+            loop.call_soon(self._let_one_encode, loop)
+        self._unencoded.setdefault(loop, deque()).append(allowed := loop.create_future())
+        with self._brokers.writes.during():
+            await allowed
+            return await self.turn(queue).add({**options, "payload": encode(payload)})
+
+    def _let_one_encode(self, loop: asyncio.AbstractEventLoop) -> None:
+        resolve(self._unencoded[loop].popleft())
+        if self._unencoded[loop]:
+            loop.call_soon(self._let_one_encode, loop)
+        else:
+            del self._unencoded[loop]
 
     def turn(self, queue: str) -> Turn:
         key = asyncio.get_running_loop(), queue
         if (turn := self._current.get(key)) is None:
             turn = self._current[key] = Turn(self._brokers, queue)
-            self._open.add(turn)
-            turn.ended.listen(partial(self._open.discard, turn))
             key[0].call_soon(lambda: self._current.pop(key).send())
         return turn
-
-    def drain(self, grace_ms: float | None) -> Flag:
-        """The flag is set when the adds that have begun have ended, or when the grace is over."""
-        drained = Flag()
-        left = self._open.copy()
-
-        def note(turn: Turn) -> None:
-            left.discard(turn)
-            if not left:
-                drained.set()
-
-        if not left:
-            drained.set()
-        else:
-            grace = MOST_GRACE_SECONDS if grace_ms is None else grace_ms / 1000
-            seconds = min(max(LEAST_GRACE_SECONDS, grace), MOST_GRACE_SECONDS)
-            self._brokers.loop.soon(partial(self._brokers.loop.after, seconds, drained.set))
-        for turn in left.copy():
-            turn.ended.listen(partial(note, turn))
-        return drained
