@@ -8,6 +8,7 @@ import { asExact, asValue } from '../../src/protocol/msgpack/payload-values.ts'
 import { decodeAround } from '../../src/protocol/msgpack/split-payloads.ts'
 import { REPLIES } from '../../src/protocol/payload/fields.ts'
 import { Payload } from '../../src/protocol/payload/payload.ts'
+import { isValidJson } from '../../src/protocol/payload/valid-json.ts'
 import { JSON_TEXT, MESSAGEPACK } from '../formats.ts'
 import { type Targets, unless } from '../target.ts'
 
@@ -41,7 +42,10 @@ export const PAYLOADS: Targets = {
     format: JSON_TEXT,
     samples: SAMPLES.map((json) => Buffer.from(json)),
     read(input) {
+      const isValid = isValidJson(input)
+      if (isValid) JSON.parse(input.toString())
       const payload = unless(PayloadError, () => parsePayload(input.toString()))
+      assert.ok(isValid || payload === undefined)
       return payload !== undefined && check(payload)
     },
   }),

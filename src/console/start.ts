@@ -1,6 +1,7 @@
 /** Starts the console: the HTTP gateway, with the page and its routes. */
 
 import { type Client, connect } from '../client/client.ts'
+import { KEEPS_LARGE } from '../client/payload-reader.ts'
 import { watchCluster } from '../client/readiness.ts'
 import { SHARED_CLOCK } from '../client/shared-clock.ts'
 import { SKIPPED } from '../core/records/lines.ts'
@@ -45,7 +46,13 @@ const LEAVE_MS = 200
 export async function startConsole(context: RoleContext): Promise<void> {
   const { config, logger, clientKey, clusterKey, audit, onStop, setHealth, setClock, measure } = context
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
-  const options = { broker: config.brokerUrls, proxy: config.proxyOutUrls, key: clientKey, [SHARED_CLOCK]: ownClock }
+  const options = {
+    broker: config.brokerUrls,
+    proxy: config.proxyOutUrls,
+    key: clientKey,
+    [SHARED_CLOCK]: ownClock,
+    [KEEPS_LARGE]: true,
+  }
   const client = connect({ ...options, log: logger, exactPayloads: true })
   const keys = await shareKeys({ config, clusterKey, logger, audit }, 'console')
   const connectWith = (key: Credentials): Client =>
@@ -68,10 +75,10 @@ export async function startConsole(context: RoleContext): Promise<void> {
     client,
     logger,
     openRpc,
-    invokeFor: (key, noRoom, request, beginWait) => {
+    invokeFor: (key, noRoom, request, beginWait, hold) => {
       const discover = async (): Promise<object> => servedAt(await openRpc(), request)
       return createInvoke(
-        { client: access.clientFor(request), methods, allMethods, discover, semaphore },
+        { client: access.clientFor(request), methods, allMethods, discover, semaphore, hold },
         key,
         noRoom,
         beginWait,

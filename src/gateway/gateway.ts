@@ -9,6 +9,7 @@ import type { Client } from '../client/client.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { type GuardOptions, refusalOf } from '../platform/process/http-guard.ts'
 import type { Reason } from '../protocol/errors.ts'
+import { Room } from '../rpc/large/room.ts'
 import { shareConnections } from './access/shares.ts'
 import { addEventsRoute, askToReconnect, isEventSource, STOPPING } from './events/events-route.ts'
 import { addFrontPage, type PageFiles } from './front-page.ts'
@@ -16,11 +17,13 @@ import { endsConnection, errorBody, HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import { servedAt } from './openrpc-server.ts'
 import { decodeRequests } from './request-text.ts'
+import { isSendingLarge } from './rpc-body.ts'
 import { addRpcRoute, type RpcRouteOptions } from './rpc-route.ts'
 import { closeSilent } from './silence.ts'
 import { createWaits } from './waits.ts'
 
 export type GatewayOptions = {
+  /** It must keep `large` in its replies and subscriptions. */
   client: Client
   openRpc(): object | Promise<object>
   logger: Logger
@@ -57,14 +60,16 @@ export function createGateway(options: GatewayOptions): Gateway {
   })
   decodeRequests(app)
   const waits = createWaits()
+  const room = new Room(HTTP_LIMITS.large.bytes)
   addRpcRoute(app, {
+    room,
     invokeFor,
     waits,
     onCalls: (count) => {
       calls += count
     },
   })
-  const events = addEventsRoute(app, client, logger)
+  const events = addEventsRoute(app, client, logger, room)
   for (const add of options.routes ?? []) add(app)
   const read = (url: string, handler: (request: FastifyRequest, reply: FastifyReply) => unknown): void => {
     app.route({ method: ['GET', 'HEAD'], url, handler: async (request, reply) => handler(request, reply) })
@@ -181,7 +186,7 @@ function addGuard(app: FastifyInstance, guard: GuardOptions): void {
       .code(204)
       .headers({
         'access-control-allow-methods': 'GET, HEAD, POST',
-        'access-control-allow-headers': 'authorization, content-type, idempotency-key, last-event-id',
+        'access-control-allow-headers': 'authorization, content-type, idempotency-key, last-event-id, prefer',
         'access-control-max-age': '600',
       })
       .send()
@@ -200,6 +205,7 @@ function sendError(reply: FastifyReply, status: number, message: string, reason?
 
 /** Answers requests that are not valid HTTP or arrive too slowly. Fastify has no response object for them, only the socket. */
 function refuseConnection(error: Error & { code?: string }, socket: Socket): void {
+  if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT' && isSendingLarge(socket)) return
   if (!socket.writable || error.code === 'ECONNRESET') {
     socket.destroy()
     return

@@ -13,6 +13,9 @@ export class HttpError extends Error {
   }
 }
 
+export const busy = (what: string): HttpError =>
+  new HttpError(503, `too many ${what} are in progress, try again`, 'overloaded')
+
 /** After these errors the rest of the body is not read, so the connection must be closed. */
 export const endsConnection = (statusCode: number): boolean => [408, 413, 415, 429, 503].includes(statusCode)
 

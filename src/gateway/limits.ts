@@ -29,8 +29,22 @@ export const HTTP_LIMITS = {
   waits: 256,
   /** Calls in progress, including notifications. Further requests get 503. */
   calls: 10_000,
-  /** The bodies of all requests in progress. Further requests get 503. */
+  /** The bodies of up to 1 MiB of all requests in progress. Further requests get 503. */
   bodyBytes: 16 << 20,
+  /** Requests to `/rpc` with a longer body, or with large values in their reply. Further ones get 503 or -32010. */
+  largeRequests: 128,
+  large: {
+    /** Longer bodies, and the large values of replies and events, together. Such a value counts twice. */
+    bytes: 64 << 20,
+    /** Time for which a request waits for that room. It then gets 503 or -32010. */
+    waitMs: 10_000,
+    /** The interval in which the sender or reader of a large value must make progress. */
+    paceMs: 10_000,
+    /** The progress in that interval. With less, the connection is closed. */
+    paceBytes: 1 << 20,
+    /** Silence while the gateway stores or fetches a large value. */
+    silenceMs: 120_000,
+  },
   /**
    * JSON values in all requests in progress. Further requests get 503. Two bytes of text may become a value that takes
    * a hundred bytes of memory.
@@ -53,7 +67,7 @@ export const HTTP_LIMITS = {
   keyLength: 60,
   /** Time for the headers of a request to arrive. */
   headersMs: 5000,
-  /** Time for a whole request to arrive. */
+  /** Time for a whole request of up to 1 MiB to arrive. */
   requestMs: 10_000,
   /**
    * Silence during a request, or on a stream that is not read. `wait_ms` is added. This is longer than a call may take,

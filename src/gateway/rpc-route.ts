@@ -1,13 +1,20 @@
 /** The route `POST /rpc`. It limits how many requests, calls and bytes are in progress, for all clients together. */
+
+import { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CallError } from '../client/client.ts'
 import { type ErrorCode, isRetriable, type Reason } from '../protocol/errors.ts'
-import { LIMITS } from '../protocol/limits.ts'
 import { checkId } from '../protocol/names.ts'
+import { LARGE_JSON_BYTES } from '../protocol/payload/large-json.ts'
 import { type BeginWait, refusal } from '../rpc/calls.ts'
-import { answer, type Invoke, type RpcError, readMessage } from '../rpc/json-rpc.ts'
-import { HttpError } from './http-error.ts'
+import { answer, type Invoke, type RpcError } from '../rpc/json-rpc.ts'
+import { ABOVE_LARGE, readAnyMessage } from '../rpc/large/body.ts'
+import type { Hold } from '../rpc/large/replies.ts'
+import { NO_ROOM, type Room } from '../rpc/large/room.ts'
+import { busy, HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import { slicesOf, watchPace } from './pace.ts'
+import { readBody } from './rpc-body.ts'
 import { noAmounts, Ticket } from './ticket.ts'
 import type { Waits } from './waits.ts'
 
@@ -16,43 +23,61 @@ export type RpcRouteOptions = {
    * Creates the function that carries out the calls of one HTTP request.
    * @param key its idempotency key, or null
    * @param noRoom returns an error if there is no room for another large result, otherwise null
+   * @param hold undefined if the caller wants no large values
    */
-  invokeFor(key: string | null, noRoom: () => CallError | null, request: FastifyRequest, beginWait: BeginWait): Invoke
+  invokeFor(
+    key: string | null,
+    noRoom: () => CallError | null,
+    request: FastifyRequest,
+    beginWait: BeginWait,
+    hold: Hold | undefined,
+  ): Invoke
+  room: Room
   waits: Waits
   /** Called with the number of calls in each request. */
   onCalls(count: number): void
 }
 
-export function addRpcRoute(app: FastifyInstance, { invokeFor, waits, onCalls }: RpcRouteOptions): void {
+export function addRpcRoute(app: FastifyInstance, { invokeFor, room, waits, onCalls }: RpcRouteOptions): void {
   const used = noAmounts()
   const tickets = new WeakMap<FastifyRequest, Ticket>()
 
   const admit = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
     checkBodyHeaders(request)
-    const ticket = new Ticket(used)
+    const ticket = new Ticket(used, room)
     if (!ticket.take('requests', 1)) throw busy('requests')
     tickets.set(request, ticket)
     reply.raw.once('close', () => ticket.release())
   }
-  const read = (request: FastifyRequest, payload: AsyncIterable<Buffer>): Promise<Buffer> =>
-    readBody(payload, tickets.get(request)!)
+  const read = (request: FastifyRequest): Promise<Buffer> => readBody(request.raw, tickets.get(request)!)
 
   const handle = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
     const ticket = tickets.get(request)!
     const key = readKey(request.headers['idempotency-key'])
     const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
-    const message = readMessage(body, (values) => ticket.take('values', values))
+    const message = readAnyMessage(body, (values) => ticket.take('values', values))
     if (message === null) throw busy('values')
+    if (typeof message === 'string') throw new HttpError(413, message)
     const count = message.entries.length
     if (!ticket.take('calls', count)) throw busy('calls')
     ticket.holders++
     onCalls(count)
-    const invoke = invokeFor(key, () => ticket.noRoom, request, waits.of(reply.raw))
+    const hold: Hold = async (bytes) => {
+      reply.raw.socket?.setTimeout(HTTP_LIMITS.large.silenceMs)
+      await ticket.hold(bytes)
+      if (request.socket.destroyed) throw NO_ROOM
+    }
+    const wantsWhole = !request.headers.prefer?.includes('large=preview')
+    const invoke = invokeFor(key, () => ticket.noRoom, request, waits.of(reply.raw), wantsWhole ? hold : undefined)
     const { response, done } = answer(message, invoke, (bytes) => admitResult(ticket, bytes))
     void done.then(() => ticket.release())
     const text = await response
     if (text === null) return reply.code(204).send()
-    return reply.type('application/json; charset=utf-8').send(`${text}\n`)
+    reply.type('application/json; charset=utf-8')
+    if (ticket.taken.largeRequests === 0 || request.socket.destroyed) return reply.send(`${text}\n`)
+    const bytes = Buffer.from(`${text}\n`)
+    reply.raw.once('close', watchPace(request.socket))
+    return reply.header('content-length', bytes.length).send(Readable.from(slicesOf(bytes)))
   }
 
   // In a scope of its own, because it reads its body in its own way.
@@ -71,18 +96,7 @@ function checkBodyHeaders({ headers }: FastifyRequest): void {
     throw new HttpError(415, 'the content type must be application/json, in UTF-8')
   if ((headers['content-encoding'] || 'identity').toLowerCase() !== 'identity')
     throw new HttpError(415, 'the body must not be compressed')
-  if (Number(headers['content-length'] ?? 0) > LIMITS.frameBytes) throw tooLarge()
-}
-
-/** Reads a body. Its bytes count from their arrival, so that a request cannot reserve memory by announcing a large body. */
-async function readBody(payload: AsyncIterable<Buffer>, ticket: Ticket): Promise<Buffer> {
-  const chunks: Buffer[] = []
-  for await (const chunk of payload) {
-    if (ticket.taken.bodyBytes + chunk.length > LIMITS.frameBytes) throw tooLarge()
-    if (!ticket.take('bodyBytes', chunk.length)) throw busy('bodies')
-    chunks.push(chunk)
-  }
-  return Buffer.concat(chunks)
+  if (Number(headers['content-length'] ?? 0) > LARGE_JSON_BYTES) throw new HttpError(413, ABOVE_LARGE)
 }
 
 /** Reads the header Idempotency-Key. In the IETF's draft it is a string in quotes; without quotes it is accepted too. */
@@ -110,7 +124,3 @@ function refuseResult(ticket: Ticket, code: ErrorCode, why: string, reason?: Rea
   ticket.noRoom = new CallError(code, why, isRetriable(code), reason)
   return refusal(code, `the call was carried out, but ${why}`, reason)
 }
-
-const tooLarge = (): HttpError => new HttpError(413, `the body must have at most ${LIMITS.frameBytes} bytes`)
-const busy = (what: string): HttpError =>
-  new HttpError(503, `too many ${what} are in progress, try again`, 'overloaded')

@@ -1,12 +1,20 @@
 /** The limited resources that all requests to `/rpc` share, and what one request has taken of them. */
 import type { CallError } from '../client/client.ts'
+import { NO_ROOM, type Room } from '../rpc/large/room.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
-const RESOURCES = ['requests', 'calls', 'bodyBytes', 'values', 'replies'] as const
+const RESOURCES = ['requests', 'calls', 'bodyBytes', 'values', 'replies', 'largeRequests'] as const
 type Resource = (typeof RESOURCES)[number]
 type Amounts = Record<Resource, number>
 
-export const noAmounts = (): Amounts => ({ requests: 0, calls: 0, bodyBytes: 0, values: 0, replies: 0 })
+export const noAmounts = (): Amounts => ({
+  requests: 0,
+  calls: 0,
+  bodyBytes: 0,
+  values: 0,
+  replies: 0,
+  largeRequests: 0,
+})
 
 /** The resources that one request has taken. They are returned when its response has been sent and all its calls have ended. */
 export class Ticket {
@@ -15,9 +23,12 @@ export class Ticket {
   noRoom: CallError | null = null
   holders = 1
   readonly #used: Amounts
+  readonly #room: Room
+  #released: AbortController | undefined
 
   /** @param used what all requests have taken together */
-  constructor(used: Amounts) {
+  constructor(used: Amounts, room: Room) {
+    this.#room = room
     this.#used = used
   }
 
@@ -29,8 +40,26 @@ export class Ticket {
     return true
   }
 
+  /** Counts the request among the large ones, once. */
+  takeLarge(): boolean {
+    return this.holders > 0 && (this.taken.largeRequests > 0 || this.take('largeRequests', 1))
+  }
+
+  /** Waits for room for large values. @throws {CallError} if there is none */
+  async hold(bytes: number): Promise<void> {
+    if (!this.takeLarge()) throw NO_ROOM
+    this.#released ??= new AbortController()
+    await this.#room.hold(bytes, this.#released.signal, HTTP_LIMITS.large.waitMs)
+  }
+
+  giveBack(resource: Resource): void {
+    this.#used[resource] -= this.taken[resource]
+    this.taken[resource] = 0
+  }
+
   release(): void {
     if (--this.holders > 0) return
-    for (const resource of RESOURCES) this.#used[resource] -= this.taken[resource]
+    for (const resource of RESOURCES) this.giveBack(resource)
+    this.#released?.abort()
   }
 }

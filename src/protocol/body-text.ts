@@ -1,4 +1,5 @@
 /** Decodes JSON bodies, whether they come over ZeroMQ, HTTP or AMQP. JSON between programs is UTF-8 (RFC 8259, section 8.1). */
+import { isUtf8 } from 'node:buffer'
 
 /** Why a body is not text: it is UTF-16, or a line of it, counted from 1, has bytes of another encoding. */
 export type NotUtf8 = { cause: 'utf-16' } | { cause: 'bytes'; line: number }
@@ -16,6 +17,9 @@ export function decodeBody(body: Uint8Array): string | NotUtf8 {
     return { cause: 'bytes', line: firstWrongLine(body) }
   }
 }
+
+/** The same check, which makes no text of a valid body. @internal */
+export const whyNotUtf8 = (body: Uint8Array): NotUtf8 | null => (isUtf8(body) ? null : (decodeBody(body) as NotUtf8))
 
 export const describeNotUtf8 = (why: NotUtf8): string =>
   why.cause === 'utf-16'

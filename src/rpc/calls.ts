@@ -1,14 +1,18 @@
 /** Turns JSON-RPC calls into requests to the cluster. */
 
+import type { WaitOptions } from '../client/calls/requests.ts'
 import { waitOf } from '../client/calls/waits.ts'
 import { CallError, type CallOptions, type Client, type Data } from '../client/client.ts'
 import { isAboutPassword } from '../protocol/envelope.ts'
 import { type ErrorCode, isRetriable, type Reason, readCode, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
+import { IN_REPLIES } from '../protocol/payload/fields.ts'
 import { RPC_ERROR_OF, RPC_ERRORS, RPC_OTHER } from '../protocol/rpc-errors.ts'
 import { isServedName, SERVE } from '../protocol/served.ts'
 import { BUILT_IN_PREFIX, SHARED_NAMES } from '../protocol/shared-names.ts'
 import type { Invocation, Invoke, RpcError } from './json-rpc.ts'
+import { ABOVE_FRAME, withCutPayloads } from './large/body.ts'
+import { createComplete, type Hold } from './large/replies.ts'
 import { dataOf, keepPayloads, type Methods } from './methods.ts'
 import { createSemaphore, type Semaphore } from './semaphore.ts'
 
@@ -24,6 +28,8 @@ export type CallsOptions = {
   discover(): unknown
   /** Limits how many calls with large replies run at the same time. */
   semaphore: Semaphore
+  /** Without it, replies have `large` in place of their large values. */
+  hold?: Hold | undefined
 }
 
 type NoRoom = () => CallError | null
@@ -50,7 +56,8 @@ const TOO_MANY = new CallError(
  * @param beginWait without it, and in a batch, `wait_ms` is taken as 0
  */
 export function createInvoke(options: CallsOptions, key: string | null, noRoom: NoRoom, beginWait?: BeginWait): Invoke {
-  const { client, methods, allMethods, discover } = options
+  const { client, methods, allMethods, discover, hold } = options
+  const complete = hold && createComplete(client.call, hold)
   const largeCall = createLargeCall(options, noRoom)
   return async (sent) => {
     const bare = sent.method.slice(BUILT_IN_PREFIX.length)
@@ -71,21 +78,24 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
       // Ids are public, and a key may be a digest of the request. A login can be repeated without one.
       const id =
         key === null || isPasswordLogin(method, named.data) ? {} : { id: index === null ? key : `${key}.${index}` }
-      const { largeReplies, publishes } = methods.get(method) ?? {}
+      const { largeReplies, publishes, isOfPlugin } = methods.get(method) ?? {}
+      if (invocation.large !== undefined) {
+        if (isOfPlugin) return { error: refusal('too_large', ABOVE_FRAME) }
+        const own: WaitOptions = { ...id, isCopy: true, alone: true }
+        return { result: await client.call(method, withCutPayloads(method, named.data, invocation.large), own) }
+      }
+      // Large values are fetched after the call has given back its slot.
+      const keeping = Object.hasOwn(IN_REPLIES, method) && !SHARED_NAMES.has(method) && { keepsLarge: true }
       // In one batch, the publications of unrelated callers would reach subscribers as an array.
       const alone = publishes && index === null ? { alone: true } : {}
       const waitMs = waitOf(method, named.data)
       const signal = waitMs > 0 && index === null ? beginWait?.(waitMs) : null
       // A call that waits takes no slot, because a few idle workers would keep all slots.
-      if (signal) return { result: await client.call(method, named.data, { ...id, signal }) }
-      const call = largeReplies ? largeCall : client.call
-      return {
-        result: await call(method, waitMs > 0 ? { ...named.data, wait_ms: 0 } : named.data, {
-          ...id,
-          ...alone,
-          ...(builtIn && { builtIn }),
-        }),
-      }
+      const call = largeReplies && !signal ? largeCall : client.call
+      const data = waitMs > 0 && !signal ? { ...named.data, wait_ms: 0 } : named.data
+      const more = signal ? { signal } : { ...alone, ...(builtIn && { builtIn }) }
+      const result = await call(method, data, { ...id, ...keeping, ...more })
+      return keeping && complete && !isOfPlugin ? await complete(method, data, result) : { result }
     } catch (error) {
       return { error: errorOf(error, invocation) }
     }

@@ -23,8 +23,12 @@ export type Invocation = {
   index: number | null
   /** Finds the text of `params`. Only calls that may have payloads or long integers have it. */
   paramsText?: () => string
+  /** The JSON of the payloads that were cut out of the body, by their paths, such as `jobs.0.payload`. */
+  large?: Map<string, Buffer>
 }
-export type Invoke = (invocation: Invocation) => Promise<{ result: unknown } | { error: RpcError }>
+/** `largeBytes`: so much of its JSON is large values, which have their room already. */
+export type Result = { result: unknown; largeBytes?: number }
+export type Invoke = (invocation: Invocation) => Promise<Result | { error: RpcError }>
 
 /** Called before a result becomes part of the response. @returns an error to send instead, or null */
 export type Admit = (bytes: number) => RpcError | null
@@ -131,7 +135,7 @@ async function respond(entry: Entry, invoke: Invoke, admit: Admit): Promise<stri
     if (entry.id === undefined) return ''
     if ('error' in outcome) return responseOf('error', outcome.error, id)
     const text = responseOf('result', outcome.result ?? null, id)
-    const noRoom = admit(Buffer.byteLength(text))
+    const noRoom = admit(Math.max(0, Buffer.byteLength(text) - (outcome.largeBytes ?? 0)))
     return noRoom === null ? text : responseOf('error', noRoom, id)
   } catch {
     return responseOf('error', RPC_ERRORS.internal, id)
@@ -144,7 +148,7 @@ const responseOf = (kind: 'result' | 'error', value: unknown, id: Id): string =>
 
 const invalid = (description: string): RpcError => described(RPC_ERRORS.invalidRequest, description)
 
-const described = (error: RpcError, description: string): RpcError => ({
+export const described = (error: RpcError, description: string): RpcError => ({
   ...error,
   data: { code: 'bad_request', description, retriable: false },
 })

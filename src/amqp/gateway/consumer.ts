@@ -52,13 +52,19 @@ async function serve(
   const { content: body, properties } = message
   const key = keyOf(options.idSecret, properties.correlationId || properties.messageId, queue, body)
   const wantsReply = Boolean(properties.replyTo)
+  let onSent = (): void => {}
+  const sent = new Promise<void>((resolve) => {
+    onSent = resolve
+  })
   try {
-    const reply = await handler({ body, contentType: properties.contentType, wantsReply, key, signal })
+    const reply = await handler({ body, contentType: properties.contentType, wantsReply, key, signal, sent })
     if (reply !== null && wantsReply) await sendReply(channel, signal, message, reply)
     channel.ack(message)
   } catch (error) {
     // It would fail again, so it does not go back to the queue. A dead-letter exchange gets it, if the queue has one.
     channel.reject(message, false)
     complain('rejected a request that cannot be answered', { queue, id: key, why: String(error) })
+  } finally {
+    onSent()
   }
 }

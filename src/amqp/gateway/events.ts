@@ -4,7 +4,9 @@
  * A queue that refuses an event misses it.
  */
 import type { ChannelModel, ConfirmChannel } from 'amqplib'
+import type { WaitOptions } from '../../client/calls/requests.ts'
 import type { Client } from '../../client/client.ts'
+import { wholeItem } from '../../client/large/whole-item.ts'
 import { type Item, type Page, readPage, watchFloor } from '../../client/subscriptions/pages.ts'
 import { endedBy, pause } from '../../platform/base/waiting.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
@@ -21,20 +23,40 @@ const POSITION_QUEUE = 'compasso.events.position'
 const CLASSIC = { durable: true, arguments: { 'x-queue-type': 'classic' } }
 
 const STANDBY_MS = 1000
+/** RabbitMQ closes the channel for a message above its `max_message_size`. Once may have another cause. */
+const MOST_TRIES = 2
 
-export type EventsOptions = { client: Client; logger: Logger; stopping: AbortSignal; onReady(): void }
+export type EventsOptions = {
+  client: Client
+  logger: Logger
+  stopping: AbortSignal
+  /** How often each large event has been sent without an answer. It outlives the channel. */
+  unanswered: Map<number, number>
+  onReady(): void
+}
 
 /** Copies or stands by until `stopping`. */
 export const copyEvents = (
   connection: ChannelModel,
-  { client, logger, stopping, onReady }: EventsOptions,
+  { client, logger, stopping, unanswered, onReady }: EventsOptions,
 ): Promise<void> =>
   withChannel(connection, async (channel, closed) => {
     const ended = endedBy(stopping, closed)
     const { signal } = ended
+    const options: WaitOptions = { keepsLarge: true, deadlineMs: Infinity, signal }
     const read = async (after: number | null): Promise<Page> => {
       const limit = after === null ? 1 : LIMITS.historyItems
-      return readPage(await client.call('publications', { after, limit }, { deadlineMs: Infinity, signal }), after)
+      return withLargeAlone(readPage(await client.call('publications', { after, limit }, options), after))
+    }
+    const publishLarge = async (item: Item): Promise<boolean> => {
+      const tries = unanswered.get(item.n) ?? 0
+      const event = tries < MOST_TRIES ? await wholeItem(client.call, item, options) : { ...item, message: '' }
+      if (event === null) return true
+      if (tries >= MOST_TRIES) logger.warn({ n: item.n }, 'RabbitMQ refuses a large event, so it gets only a preview')
+      unanswered.set(item.n, tries + 1)
+      const isConfirmed = await publishEvent(channel, event as Item)
+      if (!closed.aborted) unanswered.clear()
+      return isConfirmed
     }
     await channel.assertExchange(EVENTS_EXCHANGE, 'topic', { durable: true })
     while ((await channel.assertQueue(LOCK_QUEUE, CLASSIC)).consumerCount > 0) {
@@ -61,7 +83,9 @@ export const copyEvents = (
       const page = await read(position)
       checkFloor(page, position)
       const { items, upTo, more } = page
-      const confirmed = await Promise.all(items.map((item) => publishEvent(channel, item)))
+      const confirmed = await Promise.all(
+        items.map((item) => (item.large === undefined ? publishEvent(channel, item) : publishLarge(item))),
+      )
       closed.throwIfAborted()
       // RabbitMQ does not say which queue is full or down. A retry would go to all subscribers, and hold them up.
       const refused = items.filter((_, index) => !confirmed[index]).map(({ n }) => n)
@@ -76,6 +100,14 @@ export const copyEvents = (
       if (!more) await pause(pollMs, signal)
     }
   })
+
+/** A large event gets a page to itself, so only one is in memory, and no other event is repeated with it. */
+function withLargeAlone(page: Page): Page {
+  const index = page.items.findIndex(({ large }) => large !== undefined)
+  if (index < 0 || page.items.length === 1) return page
+  const items = page.items.slice(0, Math.max(1, index))
+  return { ...page, items, upTo: items.at(-1)!.n, more: true }
+}
 
 function publishEvent(channel: ConfirmChannel, item: Item): Promise<boolean> {
   const { routingKey, text, ...properties } = eventOf(item)

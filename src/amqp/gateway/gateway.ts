@@ -43,6 +43,7 @@ export function runAmqpGateway(options: AmqpGatewayOptions): Promise<void> {
   const complain = createComplaints(logger)
   const handlers = createDialectHandlers(client, complain).set(RPC_QUEUE, createRpcHandler(client, methods, complain))
   const sendReply = createSendReply(idSecret)
+  const unanswered = new Map<number, number>()
   const url = withoutPassword(options.url)
   // The old programs declare their queues as not durable, and fail if they exist as durable ones.
   let allDurable = false
@@ -55,7 +56,7 @@ export function runAmqpGateway(options: AmqpGatewayOptions): Promise<void> {
       }),
     )
     const events = keepRunning(options, `the exchange ${EVENTS_EXCHANGE}`, ended, (onReady) =>
-      copyEvents(connection, { client, logger, stopping, onReady }),
+      copyEvents(connection, { client, logger, stopping, unanswered, onReady }),
     )
     return Promise.all([...consumers, events])
   }

@@ -9,6 +9,8 @@ export type Request = {
   key: string
   /** Aborted when RabbitMQ has taken the request back, to deliver it again. */
   signal: AbortSignal
+  /** Resolves when the reply has left this process. Without it, the caller accounts for the reply's memory. */
+  sent?: Promise<void>
 }
 
 export type Reply = { text: string; contentType?: string }

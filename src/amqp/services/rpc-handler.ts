@@ -1,15 +1,20 @@
 /** Answers JSON-RPC 2.0, with the same methods and errors as the HTTP gateway. */
 import { CallError, type Client } from '../../client/client.ts'
+import { perProcess } from '../../platform/base/per-process.ts'
 import { version } from '../../platform/base/version.ts'
+import { endedBy } from '../../platform/base/waiting.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { LARGE_JSON_BYTES } from '../../protocol/payload/large-json.ts'
 import { createInvoke, refusal } from '../../rpc/calls.ts'
-import { type Admit, answer, type Invoke, type RpcError, readMessage, refused } from '../../rpc/json-rpc.ts'
+import { type Admit, answer, type Invoke, type RpcError, refused } from '../../rpc/json-rpc.ts'
+import { readAnyMessage } from '../../rpc/large/body.ts'
+import { Room } from '../../rpc/large/room.ts'
 import type { Methods } from '../../rpc/methods.ts'
 import { openRpcOf } from '../../rpc/openrpc.ts'
 import { createSemaphore } from '../../rpc/semaphore.ts'
 import { followServed } from '../../rpc/served.ts'
-import { type Handler, JSON_TYPE, MAX_LOGGED } from './request.ts'
+import { type Handler, JSON_TYPE, MAX_LOGGED, type Reply, type Request } from './request.ts'
 
 export const RPC_QUEUE = 'compasso.rpc'
 
@@ -23,14 +28,22 @@ const NO_ROOM = new CallError(
   'the results of this batch are too large together; send smaller batches',
   false,
 )
-const TOO_LARGE = refused(refusal('too_large', `the body must have at most ${LIMITS.frameBytes} bytes`))
+/** For long bodies and for the large values of replies, of all users. */
+const shared = perProcess(() => ({ room: new Room(64 << 20) }))
+/** A reply waits for room only so long, because its own body may be what takes it. */
+const ROOM_WAIT_MS = 10_000
+
+type HoldFor = (bytes: number, waitMs?: number) => Promise<void>
 
 export function createRpcHandler(cluster: Client, methods: Methods, complain: Complain): Handler {
   const allMethods = followServed(cluster, methods)
   const discover = async (): Promise<object> => openRpcOf(await allMethods(), version())
   const semaphore = createSemaphore(LARGE_CALLS)
-  return async ({ body, key, wantsReply, signal }) => {
-    const message = body.length > LIMITS.frameBytes ? TOO_LARGE : readMessage(body)
+  const handle = async ({ body, key, wantsReply, signal }: Request, holdFor: HoldFor): Promise<Reply | null> => {
+    if (body.length > LIMITS.frameBytes && body.length <= LARGE_JSON_BYTES) await holdFor(body.length)
+    const read = readAnyMessage(body, () => true)!
+    const message = typeof read === 'string' ? refused(refusal('too_large', read)) : read
+    const hold = wantsReply ? (bytes: number) => holdFor(bytes, ROOM_WAIT_MS) : undefined
     // Nobody would repeat a call whose time-out is not reported, so such calls have no time limit.
     const isReported = wantsReply && message.entries.every(({ id }) => id !== undefined)
     const call: Client['call'] = (service, data, options) =>
@@ -41,7 +54,7 @@ export function createRpcHandler(cluster: Client, methods: Methods, complain: Co
       if (room >= 0 || bytes <= SMALL_RESULT) return null
       return refusal('too_large', `the call was carried out, but ${NO_ROOM.description}`)
     }
-    const invoke = createInvoke({ client: { call }, methods, allMethods, discover, semaphore }, key, () =>
+    const invoke = createInvoke({ client: { call }, methods, allMethods, discover, semaphore, hold }, key, () =>
       room < 0 ? NO_ROOM : null,
     )
     const logIfUnreported = (index: number, error: RpcError): void => {
@@ -60,5 +73,16 @@ export function createRpcHandler(cluster: Client, methods: Methods, complain: Co
     await done
     const text = await response
     return text === null ? null : { text, contentType: JSON_TYPE }
+  }
+  return async (request) => {
+    let held: AbortController | undefined
+    try {
+      return await handle(request, (bytes, waitMs) => {
+        held ??= endedBy(request.signal)
+        return shared.room.hold(bytes, held.signal, waitMs)
+      })
+    } finally {
+      if (held !== undefined) void Promise.resolve(request.sent).then(() => held!.abort())
+    }
   }
 }

@@ -6,6 +6,7 @@ import { getSystemErrorMap } from 'node:util'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { onAbort } from '../../platform/base/waiting.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { LARGE_JSON_BYTES } from '../../protocol/payload/large-json.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { unguard } from './guard.ts'
 import { lastLines, type Output, readOutput } from './output.ts'
@@ -22,6 +23,8 @@ export type ChildOptions = {
   /** Called when the command runs and cannot outlive this process. */
   onStart?(pid: number): void
   warn(text: string): void
+  /** Whether the output may be a large value. Otherwise it must fit into a frame. */
+  isLarge?: boolean
 }
 
 /** So much of the end of standard error is kept, to say why a command has failed. */
@@ -56,10 +59,11 @@ export async function runChild(command: readonly string[], json: string, options
   const program = command[0]!
   const started = await startWithRetries(command, options)
   options.onStart?.(started.child.pid!)
-  const { output, errors, isInterrupted, isHeld } = await attend(started, json, options.signal)
+  const { output, errors, isInterrupted, isHeld } = await attend(started, json, options)
   const { exitCode, signalCode } = started.child
   if (isInterrupted) throw new ChildError(`${program} was interrupted: ${firstLine(options.signal.reason)}`)
-  if (output === null) throw new TooMuchOutput(`${program} printed more than 1 MiB`)
+  if (output === null)
+    throw new TooMuchOutput(`${program} printed more than ${options.isLarge ? LIMITS.large.bytes >> 20 : 1} MiB`)
   if (exitCode === 0) {
     if (isHeld) options.warn(`${program} has left a process in the background, whose further output is ignored`)
     return readOutput(output, options.warn)
@@ -103,7 +107,9 @@ type Ended = {
 }
 
 /** Feeds a command and reads from it until it has ended. */
-async function attend({ child, stdin, stdout, stderr }: Started, json: string, signal: AbortSignal): Promise<Ended> {
+async function attend({ child, stdin, stdout, stderr }: Started, json: string, options: ChildOptions): Promise<Ended> {
+  const { signal, isLarge } = options
+  const mostBytes = isLarge ? LARGE_JSON_BYTES : LIMITS.frameBytes
   const chunks: Buffer[] = []
   let size = 0
   let errors = Buffer.alloc(0)
@@ -113,7 +119,7 @@ async function attend({ child, stdin, stdout, stderr }: Started, json: string, s
   }
   const collect = (chunk: Buffer): void => {
     size += chunk.length
-    if (size <= LIMITS.frameBytes) chunks.push(chunk)
+    if (size <= mostBytes) chunks.push(chunk)
     else end()
   }
   stdout.on('data', collect)
@@ -139,6 +145,6 @@ async function attend({ child, stdin, stdout, stderr }: Started, json: string, s
   // The streams are still read, because a daemon would get SIGPIPE otherwise.
   stdout.off('data', collect).resume()
   for (const stream of [stdout, stderr]) if (!stream.destroyed) stream.unref()
-  const output = size > LIMITS.frameBytes ? null : Buffer.concat(chunks.splice(0))
+  const output = size > mostBytes ? null : Buffer.concat(chunks.splice(0))
   return { output, errors, isInterrupted, isHeld: !stdout.readableEnded }
 }

@@ -1,6 +1,7 @@
 /** The client with which a command talks to the cluster. */
 
 import { userInfo } from 'node:os'
+import type { WaitOptions } from '../../client/calls/requests.ts'
 import type { CallOptions, Client, Data, ReplyOf, RequestOf, ServiceName } from '../../client/client.ts'
 import { commandName } from '../../platform/base/installation.ts'
 import { type Config, loadConfig } from '../../platform/config/config.ts'
@@ -18,6 +19,8 @@ export type SessionOptions = {
   quiet?: boolean
   /** Whether the saved tokens are neither used nor changed. */
   anonymous?: boolean
+  /** Whether `call` fetches large values. Otherwise it gives `large`, as subscriptions always do here. */
+  whole?: boolean
 }
 
 const STALE = `this answer is stale: it may lack the newest changes — see ${commandName()} status`
@@ -40,15 +43,17 @@ export async function withClient<T>(use: (client: Client) => Promise<T>, options
   await requireProcess('broker', config)
   if (options.proxy === true) await requireProcess('proxy', config)
   const { connect } = await import('../../client/client.ts')
+  const { KEEPS_LARGE } = await import('../../client/payload-reader.ts')
   const client = connect({
     broker: brokerUrls,
     tokens: options.anonymous === true ? undefined : savedTokens(brokerUrls),
     key: clientCredentials(config),
     exactPayloads: true,
-    ...(options.proxy === true && { proxy: proxyOutUrls }),
+    ...(options.proxy === true && { proxy: proxyOutUrls, [KEEPS_LARGE]: true }),
   })
+  const usual: WaitOptions = { builtIn: true, keepsLarge: !options.whole }
   const call = (service: string, data: Data, more?: CallOptions): Promise<Data> =>
-    client.call(service, data, { builtIn: true, ...more })
+    client.call(service, data, { ...usual, ...more })
   const own: Client = Object.assign(Object.create(client), { call })
   try {
     return await use(options.quiet === true ? own : attended(own, config, signal))

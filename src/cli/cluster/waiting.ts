@@ -3,12 +3,15 @@ import type { CallOptions, Client, Data } from '../../client/client.ts'
 import { CallError } from '../../client/error.ts'
 import { onAbort } from '../../platform/base/waiting.ts'
 import type { Config } from '../../platform/config/config.ts'
+import { Payload } from '../../protocol/payload/payload.ts'
 import { EXIT, Failure, Unanswered } from '../failure.ts'
 import { say } from '../terminal/output.ts'
 import type { Symptom } from './diagnose.ts'
 import type { Cause } from './probe.ts'
 
 const NOTICE_AFTER_MS = 1000
+/** A large payload takes its time on a healthy cluster too. */
+const MS_PER_MIB = 500
 const SILENCE: Symptom = { description: 'the cluster is busy, or a process is missing', reason: undefined }
 
 /** Makes a call, says why it takes long, and finds the cause if it gets no final answer. */
@@ -37,7 +40,8 @@ export async function callAndExplain(
     const cause = await explain(refusal ?? SILENCE).catch(() => null)
     if (cause !== null && !isOver) say(`no answer yet: ${cause.what}`)
   }
-  const timer = setTimeout(tell, NOTICE_AFTER_MS)
+  const length = data?.payload instanceof Payload ? data.payload.text.length : 0
+  const timer = setTimeout(tell, NOTICE_AFTER_MS + (length >> 20) * MS_PER_MIB)
   try {
     return await client.call(service, data, { ...options, signal: ending.signal, onRetry }).finally(() => {
       isOver = true

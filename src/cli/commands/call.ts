@@ -17,7 +17,7 @@ import { explainUnloaded } from '../cluster/unloaded.ts'
 import { Failure, misuse } from '../failure.ts'
 import { printJson, printTable, say } from '../terminal/output.ts'
 import { onlyPayloadOfInput } from '../terminal/payloads.ts'
-import { printReply } from '../terminal/reply.ts'
+import { printReply, withPreviews } from '../terminal/reply.ts'
 
 type Options = { data?: string; id?: string; deadline?: number; json?: true }
 
@@ -30,7 +30,7 @@ payload=VALUE is sent unchanged if it is JSON, and as text otherwise. In a field
 '"1.10"' for the text. In a text field, key=null is the text "null"; use --data to send null.
 
 A service in BROKER_ROUTES takes only field=value and --data, and its fields are not checked. A reply with "next" is one
-page of a longer list.
+page of a longer list. Only --json prints the whole of a payload or result above 256 KiB.
 A request that is repeated with the same --id has no second effect and gets the same answer.
 
 Examples:
@@ -58,7 +58,7 @@ export function addCall(program: Command): void {
       if (service === undefined) return listServices(options.json === true)
       const reply = await call(service, words, options)
       if (options.json === true) return printJson(reply)
-      printReply(reply)
+      printReply(withPreviews(service, reply))
       if (reply.next != null && Array.isArray(reply.items ?? reply.users))
         say('this is one page of the answer — to continue, give its next as after or before')
     })
@@ -67,7 +67,7 @@ export function addCall(program: Command): void {
 async function call(
   name: string,
   words: readonly string[],
-  { data = '{}', id = newId(), deadline }: Options,
+  { data = '{}', id = newId(), deadline, json }: Options,
 ): Promise<Data> {
   const services = await allServices()
   const service = services.find((one) => one.name === name) ?? null
@@ -88,7 +88,8 @@ async function call(
   if (service?.workers !== undefined && !loadConfig().brokerRoutes.has(name)) refuseMissingFields(service, all)
   if (all.payload === '-' && isPayloadField(service, 'payload')) all.payload = await onlyPayloadOfInput()
   try {
-    return await withClient((client) => client.call(name, all, { id, builtIn: false, deadlineMs: inMs(deadline) }))
+    const options = { id, builtIn: false, deadlineMs: inMs(deadline) }
+    return await withClient((client) => client.call(name, all, options), { whole: json === true })
   } catch (error) {
     if (!(error instanceof CallError)) throw error
     if (error.code === 'unknown_service' && unloaded !== null) throw new Failure(`${error.code}: ${unloaded}`)

@@ -3,18 +3,19 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { commandName } from '../../platform/base/installation.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { stringify } from '../../protocol/payload/text.ts'
 import { wholeBetween } from '../arguments/numbers.ts'
 import { type Items, readItems } from '../cluster/pages.ts'
 import { withClient } from '../cluster/session.ts'
 import { misuse } from '../failure.ts'
 import { describeEvent } from '../terminal/events.ts'
-import { print, printJson, say } from '../terminal/output.ts'
+import { print, printJson, say, untilPrinted } from '../terminal/output.ts'
 
 type Options = { user?: string; with?: string; limit: number; before?: number; after?: number; json?: true }
 
 const HELP = `
 Prints the newest messages, in the order in which they were sent. "#" is a message's position, which --before and --after
-take.
+take. Of a payload above 256 KiB, the size and the beginning are shown; --json prints all of it.
 
 Examples:
   ./compasso history choro
@@ -47,12 +48,27 @@ export function addHistory(program: Command): void {
         throw misuse(`--with needs --user in place of a channel — ${commandName()} history --help`)
       const request = { ...(channel !== undefined && { channel }), ...asked }
       const found = await withClient((client) => readItems(client, 'history', request))
-      if (json === true) return printJson(found)
+      if (json === true) return found.items.some(({ large }) => large) ? printWhole(found) : printJson(found)
       if (found.items.length === 0) say('there are no messages')
       for (const item of found.items) print(describeEvent(item))
       if (asked.after === 0) sayExpired(found, 'messages')
       sayNext(found, 'messages', asked.after !== undefined)
     })
+}
+
+/** Prints item by item, because all large payloads together may not fit into memory. */
+async function printWhole({ items, ...rest }: Items): Promise<void> {
+  const { wholeItem } = await import('../../client/large/whole-item.ts')
+  await withClient(async (client) => {
+    print('{"items":[')
+    let count = 0
+    for (const item of items) {
+      const whole = await wholeItem(client.call, item)
+      if (whole !== null) print(`${count++ === 0 ? '' : ','}${stringify(whole)}`)
+      await untilPrinted()
+    }
+    print(`],${stringify(rest).slice(1)}`)
+  })
 }
 
 /** Says how to see the items that the limit has left out. */

@@ -26,7 +26,7 @@ If the command gets no answer, the message may still appear later: repeat the co
 
 const PUBLISH_HELP = `${HELP}
 --payload sends any JSON value instead of a text, exactly as it is written. Bytes are {"$bin": "BASE64"}. With
-"--payload -", each JSON value on standard input is a message.
+"--payload -", each JSON value on standard input is a message. A payload may have 16 MiB.
 
 Examples:
   ./compasso publish choro 'Good evening'

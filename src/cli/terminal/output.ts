@@ -18,6 +18,11 @@ export function print(text: string): void {
   process.stdout.write(`${text}\n`)
 }
 
+/** Waits for a slow reader, so that large values do not pile up. */
+export async function untilPrinted(): Promise<void> {
+  if (process.stdout.writableNeedDrain) await new Promise((resolve) => process.stdout.once('drain', resolve))
+}
+
 /** Prints an indented JSON document, for `--json`. */
 export function printJson(value: unknown): void {
   print(escapeJson(indented(value)))

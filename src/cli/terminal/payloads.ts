@@ -1,8 +1,8 @@
 /** Reads payloads that a person gives as JSON. */
 import { decodeLines } from '../../platform/text/decode.ts'
-import { LIMITS } from '../../protocol/limits.ts'
 import { PayloadError } from '../../protocol/msgpack/from-json.ts'
 import { parsePayload } from '../../protocol/msgpack/json-input.ts'
+import { LARGE_JSON_BYTES, LARGE_LIMIT } from '../../protocol/payload/large-json.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
 import { misuse } from '../failure.ts'
 import { say } from './output.ts'
@@ -25,13 +25,13 @@ async function* valuesOfInput(): AsyncGenerator<Payload, void> {
   let open = 0
   let number = 0
   let what = ''
-  for await (const line of decodeLines(process.stdin, 'standard input', { maxBytes: LIMITS.frameBytes })) {
+  for await (const line of decodeLines(process.stdin, 'standard input', LONGEST_LINE)) {
     number++
     if (json === '' && line.trim() === '') continue
     if (json === '') what = `standard input, line ${number}: the payload`
     json += `${line}\n`
     open += opened(line)
-    if (json.length > LONGEST) throw misuse(`${what} has more than ${LONGEST} characters`)
+    if (json.length > LARGE_JSON_BYTES) throw misuse(`${what} is too long: ${LARGE_LIMIT}`)
     if (open > 0) continue
     yield readPayload(json, what)
     json = ''
@@ -59,8 +59,7 @@ export async function onlyPayloadOfInput(): Promise<Payload> {
   throw misuse(`"-" stands for one JSON value on standard input, which has ${count}`)
 }
 
-/** Indentation makes JSON longer than the payload in it. */
-const LONGEST = 16 * LIMITS.payloadBytes
+const LONGEST_LINE = { maxBytes: LARGE_JSON_BYTES, tooLong: `it is too long: ${LARGE_LIMIT}` }
 
 /** How many more brackets a line opens than it closes. */
 function opened(line: string): number {

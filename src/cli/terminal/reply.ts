@@ -2,6 +2,9 @@
 import type { Data } from '../../client/client.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
 import { isMap } from '../../protocol/envelope.ts'
+import type { Large } from '../../protocol/large.ts'
+import { IN_REPLIES, mapHolders, placesOf } from '../../protocol/payload/fields.ts'
+import { showLarge } from '../../protocol/payload/large-json.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { print, printTable } from './output.ts'
@@ -29,6 +32,13 @@ const isTime = (value: unknown): value is number => typeof value === 'number' &&
 /** Formats milliseconds since 1970 as local date and time. */
 export const timeOf = (value: unknown): string =>
   isTime(value) ? new Date(value).toLocaleString('sv-SE') : show(value)
+
+/** Puts the size and the beginning at the place of each large value in a service's reply. */
+export const withPreviews = (service: string, reply: Data): Data =>
+  mapHolders(reply, placesOf(IN_REPLIES, service), (holder, field) => {
+    const { large, message: _, ...others } = holder
+    return isMap(large) ? { ...others, [field]: showLarge(large as Large) } : holder
+  })
 
 /** Prints a successful reply; `OK` if it has no fields to show. */
 export function printReply(data: Data): void {

@@ -11,6 +11,7 @@ import { toPayloadBytes } from '../../protocol/msgpack/to-json.ts'
 import { Utf8Text } from '../../protocol/msgpack/utf8-text.ts'
 import { asBuffer, contentAt, isBytesType, isTextType } from '../../protocol/msgpack/values.ts'
 import { BadPayload, BIN, type PayloadBytes } from '../../protocol/payload/payload.ts'
+import { isValidJson } from '../../protocol/payload/valid-json.ts'
 import { CallError } from '../error.ts'
 
 /** Stands at the place of a payload or result in a request for `callWithUploads`. */
@@ -124,7 +125,7 @@ export function fromLarge({ as, bytes }: LargeValue, readPayload: ReadPayload): 
       if (as === 'text') return text
       if (!INEXACT.test(text)) return JSON.parse(text)
     }
-    if (as === 'json') JSON.parse(bytes.toString())
+    if (as === 'json' && !isValidJson(bytes)) throw new SyntaxError()
     const packed =
       as === 'json' ? Buffer.from(packJson(bytes)) : encodeExactly(as === 'text' ? new Utf8Text(bytes) : bytes)
     const value = readPayload(packed, 0, packed.length)

@@ -53,7 +53,7 @@ type Response<Result> =
  * @throws {ApiError}
  */
 export async function call<Result>(method: string, params: object | string = {}, id?: string): Promise<Result> {
-  const headers = id === undefined ? {} : { 'idempotency-key': id }
+  const headers = { prefer: 'large=preview', ...(id !== undefined && { 'idempotency-key': id }) }
   // An RPC worker may have one of these names (protocol/shared-names.ts).
   const name = /^(schedules|schedule\.(set|delete)|queue\.purge)$/.test(method) ? `compasso:${method}` : method
   const body = `{"jsonrpc":"2.0","method":${JSON.stringify(name)},"params":${jsonOf(params)},"id":1}`

@@ -1,8 +1,13 @@
 /** `JSON.parse` would round the numbers of a payload and reorder its keys, so the page keeps its text. */
+import type { Large } from '../../protocol/large.ts'
 
 /** A text, with its colon if it is a key; or a sign that nests or separates values. */
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*":?|[[\]{},]/g
 const KEYS = ['"payload":', '"result":', '"meta":', '"progress":']
+
+/** The JSON of a payload or result, or the size and the beginning of a large one, as in the servers' previews. */
+export const shownValue = (json: string | undefined, large: Large | undefined): string | undefined =>
+  large === undefined ? json : `(${large.bytes} bytes) ${large.preview}…`
 
 /** Parses a response of the gateway. Within its result, each value of these keys becomes a string with its JSON. */
 export function parseKeepingPayloads(json: string): unknown {

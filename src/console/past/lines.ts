@@ -3,6 +3,8 @@
 import { spans, textOf } from '../../core/records/lines.ts'
 import type { PastLine } from '../../protocol/console/past.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
+import { type Large, PIECES_LOG } from '../../protocol/large.ts'
+import { showLarge } from '../../protocol/payload/large-json.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { describeTrack } from '../../services/music/tracks.ts'
@@ -17,6 +19,7 @@ const SHOWN = ['user', 'channel', 'src', 'dst', 'operation', 'name', 'track', 's
 const ALSO_SHOWN = new Map<string, readonly ('message' | 'payload' | 'meta' | 'op' | 'queue' | 'worker' | 'route')[]>([
   ['publications', ['message', 'payload', 'meta']],
   [ROUTES_LOG, ['op', 'route']],
+  [PIECES_LOG, ['op']],
   ['queues', ['op', 'queue', 'worker']],
 ])
 
@@ -53,6 +56,8 @@ function toLine(log: string, item: Data): PastLine {
     const text = value instanceof Payload ? value.text : field === 'meta' ? JSON.stringify(value) : value
     if (typeof text === 'string') line[field] = text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}…` : text
   }
+  if (log === 'publications' && item.large !== undefined)
+    Object.assign(line, { message: '', payload: showLarge(item.large as Large) })
   if (line.track !== undefined) line.title = describeTrack(line.track).title ?? line.track
   return line
 }

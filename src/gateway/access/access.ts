@@ -4,11 +4,12 @@
  * rights of that key (key-tokens.ts).
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { CallError, type CallOptions, type Client, type Data } from '../../client/client.ts'
+import { CallError, type Client, type Data } from '../../client/client.ts'
 import { isSameSecret, monitoringToken } from '../../platform/keys/tokens.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
 import type { Application } from '../../protocol/service.ts'
 import { isPasswordLogin } from '../../rpc/calls.ts'
+import type { PartOptions } from '../../rpc/large/replies.ts'
 import { HttpError } from '../http-error.ts'
 import { keyTokenOf, tokenOf } from './caller.ts'
 import { createIdentify, RECHECK_MS } from './identify.ts'
@@ -68,9 +69,9 @@ export function createAccess(
 
   const clientFor: Access['clientFor'] = (request) => {
     const token = tokenOf(request)
-    const call = (service: string, data: Data, options?: CallOptions): Promise<Data> => {
+    const call = (service: string, data: Data, options?: PartOptions): Promise<Data> => {
       const isLogin = isPasswordLogin(service, data)
-      if (!throttle.take(request, isLogin ? 'logins' : 'calls'))
+      if (!options?.isPart && !throttle.take(request, isLogin ? 'logins' : 'calls'))
         return Promise.reject(new CallError('unavailable', TOO_FAST, true, 'rate_limited'))
       if (keyClients.has(request)) return keyClients.get(request)!.call(service, data, options)
       if (isLogin && isClosed) return client.call(service, { ...data, claim: false }, options)

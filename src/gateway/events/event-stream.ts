@@ -8,9 +8,12 @@
  * again later.
  */
 
+import { once } from 'node:events'
+import type { ServerResponse } from 'node:http'
 import type { Page } from '../../client/subscriptions/pages.ts'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { pause } from '../../platform/base/waiting.ts'
+import type { Data } from '../../protocol/envelope.ts'
 import type { Semaphore } from '../../rpc/semaphore.ts'
 import { type Feed, itemOf } from './feeds.ts'
 
@@ -29,8 +32,14 @@ export type Source = {
 export type Sink = {
   /** @returns whether there is room for more; if not, wait for `drained` */
   write(text: string): boolean
+  /** Sends a message that has `large`, with its whole payload. */
+  writeLarge(map: Data, signal: AbortSignal): Promise<void>
   /** Resolves when there is room for more, or the signal is aborted. */
   drained(signal: AbortSignal): Promise<void>
+}
+
+export async function drained(response: ServerResponse, signal: AbortSignal): Promise<void> {
+  if (response.writableNeedDrain) await once(response, 'drain', { signal }).catch(() => {})
 }
 
 /** How long a page stays in memory while its reader does not read it. */
@@ -44,8 +53,9 @@ export async function streamEvents(source: Source, from: number, sink: Sink, sig
   let position = from
   while (!signal.aborted) {
     if (position < Math.max(feed.base, cameAt)) {
-      const reached = await catchUp(source, position, sink, signal)
+      const { reached, large } = await catchUp(source, position, sink, signal)
       await sink.drained(signal)
+      if (large !== undefined) await sink.writeLarge(large, signal)
       if (reached === position) await pause(PAUSE_MS, signal)
       position = reached
       continue
@@ -54,29 +64,34 @@ export async function streamEvents(source: Source, from: number, sink: Sink, sig
     if (item === null) await feed.more(signal)
     else {
       position = item.n
-      if (!sink.write(item.text)) await sink.drained(signal)
+      if (item.large !== undefined) await sink.writeLarge(item.large, signal)
+      else if (!sink.write(item.text)) await sink.drained(signal)
     }
   }
 }
 
+/** `large` is the message at that position, if it is still to be sent. That takes too long to keep a page's turn. */
+type Sent = { reached: number; large?: Data }
+
 /** Waits for a turn, then sends one page. @returns the new position; the old one if the signal was aborted */
-async function catchUp(source: Source, from: number, sink: Sink, signal: AbortSignal): Promise<number> {
+async function catchUp(source: Source, from: number, sink: Sink, signal: AbortSignal): Promise<Sent> {
   try {
     return await source.semaphore.take(async () => sendPage(await source.read(from, signal), sink, signal), signal)
   } catch (error) {
-    if (error === signal.reason) return from
+    if (error === signal.reason) return { reached: from }
     throw error
   }
 }
 
 /** Sends as much of a page as the reader reads in time. @returns the new position */
-async function sendPage({ items, upTo }: Page, sink: Sink, signal: AbortSignal): Promise<number> {
+async function sendPage({ items, upTo }: Page, sink: Sink, signal: AbortSignal): Promise<Sent> {
   const heldUntil = performance.now() + UNREAD_PAGE_TIMEOUT_MS
   for (const map of items) {
-    const { n, text } = itemOf(map)
+    const { n, text, large } = itemOf(map)
+    if (large !== undefined) return { reached: n, large }
     if (sink.write(text)) continue
     const isTaken = await isDoneWithin(sink.drained(signal), Math.max(0, heldUntil - performance.now()))
-    if (!isTaken || signal.aborted) return n
+    if (!isTaken || signal.aborted) return { reached: n }
   }
-  return upTo
+  return { reached: upTo }
 }

@@ -1,5 +1,4 @@
 /** The route `GET /events`: server-sent events (https://html.spec.whatwg.org/multipage/server-sent-events.html). */
-import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CallError, type Client, type Data, type OfUser } from '../../client/client.ts'
@@ -11,13 +10,15 @@ import { type Complain, createComplaints } from '../../platform/logger/complaint
 import type { Logger } from '../../platform/logger/logger.ts'
 import { valueToJson } from '../../protocol/json.ts'
 import { checkName } from '../../protocol/names.ts'
+import type { Room } from '../../rpc/large/room.ts'
 import { createSemaphore } from '../../rpc/semaphore.ts'
 import { callerOf, tokenOf } from '../access/caller.ts'
 import { shareStreams } from '../access/shares.ts'
 import { HttpError } from '../http-error.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { type Sink, type Source, streamEvents } from './event-stream.ts'
+import { drained, type Sink, type Source, streamEvents } from './event-stream.ts'
 import { createFeeds, type FeedOptions } from './feeds.ts'
+import { createSendLarge, type SendLarge } from './large-events.ts'
 import { shareReads } from './shared-reads.ts'
 
 /** The interval of keep-alive comments. Without them, HTTP proxies and clients close a quiet connection. */
@@ -39,7 +40,8 @@ export type EventsRoute = {
   close(): void
 }
 
-export function addEventsRoute(app: FastifyInstance, client: Client, logger: Logger): EventsRoute {
+export function addEventsRoute(app: FastifyInstance, client: Client, logger: Logger, room: Room): EventsRoute {
+  const sendLarge = createSendLarge(client.call, room)
   const feeds = createFeeds()
   const semaphore = createSemaphore(HTTP_LIMITS.streamPages)
   const readPage = createPages(client, createComplaints(logger))
@@ -71,7 +73,7 @@ export function addEventsRoute(app: FastifyInstance, client: Client, logger: Log
         semaphore,
         read: (after, signal) => share(`${key} ${after}`, (shared) => readPage(of, after, shared), signal, askedAt),
       }
-      await stream(begun, source, from, startEventStream(reply), signal)
+      await stream(begun, source, from, startEventStream(reply), sendLarge, signal)
     } catch (error) {
       // If the client has closed the connection, there is nobody to answer.
       if (left.signal.aborted) reply.hijack()
@@ -117,6 +119,7 @@ async function stream(
   source: Source,
   from: number | null,
   response: ServerResponse,
+  sendLarge: SendLarge,
   signal: AbortSignal,
 ): Promise<void> {
   const keepAlive = setInterval(() => {
@@ -130,7 +133,7 @@ async function stream(
     const { position, cameAt } = start
     // An id without data fires no event, but lets the client resume from here if it is disconnected before the first event.
     if (from === null) response.write(`id: ${position}\n\n`)
-    await streamEvents({ ...source, cameAt }, position, sinkOf(response), signal)
+    await streamEvents({ ...source, cameAt }, position, sinkOf(response, sendLarge), signal)
   } finally {
     clearInterval(keepAlive)
   }
@@ -167,11 +170,10 @@ export function startEventStream(reply: FastifyReply): ServerResponse {
   return raw
 }
 
-const sinkOf = (response: ServerResponse): Sink => ({
+const sinkOf = (response: ServerResponse, sendLarge: SendLarge): Sink => ({
   write: (text) => response.write(text),
-  drained: async (signal) => {
-    if (response.writableNeedDrain) await once(response, 'drain', { signal }).catch(() => {})
-  },
+  writeLarge: (map, signal) => sendLarge(map, response, signal),
+  drained: (signal) => drained(response, signal),
 })
 
 function readQuestion(request: FastifyRequest): { of: Of; from: number | null } {

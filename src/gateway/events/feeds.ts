@@ -107,7 +107,7 @@ function waitIn(waiting: Set<() => void>, signal: AbortSignal): Promise<void> {
 /** Formats a server-sent event. Its id is the position, which a client sends as `Last-Event-ID` to resume. */
 export function itemOf(map: Data): Item {
   const n = Number(map.n)
-  return { n, text: `id: ${n}\ndata: ${valueToJson(map)}\n\n` }
+  return { n, text: `id: ${n}\ndata: ${valueToJson(map)}\n\n`, ...(map.large !== undefined && { large: map }) }
 }
 
 export type Feeds = {

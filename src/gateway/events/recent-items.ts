@@ -1,7 +1,8 @@
 /** Keeps the newest items of a feed in memory, in order of position and without gaps. */
+import type { Data } from '../../protocol/envelope.ts'
 
-/** An event: its position, and the text that is sent to readers. */
-export type Item = { n: number; text: string }
+/** An event: its position, and the text that is sent to readers. With `large`, the payload must be fetched first. */
+export type Item = { n: number; text: string; large?: Data }
 
 export type RecentItems = {
   /** Every item after this position is here. */

@@ -16,6 +16,8 @@ export class TextError extends TypeError {
 export type DecodeOptions = {
   /** The longest line, in bytes of UTF-8. */
   maxBytes?: number
+  /** What the error says of a longer line. */
+  tooLong?: string
   /** Whether wrong bytes do no harm after this beginning of a line, as in a comment. */
   isHarmlessAfter?(beginning: string): boolean
 }
@@ -64,12 +66,13 @@ function createSplitter(source: string, options: DecodeOptions): (piece: Buffer,
   let rest: Buffer = Buffer.alloc(0)
   /** How many bytes of the rest are known to contain no line end. */
   let searched = 0
+  const append = createAppend()
   let isAfterCr = false
   let number = 1
   const refuse = (cause: string): never => {
     throw new TextError(source, number, cause)
   }
-  const tooLong = `it is longer than the limit of ${maxBytes} bytes`
+  const tooLong = options.tooLong ?? `it is longer than the limit of ${maxBytes} bytes`
   const lineOf = (bytes: Buffer, from: Encoding): string => {
     const text = from === 'UTF-8' ? fromUtf8(bytes, options, refuse) : fromUtf16(bytes, from, refuse)
     // Files that were joined have a mark at the beginning of a later line too.
@@ -79,7 +82,7 @@ function createSplitter(source: string, options: DecodeOptions): (piece: Buffer,
     return line
   }
   return function* (piece, isLast) {
-    const bytes = rest.length === 0 ? piece : Buffer.concat([rest, piece])
+    const bytes = rest.length === 0 ? piece : append(rest, piece)
     rest = bytes
     if (encoding === undefined && !isLast && mayBecomeMark(bytes)) return
     encoding ??= encodingOf(bytes)
@@ -98,6 +101,22 @@ function createSplitter(source: string, options: DecodeOptions): (piece: Buffer,
     searched = at - start
     if (rest.length > maxBytes * width + MARK_BYTES) refuse(tooLong)
     if (isLast && rest.length > 0) yield lineOf(rest, encoding)
+  }
+}
+
+/** Like `Buffer.concat`, but with spare room, so that a long line is not copied again for each piece. */
+function createAppend(): (rest: Buffer, piece: Buffer) => Buffer {
+  let store = Buffer.allocUnsafeSlow(0)
+  return (rest, piece) => {
+    const length = rest.length + piece.length
+    let start = rest.byteOffset
+    if (rest.buffer !== store.buffer || start + length > store.length) {
+      store = Buffer.allocUnsafeSlow(2 * length)
+      store.set(rest)
+      start = 0
+    }
+    store.set(piece, start + rest.length)
+    return store.subarray(start, start + length)
   }
 }
 

@@ -33,8 +33,8 @@ export function createChat(logger: Pick<Logger, 'tell'>): ChatLog {
 }
 
 /** What the log says of a message: the text of a direct message concerns only its recipient, and payloads nobody. */
-function chatFields(service: string, { user, channel, message, payload, src, dst }: Data): Chat | null {
-  if (payload !== undefined) return null
+function chatFields(service: string, { user, channel, message, payload, large, src, dst }: Data): Chat | null {
+  if (payload !== undefined || large !== undefined) return null
   if (service === 'publish') return { user, channel, text: message }
   return service === 'message' ? { user: src, to: dst } : null
 }

@@ -252,6 +252,27 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
     assert.equal(texts().filter((text) => text.includes(`"message":"","payload":${AWKWARD}}`)).length, 2)
   })
 
+  test('passes large payloads, and copies one that RabbitMQ refuses as a preview', async (t) => {
+    const { channel, inbox, received } = await openSender(t, rabbit.url)
+    await channel.bindQueue(inbox, 'compasso.events', 'scans')
+    const client = connect({ broker: cluster.config.brokerUrls })
+    t.after(() => client.close(0))
+    await client.call('channel', { channel: 'scans' })
+    await client.call('publish', { channel: 'scans', payload: 'y'.repeat(RABBIT_MESSAGE_BYTES) })
+    const payload = 'x'.repeat(LIMITS.frameBytes)
+    const send = (method: string, params: object, id?: number): boolean =>
+      channel.sendToQueue('compasso.rpc', Buffer.from(JSON.stringify({ jsonrpc: '2.0', method, params, id })), {
+        replyTo: inbox,
+      })
+    send('publish', { channel: 'scans', payload })
+    await waitFor(() => received.length === 2, 'both events', LIMIT_MS)
+    send('history', { channel: 'scans', limit: 1 }, 1)
+    await waitFor(() => received.length === 3, 'the reply', LIMIT_MS)
+    const [refused, whole, reply] = received.map(({ content }) => JSON.parse(content.toString()))
+    assert.equal(refused.large.bytes, RABBIT_MESSAGE_BYTES)
+    assert.ok(whole.payload === payload && reply.result.items[0].payload === payload)
+  })
+
   test('publishes each channel event once with two AMQP gateways, and misses none while neither runs', async (t) => {
     const second = await startGateway(t, rabbit.url)
     await waitFor(second.isReady, 'the second gateway', LIMIT_MS)

@@ -81,6 +81,25 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     assert.doesNotMatch(await page.locator('body').innerText(), /\u202e/)
   })
 
+  test('a large payload or result is shown by its size and its beginning, as text', async (t) => {
+    const [queue, payload, shown] = ['scans', '<b>x '.repeat(60_000), '(300000 bytes) "<b>x <b>x']
+    await client.call('queue.set', { queue })
+    t.after(() => client.call('queue.delete', { queue }))
+    const { n } = await client.call('enqueue', { channel: queue, payload })
+    const lease = await waitFor(async () => (await client.call('queue.take', { queue })).lease, 'a job')
+    await client.call('queue.finish', { queue, lease, done: [{ n, result: payload }] })
+    const page = await openConsole(t, browser, cluster, `queues/${queue}/${n}`)
+    for (const part of ['Payload', 'Result']) await shows(page, `[aria-label=${part}]`, shown)
+    for (const [view, part] of [
+      [`messages/channel/${queue}`, '.conversation'],
+      [`history/${n}`, '.past-lines'],
+      [`now/publications/${n}`, '.story-title'],
+    ] as const) {
+      await page.goto(`${consoleUrl(cluster)}/#${view}`)
+      await shows(page, part, shown)
+    }
+  })
+
   test('a dead job is found, read and retried with the keyboard', async (t) => {
     const page = await openConsole(t, browser, cluster, 'queues')
     await shows(page, '.queues pre', 'compasso queue set emails')

@@ -188,3 +188,18 @@ test('emptying a queue asks again after a stale answer', async (t) => {
   }
   assert.equal(await dropAll({ ...client, call }, 'hesitant'), 2)
 })
+
+test('programs get a large value whole, and people its size and its beginning', async (t) => {
+  const payload = `{"t":21.0,"text":"${'ação '.repeat(200_000)}"}`
+  await done('queue set scans')
+  const worker = startCommand(['work', 'scans', '--', 'cat'], env)
+  t.after(() => worker.child.kill('SIGKILL'))
+  const answer = await done('enqueue scans --wait --json', payload)
+  const { n } = JSON.parse(answer)
+  assert.ok(answer === `{"n":${n},"result":${payload}}`)
+  assert.match(await done(`job scans ${n}`), /^payload: (\(1400020 bytes\) \{"t":21.0,.*…)\nresult: \1$/m)
+  assert.match(await done('history scans'), /scans +\(1400020 bytes\) /)
+  assert.equal(JSON.parse(await done('history scans --json')).items[0].payload.text.length, 1_000_000)
+  const exported = await done(['logs', 'export', '--data', cluster.dataDir])
+  assert.ok(exported.includes(`"payload":${payload}`) && !/"_pieces"|must be upgraded/.test(exported))
+})

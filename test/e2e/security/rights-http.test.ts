@@ -10,7 +10,7 @@ import { readKeyFile } from '../../../src/platform/keys/key-file.ts'
 import { weaken } from '../../../src/platform/keys/tokens.ts'
 import { ask } from '../../../src/platform/net/ask.ts'
 import { compasso } from '../../support/clients/command.ts'
-import { readEvents } from '../../support/clients/events.ts'
+import { type EventReader, readEvents } from '../../support/clients/events.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { callOverHttp, makeKey, makeToken } from '../../support/cluster/limited.ts'
 
@@ -184,4 +184,33 @@ test('keys set names the schedules that it stops', async () => {
     (await asOperator('keys', 'set', 'cron', '--send', 'orders')).errors,
     'compasso: stopped until it has a key with the rights: the schedule "payroll"\n',
   )
+})
+
+test('large values pass /rpc and /events whole, with the rights of their token', async (t) => {
+  const [queue, payload, result] = ['scans', 'João "x"\n'.repeat(150_000), { $bin: 'AAAA'.repeat(1_100_000) }]
+  await operator.call('queue.set', { queue })
+  const [sender, worker, reader] = ['send', 'work', 'read'].map((right) =>
+    makeToken(cluster.config, `scans-${right}`, { [right]: [queue] }),
+  ) as [string, string, string]
+  const follow = (): EventReader => {
+    const events = readEvents(`${gateway}/events?channel=${queue}&from=0`, bearer(reader))
+    t.after(events.close)
+    return events
+  }
+  const live = follow()
+  await waitFor(() => live.connections() > 0, 'the stream')
+  const enqueue = (token: string) => callOverHttp(gateway, token, 'enqueue', { channel: queue, payload }, 'scan')
+  assert.equal((await enqueue(reader)).code, 'unauthorised')
+  const { n } = await enqueue(sender)
+  assert.equal((await enqueue(sender)).n, n)
+  const { lease, jobs } = await callOverHttp(gateway, worker, 'queue.take', { queue, wait_ms: 20_000 })
+  assert.ok((jobs as Data[])[0]!.payload === payload)
+  await callOverHttp(gateway, worker, 'queue.finish', { queue, lease, done: [{ n, result }] })
+  assert.equal((await callOverHttp(gateway, sender, 'queue.job', { queue, n })).code, 'unauthorised')
+  assert.ok(((await callOverHttp(gateway, reader, 'queue.job', { queue, n })).result as Data).$bin === result.$bin)
+  await publish(queue, 'short')
+  for (const { received } of [live, follow()]) {
+    await waitFor(() => received.length === 2, 'both events')
+    assert.ok(received[0]!.data.payload === payload && received[1]!.data.payload === 'short')
+  }
 })

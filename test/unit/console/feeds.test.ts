@@ -91,6 +91,7 @@ function createReader(
       ids.push(Number(/^id: (\d+)/.exec(text)![1]))
       return --room > 0
     },
+    writeLarge: async () => {},
     drained: (signal) =>
       new Promise((resolve) => {
         if (room > 0) return resolve()
@@ -262,7 +263,7 @@ test('a permanent refusal of history ends the stream with the reason, and releas
   const semaphore = createSemaphore(1)
   const refusal = new Error('unknown channel')
   const source = { feed, semaphore, read: () => Promise.reject(refusal) }
-  const sink = { write: () => true, drained: async () => {} }
+  const sink = { write: () => true, writeLarge: async () => {}, drained: async () => {} }
   const end = new AbortController()
   await assert.rejects(streamEvents(source, 0, sink, end.signal), refusal)
   assert.equal(semaphore.taken, 0)
@@ -348,7 +349,7 @@ test('a reader gets from the history what the feed had before it came, because t
   history.items.splice(1, 1)
   const abort = new AbortController()
   const texts: string[] = []
-  const sink: Sink = { write: (text) => texts.push(text) > 0, drained: async () => {} }
+  const sink: Sink = { write: (text) => texts.push(text) > 0, writeLarge: async () => {}, drained: async () => {} }
   const done = streamEvents(
     { feed, cameAt: 3, semaphore: createSemaphore(2), read: history.read },
     0,
@@ -381,7 +382,11 @@ test('a feed whose position has expired begins again, and its readers hear it fr
   }
   const feed = createFeed({ open, newest: async () => history.position(), onFailure: (error) => assert.ifError(error) })
   await feed.begun
-  const sink: Sink = { write: () => assert.fail('an event after a gap'), drained: async () => {} }
+  const sink: Sink = {
+    write: () => assert.fail('an event after a gap'),
+    writeLarge: async () => {},
+    drained: async () => {},
+  }
   const source = { feed, semaphore: createSemaphore(2), read: () => Promise.reject(expired) }
   const done = streamEvents(source, 0, sink, new AbortController().signal)
   history.others(50)

@@ -1,13 +1,16 @@
 /** The gateway's HTTP, with a real server and real connections. test/e2e/clients/gateway*.test.ts adds the cluster. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect as connectClient } from '../../../src/client/client.ts'
 import { pageFiles } from '../../../src/console/page-files.ts'
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.ts'
 import { HTTP_LIMITS } from '../../../src/gateway/limits.ts'
 import { createLogger } from '../../../src/platform/logger/logger.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
+import { LARGE_JSON_BYTES } from '../../../src/protocol/payload/large-json.ts'
 import type { Invoke } from '../../../src/rpc/json-rpc.ts'
 import { EXAMPLES, exampleMethods } from '../rpc/json-rpc-examples.ts'
 
@@ -111,6 +114,23 @@ test('a body is limited to 1 MiB, with or without Content-Length', async () => {
     `POST /rpc HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n${`10000\r\n${chunk}\r\n`.repeat(17)}`,
   )
   assert.match(text, /^HTTP\/1.1 413 /)
+})
+
+test('long bodies wait for their own room, hold up no short one, and are refused by their length', async () => {
+  const head = (bytes: number): string =>
+    `POST /rpc HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: ${bytes}\r\n`
+  assert.match(await exchange(`${head(LARGE_JSON_BYTES + 1)}\r\n`), /^HTTP\/1.1 413 .*at most 16 MiB/s)
+  const stalled = [connect(port, '127.0.0.1'), connect(port, '127.0.0.1')]
+  for (const socket of stalled) {
+    socket.write(`${head(HTTP_LIMITS.large.bytes / 2)}expect: 100-continue\r\n\r\n`)
+    await once(socket, 'data')
+  }
+  const long = post(call('enqueue', { params: { payload: 'x'.repeat(LIMITS.frameBytes) }, id: 1 }))
+  assert.equal((await post(call('echo', { id: 1 }))).status, 200)
+  const early = await Promise.race([long, sleep(200)])
+  for (const socket of stalled) socket.destroy()
+  assert.equal(early, undefined)
+  assert.equal((await long).status, 200)
 })
 
 test("answers and errors end with a line end, so that a shell's prompt begins on its own line", async () => {

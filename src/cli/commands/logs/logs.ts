@@ -35,6 +35,7 @@ killed, start it once to fill that gap. Otherwise a file is missing or has lost 
 JSON lines have every text unchanged. CSV has a column for every field, ISO times, and escaped control characters. A CSV
 file starts with a byte order mark for Excel; in Python, read it as utf-8-sig. So that spreadsheets run no formulas, a
 text that starts with =, +, - or @ gets a leading apostrophe, also after a semicolon, tab or line end within it.
+A payload or result above 256 KiB is whole in JSON lines. CSV has its size and its beginning.
 
 Examples:
   ./compasso logs export everything.csv
@@ -112,12 +113,13 @@ async function exportAll(what: Export, write: Write): Promise<{ events: number; 
   let end: End
   try {
     const { line, before } = format === 'csv' ? await csvLines(longest, progress, write) : JSON_LINES
-    end = await mergeEvents(longest, progress.add, (event) => {
+    const take = (event: MergedEvent): Promise<void> | undefined => {
       if (event.n >= before) return undefined
       events++
       position = event.n
       return write(line(event))
-    })
+    }
+    end = await mergeEvents(longest, progress.add, take, format === 'csv' ? 'previews' : 'whole')
   } finally {
     progress.end()
   }

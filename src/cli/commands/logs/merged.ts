@@ -6,6 +6,7 @@
 
 import { SKIPPED } from '../../../core/records/lines.ts'
 import { sentId } from '../../../protocol/id-scope.ts'
+import { PIECES_LOG } from '../../../protocol/large.ts'
 import { RULES_LOG } from '../../../protocol/levels.ts'
 import { PASSWORDS_LOG } from '../../../protocol/names.ts'
 import { stampOf } from '../../../store/files/folder.ts'
@@ -103,19 +104,32 @@ async function mergeAfter(
   }
 }
 
-/** Like `mergeLines`, for the events that had an effect, except those with passwords' hashes and those that must go. */
+/**
+ * Like `mergeLines`, for the events that had an effect, except pieces, those with passwords' hashes and those that
+ * must go.
+ * @param large whether events get their large values whole, or the size and the beginning
+ */
 export async function mergeEvents(
   longest: Longest,
   onBytes: (bytes: number) => void,
   take: (event: MergedEvent) => Promise<void> | undefined,
+  large: 'whole' | 'previews' = 'previews',
 ): Promise<End> {
   const [current, isRemoved] = await throughSwitches(longest, async (one) => [one, await findRemoved(one)] as const)
   const { CATALOG } = await import('../../../services/logs.ts')
+  const { Pieces, replaceLarge } = await import('./pieces.ts')
+  const pieces = large === 'whole' ? new Pieces() : null
   return mergeLines(current, onBytes, ({ text, log, path, number }) => {
     const event = parseEvent(text)
     if (event === null) throw damageAt(path, number)
-    if (log === SKIPPED || log === PASSWORDS_LOG || log === RULES_LOG || isRemoved(log, event, text)) return undefined
-    keepPayloads(event, text, CATALOG.of(log))
+    if (log === SKIPPED || log === PASSWORDS_LOG || log === RULES_LOG) return undefined
+    const isGone = isRemoved(log, event, text)
+    pieces?.claim(event.uploads)
+    if (log === PIECES_LOG) return void pieces?.note(event, text)
+    if (!isGone) keepPayloads(event, text, CATALOG.of(log))
+    // This also frees the pieces of a line that is left out.
+    replaceLarge(log, event, pieces)
+    if (isGone) return undefined
     if (typeof event.id === 'string') event.id = sentId(event.id)
     const { n, ...rest } = event
     // If the event has a field `log`, that one stays.

@@ -33,7 +33,7 @@ type Options = {
 
 const HELP = `
 It prints the job's number once the job is on the disks of a majority of the servers. The payload is JSON, so a text
-needs its own quotes. Without a payload, each JSON value on standard input is a job.
+needs its own quotes. Without a payload, each JSON value on standard input is a job. A payload may have 16 MiB.
 
 --due also takes '2027-01-31 9:00 PM', or 2027-01-31 for the start of that day. A local time that daylight saving skips
 or repeats needs a zone. See docs/guide/jobs.md.

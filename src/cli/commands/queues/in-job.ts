@@ -67,7 +67,7 @@ export function addInJob(program: Command): void {
     .description('Run a step of the running job in another queue.')
     .argument('<name>', 'a name that is unique within the job, and the same in every attempt')
     .argument('<queue>')
-    .argument('<payload>', 'a JSON value, or - for the one on standard input')
+    .argument('<payload>', 'a JSON value, or - for the one on standard input, which may have 16 MiB')
     .addHelpText('after', STEP_HELP)
     .action(step)
 }
@@ -108,15 +108,18 @@ const isDone = ({ queue, n }: Parent): Promise<boolean> =>
 async function runStep(parent: Parent, name: string, queue: string, payload: unknown): Promise<unknown> {
   process.title = STEP_TITLES.adding
   const { Steps } = await import('../../../client/queues/steps/steps.ts')
-  return withClient(async (client) => {
-    const steps = new Steps(parent, {
-      call: client.call as Requests['call'],
-      warn: (text, fields) => say(`${text}: ${fields?.why}`),
-    })
-    const result = steps.begin(name, queue, payload, {})
-    if (await steps.stored()) process.title = STEP_TITLES.waiting
-    return result
-  }, IN_BACKGROUND)
+  return withClient(
+    async (client) => {
+      const steps = new Steps(parent, {
+        call: client.call as Requests['call'],
+        warn: (text, fields) => say(`${text}: ${fields?.why}`),
+      })
+      const result = steps.begin(name, queue, payload, {})
+      if (await steps.stored()) process.title = STEP_TITLES.waiting
+      return result
+    },
+    { ...IN_BACKGROUND, whole: true },
+  )
 }
 
 type StepFailure = CallError & { final?: true }

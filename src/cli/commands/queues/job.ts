@@ -3,6 +3,8 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Data } from '../../../client/client.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
+import type { Large } from '../../../protocol/large.ts'
+import { showLarge } from '../../../protocol/payload/large-json.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import type { JobHistory } from '../../../services/queues/reads/job-history.ts'
 import { mayRead, ownRights } from '../../cluster/rights.ts'
@@ -15,6 +17,8 @@ import { readQueue } from './list.ts'
 const MOST_STEPS = 20
 
 const HELP = `
+Of a payload or result above 256 KiB, the size and the beginning are shown; --json prints all of it.
+
 Examples:
   ./compasso job emails 813
   ./compasso job emails --dedupe receipt-1001 --json
@@ -36,19 +40,22 @@ export function addJob(program: Command): void {
     .addHelpText('after', HELP)
     .action((queue: string, n: number | undefined, { dedupe, json }: { dedupe?: string; json?: true }) => {
       if ((n === undefined) === (dedupe === undefined)) throw misuse("give either a job's number or --dedupe")
-      return withClient(async (client) => {
-        const job = await client.call('queue.job', { queue, n, dedupe, steps_after: json ? undefined : 0 })
-        const asked = { channel: job.channel, before: job.n + 1, limit: 1 }
-        const page = mayRead(await ownRights(client), job.channel) ? await client.call('history', asked) : undefined
-        const item = page?.items.find((one) => one.n === job.n)
-        if (json === true) return printJson({ ...job, key: item?.key, meta: item?.meta, payload: item?.payload })
-        printHistory(job, item, job.behind !== undefined && (await readQueue(client, queue))?.serial === true)
-      })
+      return withClient(
+        async (client) => {
+          const job = await client.call('queue.job', { queue, n, dedupe, steps_after: json ? undefined : 0 })
+          const asked = { channel: job.channel, before: job.n + 1, limit: 1 }
+          const page = mayRead(await ownRights(client), job.channel) ? await client.call('history', asked) : undefined
+          const item = page?.items.find((one) => one.n === job.n)
+          if (json === true) return printJson({ ...job, key: item?.key, meta: item?.meta, payload: item?.payload })
+          printHistory(job, item, job.behind !== undefined && (await readQueue(client, queue))?.serial === true)
+        },
+        { whole: json === true },
+      )
     })
 }
 
 function printHistory(
-  { n, state, attempt, due, since, until, worker, behind, result, progress, steps, history }: JobHistory,
+  { n, state, attempt, due, since, until, worker, behind, result, large, progress, steps, history }: JobHistory,
   item: Data | undefined,
   isSerial: boolean,
 ): void {
@@ -60,7 +67,8 @@ function printHistory(
   const from = since === undefined ? '' : `, since ${timeOf(since)}`
   const detail = state === 'leased' ? `${by} until ${timeOf(until)}, in attempt ${attempt}${from}` : waits
   print(`job ${n} is ${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`)
-  if (item !== undefined) print(`payload: ${stringify('payload' in item ? item.payload : item.message)}`)
+  if (item?.large !== undefined) print(`payload: ${escapeControls(showLarge(item.large as Large))}`)
+  else if (item !== undefined) print(`payload: ${stringify('payload' in item ? item.payload : item.message)}`)
   else print('payload: it has left the history by a rule; a worker still gets it while the job is open')
   if (item?.key !== undefined) print(`key: ${escapeControls(item.key as string)}`)
   if (item?.parent !== undefined) print(`parent: job ${item.parent} of ${escapeControls(item.parent_queue as string)}`)
@@ -68,6 +76,7 @@ function printHistory(
   if (item?.meta !== undefined) print(`meta: ${stringify(item.meta)}`)
   if (progress !== undefined) print(`progress: ${stringify(progress)}`)
   if (result !== undefined) print(`result: ${stringify(result)}`)
+  if (large !== undefined) print(`result: ${escapeControls(showLarge(large))}`)
   for (const step of steps?.found.slice(0, MOST_STEPS) ?? [])
     print(escapeControls(`step: job ${step.n} of ${step.queue}${step.name === undefined ? '' : `, ${step.name}`}`))
   if (steps?.found.length && (steps.more || steps.found.length > MOST_STEPS))

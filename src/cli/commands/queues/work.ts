@@ -2,9 +2,9 @@
 
 import type { Command } from 'commander'
 import { CallError, type Client, type Job, JobError } from '../../../client/client.ts'
+import { prepareValue } from '../../../client/large/value.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { quote } from '../../../protocol/errors.ts'
-import { LIMITS } from '../../../protocol/limits.ts'
 import { parsePayload } from '../../../protocol/msgpack/json-input.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
@@ -22,7 +22,7 @@ type Options = { concurrency: number; name?: string; send?: string }
 const HELP = `
 The command gets the job's payload as one line of JSON on its standard input, and COMPASSO_QUEUE, COMPASSO_CHANNEL,
 COMPASSO_JOB, COMPASSO_ATTEMPT, COMPASSO_ID, COMPASSO_KEY, COMPASSO_LEASE and COMPASSO_META in its environment.
-Its standard output is stored as the result. It may use the commands "progress" and "step".
+Its standard output is stored as the result, of up to 16 MiB. It may use the commands "progress" and "step".
 If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once.
 The command is killed at the queue's time limit, and if the worker dies or loses the job.
 
@@ -93,7 +93,7 @@ async function run(runner: Runner, queue: string, job: Job): Promise<unknown> {
   const warn = (text: string): void => say(`job ${n}: ${text}`)
   try {
     const input = stringify(payload === undefined ? message : payload)
-    return storable(await runner.run(input, { env, signal, onStart, warn }), warn)
+    return storable(await runner.run(input, { env, signal, onStart, warn, isLarge: true }), warn)
   } catch (error) {
     if (!(error instanceof ChildError)) throw error
     const isFinal = error instanceof TooMuchOutput || error.exitCode === FINAL
@@ -113,12 +113,13 @@ function storable(output: unknown, warn: (text: string) => void): unknown {
     // JSON that cannot be a payload, as with a very long number, is stored as text.
     result = (output as Payload).text
   }
-  const json = result instanceof Buffer ? `{"$bin":"${result.toString('base64')}"}` : stringify(result)
-  const bytes = Buffer.byteLength(json)
-  if (bytes <= LIMITS.payloadBytes) {
-    if (flaw !== undefined) warn(`${flaw}, so it counts as text`)
-    return result
+  try {
+    if (result !== undefined) prepareValue(result, 'its output')
+  } catch (error) {
+    throw error instanceof CallError
+      ? new JobError(`the command has ended well, but ${error.description}`, { final: true })
+      : error
   }
-  const why = `the command has ended well, but its output has ${bytes} bytes as JSON`
-  throw new JobError(`${why}, at most ${LIMITS.payloadBytes} can be stored`, { final: true })
+  if (flaw !== undefined) warn(`${flaw}, so it counts as text`)
+  return result
 }

@@ -8,7 +8,7 @@ import { type Page, watchFloor } from '../../../client/subscriptions/pages.ts'
 import { createBell, pause } from '../../../platform/base/waiting.ts'
 import { say } from '../../terminal/output.ts'
 
-type Reader = { client: Client; show(event: Data): void; onReady(): void; signal: AbortSignal }
+type Reader = { client: Client; show(event: Data): unknown; onReady(): void; signal: AbortSignal }
 
 const POLL_MS = 250
 /** The shortest time between two reads at the end of the file, so that a read of a busy cluster returns many messages. */
@@ -43,7 +43,7 @@ export async function followAllOrdered(
     let page = await (from === 'last' ? readNewest(reading, '', signal) : pageAfter(from))
     onReady()
     for (;;) {
-      for (const item of page.items) show({ type: 'publication', ...item })
+      for (const item of page.items) await show({ type: 'publication', ...item })
       if (!page.more) {
         // A subscription that fails only leaves its channel to the polls.
         for (const { channel } of page.items) listen(String(channel)).catch(() => {})

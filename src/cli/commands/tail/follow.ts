@@ -21,7 +21,8 @@ export type From = number | 'last' | undefined
 export type Follow = {
   client: Client
   from: From
-  show(event: Data): void
+  /** If it returns a promise, the next message waits for that. */
+  show(event: Data): unknown
   /** Called once, when the subscription is ready. */
   onReady(): void
   signal: AbortSignal
@@ -98,7 +99,7 @@ async function read(follow: Follow, subscription: Subscription, onReady: () => v
   subscription.ready.then(onReady, () => {})
   let missed = 0
   for await (const event of subscription) {
-    follow.show(event)
+    await follow.show(event)
     if (subscription.missed === missed) continue
     say(
       `${subscription.missed - missed} messages were dropped because they came faster than they were read — see ${commandName()} history`,

@@ -2,10 +2,11 @@
 
 import { type Command, InvalidArgumentError } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
+import type { Data } from '../../../protocol/envelope.ts'
 import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
 import { describeEvent } from '../../terminal/events.ts'
-import { print, printJsonLine, say } from '../../terminal/output.ts'
+import { print, printJsonLine, say, untilPrinted } from '../../terminal/output.ts'
 import { readPosition } from '../history.ts'
 import type { Follow, From } from './follow.ts'
 
@@ -22,7 +23,8 @@ If messages expire before they are shown, tail of one channel or user ends with 
 channels warns and continues.
 
 --json prints type, user, channel (or src and dst), message, timestamp, clock, origin, seq and id. It adds payload, key
-and meta if the message has them, and with --from the position n.
+and meta if the message has them, and with --from the position n. Only --json prints the whole of a payload above
+256 KiB.
 
 Examples:
   ./compasso tail
@@ -54,10 +56,20 @@ function tail(channel: string | undefined, user: string | undefined, from: From,
   return withClient(
     async (client) => {
       const { followAll, followChannel, followUser, watchProxy } = await import('./follow.ts')
+      const { wholeItem } = await import('../../../client/large/whole-item.ts')
+      const printWhole = async (event: Data): Promise<void> => {
+        const whole = await wholeItem(client.call, event, { signal, deadlineMs: Infinity }).catch((error) => {
+          if (error.code !== 'expired' || (channel !== undefined && from !== undefined)) throw error
+          say(`message #${event.n} has expired, and is not shown`)
+          return null
+        })
+        if (whole !== null) printJsonLine(whole)
+        if (whole !== event) await untilPrinted()
+      }
       const follow: Follow = {
         client,
         from,
-        show: json ? printJsonLine : (event) => print(describeEvent(event)),
+        show: json ? printWhole : (event) => print(describeEvent(event)),
         // Without this line, a quiet channel looks like a command that hangs.
         onReady: () => say(`listening to ${what}; Ctrl-C ends`),
         signal,

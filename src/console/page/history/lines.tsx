@@ -97,6 +97,14 @@ function sentenceOfListener({ op, route, name, src, dst }: PastLine): string | u
   return sentences.get(op ?? '')
 }
 
+function sentenceOfUpload({ op, channel }: PastLine): string {
+  if (op === 'begin') return t(`an upload for #${channel} begins`, `começa um upload para #${channel}`)
+  if (op === 'piece') return t(`a piece of an upload for #${channel}`, `uma parte de um upload para #${channel}`)
+  if (op === 'abandon') return t('an upload is abandoned', 'um upload é abandonado')
+  if (op === 'claim') return t('a message claims its upload', 'uma mensagem reserva o seu upload')
+  return t('an upload is committed', 'um upload é confirmado')
+}
+
 function sentenceOf(line: PastLine): string {
   const { log, user, channel, src, dst, operation, name, title, skipped } = line
   const ofPlugin = t('an event of a plug-in', 'um evento de um plug-in')
@@ -126,6 +134,8 @@ function sentenceOf(line: PastLine): string {
       return t(`a request without effect (${skipped})`, `um pedido sem efeito (${skipped})`)
     case 'queues':
       return sentenceOfQueue(line) ?? ofPlugin
+    case '_pieces':
+      return sentenceOfUpload(line)
     case 'routes':
       return sentenceOfListener(line) ?? ofPlugin
     case 'cuts':

@@ -1,5 +1,6 @@
 /** The box in which somebody publishes a message or sends a direct message. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import type { Large } from '../../../protocol/large.ts'
 import { ApiError, call, isUncertain, mayHaveArrived, newId } from '../api.ts'
 import { lastChannel, user } from '../settings.ts'
 import { duration, t } from '../words.ts'
@@ -17,6 +18,7 @@ export type Message = {
   /** These two are JSON. */
   payload?: string
   meta?: string
+  large?: Large
 }
 export type MessagePage = { items: Message[]; next: number | null; stale?: boolean; floor?: number }
 

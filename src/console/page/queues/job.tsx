@@ -4,6 +4,7 @@ import type { Steps as FoundSteps, JobEvent, JobHistory } from '../../../service
 import type { QueueView } from '../../../services/queues/view.ts'
 import { call } from '../api.ts'
 import type { Message } from '../messages/composer.tsx'
+import { shownValue } from '../payloads.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
 import { number, t, timeOf } from '../words.ts'
@@ -65,6 +66,7 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
   )
   const job = reading.value
   const item = sent.value?.items.find((one) => one.n === n)
+  const result = shownValue(job?.result, job?.large)
   const lastStack = job?.history.findLastIndex(({ stack }) => stack !== undefined)
   return (
     <section class="queue-job" aria-labelledby="job-title">
@@ -80,7 +82,7 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
           {job.progress !== undefined && <Text title={t('Progress', 'Progresso')} text={job.progress} />}
           <Steps {...job.steps} />
           {item === undefined ? <Status of={sent} /> : <Sent item={item} />}
-          {job.result !== undefined && <Text title={t('Result', 'Resultado')} text={job.result} />}
+          {result !== undefined && <Text title={t('Result', 'Resultado')} text={result} />}
           <h3>{t('History', 'Histórico')}</h3>
           <ol>
             {item !== undefined && (
@@ -116,12 +118,13 @@ function Parent({ dedupe }: { dedupe: string }) {
 
 /** A job is a message of the queue's channel. One from `publish` may have a text in place of a payload. */
 function Sent({ item }: { item: Item }) {
+  const payload = shownValue(item.payload, item.large)
   return (
     <>
-      {item.payload === undefined ? (
+      {payload === undefined ? (
         <Text title={t('Message', 'Mensagem')} text={item.message} />
       ) : (
-        <Text title="Payload" text={item.payload} />
+        <Text title="Payload" text={payload} />
       )}
       {(['id', 'key', 'dedupe', 'priority'] as const).map(
         (field) =>

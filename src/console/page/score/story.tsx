@@ -246,6 +246,7 @@ function Title({ line, children }: { line: PublicLine; children: ComponentChildr
     plays: t('A track was played', 'Uma faixa foi tocada'),
     playlists: t('A change to a playlist', 'Uma alteração numa playlist'),
     queues: t('A change to a queue or its jobs', 'Uma alteração numa fila ou nas suas tarefas'),
+    _pieces: t('A part of the upload of a large value', 'Uma parte do upload de um valor grande'),
     services: t('A worker announces a service', 'Um worker anuncia um serviço'),
     skipped: t('A request that had no effect', 'Um pedido que não teve efeito'),
   }

@@ -82,7 +82,7 @@ export function Files({ files }: { files: FileReport[] }) {
   const keeps = ({ file, rule: policy }: FileReport): string => {
     if (file === 'cuts' || file === 'routes')
       return t('its newest lines, once there are policies', 'as linhas mais novas, se houver políticas')
-    const hasChannels = ['publications', 'queues', 'skipped'].includes(file)
+    const hasChannels = ['publications', 'queues', '_pieces', 'skipped'].includes(file)
     return policy === null && hasChannels ? t('as each channel does', 'como cada canal') : policyNamed(policy)
   }
   return (

@@ -1,0 +1,61 @@
+/** Long bodies, and the room for large values. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import { type Data, parseJson } from '../../../src/protocol/envelope.ts'
+import { LIMITS } from '../../../src/protocol/limits.ts'
+import { isValidJson } from '../../../src/protocol/payload/valid-json.ts'
+import { ABOVE_FRAME, readAnyMessage } from '../../../src/rpc/large/body.ts'
+import { createComplete } from '../../../src/rpc/large/replies.ts'
+import { NO_ROOM, Room } from '../../../src/rpc/large/room.ts'
+
+const LONG = `[${'{},'.repeat(LIMITS.frameBytes / 2)}1.0]`
+const read = (method: string, params: string) =>
+  readAnyMessage(Buffer.from(`{"params":${params},"jsonrpc":"2.0","method":"${method}"}`), (values) => values < 20)
+
+test('the check of JSON agrees with JSON.parse after any one change of a text', () => {
+  const json = String.raw`{"a" : [-0.5e+3,10,true,false,null,{},[ ]],"\u00e3\n\"":""}`
+  for (let at = 0; at <= json.length; at++)
+    for (const other of ['', ...'{}[]",:\\-+.0 1eEux\n\0'])
+      for (const rest of [json.slice(at), json.slice(at + 1), '']) {
+        const text = Buffer.from(json.slice(0, at) + other + rest)
+        assert.equal(isValidJson(text), parseJson(`${text}`) !== undefined, `${text}`)
+      }
+  assert.equal(isValidJson(Buffer.alloc(100_000, '[')), false)
+})
+
+test('only payloads and results may make a body long, and they are not parsed', () => {
+  const message = read('queue.finish', `{"done":[{"result":"result"},{"result" : ${LONG}}]}`)
+  const { large } = (message as unknown as { entries: [{ large: Map<string, Buffer> }] }).entries[0]
+  assert.ok(large.size === 1 && `${large.get('done.1.result')}` === LONG)
+  assert.equal(read('enqueue', `{"payload":1,"meta":{"payload":${LONG}}}`), ABOVE_FRAME)
+  assert.equal(read('enqueue', `{"payload":${LONG},"key":${LONG}}`), ABOVE_FRAME)
+  for (const method of ['echo', 'schedule.set']) assert.equal(read(method, `{"payload":${LONG}}`), ABOVE_FRAME)
+  assert.match(JSON.stringify(read('enqueue', `{"payload":[${LONG} 1]}`)), /-32700/)
+})
+
+test('room is given in order, and a waiter that leaves takes none', async () => {
+  const [room, outcomes] = [new Room(10), [] as number[]]
+  const [first, second] = [6, 7, 3, 5, 4].map((bytes) => {
+    const held = new AbortController()
+    void room.hold(bytes, held.signal).then(
+      () => outcomes.push(bytes),
+      () => outcomes.push(-bytes),
+    )
+    return held
+  })
+  await assert.rejects(room.hold(1, new AbortController().signal, 0), NO_ROOM)
+  second!.abort()
+  first!.abort()
+  await setImmediate()
+  assert.deepEqual(outcomes, [6, -7, 3, 5])
+})
+
+test('a take for whose payload there is no room fetches nothing, and releases its job', async () => {
+  const calls: unknown[] = []
+  const call = async (service: string, data: Data): Promise<Data> => ({ count: calls.push([service, data]) })
+  const complete = createComplete(call, () => Promise.reject(NO_ROOM))
+  const reply = { lease: 9, lease_ms: 30_000, jobs: [{ n: 5, large: { upload: 'u', bytes: 1, pieces: [3] } }] }
+  await assert.rejects(async () => complete('queue.take', { queue: 'q' }, reply), NO_ROOM)
+  assert.deepEqual(calls, [['queue.finish', { queue: 'q', lease: 9, released: [5] }]])
+})
