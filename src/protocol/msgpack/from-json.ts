@@ -5,7 +5,7 @@ import { LIMITS } from '../limits.ts'
 import { BIN, MSGPACK } from '../payload/payload.ts'
 import { ARRAY, BYTES, insertHeader, MAP, TEXT, writeFloat, writeInteger } from './headers.ts'
 import { scan } from './scan.ts'
-import { FALSE, INT64, isText, NIL, TRUE, UINT64 } from './values.ts'
+import { contentAt, endOfValue, FALSE, INT64, isText, isTextType, NIL, TRUE, UINT64 } from './values.ts'
 
 /** JSON that is no payload. Here, the message does not name the field. */
 export class PayloadError extends TypeError {
@@ -107,6 +107,7 @@ const tagAt = (start: number): string | null => [BIN, MSGPACK].find((tag) => isT
 
 /** Replaces the object that was written from `head` on. Its value's JSON begins after `value`. */
 function convertTagged(tag: string, head: number, value: number): void {
+  if (tag === BIN && used - head > LIMITS.payloadBytes && decodeInPlace(head)) return
   const json = input.toString('utf8', input.indexOf(0x3a, value) + 1, at++)
   const text: unknown = JSON.parse(json)
   const bytes = typeof text === 'string' ? Buffer.from(text, 'base64') : null
@@ -118,6 +119,24 @@ function convertTagged(tag: string, head: number, value: number): void {
   used = tag === BIN ? head + 1 : head
   used += bytes.copy(out, used)
   if (tag === BIN) used = insertHeader(out, head, used, BYTES, bytes.length)
+}
+
+const BASE64_SLICE = 32 << 10
+
+/** Decodes a long `$bin` in slices, which saves four copies of it. @returns false if it is not Base64 with padding */
+function decodeInPlace(head: number): boolean {
+  const value = endOfValue(out, head + 1)
+  if (!isTextType(out[value]!)) return false
+  let written = head + 1
+  for (let from = contentAt(out, value); from < used; from += BASE64_SLICE) {
+    const text = out.toString('latin1', from, Math.min(from + BASE64_SLICE, used))
+    const end = written + out.write(text, written, text.length, 'base64')
+    if (out.toString('base64', written, end) !== text || (text.endsWith('=') && from + text.length < used)) return false
+    written = end
+  }
+  at++
+  used = insertHeader(out, head, written, BYTES, written - head - 1)
+  return true
 }
 
 function convertText(): void {
@@ -140,10 +159,10 @@ function convertText(): void {
     else if (from[++i] !== 0x75) to[written++] = UNESCAPED[from[i]!]!
     else {
       const first = unitAt(i + 1)
-      const isPair = first >> 10 === 0x36 && from[i + 5] === BACKSLASH && from[i + 6] === 0x75
-      const text = isPair ? String.fromCharCode(first, unitAt(i + 7)) : String.fromCharCode(first)
-      if (!text.isWellFormed()) throw new PayloadError('has a text that is not well-formed Unicode')
-      written += to.write(text, written)
+      const second = first >> 10 === 0x36 && from[i + 5] === BACKSLASH && from[i + 6] === 0x75 ? unitAt(i + 7) : 0
+      const isPair = second >> 10 === 0x37
+      if (!isPair && first >> 11 === 0x1b) throw new PayloadError('has a text that is not well-formed Unicode')
+      written = putCodePoint(written, isPair ? 0x10000 + ((first & 0x3ff) << 10) + (second & 0x3ff) : first)
       i += isPair ? 10 : 4
     }
   }
@@ -151,7 +170,19 @@ function convertText(): void {
   used = insertHeader(to, head, written, TEXT, written - head - 1)
 }
 
-const unitAt = (start: number): number => Number.parseInt(input.toString('latin1', start, start + 4), 16)
+function unitAt(start: number): number {
+  let unit = 0
+  for (let i = start; i < start + 4; i++) unit = (unit << 4) | ((input[i]! & 0xf) + (input[i]! > 0x39 ? 9 : 0))
+  return unit
+}
+
+/** Writes UTF-8 without making a string, because a large text may have millions of escapes. @returns where it ends */
+function putCodePoint(start: number, point: number): number {
+  const further = point < 0x80 ? 0 : point < 0x800 ? 1 : point < 0x10000 ? 2 : 3
+  out[start] = further === 0 ? point : (0xff80 >> further) | (point >> (6 * further))
+  for (let i = 1; i <= further; i++) out[start + i] = 0x80 | ((point >> (6 * (further - i))) & 0x3f)
+  return start + further + 1
+}
 
 /** What the byte after a backslash stands for. */
 const UNESCAPED = Uint8Array.from({ length: 256 }, (_, byte) => {

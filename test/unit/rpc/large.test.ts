@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { type Data, parseJson } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
+import { parsePayload } from '../../../src/protocol/msgpack/json-input.ts'
 import { isValidJson } from '../../../src/protocol/payload/valid-json.ts'
 import { ABOVE_FRAME, readAnyMessage } from '../../../src/rpc/large/body.ts'
 import { createComplete } from '../../../src/rpc/large/replies.ts'
@@ -58,4 +59,16 @@ test('a take for whose payload there is no room fetches nothing, and releases it
   const reply = { lease: 9, lease_ms: 30_000, jobs: [{ n: 5, large: { upload: 'u', bytes: 1, pieces: [3] } }] }
   await assert.rejects(async () => complete('queue.take', { queue: 'q' }, reply), NO_ROOM)
   assert.deepEqual(calls, [['queue.finish', { queue: 'q', lease: 9, released: [5] }]])
+})
+
+test('escapes and long Base64 are read exactly, or refused', () => {
+  const escapes = String.raw`"\u0000\u007F\u0080\u07ff\u0800\uD7FF\ue000\uffff\ud800\udc00\uDBFF\uDFFF"`
+  assert.equal(parsePayload(escapes).toJSON(), JSON.parse(escapes))
+  for (const half of ['"\\ud800"', '"\\udfff"', '"\\ud800\\u0041"', '"\\ud800\\ud800"'])
+    assert.throws(() => parsePayload(half), /well-formed/)
+  const base64 = Buffer.alloc(300_001, 'ação?').toString('base64')
+  const json = `[{"$bin":"${base64}"},1]`
+  assert.ok(parsePayload(json).text === json)
+  for (const wrong of [base64.slice(0, -1), ` ${base64}`, base64.slice(-(1 << 18)) + base64])
+    assert.throws(() => parsePayload(`{"$bin":"${wrong}"}`), /not Base64/)
 })
