@@ -1,7 +1,9 @@
 /** Tells the world what an engine has decided: replies to clients, publications to subscribers. */
+
 import { byTopic, noticeAt } from '../core/raw/publications.ts'
 import type { Effect, Notice, Outcome, RawNotice } from '../core/types.ts'
 import { createTokens } from '../platform/keys/tokens.ts'
+import type { Data } from '../protocol/envelope.ts'
 import { extend } from '../protocol/envelope.ts'
 import { refuse } from '../protocol/errors.ts'
 import { scopeOfId, sentId } from '../protocol/id-scope.ts'
@@ -12,6 +14,7 @@ import { asMessages, isCourseQuery } from '../services/chat/course-history.ts'
 import { findOnline, isOnlineQuery } from '../services/chat/online.ts'
 import type { ChatState } from '../services/chat/state.ts'
 import type { State } from '../services/index.ts'
+import { PUBLICATIONS } from '../services/publication.ts'
 import { asReadBy, withoutPrivateText } from './accounts/privacy.ts'
 import { createReaderCheck } from './accounts/reader.ts'
 import { createChat } from './clients/chat-log.ts'
@@ -112,14 +115,16 @@ export function createOutcomes(
   }
 
   /** Publishes an event to its subscribers. If there are none, the publication is not made. */
-  const notify = (event: Notice, origin: Origin, batch: object | undefined): void => {
+  const notify = (event: Notice, origin: Origin, batch: object | undefined, n?: number): void => {
     const { service, body, time, clock, seq, id } = event
     const { publication } = service
     if (publication === undefined) return
     const topic = publication.topic(body)
     if (!publisher.wanted(topic)) return
     const scope = scopeOfId(id)
-    const head = { timestamp: time, clock, origin, seq, id: sentId(id) }
+    const head: Data = { timestamp: time, clock, origin, seq, id: sentId(id) }
+    // A subscriber needs the position to read the pieces.
+    if (service.log === PUBLICATIONS && body.large !== undefined) head.n = n
     const map = extend(publication.map(body), scope === undefined ? head : extend({ id_scope: scope }, head))
     const shown = service.log === MESSAGES_LOG ? withoutPrivateText(map, state) : map
     publisher.gather(topic, service.name, shown, batch)
@@ -130,9 +135,9 @@ export function createOutcomes(
       if (queueReplies?.reply(replyTo as ReplyTo, outcome)) return
       reply(replyTo as ReplyTo, checkReader(replyTo as ReplyTo, outcome), position)
     },
-    notify({ event, origin, replyTo }) {
+    notify({ event, origin, replyTo, n }) {
       chat.tell(event)
-      notify(event, origin, (replyTo as ReplyTo | undefined)?.batch)
+      notify(event, origin, (replyTo as ReplyTo | undefined)?.batch, n)
     },
     notifyRaw(notice) {
       chat.tellRaw(notice)

@@ -20,7 +20,7 @@ from ._codec import Data, decode, encode_fields
 from ._errors import CallError, forked, log, text_of
 from ._flag import Flag
 from ._large.call import WholeCall
-from ._large.read import fetch_publication, is_large
+from ._large.read import fetch_message, is_large
 from ._large.transfer import Transfer
 from ._plans import Ask, Pause, Plan, Wait, block, resume
 from ._spelling import topics_of
@@ -163,7 +163,7 @@ class BaseSubscription:
 
     def _fetch(self, item: Data) -> Plan[bool]:
         """Returns False if the payload was erased or has expired."""
-        script = fetch_publication(self._brokers, item)
+        script = fetch_message(self._brokers, item)
         try:
             yield Ask(Transfer(self._brokers, script, until_answered=True, abort=self._closed))
         except CallError as error:

@@ -105,7 +105,7 @@ function foldBatch(f: Follower, batch: Batch): void {
     const replyTo = own && f.waiters.get(own.id)?.replyTos[0]
     const hasEffect = placeEvent(f, batch, events[index]!)
     if (hasEffect && own?.service.publication !== undefined)
-      f.effects.push({ type: 'notify', event: own, origin: member.origin, replyTo })
+      f.effects.push({ type: 'notify', event: own, origin: member.origin, replyTo, n: f.position })
   }
   if (levelOf(f.state) > level) foldRise(f)
   writeLines(f)

@@ -4,8 +4,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
+import { restorePiece, storePiece } from '../../../src/protocol/payload/piece.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
-import { restorePiece, storePiece } from '../../../src/services/queues/uploads/piece.ts'
 import { createFilledUploadBench, createUploadBench } from './uploading.ts'
 
 const [channel, queue] = ['q', 'q']

@@ -54,32 +54,6 @@ def fetch_message(brokers: Brokers, item: Data) -> Script[Data]:
     return item
 
 
-def fetch_publication(brokers: Brokers, item: Data) -> Script[Data]:
-    """Like `fetch_message`, for a live publication."""
-    if "n" not in item:
-        item["n"] = yield from _find_position(item["channel"], item["large"])
-    return (yield from fetch_message(brokers, item))
-
-
-def _find_position(channel: str, large: Data) -> Script[int]:
-    """A message comes soon after its last piece."""
-    after = max(large["pieces"])
-    while after is not None:
-        try:
-            page = yield from ask(
-                Request("history", encode_fields({"channel": channel, "after": after}), is_certain=True)
-            )
-        except CallError as error:
-            if error.code not in ("expired", "unknown_channel"):
-                raise
-            page = {"next": 0 if error.code == "expired" else None}
-        for item in large_in("history", page):
-            if item["large"]["began"] == large["began"]:
-                return int(item["n"])
-        after = page["next"]
-    raise CallError("not_found", "the message was erased, or has expired")
-
-
 def fetch_all(brokers: Brokers, service: str, fields: Fields, reply: Data) -> Script[Data]:
     """Only the read itself tells an erased value from an expired one, so it is repeated if a value is gone."""
     request = {name: decode(value) for name, value in fields.items()}
