@@ -77,8 +77,8 @@ test('a command does not run again because its output cannot be stored', async (
   const worker = startCommand(['work', 'chatty', '--', 'sh', '-c', script], env)
   t.after(() => worker.child.kill('SIGKILL'))
   assert.equal(await done('enqueue talk 0 --wait'), '"123456789012345678901234"')
-  const ended = await compasso(['enqueue', 'talk', '400000', '--wait'], env)
-  assert.match(ended.errors, /is dead: the command has ended well, but its output has \d+ bytes/)
+  const ended = await compasso(['enqueue', 'talk', '17000000', '--wait'], env)
+  assert.match(ended.errors, /is dead: the command has ended well, but its output must have .*16 MiB/)
   assert.doesNotMatch(worker.errors(), /attempt 2/)
 })
 
