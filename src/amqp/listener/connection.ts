@@ -370,6 +370,7 @@ export class Connection implements Link, Holder {
       return share?.isGranted === true
     }
     const wait = async (): Promise<void> => {
+      if (!this.vhost.term.hasUploads) await this.vhost.term.refreshLevel()
       if (this.#fullBudget === undefined && isTurn()) return
       await this.#untilRoom(isTurn)
       // Small messages and deliveries that have waited for the same room go first.

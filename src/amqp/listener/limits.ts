@@ -55,7 +55,7 @@ export const LISTENER_LIMITS = {
   /** One connection's open transactions and incomplete messages. More gets 406. */
   unfinishedBytes: 65 * MIB,
   /** Large bodies that are being received or stored. Further publishers of large messages wait for their turn. */
-  arrivingBytes: 64 * MIB,
+  arrivingBytes: 32 * MIB,
   /** Large bodies that are being read from the cluster. Further deliveries and dead letters of such messages wait. */
   fetchedBytes: 32 * MIB,
   /**

@@ -42,7 +42,7 @@ virtualTest('a large body is refused until the level has risen', { ...SMALL_PIEC
   early.sendToQueue('q', Buffer.from(LARGE))
   assert.match(`${await once(early, 'error')}`, /406.*at most 1000; more need level 14/)
   cluster.rules.holds = false
-  await sleep(5000)
+  while (cluster.servers[0]!.state.level < 14) await sleep(1)
   await send('q', LARGE)
   assert.deepEqual(await drain('q'), [LARGE])
 })
