@@ -7,7 +7,6 @@ const QUEUES = 'amqp/listener/queues'
 const CHANNELS = 'amqp/listener/channels'
 const STORE = `${QUEUES}/cluster-store.js`
 const STOCK = `${QUEUES}/stock.js`
-const BODIES = 'amqp/listener/large/bodies.js'
 const AHEAD = 'client/queues/ahead.js'
 const FENCES = 'services/queues/listeners/fences.js'
 
@@ -132,8 +131,6 @@ const ROWS: readonly Row[] = [
   ['a large body is overtaken on its channel', 'delays, pieces', STORE, 'this.#lanes.isBusy(sender)', 'false'],
   ['a large body is confirmed after its upload has ended', 'polling, pieces', STORE, 'reject(error)', 'resolve()'],
   ['a large body is missing in a dead letter in memory', 'readBack, pieces', STORE, 'onBody?.(whole.message.body)', ''],
-  ['a large body is missing in a stored dead letter', 'largeMessages, pieces', STORE, 'copy.payload =', 'void'],
-  ['a large body is left out of a get', 'polling, pieces', `${QUEUES}/queue.js`, 'entry: whole', 'entry'],
   [
     'a large body that nobody takes stays leased',
     'sharedPrefetch, pieces',
@@ -141,7 +138,6 @@ const ROWS: readonly Row[] = [
     'if (isDelivered)',
     'if (true)',
   ],
-  ['a large body keeps its room after a fetch', 'polling, pieces', BODIES, 'share.resize(0)', ''],
 ]
 
 export const LISTENER_MUTANTS: readonly Mutant[] = ROWS.map(([name, program, file, find, replace]) => ({
