@@ -100,10 +100,11 @@ function take({ open, handouts }: Queue, { n, max, ahead = 0, large }: Line, ter
   for (const job of open.values()) {
     if (job.lease !== null) continue
     if (job.attempt > 0) most = max as number
-    if (job.isLarge) most = large ? 1 : 0
+    if (job.isLarge && (count > 0 || !large)) return
     if (count++ >= most) return
     job.lease = { n, handout: { body: job.body, attempt: ++job.attempt, term, endedAt: null } }
     handouts.push(job.lease.handout)
+    if (job.isLarge) return
   }
 }
 
