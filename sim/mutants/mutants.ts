@@ -8,6 +8,7 @@ import { CUT_MUTANTS } from './cuts.ts'
 import { DIRECT_MUTANTS } from './direct.ts'
 import { DISK_MUTANTS } from './disk.ts'
 import { ISSUER_MUTANTS } from './issuers.ts'
+import { LARGE_VALUE_MUTANTS } from './large-values.ts'
 import { LEVEL_MUTANTS } from './levels.ts'
 import { LISTENER_MUTANTS } from './listener.ts'
 import { LIST_MUTANTS } from './lists.ts'
@@ -337,6 +338,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LISTENER_MUTANTS,
   ...WORKFLOW_MUTANTS,
   ...RESULT_MUTANTS,
+  ...LARGE_VALUE_MUTANTS,
   ...DIRECT_MUTANTS,
 ]
 

@@ -3,6 +3,7 @@ import { runRole } from '../platform/process/role.ts'
 import { runBot } from './bot/bot.ts'
 import { botName, numberAt } from './bot/names.ts'
 import { connect } from './client.ts'
+import { KEEPS_LARGE } from './payload-reader.ts'
 
 /** When the process stops, calls in flight may take this long. */
 const GRACE_MS = 1500
@@ -10,7 +11,14 @@ const GRACE_MS = 1500
 const SPARE_NUMBERS = 120
 
 runRole('client', async ({ config, logger, clientKey, onStop, setHealth, setClock }) => {
-  const client = connect({ broker: config.brokerUrls, proxy: config.proxyOutUrls, key: clientKey, log: logger })
+  const options = {
+    broker: config.brokerUrls,
+    proxy: config.proxyOutUrls,
+    key: clientKey,
+    log: logger,
+    [KEEPS_LARGE]: true,
+  }
+  const client = connect(options)
   setClock(() => client.clock)
   const abort = new AbortController()
   onStop(async () => {

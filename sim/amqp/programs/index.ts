@@ -3,6 +3,7 @@
 import type { Program } from '../stage.ts'
 import * as drains from './drains.ts'
 import * as frameworks from './frameworks.ts'
+import * as largeValues from './large-values.ts'
 import * as native from './native.ts'
 import * as overload from './overload.ts'
 import * as results from './results.ts'
@@ -19,4 +20,5 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
   ...workflows,
   ...drains,
   ...results,
+  ...largeValues,
 }

@@ -1,0 +1,156 @@
+/** Native programs send and read large values, beside older programs and an operator who erases and ends uploads. */
+import { randomUUID } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { WaitOptions } from '../../../src/client/calls/requests.ts'
+import { CallError, type Client, type Data } from '../../../src/client/client.ts'
+import { TRANSFER } from '../../../src/client/large/transfer.ts'
+import { LargeValue } from '../../../src/client/large/value.ts'
+import type { Large } from '../../../src/protocol/large.ts'
+import { LIMITS } from '../../../src/protocol/limits.ts'
+import { askServer } from '../cluster/compaction.ts'
+import { skipAnHour } from '../faults.ts'
+import { checkValue, LargeLedger, payloadOf, resultOf } from '../ledger/large-values.ts'
+import { fail } from '../ledger/records.ts'
+import type { Program, Stage } from '../stage.ts'
+
+const [channel, queue] = ['attachments', 'attachments']
+const PIECE_BYTES = 8192
+const SETTLE_SECONDS = 90
+
+type Scene = { stage: Stage; ledger: LargeLedger; sent: number; readTo: number }
+
+/** Short values travel in pieces too, which keeps a run cheap. */
+function inPieces(payload: unknown): unknown {
+  if (typeof payload === 'number') return payload
+  if (typeof payload === 'string') return new LargeValue('text', Buffer.from(payload))
+  return Buffer.isBuffer(payload)
+    ? new LargeValue('bytes', payload)
+    : new LargeValue('json', Buffer.from(JSON.stringify(payload)))
+}
+
+/** It repeats a call with its own id after a timeout, and sometimes after a success. */
+async function send(scene: Scene, client: Client): Promise<void> {
+  const [{ stage, ledger }, key] = [scene, String(++scene.sent)]
+  const [service, data] = [
+    stage.random.pick(['enqueue', 'publish']),
+    { channel, key, payload: inPieces(payloadOf(key)) },
+  ]
+  for (let isDone = false; !isDone; ) {
+    const { isUpgrading } = stage
+    const options: WaitOptions = { id: `large-${key}`, isCopy: true, deadlineMs: stage.maybe(0.2, 10, 40, 150) }
+    try {
+      await client.call(service, data, options)
+      if (ledger.withKey(key) === undefined) fail('lost', `the message with the key ${key} is not stored`)
+      isDone = stage.random.chance(0.7)
+    } catch (error) {
+      if (!(error instanceof CallError)) throw error
+      if (error.code === 'full' || (isUpgrading && error.code === 'too_large')) return
+      if (!error.retriable) fail('wrong', `P7: a sender gets ${error.message}`)
+    }
+  }
+}
+
+async function read(scene: Scene, client: Client): Promise<void> {
+  const { items } = await client.call('history', { channel, after: scene.readTo })
+  for (const { n, key, payload } of items) {
+    checkValue(payload, payloadOf(key), n)
+    if (scene.ledger.jobs.some((job) => job.n > scene.readTo && job.n < n && !job.isErased))
+      fail('lost', `a reader misses a message before ${n}`)
+    scene.readTo = n
+    const job = scene.ledger.withKey(key)!
+    void client.result(queue, n).then(
+      (result) => checkValue(result, resultOf(key), n),
+      (error) => job.isErased || fail('wrong', `job ${n} gives the error ${error.message}`),
+    )
+  }
+}
+
+/** Requests of an older release, which never say `large`. */
+async function actAsOlder({ stage: { cluster, random }, ledger }: Scene): Promise<void> {
+  const [server, job] = [random.pick(cluster.servers), ledger.jobs.findLast(({ done }) => done?.large)]
+  await askServer(server, 'queue.take', { queue, max: 5 })
+  if (job !== undefined && (await askServer(server, 'queue.job', { queue, n: job.n }))?.state === 'done')
+    fail('wrong', `P6: an older reader gets job ${job.n} without its result`)
+}
+
+async function erase({ stage, ledger }: Scene): Promise<void> {
+  const [{ servers }, job] = [stage.cluster, stage.random.pick(ledger.jobs.slice(-3))]
+  if (job === undefined || (await askServer(servers[0]!, '(erase)', { kind: 'message', message: job.n })) === null)
+    return
+  const values = [
+    [job.large, { channel }],
+    [job.done?.large, { queue, result: true }],
+  ] as [Large | undefined, Data][]
+  for (const [large, source] of values) {
+    const request = large && { ...source, n: job.n, upload: large.upload, piece: large.pieces[0] }
+    if (request && (await askServer(stage.random.pick(servers), 'upload:read', request)))
+      fail('wrong', `P4: a piece of message ${job.n} is read after its erasure`)
+  }
+}
+
+async function settle(scene: Scene, client: Client): Promise<void> {
+  for (let second = 0; ; second++, await sleep(1000)) {
+    await read(scene, client)
+    const left = scene.ledger.jobs.find(({ done, isErased }) => !done && !isErased)
+    if (left === undefined) return
+    if (second === SETTLE_SECONDS / 3 && scene.stage.ledger.cases.has('clock is wrong')) skipAnHour(scene.stage)
+    if (second === SETTLE_SECONDS) fail('stuck', `job ${left.n} of ${queue} is never done`)
+  }
+}
+
+/** P3: the servers end the uploads of dead senders, but not that of a slow one. */
+async function checkIdleUploads({ cluster }: Stage, client: Client): Promise<void> {
+  const [dead, slow] = [randomUUID(), randomUUID()]
+  for (const upload of [dead, slow]) await client.call('upload:begin', { upload, channel, as: 'text', bytes: 2 })
+  await sleep(0.25 * LIMITS.large.idleMs)
+  await client.call('upload:piece', { upload: slow, index: 0, data: 'x' })
+  await sleep(0.9 * LIMITS.large.idleMs)
+  const open = [...cluster.servers[0]!.state.queues.uploads.open.keys()]
+  if (!open.includes(slow)) fail('lost', 'the upload of a slow sender is ended')
+  if (open.length > 1) fail('unbounded', 'P3: the upload of a dead sender stays open')
+}
+
+export const largeValues: Program = async (stage) => {
+  const { cluster, random } = stage
+  const scene: Scene = { stage, ledger: new LargeLedger(channel), sent: 0, readTo: 0 }
+  const [own, { onLine }] = [cluster.connect(), cluster.log]
+  // `Cluster.run` restores it.
+  TRANSFER.pieceBytes = Math.min(TRANSFER.pieceBytes, PIECE_BYTES)
+  cluster.log.onLine = (line) => {
+    if (line.channel !== channel) onLine(line)
+    else if (line.op === 'begin' && random.chance(0.2))
+      setTimeout(askServer, random.between(1, 4 * cluster.log.commitMs), random.pick(cluster.servers), 'upload:end', {
+        upload: line.upload,
+      })
+    scene.ledger.take(line)
+  }
+  await own.queue(queue).set({ attempts: 0, leaseMs: 1000, backoffMs: 0 })
+  stage.native(`worker of ${queue}`, async (client) => {
+    for (;;) {
+      const options = { name: 'w', concurrency: random.pick([1, 8]), ahead: random.chance(0.5), onError() {} }
+      const worker = client.work(queue, options, async ({ n, key, payload }) => {
+        // A throw in the handler would only fail the job.
+        setImmediate(checkValue, payload, payloadOf(key), n)
+        while (stage.isUpgrading) await sleep(100)
+        stage.ledger.count('large value compared')
+        return resultOf(key)
+      })
+      await sleep(random.between(1, 3000))
+      if (!stage.isBusy) return
+      await worker.stop(stage.maybe(0.3, 0))
+      await sleep(random.between(1, 1000))
+    }
+  })
+  for (const act of [send, send, send, read, actAsOlder, erase])
+    stage.native(`large values: ${act.name}`, async (client) => {
+      for (; stage.isBusy; await sleep(random.between(1, 1800))) await act(scene, client)
+    })
+  stage.favoured.push(
+    'native program is killed',
+    'server falls behind',
+    'server installs a snapshot',
+    'broker is killed',
+  )
+  stage.epilogues.unshift(() => settle(scene, own))
+  if (random.chance(0.1)) stage.epilogues.push(() => checkIdleUploads(stage, own))
+}
