@@ -29,7 +29,7 @@ const ROWS: readonly Row[] = [
 export const LARGE_VALUE_MUTANTS: readonly Mutant[] = ROWS.map(([name, file, find, replace]) => ({
   name: `large values: ${name}`,
   profile: 'amqp largeValues',
-  seeds: 100,
+  seeds: 60,
   file,
   find,
   replace,

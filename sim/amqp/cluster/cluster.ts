@@ -68,6 +68,7 @@ export class Cluster {
   /** How many servers each broker counts as connected. */
   readonly serversAt: unknown[] = []
   #config = CONFIG
+  #restore = (): void => {}
   #access: Partial<Config> = {}
 
   constructor(seed: number) {
@@ -91,10 +92,20 @@ export class Cluster {
     TRANSFER.pieceBytes = options.pieceBytes ?? pieceBytes
     Object.assign(LISTENER_LIMITS, options.limits)
     try {
-      await this.scheduler.run(() => this.#start(options).then(main))
+      await this.scheduler.run(() => this.#start(options).then(main)).finally(() => this.#restore())
     } finally {
       Object.assign(LISTENER_LIMITS, usual)
       TRANSFER.pieceBytes = pieceBytes
+    }
+  }
+
+  /** Changes constants of the product until the run ends. */
+  override<Holder extends object>(holder: Holder, values: { [Name in keyof Holder]?: unknown }): void {
+    const [usual, restoreEarlier] = [{ ...holder }, this.#restore]
+    Object.assign(holder, values)
+    this.#restore = () => {
+      Object.assign(holder, usual)
+      restoreEarlier()
     }
   }
 

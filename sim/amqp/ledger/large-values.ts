@@ -8,7 +8,7 @@ import { fail } from './records.ts'
 /** No two parts of a value are alike. */
 export function payloadOf(key: unknown): unknown {
   const number = Number(key)
-  const words = Array.from({ length: 1 + ((number * 677) % 2000) }, (_, at) => `é${number}€${at}`)
+  const words = Array.from({ length: 1 + ((number * 677) % 1000) }, (_, at) => `é${number}€${at}`)
   return [number, words.join(''), Buffer.from(words.join(' '), 'latin1'), { words }][number % 4]
 }
 

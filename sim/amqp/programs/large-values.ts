@@ -14,7 +14,9 @@ import { fail } from '../ledger/records.ts'
 import type { Program, Stage } from '../stage.ts'
 
 const [channel, queue] = ['attachments', 'attachments']
-const PIECE_BYTES = 8192
+const PIECE_BYTES = 4096
+/** Some faults last longer. */
+const IDLE_MS = 4000
 const SETTLE_SECONDS = 90
 
 type Scene = { stage: Stage; ledger: LargeLedger; sent: number; readTo: number }
@@ -31,10 +33,10 @@ function inPieces(payload: unknown): unknown {
 /** It repeats a call with its own id after a timeout, and sometimes after a success. */
 async function send(scene: Scene, client: Client): Promise<void> {
   const [{ stage, ledger }, key] = [scene, String(++scene.sent)]
-  const [service, data] = [
-    stage.random.pick(['enqueue', 'publish']),
-    { channel, key, payload: inPieces(payloadOf(key)) },
-  ]
+  const keys = stage.random.chance(0.3) ? [key, String(++scene.sent)] : [key]
+  const jobs = keys.map((key) => ({ key, payload: inPieces(payloadOf(key)) }))
+  const service: string = jobs.length > 1 ? 'enqueue' : stage.random.pick(['enqueue', 'publish'])
+  const data = jobs.length > 1 ? { channel, jobs } : { channel, ...jobs[0] }
   for (let isDone = false; !isDone; ) {
     const { isUpgrading } = stage
     const options: WaitOptions = { id: `large-${key}`, isCopy: true, deadlineMs: stage.maybe(0.2, 10, 40, 150) }
@@ -65,12 +67,16 @@ async function read(scene: Scene, client: Client): Promise<void> {
   }
 }
 
-/** Requests of an older release, which never say `large`. */
-async function actAsOlder({ stage: { cluster, random }, ledger }: Scene): Promise<void> {
-  const [server, job] = [random.pick(cluster.servers), ledger.jobs.findLast(({ done }) => done?.large)]
-  await askServer(server, 'queue.take', { queue, max: 5 })
-  if (job !== undefined && (await askServer(server, 'queue.job', { queue, n: job.n }))?.state === 'done')
-    fail('wrong', `P6: an older reader gets job ${job.n} without its result`)
+/** An older release never says `large`. Its second take is prepared before the first has taken a small job. */
+function takeAsOlder({ cluster, random }: Stage): void {
+  const server = random.pick(cluster.servers)
+  for (const max of [1, 5]) void askServer(server, 'queue.take', { queue, max })
+}
+
+async function readAsOlder({ stage, ledger }: Scene): Promise<void> {
+  for (const { n, done } of ledger.jobs)
+    if (done?.large && (await askServer(stage.cluster.servers[0]!, 'queue.job', { queue, n })) !== null)
+      fail('wrong', `P6: an older reader gets job ${n} without its result`)
 }
 
 async function erase({ stage, ledger }: Scene): Promise<void> {
@@ -92,7 +98,7 @@ async function settle(scene: Scene, client: Client): Promise<void> {
   for (let second = 0; ; second++, await sleep(1000)) {
     await read(scene, client)
     const left = scene.ledger.jobs.find(({ done, isErased }) => !done && !isErased)
-    if (left === undefined) return
+    if (left === undefined) return readAsOlder(scene)
     if (second === SETTLE_SECONDS / 3 && scene.stage.ledger.cases.has('clock is wrong')) skipAnHour(scene.stage)
     if (second === SETTLE_SECONDS) fail('stuck', `job ${left.n} of ${queue} is never done`)
   }
@@ -102,23 +108,24 @@ async function settle(scene: Scene, client: Client): Promise<void> {
 async function checkIdleUploads({ cluster }: Stage, client: Client): Promise<void> {
   const [dead, slow] = [randomUUID(), randomUUID()]
   for (const upload of [dead, slow]) await client.call('upload:begin', { upload, channel, as: 'text', bytes: 2 })
-  await sleep(0.25 * LIMITS.large.idleMs)
+  await sleep(0.5 * IDLE_MS)
   await client.call('upload:piece', { upload: slow, index: 0, data: 'x' })
-  await sleep(0.9 * LIMITS.large.idleMs)
+  await sleep(0.8 * IDLE_MS)
   const open = [...cluster.servers[0]!.state.queues.uploads.open.keys()]
   if (!open.includes(slow)) fail('lost', 'the upload of a slow sender is ended')
-  if (open.length > 1) fail('unbounded', 'P3: the upload of a dead sender stays open')
+  if (open.includes(dead)) fail('unbounded', 'P3: the upload of a dead sender stays open')
 }
 
 export const largeValues: Program = async (stage) => {
   const { cluster, random } = stage
   const scene: Scene = { stage, ledger: new LargeLedger(channel), sent: 0, readTo: 0 }
   const [own, { onLine }] = [cluster.connect(), cluster.log]
-  // `Cluster.run` restores it.
-  TRANSFER.pieceBytes = Math.min(TRANSFER.pieceBytes, PIECE_BYTES)
+  cluster.override(TRANSFER, { pieceBytes: Math.min(TRANSFER.pieceBytes, PIECE_BYTES) })
+  cluster.override(LIMITS.large, { idleMs: IDLE_MS })
   cluster.log.onLine = (line) => {
     if (line.channel !== channel) onLine(line)
-    else if (line.op === 'begin' && random.chance(0.2))
+    else if (typeof line.payload === 'number' && random.chance(0.5)) setImmediate(takeAsOlder, stage)
+    else if (line.op === 'begin' && stage.isBusy && random.chance(0.2))
       setTimeout(askServer, random.between(1, 4 * cluster.log.commitMs), random.pick(cluster.servers), 'upload:end', {
         upload: line.upload,
       })
@@ -141,9 +148,9 @@ export const largeValues: Program = async (stage) => {
       await sleep(random.between(1, 1000))
     }
   })
-  for (const act of [send, send, send, read, actAsOlder, erase])
+  for (const act of [send, send, send, read, erase])
     stage.native(`large values: ${act.name}`, async (client) => {
-      for (; stage.isBusy; await sleep(random.between(1, 1800))) await act(scene, client)
+      for (; stage.isBusy; await sleep(random.between(1, 2400))) await act(scene, client)
     })
   stage.favoured.push(
     'native program is killed',
@@ -152,5 +159,5 @@ export const largeValues: Program = async (stage) => {
     'broker is killed',
   )
   stage.epilogues.unshift(() => settle(scene, own))
-  if (random.chance(0.1)) stage.epilogues.push(() => checkIdleUploads(stage, own))
+  stage.epilogues.push(() => checkIdleUploads(stage, own))
 }

@@ -102,7 +102,7 @@ test('a job that crashes its worker takes no others with it, also from another q
 test('a handler runs once if its result or a follow-up cannot be stored', async (t) => {
   const handlers = [
     () => new Response('sent'),
-    () => 'x'.repeat(300_000),
+    () => 'x'.repeat(17 << 20),
     (job: Job) => job.send('unstorable', () => {}),
     (job: Job) => job.send('unstorable', 1, { due: new Date('never') }),
     (job: Job) => job.send('unstorable', 1, { delay_ms: 5000 } as never),

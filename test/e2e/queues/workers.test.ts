@@ -103,12 +103,12 @@ test('an outcome that is refused fails its own job with the reason, and no other
     if (job.payload === 'many') for (let i = 0; i < 1000; i++) job.send('outputs', i)
     if (job.payload === 'delay') throw new JobError('too soon', { delayMs: -1 })
     if (job.payload === 'deep') return JSON.parse(`${'['.repeat(30)}${']'.repeat(30)}`)
-    return job.payload === 'large' ? 'x'.repeat(270_000) : job.payload === 'function' ? () => {} : 'fine'
+    return job.payload === 'large' ? 'x'.repeat(17 << 20) : job.payload === 'function' ? () => {} : 'fine'
   })
   const ends = await Promise.all(numbers.map((n) => endOf('refused', n)))
   const reasons = [
     /^fine$/,
-    /at most 262144 bytes/,
+    /at most 16777216 bytes/,
     /^fine$/,
     /no channel "no-such-channel"/,
     /no value for a function/,

@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
 import { compasso, startCommand } from '../../support/clients/command.ts'
 import { withFreshReads } from '../../support/clients/patient-client.ts'
@@ -363,4 +364,24 @@ test('a schedule belongs to its key, stops with it, says so, and can be taken ov
   await asOperator('schedule', 'resume', 'tick')
   await waitFor(async () => (await view()).job !== job, 'a further job')
   await operator.queue('ticks').unschedule('tick')
+})
+
+test('large values need only the usual rights, and reach live and ordered subscribers', async (t) => {
+  const [name, payload] = ['scans', { text: 'João '.repeat(60_000) }]
+  const [sender, worker, reader] = ['send', 'work', 'read'].map((right) =>
+    connectAs(t, `large-${right}`, { [right]: [name] }),
+  )
+  await operator.queue(name).set()
+  const subscriptions = [operator.subscribe(name), reader!.subscribe(name, { from: 'last' })]
+  await Promise.all(subscriptions.map(({ ready }) => ready))
+  await assert.rejects(reader!.queue(name).add(payload), NO_RIGHT)
+  const { n } = await sender!.queue(name).add(payload)
+  worker!.work(name, (job) => job.payload)
+  assert.deepEqual(await reader!.result(name, n), payload)
+  await sender!.queue(name).add('small')
+  for (const subscription of subscriptions)
+    for await (const item of subscription) {
+      assert.ok(isDeepStrictEqual(item.payload, payload))
+      break
+    }
 })

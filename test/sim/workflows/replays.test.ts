@@ -69,7 +69,8 @@ workflowTest(
     const [orders, mails] = [await queue('orders', { attempts: 1 }), await queue('mails')]
     orders.work(async (job) => {
       if (job.payload === 'missing') return void job.step('a', client.queue('nowhere'), 1)
-      const steps = ['a', 'x'.repeat(270_000), 'b'].map((payload, i) => job.step(`${i}`, mails, payload))
+      const tooDeep = JSON.parse(`${'['.repeat(11)}${']'.repeat(11)}`)
+      const steps = ['a', tooDeep, 'b'].map((payload, i) => job.step(`${i}`, mails, payload))
       return job.payload === 'seen' ? steps[1]!.catch(({ code }) => code) : sleep(1000)
     })
     await assert.rejects((await orders.add('missing')).result(), /not_found: step "a": .*"nowhere"/)
