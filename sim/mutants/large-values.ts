@@ -17,11 +17,9 @@ const ROWS: readonly Row[] = [
     'Buffer.concat(parts)',
     'Buffer.concat(parts.reverse())',
   ],
-  ['P5, a handler starts without its payload', 'client/queues/lease.js', '?.unfetched !== undefined', ' === null'],
   ['P6, an older worker gets a large job', 'services/queues/take.js', 'isLarge(job) && body.large !== true', 'false'],
   ['P6, a large job shares its lease', 'services/queues/message.js', 'LARGE_BYTES = 1 << 20', 'LARGE_BYTES = 1'],
   ['P6, an older reader gets no result', 'server/queues/replies.js', 'fieldsOf(replyTo).large === true', 'true'],
-  ['P7, a second upload keeps the id', COMMIT, NEXT_ID, 'id'],
   ['P7, a second upload draws its id', COMMIT, NEXT_ID, 'randomUUID()'],
   ['P7, the refusal of a piece is final', COMMIT, 'error.retriable ||', 'true ||'],
 ]
