@@ -5,7 +5,6 @@ type Row = [name: string, file: string, find: string, replace: string]
 
 const IDLE = 'server/queues/idle-uploads.js'
 const COMMIT = 'client/large/commit.js'
-const NEXT_ID = 'sha256Of(id).slice(0, 32)'
 
 const ROWS: readonly Row[] = [
   ["P3, a dead sender's upload stays", IDLE, '++last.checks >= CHECKS', 'false'],
@@ -20,7 +19,7 @@ const ROWS: readonly Row[] = [
   ['P6, an older worker gets a large job', 'services/queues/take.js', 'isLarge(job) && body.large !== true', 'false'],
   ['P6, a large job shares its lease', 'services/queues/message.js', 'LARGE_BYTES = 1 << 20', 'LARGE_BYTES = 1'],
   ['P6, an older reader gets no result', 'server/queues/replies.js', 'fieldsOf(replyTo).large === true', 'true'],
-  ['P7, a second upload draws its id', COMMIT, NEXT_ID, 'randomUUID()'],
+  ['P7, a second upload draws its id', COMMIT, 'sha256Of(id).slice(0, 32)', 'randomUUID()'],
   ['P7, the refusal of a piece is final', COMMIT, 'error.retriable ||', 'true ||'],
 ]
 
