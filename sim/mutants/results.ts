@@ -10,7 +10,12 @@ const ROWS: readonly Row[] = [
   ['a lagging server lists jobs', 'server/queues/replies.js', 'stale || asked.length === 0', 'asked.length === 0'],
   ['the library trusts a lagging older server', CLIENT, 'job.stale !== true', 'true'],
   ["an erased result comes with its neighbour's", SERVER, 'this.isHidden(seen.n) ||', ''],
-  ['the jobs of a line get its first result', SERVER, '{ queue, result })', '{ queue, result: done[0].result })'],
+  [
+    'the jobs of a line get its first result',
+    SERVER,
+    '{ queue, result, large })',
+    '{ queue, result: done[0].result })',
+  ],
   ['a reply has no limit', SERVER, 'this.#bytes <= LIMITS.leaseBytes', 'true'],
   ['any high number counts as backlog', SERVER, '!waiting.has(seen.n)', '!unloaded.includes(seen.n)'],
   ['an error is left out', SERVER, 'error === undefined ?', 'true ?'],
