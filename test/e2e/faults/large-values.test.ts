@@ -38,7 +38,8 @@ async function overAmqp(url: string, signal: AbortSignal, use: (channel: Confirm
     } catch {
       // The listener has been killed.
     }
-    await connection?.close().catch(() => {})
+    // This never ends if the listener is killed meanwhile.
+    void connection?.close().catch(() => {})
   }
 }
 
@@ -90,7 +91,6 @@ async function run(t: TestContext, engine: TestEngine, sizes: readonly number[],
   assert.deepEqual([received, sent.size], [sent, sizes.length])
   assert.equal((await queues()).find(({ queue }) => queue === 'native')!.done, sizes.length / 2)
   await worker.stop()
-  await untilSame(cluster, SERVERS)
   for (const trace of TRACES) assert.notDeepEqual(tracesIn(`${cluster.dataDir}/server-1`, [trace]), [])
 
   for (const channel of ['native', 'amqp']) {
@@ -102,6 +102,7 @@ async function run(t: TestContext, engine: TestEngine, sizes: readonly number[],
     await untilErased(cluster, erasure!)
   }
   assert.deepEqual(tracesIn(cluster.dataDir, TRACES), [])
+  await untilSame(cluster, SERVERS)
 }
 
 test('large messages arrive whole despite kills, and an erasure leaves none of their bytes', (t) =>
