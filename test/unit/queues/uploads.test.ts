@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
-import { restorePiece, storePiece } from '../../../src/protocol/payload/piece.ts'
+import { restorePiece, storePiece } from '../../../src/protocol/piece.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
 import { createFilledUploadBench, createUploadBench } from './uploading.ts'
 
@@ -26,6 +26,7 @@ test('an upload beyond a limit is refused before anything is stored', () => {
   const { call, upload, lines } = createUploadBench()
   const [open, stored] = [upload({ channel }, []), lines.length]
   assert.match(said(call('upload:begin', { ...BEGIN, bytes: (16 << 20) + 1 })), /^too_large: .*16 MiB/)
+  assert.match(said(call('upload:begin', { ...BEGIN, as: null })), /^bad_request: as: must be one of/)
   const piece = (data: unknown, index = 0) => said(call('upload:piece', { ...open, index, data }))
   assert.match(piece(Buffer.alloc(LIMITS.large.pieceBytes + 1)), /^too_large: data: must be 1 to 262144 bytes/)
   assert.match(piece('nine long'), /^too_large: .*announced/)

@@ -49,7 +49,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '2d9445feae94f478',
+      requests: '9e3a730ed65de182',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,

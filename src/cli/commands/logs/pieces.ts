@@ -7,7 +7,7 @@ import type { Data } from '../../../protocol/envelope.ts'
 import type { Large } from '../../../protocol/large.ts'
 import { asExact } from '../../../protocol/msgpack/payload-values.ts'
 import { showLarge } from '../../../protocol/payload/large-json.ts'
-import { restorePiece } from '../../../protocol/payload/piece.ts'
+import { restorePiece } from '../../../protocol/piece.ts'
 
 const PAYLOAD_KEY = ',"payload":'
 

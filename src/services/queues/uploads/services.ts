@@ -6,11 +6,11 @@ import { describeTooLarge, LARGE_FORMS, PIECES_LOG } from '../../../protocol/lar
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { asBuffer } from '../../../protocol/msgpack/values.ts'
-import { storePiece } from '../../../protocol/payload/piece.ts'
+import { storePiece } from '../../../protocol/piece.ts'
 import { isCount } from '../../../protocol/replica.ts'
 import type { AppliedEvent } from '../../../protocol/service.ts'
 import { NOTHING, orderedService } from '../../define.ts'
-import { name, omissible, oneOf, optionalText, refusing, shown, whole } from '../../schema.ts'
+import { name, omissible, optionalText, refusing, shown, whole } from '../../schema.ts'
 import { awaitsSweep, SWEEPING } from '../erased.ts'
 import { findQueue, jobField, lacksQueue, leaseField } from '../fields.ts'
 import type { QueueState, Upload, Uploads } from '../types.ts'
@@ -30,7 +30,7 @@ const TOO_MANY = refuse('unavailable', `${LIMITS.large.uploads} uploads are open
 
 const opening = z.object({
   upload: uploadField,
-  as: oneOf(LARGE_FORMS, 'what the joined pieces are'),
+  as: z.enum(LARGE_FORMS, { error: `must be one of ${LARGE_FORMS.join(', ')}` }).describe('what the joined pieces are'),
   bytes: whole(1, Number.MAX_SAFE_INTEGER, 'the size of the joined pieces').check(
     refusing((bytes) =>
       Number(bytes) > LIMITS.large.bytes ? refuse('too_large', describeTooLarge('the value', Number(bytes))) : null,

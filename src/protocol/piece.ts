@@ -1,12 +1,12 @@
 /** The content of a piece in its line: a text if it is one, so that `grep` finds it, and otherwise Base64. */
 
 import { isUtf8 } from 'node:buffer'
-import { viewOf } from '../bytes.ts'
-import { GROWTH, putText } from '../json-text.ts'
-import { LIMITS } from '../limits.ts'
-import { packJson } from '../msgpack/from-json.ts'
-import { contentAt } from '../msgpack/values.ts'
-import { BIN, PayloadBytes } from './payload.ts'
+import { viewOf } from './bytes.ts'
+import { GROWTH, putText } from './json-text.ts'
+import { LIMITS } from './limits.ts'
+import { packJson } from './msgpack/from-json.ts'
+import { contentAt } from './msgpack/values.ts'
+import { BIN, PayloadBytes } from './payload/payload.ts'
 
 const [BEFORE, AFTER] = [`{"${BIN}":"`, '"}']
 const [QUOTE, BACKSLASH] = [0x22, 0x5c]
