@@ -2,7 +2,8 @@
  * `npm run sim -- --seeds 1000` runs seeds on all cores. `--from S` begins at seed S, `--hours H` stops after that time,
  * `--profile P` sets the weather, `--queues` gives every seed queues, `--cuts` gives it retention policies and
  * erasures, `--mixed` an upgrade, `--priorities` queues with all their features, `--terms` listeners and deletable
- * channels, and `--first` stops at the first failure. `--rage MS` says how long the faults last.
+ * channels, `--large` values in pieces, and `--first` stops at the first failure.
+ * `--rage MS` says how long the faults last.
  *
  * `--amqp` runs the listener and the library instead (amqp/run.ts). `--profile P` then names its programs, as in
  * `delays+topology`.
@@ -10,11 +11,14 @@
  * `--seed S` replays one seed and prints what led to its failure, if it fails. `--trace FILE` writes all of its events: for
  * the console's Lab if the name ends in `.json`, otherwise for ShiViz. With `--amqp`, it is plain text.
  */
+
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { type RunOptions, runSeed } from './cluster/cluster.ts'
+import { PIECE_CASES } from './cuts/pieces.ts'
 import { CUT_CASES } from './cuts/plan.ts'
 import { PRIORITY_CASES, QUEUE_CASES, TERM_CASES } from './queues/plan.ts'
+import { UPLOAD_CASES } from './queues/uploads.ts'
 import { createRandom } from './random.ts'
 import { isAmqp, type Plan, type Result, runOne, runSeeds } from './run.ts'
 import { SHIVIZ_PARSER } from './trace.ts'
@@ -24,7 +28,7 @@ import { VERSION_CASES } from './weather/versions.ts'
 import { drawWeather, isProfile, PROFILE_NAMES } from './weather/weather.ts'
 
 const USAGE =
-  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--amqp] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--rage MS] [--first] | --seed S [--amqp] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--rage MS] [--trace FILE]'
+  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--amqp] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--large] [--rage MS] [--first] | --seed S [--amqp] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--large] [--rage MS] [--trace FILE]'
 /** After this many seeds, every kind of fault must have happened. */
 const ENOUGH_SEEDS = 1000
 const TRACE_LINES = 80
@@ -48,6 +52,7 @@ async function main(): Promise<number> {
       mixed: { type: 'boolean' },
       priorities: { type: 'boolean' },
       terms: { type: 'boolean' },
+      large: { type: 'boolean' },
       first: { type: 'boolean' },
       help: { type: 'boolean', short: 'h' },
     },
@@ -56,18 +61,22 @@ async function main(): Promise<number> {
     console.log(USAGE)
     return 0
   }
-  const { queues, cuts, mixed, priorities, terms } = values
+  const { queues, cuts, mixed, priorities, terms, large } = values
   const named = values.amqp && !isAmqp(values.profile) ? `amqp ${values.profile ?? ''}`.trim() : values.profile
   const profile = isAmqp(named) && mixed ? `${named}, mixed` : named
-  if (isAmqp(profile) && (queues || cuts || priorities || terms))
-    throw new Error('--amqp cannot be combined with --queues, --cuts, --priorities or --terms')
+  if (isAmqp(profile) && (queues || cuts || priorities || terms || large))
+    throw new Error('--amqp cannot be combined with --queues, --cuts, --priorities, --terms or --large')
   if (profile !== undefined && !isAmqp(profile) && !isProfile(profile))
     throw new Error(
-      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues", ", cuts", ", mixed", ", keys", ", priorities" and ", terms" appended`,
+      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues", ", cuts", ", mixed", ", keys", ", priorities", ", terms" and ", large" appended`,
     )
   const rage = values.rage === undefined ? {} : { rage: whole(values.rage, 1) }
   if (values.seed !== undefined)
-    return replay(whole(values.seed, 0), { profile, queues, cuts, mixed, priorities, terms, ...rage }, values.trace)
+    return replay(
+      whole(values.seed, 0),
+      { profile, queues, cuts, mixed, priorities, terms, large, ...rage },
+      values.trace,
+    )
   if (values.trace !== undefined) throw new Error('--trace needs --seed: it writes the events of one seed')
   const hours = values.hours === undefined ? Number.POSITIVE_INFINITY : positive(values.hours)
   const seeds = whole(values.seeds, hours === Number.POSITIVE_INFINITY ? 100 : Number.MAX_SAFE_INTEGER)
@@ -82,6 +91,7 @@ async function main(): Promise<number> {
     mixed,
     priorities,
     terms,
+    large,
     limitMs: hours * HOUR_MS,
     stopAtFailure,
     ...jobs,
@@ -136,10 +146,15 @@ function describeWeather(seed: number, options: RunOptions): string {
 async function casesOf(plan: Plan): Promise<readonly string[]> {
   if (isAmqp(plan.profile)) return (await import('./amqp/run.ts')).AMQP_CASES
   // Jobs are erased only in weather without queues of its own (cuts/guests.ts).
-  const ofCuts = [...CUT_CASES, ...(plan.queues || plan.priorities ? [] : ['story of a job erased'])]
+  const ofCuts = [
+    ...CUT_CASES,
+    ...PIECE_CASES,
+    ...(plan.queues || plan.priorities ? [] : ['story of a job erased', 'large step']),
+  ]
   return [
     ...FAULT_KINDS,
     ...QUEUE_CASES,
+    ...UPLOAD_CASES,
     ...(plan.priorities ? PRIORITY_CASES : []),
     ...(plan.terms ? TERM_CASES : []),
     ...(plan.terms && plan.cuts && !plan.queues && !plan.priorities ? ['channel deleted by a program'] : []),

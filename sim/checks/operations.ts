@@ -35,7 +35,7 @@ export function checkOperations(
   const { effective } = effects
   for (const { id, result, seen, service, code, data } of operations) {
     if (seen !== null) continue
-    const body = service === 'publish' ? lines.get(effective.get(id) ?? 0)?.body : undefined
+    const body = service === 'publish' && data.large === undefined ? lines.get(effective.get(id) ?? 0)?.body : undefined
     if (body !== undefined && (body.message !== data.message || body.channel !== data.channel))
       fail(`${id} is in the files as ${JSON.stringify(body)}, but was sent as ${JSON.stringify(data)}`)
     if (result === 'ok' && !effective.has(id)) fail(`${id} (${service}) was answered OK but is not in the files`)

@@ -77,6 +77,7 @@ export type RunOptions = {
   mixed?: boolean | undefined
   priorities?: boolean | undefined
   terms?: boolean | undefined
+  large?: boolean | undefined
   /** How long the faults last, virtual ms, instead of the profile's own value. */
   rage?: number
   /** Keep the whole trace. */

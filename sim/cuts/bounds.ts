@@ -1,6 +1,8 @@
 /** K11: after the faults, and when all jobs are done, the files must shrink to what the retention policies keep. */
+
 import { type RetentionPolicy, STORAGE_LIMITS } from '../../src/protocol/storage.ts'
 import { type History, ruleOfChannel } from './history.ts'
+import { weightsOf } from './pieces.ts'
 import { ownerOf, type Removals } from './removals.ts'
 
 /** A compaction is due when a limit by size is exceeded by a quarter. */
@@ -15,6 +17,7 @@ export function excessOf({ entries, rules }: History, { expired, missing }: Remo
   const grow = (what: string, bytes: number): number => sizes.set(what, (sizes.get(what) ?? 0) + bytes).get(what)!
   const exceeds = (what: string, rule: RetentionPolicy | undefined, bytes: number): boolean =>
     rule !== undefined && (passes(rule.ms) || (rule.bytes > 0 && grow(what, bytes) > SLACK * rule.bytes))
+  const weightOf = weightsOf(entries, false)
   const surplus = new Map<string, number>()
   for (const entry of entries) {
     const { line, file, bytes } = entry
@@ -25,7 +28,7 @@ export function excessOf({ entries, rules }: History, { expired, missing }: Remo
     const owner = ownerOf(entry)
     const rule = owner === null ? undefined : ruleOfChannel(rules, owner)
     if (exceeds(`file ${file}`, rules.get(`file ${file}`), bytes.length)) return `${file} keeps line ${line.n}`
-    if (exceeds(`channel ${owner}`, rule, file === 'publications' ? bytes.length : 0))
+    if (exceeds(`channel ${owner}`, rule, file === 'publications' ? weightOf(entry) : 0))
       return `channel ${owner} keeps line ${line.n} of ${file}`
   }
   const [file] = [...surplus].find(([, bytes]) => bytes > 0) ?? []

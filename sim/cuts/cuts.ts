@@ -2,17 +2,21 @@
  * The compactions of one run. After the faults, every erasure must be completed, the files must shrink to what the
  * policies keep (K11), and all servers must reach the same snapshot.
  */
+
 import { LEVELS } from '../../src/protocol/levels.ts'
 import { checkOperations } from '../checks/operations.ts'
 import { EPOCH_MS } from '../cluster/machine.ts'
 import type { Cluster, CutRun, SimServer } from '../cluster/types.ts'
 import { isOrdered } from '../queues/answers.ts'
 import { createCallers } from '../queues/callers.ts'
+import { withUploads } from '../queues/uploaders.ts'
+import { checkUploads } from '../queues/uploads.ts'
 import { countFault } from '../world.ts'
 import { excessOf } from './bounds.ts'
 import { type Guest, startGuest } from './guests.ts'
 import { Judge } from './judge.ts'
 import { startOperator } from './operator.ts'
+import { findAbandoned } from './pieces.ts'
 import { SKEW_MS } from './plan.ts'
 import { startScheduler } from './scheduler.ts'
 import { startStranger } from './stranger.ts'
@@ -29,9 +33,9 @@ export function startCuts(cluster: Cluster): CutRun {
   const { paces, liars } = weather.cuts!
   const judge = new Judge(cluster)
   const { history, removals } = judge
-  const callers = createCallers(cluster)
+  const callers = withUploads(cluster, createCallers(cluster), 'guests')
   const guests: Guest[] = []
-  for (let i = 0; i < GUESTS; i++) guests.push(startGuest(world, callers, guests))
+  for (let i = 0; i < GUESTS; i++) guests.push(startGuest(world, callers, guests, history))
   const stranger = startStranger(world, callers, guests, () => history.state.level >= LEVELS.terms)
   const operator = startOperator(cluster, judge, guests)
   const wanted = (): SimServer[] => servers.filter((server) => server.wanted)
@@ -64,6 +68,8 @@ export function startCuts(cluster: Cluster): CutRun {
       return isWaitedFor || !scheduler?.isIdle || scheduler.base?.sha256 !== bases.at(-1)?.sha256
     })
     if (late !== undefined) return `${late.name} is busy, unclean or at an old base`
+    const abandoned = weather.large ? findAbandoned(history.entries, removals) : undefined
+    if (abandoned !== undefined) return `P3: upload ${abandoned} was abandoned`
     const excess = excessOf(history, removals)
     return excess && `K11: ${excess}`
   }
@@ -94,6 +100,7 @@ export function startCuts(cluster: Cluster): CutRun {
     finish() {
       const open = whyOpen()
       if (open !== null) check.fail(`the cuts are not over: ${open}`)
+      if (weather.large) checkUploads(cluster, callers.calls.values())
       const calls = [...callers.calls.values()].filter(isOrdered)
       checkOperations(calls, check.lines, new Set(), check.fail, [...new Set(calls.map(({ service }) => service))])
       for (const { now, n } of history.cuts.values())

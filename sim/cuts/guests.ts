@@ -2,13 +2,19 @@
  * Guests write under names that the operator may erase. Each name and each text is unique, so that a search finds it.
  * Unless the weather has queues, whose ledger knows no erasures, some rooms have a queue that their guest works on.
  */
+
 import type { Data } from '../../src/protocol/envelope.ts'
+import { LEVELS } from '../../src/protocol/levels.ts'
+import { stepPrefix } from '../../src/protocol/steps.ts'
 import { CATALOGUE } from '../../src/services/music/tracks.ts'
 import type { Callers } from '../queues/callers.ts'
 import type { World } from '../world.ts'
+import type { History } from './history.ts'
 
 /** All guests publish here, and in rooms of their own. */
 export const LOBBY = 'lobby'
+/** In weather with large values, jobs get steps in this queue. Nobody works on them. */
+const STEPS = 'steps'
 const THINK_MS = 60
 /** After a user was erased, a real server accepts the `finish` of an earlier lease once it has swept its queues. */
 const FINISH_MS = 600
@@ -18,7 +24,7 @@ type Request = [service: string, data: Data]
 export type Names = { user: string; channel: string; key: string }
 export type Guest = { names: Names; isDone: boolean; rename(kind: keyof Names): void }
 
-export function startGuest(world: World, callers: Callers, guests: readonly Guest[]): Guest {
+export function startGuest(world: World, callers: Callers, guests: readonly Guest[], history: History): Guest {
   const { random, weather } = world
   const number = guests.length + 1
   let caller = callers.open('guest')
@@ -27,6 +33,10 @@ export function startGuest(world: World, callers: Callers, guests: readonly Gues
   const names: Names = { user: '', channel: '', key: '' }
   const due: Request[] = [['channel', { channel: LOBBY }]]
   const queues = new Set<string>()
+  if (weather.large && weather.queues === null && number === 1) {
+    due.push(['queue.set', { queue: STEPS }])
+    queues.add(STEPS)
+  }
   const rename = (kind: keyof Names): void => {
     names[kind] = unique(kind)
     if (kind !== 'key') due.push([kind === 'user' ? 'login' : 'channel', { [kind]: names[kind] }])
@@ -51,14 +61,23 @@ export function startGuest(world: World, callers: Callers, guests: readonly Gues
     if (kind < 0.94) return ['profile.set', { user, about: unique('text') }]
     return kind < 0.97 ? ['playlist.create', { user, name: unique('list') }] : ['login', { user }]
   }
+  const stepOf = (queue: string, n: number): Data => {
+    const jobs = [{ dedupe: stepPrefix(n, queue) + ++count, payload: unique('text') }]
+    return { queue, n, to: STEPS, jobs, inherit: { user: history.entries[n - 1]!.line.body.user } }
+  }
   const finish = (queue: unknown, { lease, jobs }: Data): void => {
     const named = (jobs as Data[]).map(({ n }) => ({ n }))
-    const outcome = random.chance(0.7) ? { done: named } : { failed: named.map((one) => ({ ...one, error: 'no' })) }
+    const done = weather.large ? named.map((one) => ({ ...one, result: unique('text') })) : named
+    const outcome = random.chance(0.7) ? { done } : { failed: named.map((one) => ({ ...one, error: 'no' })) }
     let isOpen = true
-    caller.call('queue.finish', { queue, lease, ...outcome }, () => {
-      isOpen = false
-      rest()
-    })
+    const end = (): void =>
+      caller.call('queue.finish', { queue, lease, ...outcome }, () => {
+        isOpen = false
+        rest()
+      })
+    if (queues.has(STEPS) && named.length > 0 && history.state.level >= LEVELS.workflows && random.chance(0.3))
+      caller.call('step:add', { lease, ...stepOf(queue as string, named[0]!.n as number) }, end)
+    else end()
     caller.after(FINISH_MS, () => {
       if (!isOpen) return
       caller.close()

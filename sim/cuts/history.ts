@@ -16,7 +16,15 @@ import { countFault } from '../world.ts'
 import { createFold, foldLine, type Summary, summarise } from './fold.ts'
 
 /** `channel` is also that of a queue's line. `at` is the true time at which the line was first in a file. */
-export type Entry = { line: ParsedLine; file: string; channel: string | null; bytes: Buffer; at: number }
+export type Entry = {
+  line: ParsedLine
+  file: string
+  channel: string | null
+  bytes: Buffer
+  at: number
+  /** For a step, the message of its parent. */
+  parent: Entry | undefined
+}
 
 /**
  * `upTo` is the position of the compaction that took it up. The compaction `removedBy` has removed its last line, and
@@ -44,6 +52,8 @@ export type Proposed = Proposal & {
   /** For each channel with queues, how far all of them have loaded it; and the lines that open jobs need. */
   loaded: Map<string, number>
   needed: Set<number>
+  /** The first positions of the open uploads. */
+  uploads: number[]
   summary: Summary
   votes: Map<number, string>
   agreed: { n: number; at: number; sha256: string } | null
@@ -108,7 +118,8 @@ export class History {
       if (line.n === 1) inCluster(this.state, check.identity())
       const bytes = check.bytesOf(line)
       const file = line.skipped === null ? line.log : SKIPPED
-      this.entries.push({ line, file, channel: this.#channelOf(line), bytes, at: world.schedule.now })
+      const parent = line.body.parent === undefined ? undefined : this.entries[Number(line.body.parent) - 1]
+      this.entries.push({ line, file, parent, channel: this.#channelOf(line), bytes, at: world.schedule.now })
       if ((this.#madeAt.get(line.origin)?.[line.seq - 1] ?? this.#takenUp) < this.#takenUp)
         check.fail(`K8: ${line.id} follows the cut of erasure ${this.#takenUp}, but was made without knowing of it`)
       const { pending } = this.state.storage
@@ -190,8 +201,9 @@ export class History {
     const [loaded, needed] = [new Map<string, number>(), new Set<number>()]
     for (const { channel, jobs, loaded: upTo } of this.state.queues.byName.values()) {
       loaded.set(channel.name, Math.min(upTo, loaded.get(channel.name) ?? upTo))
-      for (const job of jobs.values()) needed.add(job.n).add(job.failedAt)
+      for (const job of jobs.values()) needed.add(job.n).add(job.failedAt).add(job.namedAt)
     }
+    for (const step of this.state.queues.workflows.steps.keys()) needed.add(step)
     const erasures = this.erasures.filter(({ upTo, removedBy }) => upTo > 0 && removedBy === 0)
     const facts = { n, rules: new Map(this.rules), dated: this.#dated, erasures, loaded, needed }
     this.cuts.set(proposal.cut, {
@@ -200,6 +212,7 @@ export class History {
       isSafe: this.isSafe,
       erasesRoutes: this.state.level >= LEVELS.workflows,
       aheadMs: this.#aheadMs,
+      uploads: [...this.state.queues.uploads.open.values()].map(({ began }) => began),
       summary: summarise(this.fold),
       votes: new Map(),
       agreed: null,

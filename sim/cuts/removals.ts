@@ -3,13 +3,16 @@
  * policy or an erasure allows it (K2), by true times (K10, K14) and sizes; never if a queue needs it (K6), and never
  * without a reader being told (K7).
  */
+
 import { archivedOf, type Manifest } from '../../src/compaction/manifest.ts'
 import { SKIPPED, spans } from '../../src/core/records/lines.ts'
 import type { RetentionPolicy } from '../../src/protocol/storage.ts'
 import { EPOCH_MS } from '../cluster/machine.ts'
 import type { Cluster } from '../cluster/types.ts'
+import { largeIn } from '../queues/uploads.ts'
 import { countFault } from '../world.ts'
 import { type Entry, isRuled, type Proposed, ruleOfChannel } from './history.ts'
+import { isOfUpload, PieceRemovals, weightsOf } from './pieces.ts'
 import { SKEW_MS } from './plan.ts'
 import { doubtfulResults } from './results.ts'
 import { hasResults, isByUser, jobsIn, linesOf } from './subjects.ts'
@@ -30,10 +33,12 @@ export class Removals {
   /** The lines of the erasures that earlier compactions have completed. */
   readonly #erased = new Set<Entry>()
   readonly #cluster: Cluster
+  readonly #pieces: PieceRemovals
   #previous: Manifest | null = null
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster
+    this.#pieces = new PieceRemovals(cluster, this)
   }
 
   /**
@@ -55,27 +60,29 @@ export class Removals {
     const erased = new Set(
       erasures.flatMap(({ erasure, named, related }) => [...named, ...related, ...doubtfulResults(erasure, past)]),
     )
-    const routes = entries.filter(
+    // Routes, and the previews of large values that were skipped.
+    const untold = entries.filter(
       ({ line }) =>
         cut.erasesRoutes &&
-        line.log === 'routes' &&
+        (line.log === 'routes' || (line.skipped !== null && largeIn(line).length > 0)) &&
         erasures.some(({ erasure }) => !isByUser(erasure) && line.n <= erasure.upTo),
     )
-    for (const entry of routes) erased.add(entry)
+    for (const entry of untold) erased.add(entry)
     const byFile = new Map<string, Entry[]>([['publications', []]])
     for (const entry of entries) byFile.get(entry.file)?.push(entry) ?? byFile.set(entry.file, [entry])
     const wereMissing = new Set(this.missing)
+    const weightOf = weightsOf(entries, true)
 
     for (const [file, its] of byFile) {
       const { from, floors: stated } = archivedOf(manifest, file)
       const floors = new Map(stated)
       const archived = this.#archived(file, entries, manifest, pieces)
       const counts = (entry: Entry): boolean =>
-        !this.expired.has(entry.line.n) && !this.missing.has(entry.line.n) && !mustGo.has(entry)
+        !this.expired.has(entry.line.n) && !this.missing.has(entry.line.n) && !mustGo.has(entry) && !isOfUpload(entry)
       const sizes = new Map<string | null, number>()
       const resize = (entry: Entry, sign: number): void => {
         for (const key of new Set([null, ownerOf(entry)]))
-          sizes.set(key, (sizes.get(key) ?? 0) + sign * entry.bytes.length)
+          sizes.set(key, (sizes.get(key) ?? 0) + sign * weightOf(entry))
       }
       for (const entry of its) if (counts(entry)) resize(entry, 1)
       for (const entry of its) {
@@ -89,7 +96,7 @@ export class Removals {
         const isBelow = n <= Math.max(floors.get('') ?? 0, floors.get(owner ?? '') ?? 0)
         // A line that an erasure may remove, but does not, can expire meanwhile.
         const isSpared = isBelow && isThere && erased.has(entry) && !mustGo.has(entry) && !this.expired.has(n)
-        if (!erased.has(entry) || (isSpared && this.#reason(cut, entry, sizes) !== null)) {
+        if (!isOfUpload(entry) && (!erased.has(entry) || (isSpared && this.#reason(cut, entry, sizes) !== null))) {
           if (isBelow && !this.expired.has(n)) {
             const reason = this.#reason(cut, entry, sizes)
             if (reason === null) fail('K2', entry, 'has expired, although no rule allows it')
@@ -114,9 +121,12 @@ export class Removals {
           check.fail(`K7: the floor ${n} of ${owner} in cut ${cut.cut} is none of its messages`)
     }
 
+    this.#pieces.check(cut, entries, manifest, { mayGo: erased, named: mustGo, wereMissing })
     if (erasures.length > 0 && !manifest.isErased) countFault(world, 'erasure in several cuts')
     for (const { erasure, named, related } of manifest.isErased ? erasures : []) {
-      Object.assign(erasure, { removedBy: cut.cut, texts: textsOf(named) })
+      const values = named.flatMap(({ line }) => (line.skipped === null ? largeIn(line) : []))
+      const contents = values.flatMap((value) => value.pieces.flatMap((n) => entries[n - 1] ?? []))
+      Object.assign(erasure, { removedBy: cut.cut, texts: textsOf([...named, ...contents]) })
       countFault(world, isByUser(erasure) ? 'own lines erased' : `${erasure.subject.kind} erased`)
       const kept = manifest.kept?.find(([n]) => n === erasure.n)?.[1] ?? 0
       if (kept > 0) countFault(world, 'line of another kept')

@@ -3,7 +3,8 @@ import { SKIPPED } from '../../src/core/records/lines.ts'
 import type { Subject } from '../../src/protocol/storage.ts'
 import type { Entry, Erased } from './history.ts'
 
-export function names(subject: Subject, { line: { n, log, body }, channel }: Entry): boolean {
+export function names(subject: Subject, { line: { n, log, body }, channel, parent }: Entry): boolean {
+  if (parent !== undefined && names(subject, parent)) return true
   if (subject.kind === 'message') return n === subject.message
   if (subject.kind === 'user' && subject.own !== undefined) {
     const first = log === 'logins' || log === 'passwords' ? subject.own.from : subject.own.since + 1

@@ -4,7 +4,7 @@ import { countFault, type World } from '../world.ts'
 import type { Entry, Erased } from './history.ts'
 import { isByUser, names } from './subjects.ts'
 
-const TEXT = /"(?:message|payload|note|about)":"([\w.-]+)/g
+const TEXT = /"(?:message|payload|preview|note|about)":"([\w.-]+)/g
 
 const textsIn = (bytes: Buffer): string[] => Array.from(bytes.toString('latin1').matchAll(TEXT), (match) => match[1]!)
 

@@ -18,6 +18,7 @@ import { RAW_MUTANTS } from './raw.ts'
 import { REFUSAL_MUTANTS } from './refusals.ts'
 import { RESULT_MUTANTS } from './results.ts'
 import { TIME_MUTANTS } from './time.ts'
+import { UPLOAD_MUTANTS } from './uploads.ts'
 import { WORKFLOW_MUTANTS } from './workflows.ts'
 
 export const MUTANTS: readonly Mutant[] = [
@@ -334,6 +335,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LEVEL_MUTANTS,
   ...TIME_MUTANTS,
   ...QUEUE_MUTANTS,
+  ...UPLOAD_MUTANTS,
   ...LIST_MUTANTS,
   ...LISTENER_MUTANTS,
   ...WORKFLOW_MUTANTS,

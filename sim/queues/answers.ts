@@ -7,7 +7,10 @@ import type { Oracle } from './oracle.ts'
 import { SERVED } from './plan.ts'
 
 /** Reads, empty answers, repeated challenges and served calls are not in the order. */
-export function isOrdered({ service, reply }: Call): boolean {
+export function isOrdered({ service, data, reply }: Call): boolean {
+  // The first two need no event if all is done. The third is a list of one job, which counts even if that job exists.
+  if (service === 'upload:end' || service === 'step:add') return false
+  if (service === 'enqueue' && data.large !== undefined && reply?.code === 'already_exists') return false
   if (service === 'listener.hold') return reply?.held !== false
   return service === 'queue.take' ? reply?.lease !== null : !['queue.job', 'serve', SERVED].includes(service)
 }
@@ -29,6 +32,8 @@ export function checkAnswers(calls: readonly Call[], oracle: Oracle, { lines, fa
       return oracle.terms.begun.has(term) && lines.get(term)!.id === id ? null : 'the term of another request (Q21)'
     }
     if (service === 'enqueue' && data.jobs !== undefined) return whyWrongNumbers(id, data.jobs as Data[], reply!, lines)
+    if (service === 'enqueue' && data.large !== undefined)
+      return whyWrongNumbers(id, [data], { ns: [reply!.n], existed: [] }, lines)
     if (service === 'enqueue') return lines.get(reply!.n as number)?.id === id ? null : 'the number of another line'
     if (service !== 'queue.take' || reply!.lease === null) return null
     const lease = reply!.lease as number
@@ -63,7 +68,8 @@ function whyWrongNumbers(
 }
 
 /** The result of each job is the number of the lease that did it. */
-function whyWrongStory({ queue, n }: Data, { code, state, result }: Data, oracle: Oracle): string | null {
+function whyWrongStory({ queue, n }: Data, reply: Data, oracle: Oracle): string | null {
+  const { code, state, large, result = Number((large as Data | undefined)?.preview) } = reply
   if (code === 'expired' && oracle.hasExpired(n as number, Number.POSITIVE_INFINITY)) return null
   if (code === 'expired' && oracle.hasLostStory(n as number, 'expired')) return null
   if ((code === 'not_found' || code === 'expired') && oracle.hasLostStory(n as number, 'erased')) return null

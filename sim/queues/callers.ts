@@ -56,7 +56,8 @@ export function createCallers(cluster: Cluster): Callers {
       service === 'queue.set'
         ? 1
         : (((data.send ?? (service === 'enqueue' ? data.jobs : [])) as unknown[] | undefined)?.length ?? 0)
-    for (let i = 0; i < followUps; i++) check.asked(followUpPrefix(id) + i)
+    // A commit adds its end, and the line of a single message or step.
+    for (let i = 0; i < followUps + (world.weather.large ? 2 : 0); i++) check.asked(followUpPrefix(id) + i)
     if (data.wait_ms === undefined) awaited.add(call)
     return call
   }
@@ -97,10 +98,14 @@ export function createCallers(cluster: Cluster): Callers {
     receivers.set(name, (id, reply) => {
       clock = Math.max(clock, reply.clock as number)
       if (current === null || current.call.id !== id) return
-      if (typeof reply.code === 'string' && isRetriable(reply.code as ErrorCode)) return
+      // The worker gives such a take up, and a copy of it may still get a lease.
+      const needsLarge = reply.reason === 'needs_large'
+      if (needsLarge) countFault(world, 'take refused for a large job')
+      else if (typeof reply.code === 'string' && isRetriable(reply.code as ErrorCode)) return
       const { call, then } = current
       current = null
-      end(call, reply)
+      if (needsLarge) awaited.delete(call)
+      else end(call, reply)
       then(reply)
     })
     return {

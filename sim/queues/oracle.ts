@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { DUPLICATE, type ParsedLine, REFUSALS } from '../../src/core/records/lines.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
+import { PIECES_LOG } from '../../src/protocol/large.ts'
 import { LEVELS } from '../../src/protocol/levels.ts'
 import { hasErased } from '../../src/services/queues/erased.ts'
 import { heldBy } from '../../src/services/queues/jobs.ts'
@@ -33,7 +34,10 @@ export class Oracle {
   readonly terms: TermLedger
   readonly #leastQuorum: number
   readonly #hasNewEvents: boolean
+  readonly #hasUploads: boolean
   readonly #dedupes: string[] = []
+  /** The large publications, whose lines are follow-ups. uploads.ts checks those. */
+  readonly #claims = new Set<unknown>()
   readonly #witness: Witness
   readonly #judge: Judge
   readonly #lines: ReadonlyMap<number, ParsedLine>
@@ -57,6 +61,7 @@ export class Oracle {
     // Servers may be taken away, down to one.
     this.#leastQuorum = world.weather.scaling > 0 ? 1 : 2
     this.#hasNewEvents = world.weather.priorities || world.weather.terms
+    this.#hasUploads = world.weather.large
     this.#lines = check.lines
     this.#calls = calls
   }
@@ -82,6 +87,7 @@ export class Oracle {
       else if (line.log === ROUTES_LOG) this.#ofListener(line)
       else if (line.log === 'publications') this.#published(line)
       else if (line.log === 'queues') this.#changed(line)
+      else if (line.log === PIECES_LOG && line.body.op === 'claim') this.#claims.add(line.id)
       if (line.n % BYTES_EVERY === 0) this.#checkBytes()
     }
   }
@@ -96,9 +102,10 @@ export class Oracle {
     }
   }
 
-  /** Only weather with priorities or terms has events that earlier releases do not know, from their level on. */
+  /** Only weather with priorities, terms or uploads has events that earlier releases do not know. */
   #checkBytes(): void {
     if (this.#hasNewEvents && this.level >= LEVELS.fullJobs) return
+    if (this.#hasUploads && this.level >= LEVELS.largeValues) return
     const part = findUnreleased(this.queues)
     if (part !== null) this.#judge.fail(`Q17: earlier releases would write ${part} otherwise`)
   }
@@ -117,7 +124,7 @@ export class Oracle {
 
   #published(line: ParsedLine): void {
     const { fail, count } = this.#judge
-    const { channel, dedupe, limited, payload } = line.body
+    const { channel, dedupe, limited, payload, large } = line.body
     if (limited === true && this.#isFull(channel)) fail(`${line.id} exceeds the limit of a queue`)
     if (this.#isTaken(dedupe)) fail(`${line.id} has the dedupe of a recent job`)
     if (typeof dedupe === 'string') this.#dedupes.push(dedupe)
@@ -125,11 +132,15 @@ export class Oracle {
     if (line.body.schedule !== undefined && this.level >= LEVELS.workflows) this.schedule.lastJob = line.n
     for (const ledger of this.#ledgersOf(channel)) ledger.add(line)
     this.#checkMemory()
-    if (line.body.with === undefined) return
+    if (line.body.with === undefined || this.#claims.delete(line.body.with)) return
     count('follow-up')
     const next = this.owed.get(line.body.with as string)?.shift()
     if (next === undefined) fail(`Q4: a follow-up of ${line.body.with} counts, although none is owed`)
-    else if (!isDeepStrictEqual(payload, { ...(next.payload as Data) }))
+    else if (
+      large
+        ? (large as Data).upload !== (next.large as Data)?.upload
+        : !isDeepStrictEqual(payload, { ...(next.payload as Data) })
+    )
       fail(`Q4: the follow-ups of ${line.body.with} are not in their order`)
   }
 
@@ -177,7 +188,8 @@ export class Oracle {
     if (op === 'add') {
       const more = body.count as number
       if (more > 0 && this.#isFull(body.channel, more)) this.#judge.fail(`${id} exceeds the limit of a queue`)
-      this.owed.set(id, [...(this.#calls.get(id)!.data.jobs as Data[])])
+      const { data } = this.#calls.get(id)!
+      this.owed.set(id, [...((data.jobs as Data[] | undefined) ?? [data])])
       return this.#judge.count('jobs added together')
     }
     const name = body.queue as string
@@ -199,10 +211,19 @@ export class Oracle {
       const lease = queue.leases.get(n)
       const handed = lease === undefined ? [] : heldBy(lease).map(({ n, attempt }) => ({ n, attempt }))
       this.leases.set(n, handed)
+      this.#checkLarge(id, handed)
       ledger.take(line, handed, this.level)
     } else ledger.manage(body)
     this.#compare(ledger, queue)
     this.#checkMemory()
+  }
+
+  #checkLarge(take: string, handed: readonly Handed[]): void {
+    const job = handed.find(({ n }) => this.#lines.get(n)?.body.large !== undefined)
+    if (job === undefined) return
+    this.#judge.count('large job taken')
+    if (handed.length > 1) this.#judge.fail(`P6: the large job ${job.n} shares its lease`)
+    if (this.#calls.get(take)!.data.large !== true) this.#judge.fail(`P6: ${take} cannot read its job ${job.n}`)
   }
 
   #create({ n, body: { queue, channel = queue, from = 0 } }: ParsedLine): Ledger {

@@ -2,6 +2,7 @@
  * The queues of one run. After the faults, all jobs must get done (Q1). Then the idle queues must make no events, and
  * one more job must reach a parked worker (Q11).
  */
+
 import { LEVELS } from '../../src/protocol/levels.ts'
 import type { State } from '../../src/services/index.ts'
 import { nextAllowed } from '../../src/services/queues/pace.ts'
@@ -16,6 +17,8 @@ import { checkOutages } from './outages.ts'
 import { CHAT, FIRST, SECOND, SERIAL } from './plan.ts'
 import { startProducer } from './producers.ts'
 import { startServed } from './served.ts'
+import { withUploads } from './uploaders.ts'
+import { checkUploads } from './uploads.ts'
 import { startWorker } from './workers.ts'
 
 const WORKERS = [FIRST, FIRST, FIRST, SECOND, SECOND, SERIAL, SERIAL, CHAT]
@@ -38,7 +41,7 @@ export type QueueRun = {
 export function startQueues(cluster: Cluster): QueueRun {
   const { world, check, broker } = cluster
   const { schedule } = world
-  const callers = createCallers(cluster)
+  const callers = withUploads(cluster, createCallers(cluster), 'jobs')
   const oracle = new Oracle(cluster, callers.calls)
   const [replies, prober] = [callers.open('operator'), callers.open('producer')]
   const hasPriorities = (): boolean => world.weather.priorities && oracle.level >= LEVELS.fullJobs
@@ -112,6 +115,7 @@ export function startQueues(cluster: Cluster): QueueRun {
     },
     finish() {
       oracle.catchUp()
+      if (world.weather.large) checkUploads(cluster, callers.calls.values())
       checkAnswers([...callers.calls.values()], oracle, check)
       if (!probe?.isMet) check.fail('Q11: the last job has met no worker')
       if (broker.parked > 0) check.fail(`Q10: ${broker.parked} requests are parked for clients that have gone`)

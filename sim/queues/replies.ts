@@ -6,6 +6,7 @@ import { followUpPrefix } from '../../src/core/writes/chains.ts'
 import { previousOf } from '../../src/core/writes/requests.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { refuse } from '../../src/protocol/errors.ts'
+import { type Large, PIECES_LOG } from '../../src/protocol/large.ts'
 import { type Park, type Wakes, writeWakes } from '../../src/protocol/park.ts'
 import { NO_RIGHTS } from '../../src/protocol/rights.ts'
 import { PUBLICATIONS } from '../../src/services/publication.ts'
@@ -97,6 +98,8 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
       if (n < (taken.jobs[index - 1]?.n ?? 0)) check.fail(`the jobs of lease ${taken.lease} are not in their order`)
       const item = itemAt(server, PUBLICATIONS, n)
       if (item === null) check.fail(`Q8: ${server.name} hands out job ${n}, but its files lack the line`)
+      if ((item?.large as Large | undefined)?.pieces.some((piece) => itemAt(server, PIECES_LOG, piece) === null))
+        check.fail(`P2: ${server.name} hands out job ${n}, but its files lack a piece`)
       return { ...item, attempt }
     })
     return { ...taken, jobs }
@@ -158,7 +161,7 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
   const attend = (request: ClientRequest, answer: ParkingAnswer, hasWaited = false): ClientRequest => {
     if (request.service.startsWith('schedule.') && typeof request.data.user === 'string')
       return { ...request, caller: { key: request.data.user, rights: { ...NO_RIGHTS, send: ['*'] } } }
-    if (request.service === enqueue.name && request.data.jobs !== undefined)
+    if (request.service === enqueue.name && (request.data.jobs ?? request.data.large) !== undefined)
       return { ...request, replyTo: endOfChain(answer) }
     if (request.service !== take.name && request.service !== readJob.name) return request
     const queue = findQueue(state, request.data.queue as string)

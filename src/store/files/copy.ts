@@ -7,7 +7,7 @@ export type CopiedLines = { to: number; files: [log: string, lines: Uint8Array][
 /** The offset in each file after a position, so that the next chunk of a copy need not search for its beginning. */
 export type CopyOffsets = { position: number; offsets: Map<string, number> }
 
-/** The longest line: 64 KiB of text, every character escaped. */
+/** The longest line: a whole chain, or a piece with many escapes. */
 const LONGEST_LINE = 512 * 1024
 
 /**

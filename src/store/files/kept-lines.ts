@@ -1,6 +1,7 @@
 /** Reads the lines between two positions as bytes, without those that have expired or are erased. */
 
-import { lastPosition, positionAt, spans } from '../../core/records/lines.ts'
+import { lastPosition, positionAt, spans, textBeforePayload } from '../../core/records/lines.ts'
+import { PIECES_LOG } from '../../protocol/large.ts'
 import { channelIn } from '../../protocol/logs.ts'
 import { floorsOf, NO_FLOORS } from './floors.ts'
 import { readItem } from './item.ts'
@@ -26,11 +27,15 @@ export async function keptLines(file: WholeLog | null, after: number, to: number
   if (start >= end) return nothing
   const chunk = await chunkAfter(file, { start, end }, CHUNK_BYTES)
   const last = lastPosition(chunk)
-  const bytes = withoutRemoved(file, chunk)
+  const bytes = withoutRemoved(file, file.log === PIECES_LOG ? withoutContents(chunk) : chunk)
   return start + chunk.length < end
     ? { bytes, next: last, reached: last }
     : { bytes, next: null, reached: Math.max(last, archived) }
 }
+
+/** P4: a piece does not show whether its message is erased or has expired. */
+const withoutContents = (chunk: Buffer): Buffer =>
+  Buffer.from(Array.from(spans(chunk), ([start, end]) => `${textBeforePayload(chunk, start, end - 1)}\n`).join(''))
 
 function withoutRemoved({ declared, archived, isErased }: WholeLog, chunk: Buffer): Buffer {
   const floors = floorsOf(archived)

@@ -10,6 +10,8 @@ import { BLOCK_BYTES } from '../../core/records/sums.ts'
 import type { Query } from '../../protocol/service.ts'
 
 const PROBE_BYTES = 4096
+/** For a line that has not ended within the first probe. */
+const LONG_PROBE_BYTES = 128 * 1024
 /** A range up to this size is read at once. It is enough for a stretch of the index that ends in the longest line. */
 const AT_ONCE_BYTES = 640 * 1024
 /** Enough for `{"n":9007199254740991,`. */
@@ -65,15 +67,17 @@ export async function offsetAfter(file: Readable, n: number): Promise<number> {
   let low = Math.min(around?.start ?? 0, file.length)
   let high = Math.min(around?.end ?? file.length, file.length)
   if (around !== undefined && high - low <= AT_ONCE_BYTES) return low + offsetIn(await file.read(low, high), n)
-  // The first line at or after `high` is the wanted line or a later one. Every line that begins before `low` is an
-  // earlier one.
+  // The first line at or after `high` begins at `later`, and is the wanted line or a later one. Every line that begins
+  // before `low` is an earlier one.
+  let later = high
   while (low < high) {
     const middle = Math.floor((low + high) / 2)
-    const line = await firstLine(file, middle)
-    if (line === null || line.n > n) high = middle
+    const line = await firstLine(file, middle, high)
+    if (line?.n === n + 1) return line.start
+    if (line === null || line.n > n) [high, later] = [middle, line?.start ?? later]
     else low = line.start + 1
   }
-  return (await firstLine(file, low))?.start ?? file.length
+  return later
 }
 
 /**
@@ -105,20 +109,20 @@ export function groupAround({ newest = [] }: Readable, n: number): number {
   return low - 1
 }
 
-/** The first line that begins at or after an offset; null if there is none. */
-async function firstLine(file: Readable, offset: number): Promise<{ start: number; n: number } | null> {
+/** The first line that begins in [offset, end); null if there is none. */
+async function firstLine(file: Readable, offset: number, end: number): Promise<{ start: number; n: number } | null> {
   let start = offset
   if (offset > 0) {
     // Search from one byte earlier, since a line may begin exactly at the offset.
-    for (let at = offset - 1; ; at += PROBE_BYTES) {
-      if (at >= file.length) return null
-      const newline = (await file.read(at, at + PROBE_BYTES)).indexOf(NEWLINE)
+    for (let at = offset - 1, size = PROBE_BYTES; ; at += size, size = LONG_PROBE_BYTES) {
+      if (at >= end) return null
+      const newline = (await file.read(at, Math.min(at + size, end))).indexOf(NEWLINE)
       if (newline === -1) continue
       start = at + newline + 1
       break
     }
   }
-  if (start >= file.length) return null
+  if (start >= end) return null
   return { start, n: positionAt(await file.read(start, start + HEAD_BYTES), 0) }
 }
 

@@ -1,0 +1,50 @@
+/** Errors in uploads and in the removal of their pieces: at least one for each of P1 to P7. */
+import type { Mutant } from './mutant.ts'
+
+type Row = [name: string, profile: string, file: string, find: string, replace: string]
+
+const [QUEUES, CUTS, BOTH] = ['calm, queues, large', 'calm, cuts, large', 'calm, queues, cuts, large']
+const [COMMIT, STATE] = ['services/queues/uploads/commit.js', 'services/queues/uploads/state.js']
+const [SERVICES, FILTER] = ['services/queues/uploads/services.js', 'compaction/filter.js']
+
+const ROWS: readonly Row[] = [
+  ['P1: an incomplete upload is committed', QUEUES, COMMIT, 'if (isComplete(upload))', 'if (true)'],
+  ['P1: two commits claim one upload', QUEUES, STATE, 'upload.isClaimed = true', 'upload.isClaimed = false'],
+  ['P2: an open upload loses its pieces', CUTS, 'compaction/uploads.js', ' || this.#open.has(Number(owner))', ''],
+  ['P2: a held line loses its pieces', BOTH, FILTER, "channel) === 'expired'", "channel) !== 'stays'"],
+  ['P3: pieces outlive their line', CUTS, FILTER, "channel) === 'expired'", 'channel) === null'],
+  ['P3: abandoned pieces need a policy', CUTS, 'compaction/timing.js', 'abandonedAt > position', 'false'],
+  ['P4: an erasure leaves unneeded pieces', CUTS, FILTER, 'this.#erasing?.mayOwnPiece(line)', 'false'],
+  ['P4: an erasure leaves an upload open', CUTS, STATE, '&& mayBeErased(upload, erasure)', '&& false'],
+  [
+    'P5: pieces are joined as they arrived',
+    QUEUES,
+    COMMIT,
+    'bytes, pieces, preview',
+    'bytes, pieces: pieces.toSorted((a, b) => a - b), preview',
+  ],
+  ['P6: any take gets a large job', QUEUES, 'services/queues/take.js', 'isLarge(job) && body.large !== true', 'false'],
+  [
+    'P6: a load forgets that a job is large',
+    QUEUES,
+    'services/queues/load.js',
+    'lineBytes : LARGE_BYTES',
+    'lineBytes : lineBytes',
+  ],
+  [
+    'P7: a publication counts although its upload has ended',
+    CUTS,
+    SERVICES,
+    'body.uploads, () => null)',
+    'body.uploads, () => null) && null',
+  ],
+]
+
+export const UPLOAD_MUTANTS: readonly Mutant[] = ROWS.map(([name, profile, file, find, replace]) => ({
+  name: `uploads, ${name}`,
+  profile,
+  seeds: 60,
+  file,
+  find,
+  replace,
+}))
