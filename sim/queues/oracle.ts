@@ -168,6 +168,9 @@ export class Oracle {
       count(isEarly ? 'finish refused at once' : 'finish refused in the order')
       // A job that was not the term's at the refusal may have been taken again before that was ordered.
       isTrue = (isEarly && data.lease === undefined) || !ledger?.mayFinish(data)
+    } else if (skipped === 'lease_lost' && service.startsWith('upload:')) {
+      const { queue, job, lease } = [...this.#calls.values()].find((one) => one.data.upload === data.upload)!.data
+      isTrue = !this.ledgers.get(queue as string)?.mayFinish({ lease, done: [{ n: job }] })
     } else if (skipped === 'lease_lost' && service !== 'queue.extend') isTrue = false
     else if (skipped === 'lease_lost') isTrue = !ledger?.mayExtend(data.lease, (body.now as number | undefined) ?? 0)
     else if (skipped === 'full') {

@@ -12,6 +12,8 @@ import { removeSchedule } from './queues/schedules/state.ts'
 import type { QueueState, RouteState } from './queues/types.ts'
 import { dropOrphans } from './queues/workflows/cascade.ts'
 
+export { forgetUploads } from './queues/uploads/state.ts'
+
 export type ErasableState = ChatState & MusicState & QueueState & RouteState
 
 /**

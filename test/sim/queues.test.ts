@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runSeed } from '../../sim/cluster/cluster.ts'
 import { PRIORITY_CASES, QUEUE_CASES, TERM_CASES } from '../../sim/queues/plan.ts'
+import { check } from './check.ts'
 
 const PROFILES = [
   'calm',
@@ -44,6 +45,11 @@ test('so do terms and routes', () => {
       for (const kind of faults.keys()) missing.delete(kind)
     }
   assert.deepEqual([...missing], [])
+})
+
+test('so do large values, also with compactions, erasures and an upgrade', async () => {
+  for (const profile of ['late copies, queues, large', 'crashes, cuts, large', 'calm, queues, cuts, mixed, large'])
+    await check(1, profile)
 })
 
 test('the same seed gives the same run with queues', () => {

@@ -26,7 +26,7 @@ server that has not applied the last compaction is "behind", which is correct to
 file's SHA-256; --json has all of it.
 
 The exit code is 1 if files differ, if there is nothing to compare, or for these findings (as named in JSON):
-  damage   a line is damaged
+  damage   a line is damaged, or a piece of a large message is missing
   gap      a position after the last compaction is in no file, although later positions are
   changed  a file does not match its saved checksums, and no server has a good copy (isLost)
   changed  a file in archive/ is changed, missing (isMissing) or not in the manifest (isStray)
@@ -103,7 +103,15 @@ function advice(changed: readonly ChangedFile[], isOtherwiseWrong: boolean): str
 async function findFlaw(dataDir: string): Promise<Flaw | null> {
   try {
     const ignore = (): undefined => undefined
-    const end = await mergeLines(await longestFiles(dataDir), ignore, ignore)
+    const longest = await longestFiles(dataDir)
+    const checkPieces = (await import('./verify-pieces.ts')).createPieceCheck(longest.manifest)
+    let damage: string | null = null
+    const end = await mergeLines(longest, ignore, (line) => {
+      damage ??= checkPieces(line)
+      return undefined
+    })
+    // A compaction may have removed the piece while the files were read.
+    if (damage !== null && (await longestFiles(dataDir)).manifest?.cut === longest.manifest?.cut) return { damage }
     const { position, linesBeyond } = end
     return linesBeyond === 0 || (await isBeingWritten(dataDir, end)) ? null : { gap: { position, linesBeyond } }
   } catch (error) {

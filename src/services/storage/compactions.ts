@@ -7,8 +7,7 @@ import type { ErrorCode } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { CUTS_LOG, type Storage, type StorageState } from '../../protocol/storage.ts'
 import { orderedService } from '../define.ts'
-import { beginCompaction, type ErasableState, forgetAgain } from '../forget.ts'
-import { forgetUploads } from '../queues/uploads/state.ts'
+import { beginCompaction, type ErasableState, forgetAgain, forgetUploads } from '../forget.ts'
 import { giveReceipts } from './receipts.ts'
 
 /** A server that is fewer snapshots behind builds them, and need not fetch. */

@@ -18,9 +18,8 @@ import {
 } from '../../protocol/storage.ts'
 import { ownLinesOf } from '../claims.ts'
 import { NOTHING, orderedService, readService } from '../define.ts'
-import { type ErasableState, forget } from '../forget.ts'
+import { type ErasableState, forget, forgetUploads } from '../forget.ts'
 import { untilLevel } from '../levels.ts'
-import { forgetUploads } from '../queues/uploads/state.ts'
 import { whole } from '../schema.ts'
 import { isOfOldTerm } from '../terms.ts'
 

@@ -1,6 +1,6 @@
 /** Reads the lines between two positions as bytes, without those that have expired or are erased. */
 
-import { lastPosition, positionAt, spans, textBeforePayload } from '../../core/records/lines.ts'
+import { lastPosition, positionAt, SKIPPED, spans, textBeforePayload, textOf } from '../../core/records/lines.ts'
 import { PIECES_LOG } from '../../protocol/large.ts'
 import { channelIn } from '../../protocol/logs.ts'
 import { floorsOf, NO_FLOORS } from './floors.ts'
@@ -9,6 +9,7 @@ import { chunkAfter, offsetAfter } from './lines.ts'
 import type { WholeLog } from './whole.ts'
 
 const CHUNK_BYTES = 256 * 1024
+const SKIPPED_PIECE = new RegExp(`,"log":"${PIECES_LOG}","skipped":"\\w+"}\n$`)
 
 export type KeptLines = {
   bytes: Buffer
@@ -27,15 +28,22 @@ export async function keptLines(file: WholeLog | null, after: number, to: number
   if (start >= end) return nothing
   const chunk = await chunkAfter(file, { start, end }, CHUNK_BYTES)
   const last = lastPosition(chunk)
-  const bytes = withoutRemoved(file, file.log === PIECES_LOG ? withoutContents(chunk) : chunk)
+  const bytes = withoutRemoved(file, withoutContents(file.log, chunk))
   return start + chunk.length < end
     ? { bytes, next: last, reached: last }
     : { bytes, next: null, reached: Math.max(last, archived) }
 }
 
-/** P4: a piece does not show whether its message is erased or has expired. */
-const withoutContents = (chunk: Buffer): Buffer =>
-  Buffer.from(Array.from(spans(chunk), ([start, end]) => `${textBeforePayload(chunk, start, end - 1)}\n`).join(''))
+/** P4: a piece does not show whether its message is erased or has expired. A skipped one has always expired. */
+function withoutContents(log: string, chunk: Buffer): Buffer {
+  if (log !== PIECES_LOG && log !== SKIPPED) return chunk
+  const lines = Array.from(spans(chunk), ([start, end]) => {
+    if (log === PIECES_LOG) return `${textBeforePayload(chunk, start, end - 1)}\n`
+    const text = textOf(chunk, start, end)
+    return SKIPPED_PIECE.test(text) ? '' : text
+  })
+  return Buffer.from(lines.join(''))
+}
 
 function withoutRemoved({ declared, archived, isErased }: WholeLog, chunk: Buffer): Buffer {
   const floors = floorsOf(archived)

@@ -1,6 +1,8 @@
 /** What compactions do with the pieces of large values, and what that costs. The simulator checks P2 to P4 under faults. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { createPieceCheck } from '../../../src/cli/commands/verify-pieces.ts'
 import { bytesByOwner } from '../../../src/compaction/expiry.ts'
 import { archivedOf } from '../../../src/compaction/manifest.ts'
 import { createScheduler, nextTask, type SchedulerInputs } from '../../../src/compaction/scheduler.ts'
@@ -119,4 +121,18 @@ test('the longest lines of pieces are erased in little room', () => {
   h.event('erase', { kind: 'message', message })
   const terms = { ...ROUTINE, room: 1_200_000 }
   assert.deepEqual([h.cut(terms).isErased, h.cut(terms).isErased, h.stored(PIECES)], [false, true, kept])
+})
+
+test('verify misses the pieces of a line that is kept, and not those of an expired one', () => {
+  const h = new History()
+  h.add('channels', { channel: 'a' })
+  h.event('keep', { channel: 'a', bytes: 15_000 })
+  const [, archived] = [send(h, 'a', 'expired'), send(h, 'a', 'archived')]
+  const manifest = h.cut()
+  const live = send(h, 'a', 'live')
+  const lacking = (pieces: number[]): number[] => {
+    const check = createPieceCheck(manifest)
+    return h.all.filter((line) => (line.log !== PIECES || pieces.includes(line.n)) && check(line)).map(({ n }) => n)
+  }
+  assert.deepEqual([lacking(h.stored(PIECES)), lacking([])], [[], [archived, live]])
 })
