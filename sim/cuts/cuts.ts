@@ -10,7 +10,7 @@ import type { Cluster, CutRun, SimServer } from '../cluster/types.ts'
 import { isOrdered } from '../queues/answers.ts'
 import { createCallers } from '../queues/callers.ts'
 import { withUploads } from '../queues/uploaders.ts'
-import { checkUploads } from '../queues/uploads.ts'
+import { followUploads } from '../queues/uploads.ts'
 import { countFault } from '../world.ts'
 import { excessOf } from './bounds.ts'
 import { type Guest, startGuest } from './guests.ts'
@@ -33,6 +33,7 @@ export function startCuts(cluster: Cluster): CutRun {
   const { paces, liars } = weather.cuts!
   const judge = new Judge(cluster)
   const { history, removals } = judge
+  const checkUploads = followUploads(cluster)
   const callers = withUploads(cluster, createCallers(cluster), 'guests')
   const guests: Guest[] = []
   for (let i = 0; i < GUESTS; i++) guests.push(startGuest(world, callers, guests, history))
@@ -100,7 +101,7 @@ export function startCuts(cluster: Cluster): CutRun {
     finish() {
       const open = whyOpen()
       if (open !== null) check.fail(`the cuts are not over: ${open}`)
-      if (weather.large) checkUploads(cluster, callers.calls.values())
+      checkUploads(callers.calls.values())
       const calls = [...callers.calls.values()].filter(isOrdered)
       checkOperations(calls, check.lines, new Set(), check.fail, [...new Set(calls.map(({ service }) => service))])
       for (const { now, n } of history.cuts.values())

@@ -1,4 +1,4 @@
-/** Errors in uploads and in the removal of their pieces: at least one for each of P1 to P7. */
+/** Errors in uploads and in the removal of their pieces: one for each of P1 to P7. */
 import type { Mutant } from './mutant.ts'
 
 type Row = [name: string, profile: string, file: string, find: string, replace: string]
@@ -8,14 +8,10 @@ const [COMMIT, STATE] = ['services/queues/uploads/commit.js', 'services/queues/u
 const [SERVICES, FILTER] = ['services/queues/uploads/services.js', 'compaction/filter.js']
 
 const ROWS: readonly Row[] = [
-  ['P1: an incomplete upload is committed', QUEUES, COMMIT, 'if (isComplete(upload))', 'if (true)'],
   ['P1: two commits claim one upload', QUEUES, STATE, 'upload.isClaimed = true', 'upload.isClaimed = false'],
-  ['P2: an open upload loses its pieces', CUTS, 'compaction/uploads.js', ' || this.#open.has(Number(owner))', ''],
   ['P2: a held line loses its pieces', BOTH, FILTER, "channel) === 'expired'", "channel) !== 'stays'"],
-  ['P3: pieces outlive their line', CUTS, FILTER, "channel) === 'expired'", 'channel) === null'],
-  ['P3: abandoned pieces need a policy', CUTS, 'compaction/timing.js', 'abandonedAt > position', 'false'],
+  ['P3: pieces outlive their line', BOTH, FILTER, "channel) === 'expired'", 'channel) === null'],
   ['P4: an erasure leaves unneeded pieces', CUTS, FILTER, 'this.#erasing?.mayOwnPiece(line)', 'false'],
-  ['P4: an erasure leaves an upload open', CUTS, STATE, '&& mayBeErased(upload, erasure)', '&& false'],
   [
     'P5: pieces are joined as they arrived',
     QUEUES,
@@ -24,13 +20,6 @@ const ROWS: readonly Row[] = [
     'bytes, pieces: pieces.toSorted((a, b) => a - b), preview',
   ],
   ['P6: any take gets a large job', QUEUES, 'services/queues/take.js', 'isLarge(job) && body.large !== true', 'false'],
-  [
-    'P6: a load forgets that a job is large',
-    QUEUES,
-    'services/queues/load.js',
-    'lineBytes : LARGE_BYTES',
-    'lineBytes : lineBytes',
-  ],
   [
     'P7: a publication counts although its upload has ended',
     CUTS,

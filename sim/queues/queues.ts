@@ -18,7 +18,7 @@ import { CHAT, FIRST, SECOND, SERIAL } from './plan.ts'
 import { startProducer } from './producers.ts'
 import { startServed } from './served.ts'
 import { withUploads } from './uploaders.ts'
-import { checkUploads } from './uploads.ts'
+import { followUploads } from './uploads.ts'
 import { startWorker } from './workers.ts'
 
 const WORKERS = [FIRST, FIRST, FIRST, SECOND, SECOND, SERIAL, SERIAL, CHAT]
@@ -41,6 +41,7 @@ export type QueueRun = {
 export function startQueues(cluster: Cluster): QueueRun {
   const { world, check, broker } = cluster
   const { schedule } = world
+  const checkUploads = followUploads(cluster)
   const callers = withUploads(cluster, createCallers(cluster), 'jobs')
   const oracle = new Oracle(cluster, callers.calls)
   const [replies, prober] = [callers.open('operator'), callers.open('producer')]
@@ -115,7 +116,7 @@ export function startQueues(cluster: Cluster): QueueRun {
     },
     finish() {
       oracle.catchUp()
-      if (world.weather.large) checkUploads(cluster, callers.calls.values())
+      checkUploads(callers.calls.values())
       checkAnswers([...callers.calls.values()], oracle, check)
       if (!probe?.isMet) check.fail('Q11: the last job has met no worker')
       if (broker.parked > 0) check.fail(`Q10: ${broker.parked} requests are parked for clients that have gone`)

@@ -30,8 +30,11 @@ export function largeIn({ log, body }: ParsedLine): (Large & { job?: number })[]
 const bytesOf = (payload: unknown): Buffer =>
   typeof payload === 'string' ? Buffer.from(payload) : Buffer.from(String(Object.values(payload ?? {})), 'base64')
 
-/** Checks all lines of a run that is over. */
-export function checkUploads({ world, check: { lines, fail } }: Cluster, calls: Iterable<Call>): void {
+const LOOK_MS = 100
+
+/** Follows the ordered lines. @returns the last check, for when the run is over */
+export function followUploads({ world, check: { lines, fail } }: Cluster): (calls: Iterable<Call>) => void {
+  if (!world.weather.large) return () => {}
   const states = new Map<unknown, 'open' | 'claimed' | 'named' | 'ended'>()
   const effective = new Set<string>()
   const checkValue = ({ id, body }: ParsedLine, { upload, began, bytes, pieces, job }: Large & { job?: number }) => {
@@ -47,12 +50,11 @@ export function checkUploads({ world, check: { lines, fail } }: Cluster, calls: 
     const stored = Buffer.concat(found.map(({ body }) => bytesOf(body.payload)))
     if (!stored.equals(Buffer.concat(sent)) || bytes !== stored.length) fail(`P5: ${id} has other bytes than were sent`)
   }
-  for (let n = 1; n <= lines.size; n++) {
-    const line = lines.get(n)!
-    const { id, log, skipped, body } = line
+  const follow = (line: ParsedLine): void => {
+    const { n, id, log, skipped, body } = line
     if (skipped === 'expired' && body.uploads !== undefined) countFault(world, 'commit expired in the order')
     if (skipped === 'already_exists' && body.large !== undefined) countFault(world, 'large job existed')
-    if (skipped !== null) continue
+    if (skipped !== null) return
     effective.add(id)
     const op = log === PIECES_LOG ? body.op : null
     if (op === 'begin') states.set(n, 'open')
@@ -64,10 +66,23 @@ export function checkUploads({ world, check: { lines, fail } }: Cluster, calls: 
     }
     for (const value of largeIn(line)) checkValue(line, value)
   }
-  for (const { id, service, data, code, result } of calls) {
-    const hasLine = effective.has(`${followUpPrefix(id)}0`)
-    if (code === 'expired' && (hasLine || effective.has(id)))
-      fail(`P7: ${id} was refused with expired, and has an effect`)
-    if (result === 'ok' && data.large instanceof Object && !hasLine) fail(`P7: ${id} (${service}) is OK without a line`)
+  let position = 0
+  const catchUp = (): void => {
+    while (lines.has(position + 1)) follow(lines.get(++position)!)
+  }
+  const look = (): void => {
+    catchUp()
+    world.schedule.after(LOOK_MS, look)
+  }
+  look()
+  return (calls) => {
+    catchUp()
+    for (const { id, service, data, code, result } of calls) {
+      const hasLine = effective.has(`${followUpPrefix(id)}0`)
+      if (code === 'expired' && (hasLine || effective.has(id)))
+        fail(`P7: ${id} was refused with expired, and has an effect`)
+      if (result === 'ok' && data.large instanceof Object && !hasLine)
+        fail(`P7: ${id} (${service}) is OK without a line`)
+    }
   }
 }

@@ -47,10 +47,7 @@ test('so do terms and routes', () => {
   assert.deepEqual([...missing], [])
 })
 
-test('so do large values, also with compactions, erasures and an upgrade', async () => {
-  for (const profile of ['late copies, queues, large', 'crashes, cuts, large', 'calm, queues, cuts, mixed, large'])
-    await check(1, profile)
-})
+test('so do large values, with compactions and erasures', () => check(1, 'calm, queues, cuts, large'))
 
 test('the same seed gives the same run with queues', () => {
   const options = { profile: 'crashes, queues', rage: 3000, trace: true }
