@@ -3,14 +3,14 @@ import type { Mutant } from './mutant.ts'
 
 type Row = [name: string, profile: string, file: string, find: string, replace: string]
 
-const [QUEUES, CUTS, BOTH] = ['calm, queues, large', 'calm, cuts, large', 'calm, queues, cuts, large']
+const [QUEUES, CUTS] = ['calm, queues, large', 'calm, queues, cuts, large']
 const [COMMIT, STATE] = ['services/queues/uploads/commit.js', 'services/queues/uploads/state.js']
 const [SERVICES, FILTER] = ['services/queues/uploads/services.js', 'compaction/filter.js']
 
 const ROWS: readonly Row[] = [
   ['P1: two commits claim one upload', QUEUES, STATE, 'upload.isClaimed = true', 'upload.isClaimed = false'],
-  ['P2: a held line loses its pieces', BOTH, FILTER, "channel) === 'expired'", "channel) !== 'stays'"],
-  ['P3: pieces outlive their line', BOTH, FILTER, "channel) === 'expired'", 'channel) === null'],
+  ['P2: a held line loses its pieces', CUTS, FILTER, "channel) === 'expired'", "channel) !== 'stays'"],
+  ['P3: pieces outlive their line', CUTS, FILTER, "channel) === 'expired'", 'channel) === null'],
   ['P4: an erasure leaves unneeded pieces', CUTS, FILTER, 'this.#erasing?.mayOwnPiece(line)', 'false'],
   [
     'P5: pieces are joined as they arrived',
@@ -22,7 +22,7 @@ const ROWS: readonly Row[] = [
   ['P6: any take gets a large job', QUEUES, 'services/queues/take.js', 'isLarge(job) && body.large !== true', 'false'],
   [
     'P7: a publication counts although its upload has ended',
-    CUTS,
+    QUEUES,
     SERVICES,
     'body.uploads, () => null)',
     'body.uploads, () => null) && null',
