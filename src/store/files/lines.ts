@@ -73,6 +73,7 @@ export async function offsetAfter(file: Readable, n: number): Promise<number> {
   while (low < high) {
     const middle = Math.floor((low + high) / 2)
     const line = await firstLine(file, middle, high)
+    if (line !== null) file.index?.found?.(line.n, line.start)
     if (line?.n === n + 1) return line.start
     if (line === null || line.n > n) [high, later] = [middle, line?.start ?? later]
     else low = line.start + 1
@@ -89,7 +90,8 @@ export async function lineAt(file: Readable, n: number): Promise<Buffer | null> 
   const [start, end] = [around?.start ?? 0, Math.min(around?.end ?? file.length, file.length)]
   const found = start < end && end - start <= AT_ONCE_BYTES ? lineIn(await file.read(start, end), n) : null
   return (
-    found ?? lineIn(await chunkAfter(file, { start: await offsetAfter(file, n - 1), end: file.length }, PROBE_BYTES), n)
+    found ??
+    lineIn(await chunkAfter(file, { start: await offsetAfter(file, n - 1), end: file.length }, 3 * LONG_PROBE_BYTES), n)
   )
 }
 
@@ -172,6 +174,8 @@ export type Range = { start: number; end: number }
 export type Index = {
   /** A range that has the offset of the first line after position `n`, perhaps as its end. It may exceed the file. */
   around(n: number): Promise<Range>
+  /** Tells where a search has found a line to begin. */
+  found?(n: number, start: number): void
   /** The first part of a range, or the last, that may have lines which match a query; null if none has any. */
   narrow(query: Query, range: Range, isBackwards: boolean): Promise<Range | null>
 }

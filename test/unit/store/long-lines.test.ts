@@ -1,9 +1,12 @@
 /** The lines of pieces are long, and their segments have no index. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { emptyArchived, emptyPart } from '../../../src/compaction/manifest.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
 import { keptLines } from '../../../src/store/files/kept-lines.ts'
-import { inMemory, offsetAfter, type Readable } from '../../../src/store/files/lines.ts'
+import { inMemory, lineAt, offsetAfter, type Readable } from '../../../src/store/files/lines.ts'
+import { joinFiles } from '../../../src/store/files/whole.ts'
 
 test('a line among long ones is found with few reads', async () => {
   const lines = Array.from({ length: 30 }, (_, i) => `{"n":${2 * i + 2},"payload":"${'x'.repeat(i % 5 && 350_000)}"}\n`)
@@ -18,6 +21,22 @@ test('a line among long ones is found with few reads', async () => {
     assert.equal(await offsetAfter({ ...file, read }, n), offset)
     assert.ok(reads < 60, `${reads} reads`)
   }
+})
+
+test('the searches in segments of pieces learn from each other', async () => {
+  const lineOf = (n: number): string => `{"n":${n},"payload":"${'x'.repeat(n % 7 && 350_000)}"}\n`
+  const pieces = [1, 31].map((first) => ({ ...emptyPart(), name: '', first, last: first + 29 }))
+  let reads = 0
+  const files = pieces.map(({ first }): Readable => {
+    const file = inMemory('', Buffer.from(Array.from({ length: 30 }, (_, i) => lineOf(first + i)).join('')))
+    return { ...file, read: (start, end) => file.read(start, end).finally(() => reads++) }
+  })
+  for (let i = 0; i < 60; i++) {
+    const n = 1 + ((i * 13) % 60)
+    const whole = joinFiles('_pieces', CATALOG.of('_pieces'), { ...emptyArchived(), pieces }, files, null)
+    assert.ok(`${await lineAt(whole, n)}` === lineOf(n), `line ${n}`)
+  }
+  assert.ok(reads < 8 * 60, `${reads} reads`)
 })
 
 test('P4: tools get no content of a piece', async () => {
