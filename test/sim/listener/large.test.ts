@@ -178,3 +178,10 @@ virtualTest('large values pass between native programs, queues and the exchange 
   await sleep(1000)
   assert.deepEqual(JSON.parse(`${(await get('events')).content}`).payload, payload)
 })
+
+virtualTest("a get finds a queue's first large job, also if that has just come due", {}, async (scene) => {
+  await scene.declare({ q: {} })
+  await scene.client.call('enqueue', { channel: 'q', payload: 'a'.repeat(300_000), delay_ms: 100 })
+  await sleep(SETTLE_MS)
+  assert.equal((await scene.get('q')).content.length, 300_000)
+})
