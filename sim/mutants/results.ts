@@ -14,7 +14,7 @@ const ROWS: readonly Row[] = [
     'the jobs of a line get its first result',
     SERVER,
     '{ queue, result, large })',
-    '{ queue, result: done[0].result })',
+    '{ queue, result: done[0].result, large })',
   ],
   ['a reply has no limit', SERVER, 'this.#bytes <= LIMITS.leaseBytes', 'true'],
   ['any high number counts as backlog', SERVER, '!waiting.has(seen.n)', '!unloaded.includes(seen.n)'],

@@ -58,6 +58,8 @@ export function followUploads({ world, check: { lines, fail } }: Cluster): (call
     effective.add(id)
     const op = log === PIECES_LOG ? body.op : null
     if (op === 'begin') states.set(n, 'open')
+    if (op === 'abandon' && body.claimed && states.get(body.began) === 'claimed')
+      fail(`P2: ${id} ends an upload within the chain that commits it`)
     if (op === 'abandon' && states.get(body.began) === 'open') states.set(body.began, 'ended')
     for (const began of (body.uploads ?? []) as number[]) {
       if (op !== 'commit' && states.get(began) !== 'open')

@@ -9,6 +9,7 @@ import { contentAt } from './msgpack/values.ts'
 import { BIN, PayloadBytes } from './payload/payload.ts'
 
 const [BEFORE, AFTER] = [`{"${BIN}":"`, '"}']
+const PAYLOAD_KEY = ',"payload":'
 const [QUOTE, BACKSLASH] = [0x22, 0x5c]
 /** Escapes can make a text six times as long. With this limit, its line is still shorter than the longest chain. */
 const MOST_TEXT_BYTES = LIMITS.chainBytes - 4096
@@ -28,6 +29,10 @@ export function storePiece(data: Buffer): PayloadBytes {
   for (const part of [BEFORE, base64, AFTER]) at += json.write(part, at, 'latin1')
   return new PayloadBytes(json)
 }
+
+/** @param line without its newline */
+export const pieceIn = (line: Buffer): Buffer =>
+  restorePiece(line.subarray(line.indexOf(PAYLOAD_KEY) + PAYLOAD_KEY.length, -1))
 
 export function restorePiece(json: Buffer): Buffer {
   if (json[0] !== QUOTE)

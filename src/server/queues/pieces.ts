@@ -1,17 +1,18 @@
 /** Completes `upload:read` from the files. */
+import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
 import { readHead } from '../../core/records/head.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { type Large, PIECES_LOG } from '../../protocol/large.ts'
-import { restorePiece } from '../../protocol/piece.ts'
+import { pieceIn } from '../../protocol/piece.ts'
 import { findQueue } from '../../services/queues/fields.ts'
 import type { QueueState } from '../../services/queues/types.ts'
 import { lineAt } from '../../store/files/lines.ts'
+import { readAgainIfMoved } from '../../store/files/moved.ts'
 import { Refused } from '../own-request.ts'
 import { type Completion, type Files, MissingLines, snapshotOf } from './completion.ts'
 
 const GONE = refuse('not_found', 'there is no such piece: its message may have been erased, or may have expired')
-const PAYLOAD_KEY = ',"payload":'
 
 /**
  * @param position the files have all lines up to it, unless the disk is full
@@ -25,7 +26,8 @@ export function createPieceReader(files: Files, state: QueueState, completion: C
     /** Up to its snapshot, a server's files are complete. */
     const lacking = (at: number): Error => (at <= snapshot.position ? new Refused(GONE) : new MissingLines())
     const queue = request.queue == null ? undefined : findQueue(state, request.queue as string)
-    const channel = request.queue == null ? state.channels.find(request.channel as string) : queue?.channel.name
+    // A step's result outlives its queue, which had the name of its channel.
+    const channel = queue?.channel.name ?? state.channels.find((request.channel ?? request.queue) as string)
     // P4: only the message's line shows whether its pieces are erased.
     const message = await completion.messageAt(n, position)
     if (message === 'hidden' || completion.isErasedInSharedLine(n)) throw new Refused(GONE)
@@ -33,12 +35,22 @@ export function createPieceReader(files: Files, state: QueueState, completion: C
       if (message === null) throw lacking(n)
       if (!(message.large as Large | undefined)?.pieces.includes(piece)) throw new Refused(GONE)
     }
-    const file = files.readable(PIECES_LOG)
-    const line = file && (await lineAt(file, piece))
+    const line = await readAgainIfMoved(async () => {
+      const file = files.readable(PIECES_LOG)
+      return file && lineAt(file, piece)
+    })
     if (line === null) throw lacking(piece)
     const { fields } = readHead(piece, 0, line, 0, line.length)
-    const isOfJob = request.result !== true || (fields.queue === queue?.name && fields.job === n)
+    const isOfJob = request.result !== true || (fields.queue === (queue?.name ?? request.queue) && fields.job === n)
     if (fields.upload !== request.upload || fields.channel !== channel || !isOfJob) throw new Refused(GONE)
-    return { data: restorePiece(line.subarray(line.indexOf(PAYLOAD_KEY) + PAYLOAD_KEY.length, -'}\n'.length)) }
+    if (message === null && isLeftOver(files.manifest(), piece, fields.began)) throw new Refused(GONE)
+    return { data: pieceIn(line.subarray(0, -1)) }
   }
+}
+
+/** P4: with little room, a compaction may remove an erased message, and leave its result's pieces to the next one. */
+function isLeftOver(manifest: Manifest | null, piece: number, began: unknown): boolean {
+  const { pieces: segments, head } = archivedOf(manifest, PIECES_LOG)
+  const part = [...segments, head].find(({ last }) => piece <= last)
+  return part !== undefined && !part.owners.some(({ name }) => name === String(began))
 }

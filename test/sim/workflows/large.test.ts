@@ -190,3 +190,18 @@ workflowTest('an invalid value stops no reader and no queue', async ({ client, q
   assert.equal(await fate('q', n as number), 'dead 1')
   assert.match(String((await messages('q'))[1]!.message), /not valid json/)
 })
+
+workflowTest("a replay gets a step's result of any size after its queue was deleted", async ({ client, queue }) => {
+  for (const result of ['small', TEXT]) {
+    const [parents, steps] = [await queue(`p${result.length}`, { attempts: 2 }), await queue(`s${result.length}`)]
+    const worker = steps.work(() => result)
+    parents.work(async ({ step, attempt }) => {
+      const got = await step('s', steps, 1)
+      if (attempt > 1) return got === result
+      await worker.stop()
+      await client.call('queue.delete', { queue: steps.name })
+      throw new Error('again')
+    })
+    assert.equal(await (await parents.add(0)).result(), true)
+  }
+})

@@ -90,3 +90,12 @@ test('the lines and the state of level 14 are written alike, and a stored upload
   const codes = [incomplete, claimed].map((upload) => call('publish', { channel, large: { upload } }).code)
   assert.deepEqual(codes, [undefined, 'expired'])
 })
+
+test('a claim outlasts an earlier end, but not a later one, because a backup may lack the rest of its chain', () => {
+  const { call, upload, prepare, apply, state } = createUploadBench()
+  const large = upload()
+  for (const { log, body } of [prepare('publish', { channel, large }), prepare('upload:end', large)]) apply(log, body)
+  assert.equal(state.queues.uploads.open.size, 1)
+  call('upload:end', large)
+  assert.equal(state.queues.uploads.open.size, 0)
+})

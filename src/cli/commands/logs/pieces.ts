@@ -7,9 +7,7 @@ import type { Data } from '../../../protocol/envelope.ts'
 import type { Large } from '../../../protocol/large.ts'
 import { asExact } from '../../../protocol/msgpack/payload-values.ts'
 import { showLarge } from '../../../protocol/payload/large-json.ts'
-import { restorePiece } from '../../../protocol/piece.ts'
-
-const PAYLOAD_KEY = ',"payload":'
+import { pieceIn } from '../../../protocol/piece.ts'
 
 export class Pieces {
   /** The pieces of each upload that no line has named yet, by their positions. */
@@ -26,7 +24,7 @@ export class Pieces {
   note({ n, op, began }: Data, text: string): void {
     if (op === 'abandon' && !this.#claimed.has(began)) this.#open.delete(began)
     if (op !== 'piece') return
-    const piece = restorePiece(Buffer.from(text.slice(text.indexOf(PAYLOAD_KEY) + PAYLOAD_KEY.length, -1)))
+    const piece = pieceIn(Buffer.from(text))
     this.#open.set(began, (this.#open.get(began) ?? new Map()).set(n, piece))
   }
 

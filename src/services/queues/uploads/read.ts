@@ -35,8 +35,8 @@ export const readPiece = readService({
     if (queue == null) return { read: [channels.spelt(channel!)] }
     return result ? { read: [queue] } : { work: [queue] }
   },
-  read({ channel, queue }, state: QueueState): { data: { data: Uint8Array } } | Refused {
-    if (queue != null && findQueue(state, queue) === undefined) return lacksQueue(queue)
+  read({ channel, queue, result }, state: QueueState): { data: { data: Uint8Array } } | Refused {
+    if (queue != null && !result && findQueue(state, queue) === undefined) return lacksQueue(queue)
     if (channel != null && state.channels.find(channel) === undefined)
       return { refusal: refuse('not_found', `there is no channel ${quote(channel)}`) }
     return { data: { data: new Uint8Array() } }

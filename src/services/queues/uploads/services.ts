@@ -155,7 +155,9 @@ export const endUpload = orderedService({
   needs: NOTHING,
   prepare({ upload }, { queues }: QueueState) {
     const open = queues.uploads.open.get(upload)
-    return open === undefined ? { data: { status: 'OK' } } : { body: { op: 'abandon', began: open.began } }
+    if (open === undefined) return { data: { status: 'OK' } }
+    // C3: an event that knows of a claim follows its whole chain. It ends the upload if a backup has cut that chain.
+    return { body: { op: 'abandon', began: open.began, claimed: open.isClaimed || undefined } }
   },
 })
 
@@ -169,7 +171,8 @@ export function applyToUploads(
   if (body.op === 'claim') return withClaims(uploads, body.uploads, () => null)
   if (body.op === 'abandon') {
     const upload = uploadAt(uploads, body.began)
-    if (upload?.isClaimed === false && uploads.open.delete(upload.upload)) uploads.abandonedAt = n
+    const mayEnd = upload !== undefined && (!upload.isClaimed || body.claimed === true)
+    if (mayEnd && uploads.open.delete(upload.upload)) uploads.abandonedAt = n
   } else if (body.op === 'commit' && Array.isArray(body.uploads))
     for (const began of body.uploads) uploads.open.delete(uploadAt(uploads, began)?.upload ?? '')
   else return 'bad_request'
