@@ -1,5 +1,6 @@
 """One connection to a broker, for any number of requests at once. Only the loop uses it."""
 
+import math
 import os
 import time
 from collections.abc import Callable
@@ -41,6 +42,7 @@ class Connection:
         self._wire = wire
         self._loop = wire.loop
         self._number = 0
+        self._last_reply = (b"", -math.inf)
         self._sockets: dict[int, zmq.Socket[bytes]] = {}
         self._timer = self._loop.after(CONNECT_SECONDS, partial(self._lose, f"{broker} is silent"))
         try:
@@ -75,6 +77,11 @@ class Connection:
                 self._socket.send_multipart([frame, b"", body], zmq.NOBLOCK)
             self._loop.touched.add(self._file)
 
+    def is_behind_others(self, frame: bytes, seconds: float) -> bool:
+        """Whether the last reply has come within so many seconds, and was to a request before this one."""
+        answered, at = self._last_reply
+        return answered < frame and time.monotonic() < at + seconds
+
     def close(self) -> None:
         self._end(CallError("closed", "the client is closed"))
 
@@ -97,6 +104,7 @@ class Connection:
                 self._wire.merge(data.get("clock"))
             except Exception as error:
                 data = {"status": "erro", "description": f"the reply cannot be read: {text_of(error)}"}
+            self._last_reply = (frames[0], time.monotonic())
             self._answer(frames[0], data)
 
     def _answer(self, frame: bytes, reply: Data | CallError) -> None:

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import reduce
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 from gate import Gate
 from msgpack import ExtType, Timestamp
@@ -15,6 +15,7 @@ from support import KEY, LIMIT_MS, Case
 from support_aio import cancel, until
 
 from compasso import CallError, Client, Data, Job, JobError, NewJob, aio
+from compasso._calls import Call
 from compasso._codec import encode
 from compasso._large.exact_json import to_json
 from compasso._large.read import fetch_all
@@ -122,6 +123,19 @@ class Values(Gated):
 
 
 class Sending(Gated):
+    def test_a_piece_is_not_repeated_while_earlier_requests_are_answered(self) -> None:
+        self.client.call("queues", {})
+        real = self.client._brokers.connection(self.client._brokers.current)
+        for frame, copies in ((b"\xff" * 8, 1), (bytes(8), 2)):
+            brokers = Mock(endpoints=[real.broker], is_closed=False)
+            connection = brokers.connection.return_value
+            connection.ask.return_value, connection.is_behind_others = frame, real.is_behind_others
+            with patch("compasso._calls.REPEAT_SECONDS", 3600):
+                Call(brokers, "upload:piece", {}).start(Mock())
+                _, on_timer = brokers.loop.after.call_args.args
+                on_timer()
+            self.assertEqual(connection.ask.call_count, copies)
+
     @patch("compasso._calls.REPEAT_SECONDS", 0.1)
     def test_lost_replies_double_nothing(self) -> None:
         self.fill()

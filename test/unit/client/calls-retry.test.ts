@@ -150,3 +150,19 @@ test('every call is settled exactly once, despite lost and repeated messages', (
     { numRuns: 60 },
   )
 })
+
+for (const service of ['upload:piece', 'upload:read'])
+  test(`on a slow link, ${service} is resent only after the replies have stopped`, () => {
+    const { table, sent, add, reply } = start()
+    for (let i = 0; i < 8; i++) {
+      add(service)
+      table.flush(0)
+    }
+    for (let second = 1; second <= 7; second++) {
+      table.sweep(1000 * second)
+      reply(sent[second - 1]!, ok, 1000 * second)
+    }
+    assert.equal(sent.length, 8)
+    table.sweep(10_000)
+    assert.deepEqual([sent.length, sent.at(-1)!.envelopes[0]!.id], [9, 'id-8'])
+  })
