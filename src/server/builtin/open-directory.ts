@@ -3,6 +3,7 @@
 import type { Replica } from '../../core/replica.ts'
 import { lacksSnapshot } from '../../core/restart/switch.ts'
 import type { Input } from '../../core/types.ts'
+import { isInsideChain } from '../../core/writes/ordering.ts'
 import type { State } from '../../services/index.ts'
 import type { Store } from '../../store/directory/store.ts'
 import type { OpenDirectory } from '../storage/open-directory.ts'
@@ -25,6 +26,7 @@ export function createOpenDirectory(
     state: replica.state as State,
     window: replica.window,
     position: () => replica.position,
+    isInsideChain: () => isInsideChain(replica),
     lastOrigin: () => replica.known?.number ?? 0,
     canWrite: () => replica.active && !replica.requests.draining,
     isBehind: () => lacksSnapshot(replica),

@@ -1,5 +1,7 @@
 /** The service `inventory`: what a backup must copy to have this server's files at one position. */
+
 import { randomUUID } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { showEntry } from '../../platform/keys/exchange.ts'
 import { brokerExchanges, readList } from '../../platform/net/share-keys.ts'
@@ -10,6 +12,7 @@ import { isCluster, isCount } from '../../protocol/replica.ts'
 import { SNAPSHOT_ID } from '../../store/directory/format.ts'
 import { CHUNK_BYTES } from '../../store/files/source.ts'
 import { hasAllSums } from '../../store/files/sums.ts'
+import { Refused } from '../own-request.ts'
 import { catchUp, type StorageHost } from './host.ts'
 import { requireOpen } from './surveys.ts'
 
@@ -37,6 +40,9 @@ export type Inventory = z.output<typeof INVENTORY>
 /** The checksums of large files do not fit into one reply. Such an inventory is kept this long for the next ones. */
 const KEEP_MS = 30_000
 const MAX_KEPT = 4
+/** E2: how long an inventory waits for a position that cuts no chain. */
+const CHAINS_MS = 2000
+const IN_CHAINS = refuse('unavailable', 'a list of jobs is stored only in part so far; try again')
 
 export function createInventories(host: StorageHost): (data: Data) => Promise<Data | Refusal> {
   const kept = new Map<unknown, Buffer>()
@@ -64,6 +70,8 @@ async function takeInventory(host: StorageHost, after: number): Promise<Inventor
   const keys = await listKeys(host)
   host.context.clock.merge(after)
   await catchUp(host)
+  for (const until = performance.now() + CHAINS_MS; requireOpen(host).isInsideChain?.(); await sleep(1))
+    if (performance.now() > until) throw new Refused(IN_CHAINS)
   // The rest is read between two steps of the core, so it belongs to one position.
   const opened = requireOpen(host)
   const { snapshots, state } = opened

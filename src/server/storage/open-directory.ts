@@ -16,6 +16,8 @@ export type OpenDirectory = {
   captured?: CapturedState | null
   /** The files must have all lines up to it, whenever no step is running. */
   position(): Position
+  /** Whether that position is between two events of a chain. On a log it never is, because a batch is folded whole. */
+  isInsideChain?(): boolean
   /** No origin so far has a higher number. */
   lastOrigin(): number
   /** Whether the server is a member that makes and orders events. A full disk must not hinder that. */

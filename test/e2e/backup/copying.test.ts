@@ -1,9 +1,11 @@
 /** `compasso backup` on a cluster of separate processes: later runs, refusals, and faults during the copy. */
+
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { checkBackup } from '../../../src/backup/check.ts'
 import { openBackup, pathIn } from '../../../src/backup/format.ts'
 import { takeBackup } from '../../../src/backup/take.ts'
@@ -170,4 +172,25 @@ test('faults during a copy', { skip: leftToSoak }, async (t) => {
     assert.equal(await checked(folder), 601)
     assert.deepEqual(tracesIn(folder, ['maria']), [])
   })
+})
+
+test('a backup under load has all jobs of a list, or none', { skip: leftToSoak }, async (t) => {
+  const { cluster } = await start(t, {})
+  const [client, folder] = [connect({ broker: cluster.config.brokerUrls }), temporaryFolder(t)]
+  t.after(() => client.close(0))
+  await client.call('queue.set', { queue: 'lists' })
+  const jobs = Array.from({ length: 500 }, () => ({ payload: 1 }))
+  const counts: number[] = []
+  const add = async () => {
+    for (let lists = 0; counts.length < 15 && lists < 100; lists++, await sleep(Math.random() * 100))
+      await client.call('enqueue', { channel: 'lists', jobs }, { alone: true, deadlineMs: 60_000 })
+  }
+  const adding = Promise.all(Array.from({ length: 6 }, add))
+  while (counts.length < 15) counts.push(await takeWithFault(cluster, folder, () => {}).then(() => checked(folder)))
+  await adding
+  // The chat has two messages.
+  assert.deepEqual(
+    counts.filter((count) => count % jobs.length !== 2),
+    [],
+  )
 })

@@ -91,7 +91,7 @@ test('the lines and the state of level 14 are written alike, and a stored upload
   assert.deepEqual(codes, [undefined, 'expired'])
 })
 
-test('a claim outlasts an earlier end, but not a later one, because a backup may lack the rest of its chain', () => {
+test('a claim outlasts an earlier end, but not a later one, because the rest of its chain may be lost', () => {
   const { call, upload, prepare, apply, state } = createUploadBench()
   const large = upload()
   for (const { log, body } of [prepare('publish', { channel, large }), prepare('upload:end', large)]) apply(log, body)

@@ -156,7 +156,7 @@ export const endUpload = orderedService({
   prepare({ upload }, { queues }: QueueState) {
     const open = queues.uploads.open.get(upload)
     if (open === undefined) return { data: { status: 'OK' } }
-    // C3: an event that knows of a claim follows its whole chain. It ends the upload if a backup has cut that chain.
+    // C3: an event that knows of a claim follows its whole chain. It ends the upload if disks have lost the rest.
     return { body: { op: 'abandon', began: open.began, claimed: open.isClaimed || undefined } }
   },
 })
