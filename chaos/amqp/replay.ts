@@ -93,7 +93,7 @@ function endLeases({ open }: Queue, at: number, ends: (lease: number) => boolean
   for (const job of open.values()) if (job.lease !== null && ends(job.lease.n)) endLease(job, at)
 }
 
-/** Q40: a lease has more than `max` jobs only if all are in their first attempt. P6: a large job is alone. */
+/** Q40: a lease has more than `max` jobs only if all are in their first attempt. H6: a large job is alone. */
 function take({ open, handouts }: Queue, { n, max, ahead = 0, large }: Line, term: number): void {
   let most = (max as number) + (ahead as number)
   let count = 0

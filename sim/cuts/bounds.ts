@@ -29,6 +29,7 @@ export function excessOf({ entries, rules }: History, { expired, missing }: Remo
     const rule = owner === null ? undefined : ruleOfChannel(rules, owner)
     if (exceeds(`file ${file}`, rules.get(`file ${file}`), bytes.length)) return `${file} keeps line ${line.n}`
     // K13: the default's size removes no message that is younger than the age which a program has asked for.
+    // No message of a run gets that old.
     const hasSize = file === 'publications' && !rules.get(`channel ${owner}`)?.yields
     if (exceeds(`channel ${owner}`, rule, hasSize ? weightOf(entry) : 0))
       return `channel ${owner} keeps line ${line.n} of ${file}`

@@ -70,7 +70,7 @@ export function startCuts(cluster: Cluster): CutRun {
     })
     if (late !== undefined) return `${late.name} is busy, unclean or at an old base`
     const abandoned = weather.large ? findAbandoned(history.entries, removals) : undefined
-    if (abandoned !== undefined) return `P3: upload ${abandoned} was abandoned`
+    if (abandoned !== undefined) return `H3: upload ${abandoned} was abandoned`
     const excess = excessOf(history, removals)
     return excess && `K11: ${excess}`
   }

@@ -1,4 +1,4 @@
-/** P2 to P4: which lines of uploads a snapshot must have, and which it must lack, by the full history. */
+/** H2 to H4: which lines of uploads a snapshot must have, and which it must lack, by the full history. */
 import type { Manifest } from '../../src/compaction/manifest.ts'
 import { PIECES_LOG } from '../../src/protocol/large.ts'
 import type { Cluster } from '../cluster/types.ts'
@@ -42,7 +42,7 @@ export function weightsOf(entries: readonly Entry[], withCommits: boolean): (ent
     bytes.length + (file === 'publications' ? (sizes.get(largeIn(line)[0]?.began) ?? 0) : 0)
 }
 
-/** P3. @returns an upload that was abandoned, and that no compaction has looked at since */
+/** H3. @returns an upload that was abandoned, and that no compaction has looked at since */
 export function findAbandoned(entries: readonly Entry[], { expired }: Removed): number | undefined {
   const claimed = new Set(entries.flatMap(({ line }) => (line.skipped === null ? (line.body.uploads ?? []) : [])))
   const abandons = entries.filter(({ file, line }) => file === PIECES_LOG && line.body.op === 'abandon')
@@ -78,10 +78,10 @@ export class PieceRemovals {
         entries[erasure.n - 1]!.line.body.asked ? isNamed(erasure) : n <= erasure.upTo
       if (!isKept && !expired.has(n)) expired.set(n, cut.n)
       if (missing.has(n)) {
-        if (isKept && !this.#doubtful.has(upload)) fail('P2', 'is gone')
+        if (isKept && !this.#doubtful.has(upload)) fail('H2', 'is gone')
         if (!erasing.wereMissing.has(n)) countFault(world, completed.some(isNamed) ? 'upload erased' : 'piece removed')
-      } else if (completed.some(isKept ? isNamed : mayOwn)) fail('P4', 'is left of an erasure')
-      else if (!isKept && isThorough) fail('P3', 'is left, although nothing needs it')
+      } else if (completed.some(isKept ? isNamed : mayOwn)) fail('H4', 'is left of an erasure')
+      else if (!isKept && isThorough) fail('H3', 'is left, although nothing needs it')
     }
   }
 

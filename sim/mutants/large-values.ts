@@ -1,4 +1,4 @@
-/** Errors against P3 to P7, in the servers and the library, which the program `largeValues` of sim/amqp must find. */
+/** Errors against H3 to H7, in the servers and the library, which the program `largeValues` of sim/amqp must find. */
 import type { Mutant } from './mutant.ts'
 
 type Row = [name: string, file: string, find: string, replace: string]
@@ -7,20 +7,20 @@ const IDLE = 'server/queues/idle-uploads.js'
 const COMMIT = 'client/large/commit.js'
 
 const ROWS: readonly Row[] = [
-  ["P3, a dead sender's upload stays", IDLE, '++last.checks >= CHECKS', 'false'],
-  ["P3, a slow sender's upload is ended", IDLE, 'last?.stored !== upload.stored', 'last === undefined'],
-  ['P4, an erased result is read', 'server/queues/pieces.js', "message === 'hidden' ||", ''],
+  ["H3, a dead sender's upload stays", IDLE, '++last.checks >= CHECKS', 'false'],
+  ["H3, a slow sender's upload is ended", IDLE, 'last?.stored !== upload.stored', 'last === undefined'],
+  ['H4, an erased result is read', 'server/queues/pieces.js', "message === 'hidden' ||", ''],
   [
-    'P5, pieces are joined in another order',
+    'H5, pieces are joined in another order',
     'client/large/transfer.js',
     'Buffer.concat(parts)',
     'Buffer.concat(parts.reverse())',
   ],
-  ['P6, an older worker gets a large job', 'services/queues/take.js', 'isLarge(job) && body.large !== true', 'false'],
-  ['P6, a large job shares its lease', 'services/queues/message.js', 'LARGE_BYTES = 1 << 20', 'LARGE_BYTES = 1'],
-  ['P6, an older reader gets no result', 'server/queues/replies.js', 'fieldsOf(replyTo).large === true', 'true'],
-  ['P7, a second upload draws its id', COMMIT, 'sha256Of(id).slice(0, 32)', 'randomUUID()'],
-  ['P7, the refusal of a piece is final', COMMIT, 'error.retriable ||', 'true ||'],
+  ['H6, an older worker gets a large job', 'services/queues/take.js', 'isLarge(job) && body.large !== true', 'false'],
+  ['H6, a large job shares its lease', 'services/queues/message.js', 'LARGE_BYTES = 1 << 20', 'LARGE_BYTES = 1'],
+  ['H6, an older reader gets no result', 'server/queues/replies.js', 'fieldsOf(replyTo).large === true', 'true'],
+  ['H7, a second upload draws its id', COMMIT, 'sha256Of(id).slice(0, 32)', 'randomUUID()'],
+  ['H7, the refusal of a piece is final', COMMIT, 'error.retriable ||', 'true ||'],
 ]
 
 export const LARGE_VALUE_MUTANTS: readonly Mutant[] = ROWS.map(([name, file, find, replace]) => ({

@@ -1,4 +1,4 @@
-/** Errors in uploads and in the removal of their pieces: one for each of P1 to P7. */
+/** Errors in uploads and in the removal of their pieces: one for each of H1 to H7. */
 import type { Mutant } from './mutant.ts'
 
 type Row = [name: string, profile: string, file: string, find: string, replace: string]
@@ -8,20 +8,20 @@ const [COMMIT, STATE] = ['services/queues/uploads/commit.js', 'services/queues/u
 const [SERVICES, FILTER] = ['services/queues/uploads/services.js', 'compaction/filter.js']
 
 const ROWS: readonly Row[] = [
-  ['P1: two commits claim one upload', QUEUES, STATE, 'upload.isClaimed = true', 'upload.isClaimed = false'],
-  ['P2: a held line loses its pieces', CUTS, FILTER, "channel) === 'expired'", "channel) !== 'stays'"],
-  ['P3: pieces outlive their line', CUTS, FILTER, "channel) === 'expired'", 'channel) === null'],
-  ['P4: an erasure leaves unneeded pieces', CUTS, FILTER, 'this.#erasing?.mayOwnPiece(line)', 'false'],
+  ['H1: two commits claim one upload', QUEUES, STATE, 'upload.isClaimed = true', 'upload.isClaimed = false'],
+  ['H2: a held line loses its pieces', CUTS, FILTER, "channel) === 'expired'", "channel) !== 'stays'"],
+  ['H3: pieces outlive their line', CUTS, FILTER, "channel) === 'expired'", 'channel) === null'],
+  ['H4: an erasure leaves unneeded pieces', CUTS, FILTER, 'this.#erasing?.mayOwnPiece(line)', 'false'],
   [
-    'P5: pieces are joined as they arrived',
+    'H5: pieces are joined as they arrived',
     QUEUES,
     COMMIT,
     'bytes, pieces, preview',
     'bytes, pieces: pieces.toSorted((a, b) => a - b), preview',
   ],
-  ['P6: any take gets a large job', QUEUES, 'services/queues/take.js', 'isLarge(job) && body.large !== true', 'false'],
+  ['H6: any take gets a large job', QUEUES, 'services/queues/take.js', 'isLarge(job) && body.large !== true', 'false'],
   [
-    'P7: a publication counts although its upload has ended',
+    'H7: a publication counts although its upload has ended',
     QUEUES,
     SERVICES,
     'body.uploads, () => null)',

@@ -225,8 +225,8 @@ export class Oracle {
     const job = handed.find(({ n }) => this.#lines.get(n)?.body.large !== undefined)
     if (job === undefined) return
     this.#judge.count('large job taken')
-    if (handed.length > 1) this.#judge.fail(`P6: the large job ${job.n} shares its lease`)
-    if (this.#calls.get(take)!.data.large !== true) this.#judge.fail(`P6: ${take} cannot read its job ${job.n}`)
+    if (handed.length > 1) this.#judge.fail(`H6: the large job ${job.n} shares its lease`)
+    if (this.#calls.get(take)!.data.large !== true) this.#judge.fail(`H6: ${take} cannot read its job ${job.n}`)
   }
 
   #create({ n, body: { queue, channel = queue, from = 0 } }: ParsedLine): Ledger {

@@ -99,7 +99,7 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
       const item = itemAt(server, PUBLICATIONS, n)
       if (item === null) check.fail(`Q8: ${server.name} hands out job ${n}, but its files lack the line`)
       if ((item?.large as Large | undefined)?.pieces.some((piece) => itemAt(server, PIECES_LOG, piece) === null))
-        check.fail(`P2: ${server.name} hands out job ${n}, but its files lack a piece`)
+        check.fail(`H2: ${server.name} hands out job ${n}, but its files lack a piece`)
       return { ...item, attempt }
     })
     return { ...taken, jobs }

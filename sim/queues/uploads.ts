@@ -1,4 +1,4 @@
-/** The rules of uploads, written down a second time (P1, P5, P7). cuts/pieces.ts has P2 to P4, and oracle.ts P6. */
+/** The rules of uploads, written down a second time (H1, H5, H7). cuts/pieces.ts has H2 to H4, and oracle.ts H6. */
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import { followUpPrefix } from '../../src/core/writes/chains.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
@@ -39,16 +39,16 @@ export function followUploads({ world, check: { lines, fail } }: Cluster): (call
   const effective = new Set<string>()
   const checkValue = ({ id, body }: ParsedLine, { upload, began, bytes, pieces, job }: Large & { job?: number }) => {
     countFault(world, job !== undefined ? 'large result' : body.parent !== undefined ? 'large step' : 'large payload')
-    if (states.get(began) !== 'claimed') return fail(`P1: ${id} names an upload that is ${states.get(began)}`)
+    if (states.get(began) !== 'claimed') return fail(`H1: ${id} names an upload that is ${states.get(began)}`)
     states.set(began, 'named')
     const { channel, user, key, queue, parent, parent_queue } = body
     const owner: Data = job ? { queue, job, key } : { channel, user, key, queue: parent_queue, job: parent }
     for (const [field, value] of Object.entries({ ...owner, upload }))
-      if ((lines.get(began)!.body[field] ?? '') !== (value ?? '')) fail(`P1: ${id} names an upload of another ${field}`)
+      if ((lines.get(began)!.body[field] ?? '') !== (value ?? '')) fail(`H1: ${id} names an upload of another ${field}`)
     const [sent, found] = [contentOf(upload), pieces.flatMap((n) => lines.get(n) ?? [])]
-    if (found.filter(({ skipped }) => skipped === null).length < sent.length) fail(`P1: ${id} lacks a piece`)
+    if (found.filter(({ skipped }) => skipped === null).length < sent.length) fail(`H1: ${id} lacks a piece`)
     const stored = Buffer.concat(found.map(({ body }) => bytesOf(body.payload)))
-    if (!stored.equals(Buffer.concat(sent)) || bytes !== stored.length) fail(`P5: ${id} has other bytes than were sent`)
+    if (!stored.equals(Buffer.concat(sent)) || bytes !== stored.length) fail(`H5: ${id} has other bytes than were sent`)
   }
   const follow = (line: ParsedLine): void => {
     const { n, id, log, skipped, body } = line
@@ -59,11 +59,11 @@ export function followUploads({ world, check: { lines, fail } }: Cluster): (call
     const op = log === PIECES_LOG ? body.op : null
     if (op === 'begin') states.set(n, 'open')
     if (op === 'abandon' && body.claimed && states.get(body.began) === 'claimed')
-      fail(`P2: ${id} ends an upload within the chain that commits it`)
+      fail(`H2: ${id} ends an upload within the chain that commits it`)
     if (op === 'abandon' && states.get(body.began) === 'open') states.set(body.began, 'ended')
     for (const began of (body.uploads ?? []) as number[]) {
       if (op !== 'commit' && states.get(began) !== 'open')
-        fail(`P1: ${id} claims an upload that is ${states.get(began)}`)
+        fail(`H1: ${id} claims an upload that is ${states.get(began)}`)
       states.set(began, op === 'commit' ? 'ended' : 'claimed')
     }
     for (const value of largeIn(line)) checkValue(line, value)
@@ -82,9 +82,9 @@ export function followUploads({ world, check: { lines, fail } }: Cluster): (call
     for (const { id, service, data, code, result } of calls) {
       const hasLine = effective.has(`${followUpPrefix(id)}0`)
       if (code === 'expired' && (hasLine || effective.has(id)))
-        fail(`P7: ${id} was refused with expired, and has an effect`)
+        fail(`H7: ${id} was refused with expired, and has an effect`)
       if (result === 'ok' && data.large instanceof Object && !hasLine)
-        fail(`P7: ${id} (${service}) is OK without a line`)
+        fail(`H7: ${id} (${service}) is OK without a line`)
     }
   }
 }

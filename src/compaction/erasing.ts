@@ -7,7 +7,7 @@
  * 3. The lines about jobs, if their queue reads an erased channel or one of their jobs is an erased message. A user's
  *    own erasure leaves a line that also tells of somebody else's job.
  * 4. For an operator, results that may belong to the subject, because their messages have expired and cannot tell.
- * 5. All pieces that no line or open upload needs, because they do not say whose they are (P4). For an operator, also
+ * 5. All pieces that no line or open upload needs, because they do not say whose they are (H4). For an operator, also
  *    the previews of large values in `skipped.jsonl`. A program's `channel.delete` removes only those of its channel.
  *
  * The files of plug-ins are never changed.

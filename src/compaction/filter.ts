@@ -143,7 +143,7 @@ export class LineFilter {
 
   /**
    * Any field of a route may name the subject, such as the key of a binding. The state has the routes that still count.
-   * A skipped line may have the preview of a value that was then stored under another id (P7).
+   * A skipped line may have the preview of a value that was then stored under another id (H7).
    */
   #goesWithAnyErasure(file: string, { n, log, fields }: Line): boolean {
     const { catalog, erasures, level, own } = this.#options

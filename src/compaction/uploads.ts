@@ -1,5 +1,5 @@
 /**
- * P2, P3: which uploads keep their pieces. Pieces precede the line that names them, and that line may be in a segment
+ * H2, H3: which uploads keep their pieces. Pieces precede the line that names them, and that line may be in a segment
  * which is not read. So the manifest lists such lines. In the log of pieces, the owner of a line is its upload.
  */
 import type { LogCatalog } from '../protocol/logs.ts'

@@ -36,7 +36,7 @@ export const LEVELS = {
   workflows: 12,
   /** Jobs that a worker takes ahead, and other work that shares a commit. */
   fewerCommits: 13,
-  /** P1 to P7 of services/queues/uploads/README.md. */
+  /** H1 to H7 of services/queues/uploads/README.md. */
   largeValues: 14,
 } as const
 

@@ -18,7 +18,7 @@ export class Pieces {
     this.#unnamed.set(line.n, line)
   }
 
-  /** P1: call this once for each line with a large payload. */
+  /** H1: call this once for each line with a large payload. */
   join({ n, channel, large }: Line): Buffer {
     const parts = (large as Large).pieces.map((position) => {
       const piece = this.#unnamed.get(position)

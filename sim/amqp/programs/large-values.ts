@@ -47,7 +47,7 @@ async function send(scene: Scene, client: Client): Promise<void> {
     } catch (error) {
       if (!(error instanceof CallError)) throw error
       if (error.code === 'full' || (isUpgrading && error.code === 'too_large')) return
-      if (!error.retriable) fail('wrong', `P7: a sender gets ${error.message}`)
+      if (!error.retriable) fail('wrong', `H7: a sender gets ${error.message}`)
     }
   }
 }
@@ -76,7 +76,7 @@ function takeAsOlder({ cluster, random }: Stage): void {
 async function readAsOlder({ stage, ledger }: Scene): Promise<void> {
   for (const { n, done } of ledger.jobs)
     if (done?.large && (await askServer(stage.cluster.servers[0]!, 'queue.job', { queue, n })) !== null)
-      fail('wrong', `P6: an older reader gets job ${n} without its result`)
+      fail('wrong', `H6: an older reader gets job ${n} without its result`)
 }
 
 async function erase({ stage, ledger }: Scene): Promise<void> {
@@ -90,7 +90,7 @@ async function erase({ stage, ledger }: Scene): Promise<void> {
   for (const [large, source] of values) {
     const request = large && { ...source, n: job.n, upload: large.upload, piece: large.pieces[0] }
     if (request && (await askServer(stage.random.pick(servers), 'upload:read', request)))
-      fail('wrong', `P4: a piece of message ${job.n} is read after its erasure`)
+      fail('wrong', `H4: a piece of message ${job.n} is read after its erasure`)
   }
 }
 
@@ -104,7 +104,7 @@ async function settle(scene: Scene, client: Client): Promise<void> {
   }
 }
 
-/** P3: the servers end the uploads of dead senders, but not that of a slow one. */
+/** H3: the servers end the uploads of dead senders, but not that of a slow one. */
 async function checkIdleUploads({ cluster }: Stage, client: Client): Promise<void> {
   const [dead, slow] = [randomUUID(), randomUUID()]
   for (const upload of [dead, slow]) await client.call('upload:begin', { upload, channel, as: 'text', bytes: 2 })
@@ -113,7 +113,7 @@ async function checkIdleUploads({ cluster }: Stage, client: Client): Promise<voi
   await sleep(0.8 * IDLE_MS)
   const open = [...cluster.servers[0]!.state.queues.uploads.open.keys()]
   if (!open.includes(slow)) fail('lost', 'the upload of a slow sender is ended')
-  if (open.includes(dead)) fail('unbounded', 'P3: the upload of a dead sender stays open')
+  if (open.includes(dead)) fail('unbounded', 'H3: the upload of a dead sender stays open')
 }
 
 export const largeValues: Program = async (stage) => {

@@ -1,4 +1,4 @@
-/** P2: finds a large value whose line is kept although a piece is in no file. */
+/** H2: finds a large value whose line is kept although a piece is in no file. */
 import type { Manifest } from '../../compaction/manifest.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { type Line, parseEvent } from './logs/lines.ts'

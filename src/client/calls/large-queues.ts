@@ -1,4 +1,4 @@
-/** Decides which requests say `large` (P6). Older servers refuse the field, so a server must ask for it. */
+/** Decides which requests say `large` (H6). Older servers refuse the field, so a server must ask for it. */
 import type { Envelope } from '../../protocol/envelope.ts'
 import type { CallError } from '../error.ts'
 import { LONG_POLLS } from './waits.ts'

@@ -22,7 +22,7 @@ const MOST_ATTEMPTS = 10
 
 const isExpired = (error: unknown): boolean => error instanceof CallError && error.code === 'expired'
 
-/** P7: each attempt has an id that follows from the last one, so a caller's retry with its own id doubles nothing. */
+/** H7: each attempt has an id that follows from the last one, so a caller's retry with its own id doubles nothing. */
 export async function callWithUploads(write: LargeWrite): Promise<Data> {
   for (let [attempt, id] = [1, write.id]; ; attempt++, id = sha256Of(id).slice(0, 32)) {
     try {

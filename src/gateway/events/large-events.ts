@@ -15,7 +15,7 @@ export type SendLarge = (map: Data, response: ServerResponse, signal: AbortSigna
 type Shared = { bytes: Promise<Buffer | null>; readers: number; unused: AbortController }
 
 export function createSendLarge(call: Requests['call'], room: Room): SendLarge {
-  /** By position. Nobody joins once the bytes are there, because the message may have been erased since (P4). */
+  /** By position. Nobody joins once the bytes are there, because the message may have been erased since (H4). */
   const loading = new Map<unknown, Shared>()
   const load = async (map: Data, signal: AbortSignal): Promise<Buffer | null> => {
     await room.hold(roomFor((map.large as Large).bytes), signal)

@@ -1,4 +1,4 @@
-/** P3: ends the uploads that get no more pieces. Each server measures the time itself, so no wall clock matters. */
+/** H3: ends the uploads that get no more pieces. Each server measures the time itself, so no wall clock matters. */
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Upload } from '../../services/queues/types.ts'
 import { endUpload } from '../../services/queues/uploads/services.ts'

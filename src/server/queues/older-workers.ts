@@ -1,4 +1,4 @@
-/** P6: tells the operator of a large job that holds up its queue, because no worker can read it. */
+/** H6: tells the operator of a large job that holds up its queue, because no worker can read it. */
 import type { Complain } from '../../platform/logger/complaints.ts'
 import { nextJobOf } from '../../services/queues/take.ts'
 import type { Job, Queue } from '../../services/queues/types.ts'

@@ -28,7 +28,7 @@ export function createPieceReader(files: Files, state: QueueState, completion: C
     const queue = request.queue == null ? undefined : findQueue(state, request.queue as string)
     // A step's result outlives its queue, which had the name of its channel.
     const channel = queue?.channel.name ?? state.channels.find((request.channel ?? request.queue) as string)
-    // P4: only the message's line shows whether its pieces are erased.
+    // H4: only the message's line shows whether its pieces are erased.
     const message = await completion.messageAt(n, position)
     if (message === 'hidden' || completion.isErasedInSharedLine(n)) throw new Refused(GONE)
     if (request.result !== true) {
@@ -48,7 +48,7 @@ export function createPieceReader(files: Files, state: QueueState, completion: C
   }
 }
 
-/** P4: with little room, a compaction may remove an erased message, and leave its result's pieces to the next one. */
+/** H4: with little room, a compaction may remove an erased message, and leave its result's pieces to the next one. */
 function isLeftOver(manifest: Manifest | null, piece: number, began: unknown): boolean {
   const { pieces: segments, head } = archivedOf(manifest, PIECES_LOG)
   const part = [...segments, head].find(({ last }) => piece <= last)

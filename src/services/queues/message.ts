@@ -94,7 +94,7 @@ export function lineFieldsOf(sent: SentJob, state: LevelState, now: number, path
  */
 export type Message = { n: number; bytes: number; time: number; key: number; due: number; priority?: number }
 
-/** P6: the `bytes` of a message with a large payload. No line is so long, and no lease has room for a job beside it. */
+/** H6: the `bytes` of a message with a large payload. No line is so long, and no lease has room for a job beside it. */
 export const LARGE_BYTES = 1 << 20
 
 export const isLarge = (message: Message | undefined): boolean => message?.bytes === LARGE_BYTES

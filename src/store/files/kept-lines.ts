@@ -34,7 +34,7 @@ export async function keptLines(file: WholeLog | null, after: number, to: number
     : { bytes, next: null, reached: Math.max(last, archived) }
 }
 
-/** P4: a piece does not show whether its message is erased or has expired. A skipped one has always expired. */
+/** H4: a piece does not show whether its message is erased or has expired. A skipped one has always expired. */
 function withoutContents(log: string, chunk: Buffer): Buffer {
   if (log !== PIECES_LOG && log !== SKIPPED) return chunk
   const lines = Array.from(spans(chunk), ([start, end]) => {

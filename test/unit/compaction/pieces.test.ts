@@ -1,4 +1,4 @@
-/** What compactions do with the pieces of large values, and what that costs. The simulator checks P2 to P4 under faults. */
+/** What compactions do with the pieces of large values, and what that costs. The simulator checks H2 to H4 under faults. */
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -39,7 +39,7 @@ test('the searches in segments of pieces learn from each other', async () => {
   assert.ok(reads < 8 * 60, `${reads} reads`)
 })
 
-test('P4: tools get no content of a piece', async () => {
+test('H4: tools get no content of a piece', async () => {
   const shown = async (log: string, text: string): Promise<string> =>
     `${(await keptLines({ ...inMemory(log, Buffer.from(text)), declared: CATALOG.of(log) }, 0, 9)).bytes}`
   assert.equal(

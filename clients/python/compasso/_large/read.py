@@ -88,7 +88,7 @@ def _do_without(service: str, request: Data, reply: Data, holder: Data, error: C
         if service not in RESULTS and not is_ordered:
             reply[PAGES.get(service, "jobs")].remove(holder)
             return
-        # P4: a certain reply names nothing that is erased. Its server has only not removed the line yet.
+        # H4: a certain reply names nothing that is erased. Its server has only not removed the line yet.
         error = CallError("expired", f"the large value of message {holder['n']} has expired")
     if RESULTS.get(service) is None or error.code not in ("expired", "bad_request"):
         raise error

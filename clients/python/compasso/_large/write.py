@@ -47,7 +47,7 @@ class LargeWrite:
             except CallError as error:
                 if error.code != "expired":
                     raise
-            # P7: each id follows from the last one, so a caller's retry with its own id doubles nothing.
+            # H7: each id follows from the last one, so a caller's retry with its own id doubles nothing.
             id = hashlib.sha256(id.encode()).hexdigest()[:32]
         return (yield from self._try_once(request, id))
 

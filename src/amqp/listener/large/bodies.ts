@@ -43,7 +43,7 @@ export class LargeBodies {
 
   /**
    * Uploads the payloads of some jobs, each for its `channel`.
-   * @param commit gets the jobs with `large`, and must throw the refusal. After `expired` it is called again (P7).
+   * @param commit gets the jobs with `large`, and must throw the refusal. After `expired` it is called again (H7).
    */
   async upload(jobs: Data[], commit: (jobs: Data[]) => Promise<void>): Promise<void> {
     // The name only says where the payloads are. An upload for a follow-up also serves an `enqueue`.

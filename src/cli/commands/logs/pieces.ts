@@ -1,6 +1,6 @@
 /**
  * Gives exported events their large values. A piece is never exported by itself, because only the line that names it
- * shows whether it was committed, has expired or was erased (P4).
+ * shows whether it was committed, has expired or was erased (H4).
  */
 import { fromLarge, LargeValue } from '../../../client/large/value.ts'
 import type { Data } from '../../../protocol/envelope.ts'

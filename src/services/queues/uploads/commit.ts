@@ -42,7 +42,7 @@ function behindClaim(service: WriteService<unknown>, body: Data): Events {
 
 const OWNER_FIELDS = ['channel', 'user', 'key', 'queue', 'job'] as const
 
-/** P1. @param owner these fields of the message, or of the job whose result or step it is */
+/** H1. @param owner these fields of the message, or of the job whose result or step it is */
 function whyNot(upload: Upload | undefined, owner: Data): Refusal | null {
   if (upload === undefined || upload.isClaimed) return refuse('expired', ENDED)
   const other = OWNER_FIELDS.find((field) => upload[field] !== owner[field])

@@ -44,7 +44,7 @@ const opening = z.object({
   lease: omissible(leaseField),
 })
 
-/** P4: nothing more is stored for a job that may have been erased. */
+/** H4: nothing more is stored for a job that may have been erased. */
 function refuseForJob(state: QueueState, { queue: name, job: n, lease }: Partial<Upload>): Refusal | null {
   if (name === undefined) return null
   const queue = findQueue(state, name)

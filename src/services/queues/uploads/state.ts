@@ -22,7 +22,7 @@ export function uploadAt({ open }: Uploads, began: unknown): Upload | undefined 
 }
 
 /**
- * P1: applies an event only if all its uploads can be claimed, and claims them only if the event has an effect.
+ * H1: applies an event only if all its uploads can be claimed, and claims them only if the event has an effect.
  * @param positions the field `uploads` of the event
  */
 export function withClaims(uploads: Uploads, positions: unknown, apply: () => ErrorCode | null): ErrorCode | null {
@@ -34,7 +34,7 @@ export function withClaims(uploads: Uploads, positions: unknown, apply: () => Er
   return code
 }
 
-/** P4. The erasure's compaction removes the pieces, and a sender that is still alive begins again. */
+/** H4. The erasure's compaction removes the pieces, and a sender that is still alive begins again. */
 export function forgetUploads({ open }: Uploads, erasure: Erasure): void {
   for (const upload of open.values()) if (!upload.isClaimed && mayBeErased(upload, erasure)) open.delete(upload.upload)
 }
