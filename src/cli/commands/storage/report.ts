@@ -70,7 +70,7 @@ function files(report: StorageReport): string[] {
     KEEPS.get(file) ?? showPolicy(policy),
   ]
   const rows = report.files.filter(({ bytes, rule: policy }) => bytes > 0 || policy !== null).map(row)
-  return rows.length === 0 ? [] : tableOf(['file', 'size', 'lines', 'pieces', 'oldest', 'keeps'], rows)
+  return rows.length === 0 ? [] : tableOf(['file', 'size', 'lines', 'segments', 'oldest', 'keeps'], rows)
 }
 
 function channels({ channels: all, moreChannels, defaultRule }: StorageReport, isAll: boolean): string[] {
