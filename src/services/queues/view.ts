@@ -102,6 +102,8 @@ export type QueueView = Settings &
     channel: string
     /** The oldest dead job that holds others back. */
     held_by?: number
+    /** The next job, if it is large and no worker takes it. */
+    untaken_large?: number
     /** How long the oldest job has waited that a worker could take, or that is behind `held_by`, ms; else 0. */
     oldest_ms: number
     workers: string[]

@@ -16,7 +16,7 @@ export function createUploadBench(level: number = LEVELS.largeValues) {
       bench.call('upload:piece', { upload, index, data: index === 0 ? 'olá' : Buffer.alloc(4, 0xff) })
     return { upload, preview: 'the beginning' }
   }
-  return { ...bench, upload }
+  return Object.assign(bench, { upload })
 }
 
 /** Has every kind of line, and leaves uploads that are incomplete, claimed and abandoned. */

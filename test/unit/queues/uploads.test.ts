@@ -72,6 +72,25 @@ test('a large job has a lease to itself, and is refused to a take without large'
   )
 })
 
+test('queues names a large job that no worker takes', () => {
+  const bench = createUploadBench()
+  const { call, upload } = bench
+  const after = (ms: number) => {
+    bench.now += ms
+    return call('queues', {}).queues[0].untaken_large
+  }
+  const small = call('enqueue', { channel, payload: 1 }).n
+  call('enqueue', { channel, large: upload() })
+  assert.equal(after(5000), undefined, 'a small job is next')
+  const { lease } = call('queue.take', { queue, worker: 'old' })
+  assert.equal(after(5000), undefined, 'the worker is busy')
+  call('queue.finish', { queue, lease, done: [{ n: small }] })
+  assert.equal(call('queue.take', { queue, worker: 'old' }).reason, 'needs_large')
+  assert.equal(after(5000), call('queue.jobs', { queue }).jobs[0].n)
+  call('queue.set', { queue, paused: true })
+  assert.equal(after(5000), undefined, 'the queue is paused')
+})
+
 test('uploads wait for level 14', () => {
   assert.match(createUploadBench(LEVELS.fewerCommits).call('upload:begin', BEGIN).description, /needs level 14/)
 })

@@ -1,4 +1,4 @@
-/** The check of `doctor` that names the dead jobs for which others wait. */
+/** The check of `doctor` that names the dead or large jobs for which others wait. */
 import type { Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
@@ -13,5 +13,10 @@ export async function checkQueues(client: Client): Promise<Finding[]> {
     const found = `dead job ${n} holds back ${serial ? 'the serial' : 'the jobs with its key in'} queue ${queue}`
     return warning('queues', found, `${commandName()} queue retry ${shellWord(queue)} ${n}, or the same with drop`)
   })
-  return firstOf(held, 'queues')
+  const untaken = (list?.queues ?? []).flatMap(({ queue, untaken_large: n }) => {
+    if (n === undefined) return []
+    const found = `no worker takes large job ${n} of queue ${queue}; older workers and listeners cannot pass it`
+    return warning('queues', found, `start an up-to-date one, or ${commandName()} queue drop ${shellWord(queue)} ${n}`)
+  })
+  return firstOf([...held, ...untaken], 'queues')
 }

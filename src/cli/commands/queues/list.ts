@@ -62,6 +62,7 @@ function rowOf(view: QueueView): (string | number)[] {
     view.paused && 'paused',
     view.serial && 'serial',
     view.held_by !== undefined && `held back by dead job ${view.held_by}`,
+    view.untaken_large !== undefined && `large job ${view.untaken_large} needs an up-to-date worker`,
     channel !== queue && `channel ${channel}`,
     view.limit > 0 && `limit ${view.limit}`,
     view.rate !== undefined && `rate ${view.rate.max}/${view.rate.per_ms / 1000}s`,

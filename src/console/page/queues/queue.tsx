@@ -82,7 +82,7 @@ function purgeOf(queue: SeenQueue): Action {
 }
 
 function HoldUps({ queue }: { queue: SeenQueue }) {
-  const { unattended, paused, limited_by: limit, held_by: holder } = queue
+  const { unattended, paused, limited_by: limit, held_by: holder, untaken_large: large } = queue
   const time = ageOf(queue.untaken_ms ?? 0)
   return (
     <>
@@ -93,6 +93,11 @@ function HoldUps({ queue }: { queue: SeenQueue }) {
             `Jobs are ready, and no worker has taken one for ${time}.`,
             `Há tarefas prontas, e nenhum worker pega uma há ${time}.`,
           )}
+          {large !== undefined &&
+            t(
+              ` Job ${large} is large, and needs an up-to-date worker.`,
+              ` A tarefa ${large} é grande e precisa de um worker atualizado.`,
+            )}
         </p>
       )}
       {paused && (

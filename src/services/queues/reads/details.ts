@@ -1,14 +1,26 @@
-/** What `queues` adds with `details`: why the jobs of a queue do not move. */
+/** What `queues` adds to a view, mostly with `details`: why the jobs of a queue do not move. */
 
 import { heldBy } from '../jobs.ts'
+import { isLarge } from '../message.ts'
 import { hasRunOut } from '../outages.ts'
 import { nextAllowed } from '../pace.ts'
+import { nextJobOf } from '../take.ts'
 import type { Queue } from '../types.ts'
 import type { QueueDetails } from '../view.ts'
 import { freeSince, type QueueView } from '../view.ts'
 
+/** A worker that can read a large job takes it much sooner. */
+const UNTAKEN_MS = 5000
+
 export function detailsOf(queue: Queue, view: QueueView, now: number): QueueDetails {
   return { ...whyWaiting(queue, view, now), ...oldestLease(queue, now) }
+}
+
+/** Some older workers wait at a large job without a warning, and their refused takes leave no trace in the state. */
+export function untakenLarge(queue: Queue, view: QueueView, now: number): Pick<QueueView, 'untaken_large'> {
+  const next = nextJobOf(queue)
+  const isUntaken = isLarge(next) && (whyWaiting(queue, view, now).untaken_ms ?? 0) >= UNTAKEN_MS
+  return isUntaken ? { untaken_large: next!.n } : {}
 }
 
 function whyWaiting(queue: Queue, { paused, waiting, leased, concurrency }: QueueView, now: number): QueueDetails {

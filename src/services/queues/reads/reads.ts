@@ -14,7 +14,7 @@ import { headOf, viewForListener } from '../listeners/fences.ts'
 import type { Queue, QueueState } from '../types.ts'
 import type { FinishedJob, ListenerView, QueueDetails } from '../view.ts'
 import { OPEN_STATES, type OpenJob, type QueueView, viewJob, viewQueue } from '../view.ts'
-import { detailsOf } from './details.ts'
+import { detailsOf, untakenLarge } from './details.ts'
 import { OLDER } from './finished.ts'
 import type { JobHistory } from './job-history.ts'
 
@@ -39,7 +39,7 @@ export type QueuePage = {
  * A queue's `n` is the position at which it was created, which distinguishes it from a deleted queue of the same name.
  * `held_by` is a dead job that blocks other jobs. `counted` is false until a queue that starts in the past has read all
  * older messages. `entries` is the number of jobs in the server's memory. A limited key sees only the queues that it
- * may read.
+ * may read. `untaken_large` is the next job, if it is large and no worker has taken it for 5 s.
  *
  * `workers` lists up to 32 workers that were active in the last minute, or within `lease_ms` if that is longer. The
  * workers of an idle queue write nothing, so they are not listed.
@@ -73,7 +73,7 @@ export const listQueues = readService({
     const queues = page.map((one) => {
       const queue = all.byName.get(one)!
       const view = { ...viewQueue(queue, now), ...(listener && viewForListener(queue, now)) }
-      return details ? { ...view, ...detailsOf(queue, view, now) } : view
+      return { ...view, ...untakenLarge(queue, view, now), ...(details && detailsOf(queue, view, now)) }
     })
     const data = { queues, next: names.length > page.length ? page.at(-1)! : null, entries: all.entries }
     return { data: details ? { ...data, level: state.level, stacks: state.level >= LEVELS.fullJobs } : data }
