@@ -7,8 +7,8 @@ import { LargeValue } from './value.ts'
 /** Makes a request without copying its data, in a body of its own, and repeats it as any call. */
 export type Ask = (service: string, data: Data) => Promise<Data>
 
-/** More or larger pieces in flight would delay other programs' messages. The simulator uses small pieces. */
-export const TRANSFER = { pieceBytes: 128 * 1024, inFlight: 2 }
+/** With more bytes in flight, four transfers would time out on a link of 1 Mbit/s. The simulator uses small pieces. */
+export const TRANSFER = { pieceBytes: 192 * 1024, inFlight: 2 }
 /** A piece of a text ends between words if it can within so many bytes, so that `grep` finds every word. */
 const LOOK_BACK = 256
 const SEPARATORS = Buffer.from(' \n\t,')

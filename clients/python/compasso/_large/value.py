@@ -10,7 +10,7 @@ from .exact_json import from_json, to_json
 # A payload within a request, as JSON.
 INLINE_BYTES = 256 * 1024
 MOST_BYTES = 16 << 20
-PIECE_BYTES = 128 * 1024
+PIECE_BYTES = 192 * 1024
 PREVIEW_LENGTH = 200
 # JSON has at most so many times the bytes of MessagePack, and the other way round.
 JSON_GROWTH = 7
