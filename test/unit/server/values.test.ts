@@ -96,6 +96,7 @@ test('lengths are counted as the protocol says', () => {
 const SAMPLES: Data = {
   track: [...TRACKS.keys()][0],
   password: 'long enough',
+  upload: 'u'.repeat(16),
   string: 'ana',
   integer: 1,
   number: 1,
@@ -115,6 +116,8 @@ const NEEDED: Record<string, Data> = {
   'queue:results': { jobs: [1] },
   'queue.retry': { jobs: [1] },
   'queue.drop': { jobs: [1] },
+  'upload:begin': { as: 'text', channel: 'samba' },
+  'upload:read': { channel: 'samba' },
 }
 
 test('every optional field of every service may be nil', () => {
