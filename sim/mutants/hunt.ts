@@ -65,7 +65,9 @@ async function runTrials(
   seeds: readonly number[],
 ): Promise<{ loaded: boolean; ended: Trial[]; death: string }> {
   const words = [...NODE_FLAGS, join(folder, 'dist/sim/mutants/trials.js'), profile, ...seeds.map(String)]
-  const child = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'pipe'] })
+  // Each of the many processes would parse the extra certificates at its start.
+  const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
+  const child = spawn(process.execPath, words, { env, stdio: ['ignore', 'pipe', 'pipe'] })
   const [output, errors] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')])
   const [greeting, ...lines] = output.split('\n').slice(0, -1)
   const death = `the process ended with ${child.signalCode ?? `code ${child.exitCode}`}\n${errors}`.trim()

@@ -27,8 +27,10 @@ import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const isOnLog = (name: string): boolean => name.endsWith('-etcd')
+/** Other directories have the formats of these too. */
+const VARIANTS = ['base-1-etcd', 'format-4-etcd']
 /** The data of a killed cluster has the same formats as that of a stopped one, and a journal besides. */
-const skipOf = (name: string): string | false => name.endsWith('-stopped') && leftToSoak
+const skipOf = (name: string): string | false => (name.endsWith('-stopped') || VARIANTS.includes(name)) && leftToSoak
 
 for (const name of oldData().filter((one) => !isOnLog(one)))
   test(`${name}: this build continues with its data`, { skip: skipOf(name) }, (t) =>
@@ -46,7 +48,7 @@ suite('on a log', { skip: isMissing('etcd'), concurrency: true }, () => {
     })
 
   for (const name of oldData().filter(isOnLog))
-    test(`${name}: this build continues with its data`, async (t) => {
+    test(`${name}: this build continues with its data`, { skip: skipOf(name) }, async (t) => {
       let endTurn = await takeTurn()
       await continueWith(t, name, async (cluster) => {
         const areLoaded = (): boolean =>
