@@ -34,6 +34,9 @@ function openJob(random: Random, { queues }: State): { queue: string; n: number;
   return { queue: name, n, lease: lease || 1 }
 }
 
+const openUpload = (random: Random, { queues }: State): string | undefined =>
+  random.pick([...queues.uploads.open.keys()])
+
 function someJobs(random: Random, state: State): Data {
   const { queue, n } = openJob(random, state)
   return { queue, jobs: [random.chance(0.3) ? n : 1] }
@@ -46,7 +49,19 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
     return { user, hash: random.chance(0.3) ? null : random.text(), replaces: passwords.get(user) ?? null }
   },
   channel: (random) => ({ channel: name(random) }),
-  publish: (random) => ({ user: name(random), channel: random.pick(NAMES.slice(0, 3)), message: text(random) }),
+  publish(random, { queues }) {
+    const { channel, upload } = [...queues.uploads.open.values()].find(({ stored }) => stored > 0) ?? {}
+    if (upload !== undefined && random.chance(0.5)) return { channel, large: { upload } }
+    return { user: name(random), channel: random.pick(NAMES.slice(0, 3)), message: text(random) }
+  },
+  'upload:begin': (random) => ({
+    upload: `${random.between(1, 9)}`.repeat(16),
+    as: 'text',
+    bytes: 4,
+    channel: NAMES[0],
+  }),
+  'upload:piece': (random, state) => ({ upload: openUpload(random, state), index: 0, data: 'é"\n' }),
+  'upload:end': (random, state) => ({ upload: random.chance(0.3) ? openUpload(random, state) : 'none' }),
   message: (random) => ({ src: name(random), dst: name(random), message: text(random) }),
   'playlist.create': (random) => ({ ...list(random), ...noted(random) }),
   'playlist.delete': (random) => (random.chance(0.3) ? list(random) : { user: 'nobody', name: 'a' }),
