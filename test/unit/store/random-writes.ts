@@ -26,8 +26,7 @@ const job = (random: Random): Data => ({
 })
 
 /** One of the open jobs of a queue, if possible one that has had a lease. */
-function openJob(random: Random, { queues }: State): { queue: string; n: number; lease: number } {
-  const name = queue(random)
+function openJob(random: Random, { queues }: State, name = queue(random)): { queue: string; n: number; lease: number } {
   const all = [...(queues.byName.get(name)?.jobs.values() ?? [])]
   const leased = all.filter(({ lease }) => lease > 0)
   const { n = 1, lease = 0 } = random.pick(leased.length > 0 ? leased : all) ?? {}
@@ -111,7 +110,8 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
   },
   'queue.extend': (random, state) => openJob(random, state),
   'step:add'(random, state) {
-    const parent = openJob(random, state)
+    const busy = [...state.queues.byName.values()].find(({ name, leased }) => name !== 's' && leased > 0)
+    const parent = openJob(random, state, busy?.name)
     const dedupe = `${parent.n}/${encodeURIComponent(parent.queue)}/${random.between(1, 5)}`
     return { ...parent, to: 's', jobs: [{ dedupe, payload: 1 }] }
   },
