@@ -42,7 +42,7 @@ function takeWrite(f: Follower, sent: Write, isFresh: boolean): void {
   if (waiter !== undefined && !mayJoin(write, waiter.write)) return reply(f, replyTo, ID_IN_USE)
   if (waiter !== undefined) return void waiter.replyTos.push(replyTo)
   const known = findId(f.window, id)
-  if (known !== NO_OUTCOME) return reply(f, replyTo, outcomeOf(f, known, write))
+  if (known !== NO_OUTCOME) return reply(f, replyTo, outcomeOf(f, known, write, true))
   if (f.queuedBytes >= f.options.queueBytes) return reply(f, replyTo, UNAVAILABLE('too many events wait for the log'))
   const prepared = prepareWrite(f, service, request, { id: sent.id, now: f.agreed, caller: write.caller })
   if ('body' in prepared) {

@@ -205,3 +205,12 @@ workflowTest("a replay gets a step's result of any size after its queue was dele
     assert.equal(await (await parents.add(0)).result(), true)
   }
 })
+
+workflowTest('an id that is reused for a payload of another size adds nothing', async ({ client, queue, messages }) => {
+  await queue('q')
+  const add = async (id: string, payload: string) => (await client.call('enqueue', { channel: 'q', payload }, { id })).n
+  assert.equal(await add('a', TEXT), await add('a', 'small'))
+  await add('b', 'small')
+  await assert.rejects(add('b', TEXT), /used for a different request/)
+  assert.equal((await messages('q')).length, 2)
+})
