@@ -6,6 +6,7 @@ type Row = [name: string, program: string, file: string, find: string, replace: 
 const QUEUES = 'amqp/listener/queues'
 const CHANNELS = 'amqp/listener/channels'
 const STORE = `${QUEUES}/cluster-store.js`
+const LETTERS = `${QUEUES}/letter-sender.js`
 const STOCK = `${QUEUES}/stock.js`
 const AHEAD = 'client/queues/ahead.js'
 const FENCES = 'services/queues/listeners/fences.js'
@@ -71,13 +72,7 @@ const ROWS: readonly Row[] = [
     'if (hasMore)',
     'if (this.consumers.credit(1) === 0)',
   ],
-  [
-    'the copies of a large dead letter have no dedupe',
-    'largeMessages',
-    `${QUEUES}/cluster-store.js`,
-    'copy.dedupe =',
-    'void',
-  ],
+  ['the copies of a large dead letter have no dedupe', 'largeMessages', LETTERS, 'copy.dedupe =', 'void'],
   [
     'a channel gets a message for each of its queues',
     'sharedChannel',
@@ -130,7 +125,13 @@ const ROWS: readonly Row[] = [
   ['drops are not counted', 'delays', `${QUEUES}/queue.js`, 'counts.dropped[reason]++', ''],
   ['a large body is overtaken on its channel', 'delays, pieces', STORE, 'this.#lanes.isBusy(sender)', 'false'],
   ['a large body is confirmed after its upload has ended', 'polling, pieces', STORE, 'reject(error)', 'resolve()'],
-  ['a large body is missing in a dead letter in memory', 'readBack, pieces', STORE, 'onBody?.(whole.message.body)', ''],
+  [
+    'a large body is missing in a dead letter in memory',
+    'readBack, pieces',
+    LETTERS,
+    'onBody?.(whole.message.body)',
+    '',
+  ],
   [
     'a large body that nobody takes stays leased',
     'sharedPrefetch, pieces',

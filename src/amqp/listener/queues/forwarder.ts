@@ -273,8 +273,8 @@ export class Forwarder {
       message = { ...message, body }
     }
     reserve(1)
-    const store = this.#source.store as ClusterStore
-    const fate = await store.drop(entry, reason, message, replicated, inMemory.length > 0 ? keepBody : undefined)
+    const { letters } = this.#source.store as ClusterStore
+    const fate = await letters.drop(entry, reason, message, replicated, inMemory.length > 0 ? keepBody : undefined)
     reserve(-1)
     // A job that is lost may have been erased, or may be with somebody else.
     if (fate === 'dropped' && inMemory.length > 0)

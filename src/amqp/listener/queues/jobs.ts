@@ -22,6 +22,10 @@ import type { Message } from '../message.ts'
 import { type Properties, plainProperties, propertiesOf, readProperties, writeProperties } from '../wire/properties.ts'
 import { Refusal } from '../wire/refusal.ts'
 
+/** About what a job's line has besides its message. */
+export const LINE_BYTES = 300
+/** The most that the field `large` adds to a line. */
+export const REFERENCE_BYTES = 4096
 /** No byte of a text takes more as JSON. */
 const GROWTH = 6
 /** Up to this size, `meta` has the headers as a map. The rest of its limit is for `withNotes`. */
