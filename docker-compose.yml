@@ -151,6 +151,10 @@ x-listener-key: &listener-key
   <<: *log-ca
   source: ${LISTENER_KEY_FILE:-/dev/null}
   target: /tls/listener-key.pem
+x-definitions: &definitions
+  <<: *log-ca
+  source: ${AMQP_DEFINITIONS:-/dev/null}
+  target: /definitions.json
 
 # No service waits for another to be healthy, because on a busy machine Compose would give up. Each process waits by itself.
 services:
@@ -240,10 +244,14 @@ services:
     <<: *process
     profiles: [amqp]
     command: [listener]
-    volumes: [*keys, *plugins, *listener-cert, *listener-key]
+    volumes: [*keys, *plugins, *listener-cert, *listener-key, *definitions]
     environment: &listening
       <<: *environment
       AMQP_PORT: 5672
+      AMQP_DEFINITIONS: ${AMQP_DEFINITIONS:+/definitions.json}
+      RABBITMQ_DEFAULT_USER: ${RABBITMQ_DEFAULT_USER:-}
+      RABBITMQ_DEFAULT_PASS: ${RABBITMQ_DEFAULT_PASS:-}
+      RABBITMQ_DEFAULT_VHOST: ${RABBITMQ_DEFAULT_VHOST:-}
       SERVER_NAME: listener-1
       ADVERTISE_HOST: listener
     # Messages and buffers may take about 1 GB before clients are held back.

@@ -6,7 +6,7 @@ import { Connection } from '../../src/amqp/listener/connection.ts'
 import { deadLetterOf } from '../../src/amqp/listener/queues/dead-letters.ts'
 import { jobOf, messageOf } from '../../src/amqp/listener/queues/jobs.ts'
 import { Term } from '../../src/amqp/listener/term.ts'
-import { Vhost } from '../../src/amqp/listener/vhost.ts'
+import { Vhosts } from '../../src/amqp/listener/vhosts.ts'
 import { contentFrames, PROTOCOL_HEADER } from '../../src/amqp/listener/wire/frames.ts'
 import { methodFrame } from '../../src/amqp/listener/wire/methods.ts'
 import { propertiesOf, readProperties, writeProperties } from '../../src/amqp/listener/wire/properties.ts'
@@ -80,19 +80,19 @@ export const AMQP: Targets = {
       const complaints: string[] = []
       const complain: Complain = (kind, fields) => complaints.push(`${kind} ${fields?.why}`)
       const answers = { client: null!, idSecret: body, handlerOf: () => async () => ({ text: 'reply' }) }
-      const vhost = new Vhost(term, { name: 'fuzz', complain, answers })
+      const vhosts = new Vhosts(term, { name: 'fuzz', complain, answers })
       const socket = new Duplex({ read() {}, write: (_, __, done) => done() })
-      const { ended } = new Connection(socket, vhost, async (user) => ({ user, guard: null, client: null! }))
+      const { ended } = new Connection(socket, vhosts, async (user) => ({ user, guard: null, client: null! }))
       for (const part of [input.subarray(0, input.length >> 1), input.subarray(input.length >> 1)]) socket.push(part)
       await turn()
       await turn()
       socket.destroy()
       await ended
-      vhost.close()
+      vhosts.close()
       await term.release()
       assert.doesNotMatch(complaints.join('\n'), /INTERNAL_ERROR|has failed/)
       assert.ok(
-        [...vhost.queues.values()].every(({ owner }) => owner === null),
+        [...vhosts.root.queues.values()].every(({ owner }) => owner === null),
         'an exclusive queue is left',
       )
       return complaints.length === 0

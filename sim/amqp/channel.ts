@@ -1,8 +1,10 @@
 /** A channel of amqplib that tells the ledger all that it does and sees. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ConfirmChannel, Message, Options } from 'amqplib'
+import { declarationOf } from './declarations.ts'
 import type { Ledger } from './ledger/ledger.ts'
-import { type Consumer, type Copy, NEVER, type QueuePlan, type QueueRecord, type Sent } from './ledger/records.ts'
+import { amqpNameOf, type Consumer, type Copy, NEVER, type QueueRecord, type Sent } from './ledger/records.ts'
 
 export type Verdict = 'ack' | 'reject' | 'requeue'
 /** `copy` is null if the message has left its queue meanwhile. */
@@ -18,22 +20,6 @@ export function callTx(channel: object, method: keyof typeof TX): Promise<unknow
     {},
     TX[method] + 1,
   )
-}
-
-function declarationOf(plan: QueuePlan): Options.AssertQueue {
-  const given = {
-    ...plan.hints,
-    'x-message-ttl': plan.ttl,
-    'x-expires': plan.expires,
-    'x-max-length': plan.maxLength,
-    'x-overflow': plan.overflow,
-    'x-delivery-limit': plan.deliveryLimit,
-    'x-max-priority': plan.maxPriority,
-    'x-single-active-consumer': plan.singleActive,
-    'x-dead-letter-strategy': plan.atLeastOnce ? 'at-least-once' : undefined,
-    ...(plan.deadTo?.length && { 'x-dead-letter-exchange': 'amq.direct', 'x-dead-letter-routing-key': plan.name }),
-  }
-  return { exclusive: plan.inMemory === true, autoDelete: plan.autoDelete === true, arguments: given }
 }
 
 export class Channel {
@@ -59,10 +45,12 @@ export class Channel {
   /** Declares a queue, and binds it for the dead letters of others. */
   async declare(queue: QueueRecord): Promise<void> {
     const [{ plan }, askedAt] = [queue, performance.now()]
-    await this.amqp.assertQueue(plan.name, declarationOf(plan))
+    const name = amqpNameOf(plan)
+    await (plan.isDefined ? this.amqp.checkQueue(name) : this.amqp.assertQueue(name, declarationOf(plan)))
     queue.usedAt = Math.max(queue.usedAt, askedAt)
     for (const { plan: source } of this.#ledger.queues.values())
-      if (source.deadTo?.includes(plan.name)) await this.amqp.bindQueue(plan.name, 'amq.direct', source.name)
+      if (source.deadTo?.includes(plan.name) && !plan.isDefined)
+        await this.amqp.bindQueue(name, 'amq.direct', amqpNameOf(source))
     if (queue.declaredAt !== NEVER || queue.deletedAt >= askedAt) return
     queue.declaredAt = performance.now()
     if (plan.inMemory) void this.closed.then(() => this.#ledger.deleted(queue))
@@ -71,7 +59,7 @@ export class Channel {
   /** Sends one message to some queues. On a channel with confirms, the ledger hears the answer. */
   publish(queues: readonly QueueRecord[], message: Sent = this.#ledger.newMessage()): Copy[] {
     const { body, trace, ttl, priority } = Object.assign(message, { publisher: this })
-    const [first, ...others] = queues.map(({ plan }) => plan.name)
+    const [first, ...others] = queues.map(({ plan }) => amqpNameOf(plan))
     const copies = queues.map((queue) => this.#ledger.expect(message, queue))
     // Frameworks publish a retry with the headers that it came with, so every tenth message has died everywhere.
     const deaths = message.id.endsWith('3')
@@ -107,7 +95,7 @@ export class Channel {
       if (!noAck) handle({ message, copy })
       else if (copy !== null) this.#ledger.settled(copy, 'ack', this)
     }
-    const { consumerTag } = await this.amqp.consume(queue.plan.name, onMessage, { noAck })
+    const { consumerTag } = await this.amqp.consume(amqpNameOf(queue.plan), onMessage, { noAck })
     if (!isCancelled && queue.deletedAt < askedAt) queue.consumers.add(consumer)
     return () => {
       queue.consumers.delete(consumer)
@@ -117,7 +105,7 @@ export class Channel {
 
   async get(queue: QueueRecord): Promise<Delivery | null> {
     queue.asked.add('delivery')
-    const message = await this.amqp.get(queue.plan.name)
+    const message = await this.amqp.get(amqpNameOf(queue.plan))
     return message ? { message, copy: this.#ledger.delivered(queue, message, this) } : null
   }
 

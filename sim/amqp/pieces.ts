@@ -39,7 +39,7 @@ export function usePieces(stage: Stage): void {
 export async function checkQuotas({ active }: Cluster): Promise<void> {
   const standing = active?.listener?.standing
   if (standing?.is !== 'active') return
-  const { arriving, fetched } = standing.vhost.bodies
+  const { arriving, fetched } = standing.vhosts.common.bodies
   for (let second = 0; arriving.used !== 0 || fetched.used !== 0; second++, await sleep(1000))
     if (second === IDLE_SECONDS)
       fail('unbounded', `the queues are empty, but count ${arriving.used} bytes arriving and ${fetched.used} fetched`)

@@ -9,9 +9,9 @@ import { FAULTS, injectFaults, setClockWrong, skipAnHour, upgrade } from './faul
 import { Ledger } from './ledger/ledger.ts'
 import { LineJudge } from './ledger/lines.ts'
 import { findOutstanding, STUCK_SECONDS, watchProgress } from './ledger/progress.ts'
-import { fail, NEVER, type QueueRecord, REASONS } from './ledger/records.ts'
+import { fail, NEVER, type QueueRecord, REASONS, vhostOf } from './ledger/records.ts'
 import { checkQuotas, SMALL_PIECES, usePieces } from './pieces.ts'
-import { PROGRAMS } from './programs/index.ts'
+import { FIRST_PROGRAMS, PROGRAMS } from './programs/index.ts'
 import { Stage } from './stage.ts'
 
 /** Such a run begins at level 10 of the rules. */
@@ -129,7 +129,7 @@ function programsOf(profile: string, random: Random): string[] {
   const unknown = chosen.find((name) => !names.includes(name))
   if (unknown !== undefined)
     throw new Error(`there is no program ${JSON.stringify(unknown)}; the programs are ${names.join(', ')}`)
-  return chosen
+  return chosen.sort((a, b) => FIRST_PROGRAMS.indexOf(b) - FIRST_PROGRAMS.indexOf(a))
 }
 
 /** With small sizes, backlogs come from the files, and priorities meet their limit. */
@@ -179,7 +179,7 @@ async function drain(stage: Stage): Promise<void> {
   const queues = [...ledger.queues.values()]
   let isDrained = false
   for (const queue of queues.filter(({ channel, routedChannel }) => channel !== null && routedChannel !== null))
-    void stage.client({ stays: true, mayGet: /NOT_FOUND/ }, async (channel) => {
+    void stage.client({ stays: true, mayGet: /NOT_FOUND/, vhost: vhostOf(queue.plan) }, async (channel) => {
       await channel.declare(queue)
       await channel.work(queue, 0, ({ copy }) => {
         copy?.successors.splice(0)
@@ -215,15 +215,18 @@ function checkConnections({ servers, serversAt }: Cluster): void {
 
 function checkMemory({ active }: Cluster): void {
   const standing = active?.listener?.standing
-  if (standing?.is === 'active' && standing.vhost.memory.used > MOST_MEMORY_BYTES)
-    fail('unbounded', `the listener holds ${standing.vhost.memory.used} bytes, and its limit is ${MEMORY_BYTES}`)
+  if (standing?.is === 'active' && standing.vhosts.common.memory.used > MOST_MEMORY_BYTES)
+    fail(
+      'unbounded',
+      `the listener holds ${standing.vhosts.common.memory.used} bytes, and its limit is ${MEMORY_BYTES}`,
+    )
 }
 
 /** A slow consumer may still hold messages that the ledger does not wait for, because they might have been dropped. */
 async function checkLeaks({ active }: Cluster): Promise<void> {
   const standing = active?.listener?.standing
   if (standing?.is !== 'active') return fail('stuck', 'no listener is active')
-  const { memory, unacked } = standing.vhost
+  const { memory, unacked } = standing.vhosts.common
   for (let second = 0; second === 0 || memory.used !== 0 || unacked.used !== 0; second++, await sleep(1000))
     if (second === DRAIN_SECONDS)
       fail('unbounded', `the queues are empty, but count ${memory.used} bytes in memory and ${unacked.used} unacked`)

@@ -9,13 +9,15 @@ import { amqplib } from '../virtual/seam.ts'
 import { Channel } from './channel.ts'
 import type { Cluster } from './cluster/cluster.ts'
 import type { Ledger } from './ledger/ledger.ts'
-import { fail, type QueuePlan, type QueueRecord } from './ledger/records.ts'
+import { fail, type QueuePlan, type QueueRecord, vhostOf } from './ledger/records.ts'
 
 /** It resolves when its queues exist and its clients have been started. The faults begin after that. */
 export type Program = (stage: Stage) => Promise<void>
 
 export type ClientOptions = {
   confirms?: boolean
+  /** Outside `/`, the user has the same name. */
+  vhost?: string
   /** The refusals that the client may get. */
   mayGet?: RegExp
   /** Whether it goes on while the queues are drained. */
@@ -59,14 +61,14 @@ export class Stage {
 
   /** Enters queues in the ledger, and declares the replicated ones. `own` declares those in memory. */
   async declare<const Plans extends QueuePlan[]>(...plans: Plans): Promise<{ [At in keyof Plans]: QueueRecord }> {
-    for (const { name } of plans)
-      if (this.ledger.queues.has(name)) throw new Error(`two programs declare the queue ${name}; rename one`)
-    const queues = plans.map((plan) => this.ledger.addQueue(plan))
+    const queues = plans.map((plan) => this.ledger.queues.get(plan.name) ?? this.ledger.addQueue(plan))
+    for (const { plan } of queues)
+      if (!plans.includes(plan)) throw new Error(`two programs declare the queue ${plan.name}; rename one`)
     for (const name of plans.flatMap(({ deadTo = [] }) => deadTo))
       if (!this.ledger.queues.has(name))
         throw new Error(`deadTo names the queue ${name}, which no program has declared`)
     for (const plan of plans) this.cluster.note(JSON.stringify(plan))
-    await this.client({}, async (channel) => {
+    await this.client({ vhost: vhostOf(plans[0] ?? { name: '' }) }, async (channel) => {
       for (const queue of queues) if (!queue.plan.inMemory) await channel.declare(queue)
     })
     return queues as { [At in keyof Plans]: QueueRecord }
@@ -76,7 +78,7 @@ export class Stage {
   own(queues: readonly QueueRecord[], work?: (channel: Channel) => Promise<unknown>): Promise<void> {
     return new Promise((resolve) => {
       // The listener may not have noticed the end of the previous connection yet.
-      void this.client({ stays: true, mayGet: /RESOURCE_LOCKED/ }, async (channel) => {
+      void this.client({ stays: true, mayGet: /RESOURCE_LOCKED/, vhost: vhostOf(queues[0]!.plan) }, async (channel) => {
         for (const queue of queues) await channel.declare(queue)
         resolve()
         await work?.(channel)
@@ -126,7 +128,7 @@ export class Stage {
   /** A listener that is replaced serves clients until it hears of that, also those that a standby passes on. */
   #mayReachOldTerm(port: number): boolean {
     const terms = this.cluster.listeners.flatMap(({ process, listener, port: own }) =>
-      !process.isDead && listener?.standing.is === 'active' ? { own, n: listener.standing.vhost.term.n } : [],
+      !process.isDead && listener?.standing.is === 'active' ? { own, n: listener.standing.term.n } : [],
     )
     const { n: current } = this.ledger.term
     return terms.some(({ n }) => n !== current) && !terms.some(({ own, n }) => own === port && n === current)
@@ -134,12 +136,14 @@ export class Stage {
 
   /** @returns whether the work is done */
   async #session(
-    { confirms = true, mayGet, stays }: ClientOptions,
+    { confirms = true, mayGet, stays, vhost = '/' }: ClientOptions,
     work: (channel: Channel) => Promise<unknown>,
   ): Promise<boolean> {
     const [{ port }, { ledger }] = [this.random.pick(this.cluster.listeners), this]
     const term = ledger.term.n
-    const connection: ChannelModel = await amqplib.connect(`amqp://listener:${port}`)
+    const { user = 'guest', password = 'guest' } = this.cluster.amqpDefaults
+    const username = vhost === '/' ? user : vhost
+    const connection: ChannelModel = await amqplib.connect({ hostname: 'listener', port, username, password, vhost })
     const onError = ({ code, message }: Error & { code?: unknown }): void => {
       if (typeof code !== 'number' || term !== ledger.term.n || mayGet?.test(message)) return
       fail('wrong', `a client is refused: ${message}`)

@@ -5,6 +5,8 @@ type Row = [name: string, program: string, file: string, find: string, replace: 
 
 const QUEUES = 'amqp/listener/queues'
 const CHANNELS = 'amqp/listener/channels'
+const ACCESS = 'amqp/listener/access'
+const DEFINITIONS = 'amqp/listener/definitions'
 const STORE = `${QUEUES}/cluster-store.js`
 const LETTERS = `${QUEUES}/letter-sender.js`
 const STOCK = `${QUEUES}/stock.js`
@@ -138,6 +140,43 @@ const ROWS: readonly Row[] = [
     `${QUEUES}/queue.js`,
     'if (isDelivered)',
     'if (true)',
+  ],
+  [
+    'users: guest stays beside defined users',
+    'virtualHosts',
+    `${ACCESS}/logins.js`,
+    "user === 'guest' && users.size > 0",
+    'false',
+  ],
+  ['users: any virtual host is open', 'virtualHosts', 'amqp/listener/vhosts.js', 'mayOpen(login, name)', 'true'],
+  ['users: an empty permission allows all', 'virtualHosts', `${DEFINITIONS}/entries.js`, "source || '^$'", 'source'],
+  [
+    'vhosts: two share a native queue',
+    'virtualHosts',
+    `${QUEUES}/replicated.js`,
+    'openNative(this.#term, name)',
+    'openNative(this.#term, named.name)',
+  ],
+  [
+    'vhosts: two share a route',
+    'virtualHosts',
+    'amqp/listener/saved.js',
+    'fullName({ ...saved, name: identity })',
+    'identity',
+  ],
+  [
+    'definitions: queues run before the file is applied',
+    'newPolicy',
+    'amqp/listener/vhosts.js',
+    'await saved.inAnyOrder',
+    'void saved.inAnyOrder',
+  ],
+  [
+    'definitions: the weakest policy applies',
+    'virtualHosts',
+    `${DEFINITIONS}/policies.js`,
+    'b.priority - a.priority',
+    '0',
   ],
 ]
 

@@ -81,6 +81,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     one('reset', async () => (await import('./commands/reset/reset.ts')).addReset),
     one('new-log', async () => (await import('./commands/new-log/new-log.ts')).addNewLog),
     one('keys', async () => (await import('./commands/keys/keys.ts')).addKeys),
+    one('amqp', async () => (await import('./commands/amqp.ts')).addAmqp),
     one('doctor', async () => (await import('./commands/doctor/doctor.ts')).addDoctor),
     one('logs', async () => (await import('./commands/logs/logs.ts')).addLogs),
     one('conformance', async () => (await import('./commands/conformance/conformance.ts')).addConformance),

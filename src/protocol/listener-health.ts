@@ -8,6 +8,8 @@ export type ListenerHealth = {
   why?: string | undefined
   /** Only while it is active. */
   term?: number | undefined
+  /** A digest of its users and definitions; missing if it has none. */
+  definitions?: string | undefined
   /** With TLS: when the certificate in its files expires, ms since 1970, or why it cannot use those files. */
   certificate?: CertificateState | undefined
 }

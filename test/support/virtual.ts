@@ -25,11 +25,10 @@ export const range = (length: number, from = 0) => Array.from({ length }, (_, i)
 export const textsOf = (messages: Message[]) =>
   messages.map(({ content, fields }) => `${content}${fields.redelivered ? '*' : ''}`)
 
-async function open(cluster: Cluster, listener: number, login: string) {
-  const connection = (await amqplib.connect(`amqp://${login}@listener:${cluster.listeners[listener]!.port}`)).on(
-    'error',
-    () => {},
-  )
+async function open(cluster: Cluster, listener: number, login: string, vhost = '/') {
+  const connection = (
+    await amqplib.connect(`amqp://${login}@listener:${cluster.listeners[listener]!.port}/${encodeURIComponent(vhost)}`)
+  ).on('error', () => {})
   const newChannel = async () => (await connection.createConfirmChannel()).on('error', () => {})
   const channel = await newChannel()
   return {
@@ -71,7 +70,7 @@ async function sceneOf(cluster: Cluster, login = 'guest:guest') {
   const client = cluster.connect()
   const vhost = () => {
     const { standing } = cluster.active!.listener!
-    return standing.is === 'active' ? standing.vhost : assert.fail()
+    return standing.is === 'active' ? standing.vhosts.root : assert.fail()
   }
   return {
     cluster,
@@ -117,7 +116,7 @@ async function sceneOf(cluster: Cluster, login = 'guest:guest') {
         cluster.network.onSend = null
       }
     },
-    open: (listener = 0, as = login) => open(cluster, listener, as),
+    open: (listener = 0, as = login, host?: string) => open(cluster, listener, as, host),
     ...(await open(cluster, 0, login)),
   }
 }

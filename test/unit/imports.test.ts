@@ -34,7 +34,7 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   conformance: SHARED,
   'new-log': [...SHARED, ...STORAGE, 'server', 'ref'],
   backup: [...SHARED, ...STORAGE, 'server', 'new-log'],
-  cli: [...SHARED, ...STORAGE, 'client', 'services', 'cluster', 'node', 'conformance', 'new-log', 'backup'],
+  cli: [...SHARED, ...STORAGE, 'client', 'services', 'cluster', 'node', 'conformance', 'new-log', 'backup', 'amqp'],
   // The broker's rules (broker/traffic.ts) take time and sockets as arguments, as the core does.
   sim: ['core', 'compaction', 'protocol', 'services', 'broker'],
 }

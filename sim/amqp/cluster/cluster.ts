@@ -1,5 +1,8 @@
 /** A cluster in virtual time: real brokers, servers on one log, and real listeners. */
 import '../../virtual/seam.ts'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import pino from 'pino'
 import { counts } from '../../../src/amqp/listener/counts.ts'
@@ -43,6 +46,8 @@ export type ClusterOptions = {
   level?: number
   /** With this, the listeners admit only the keys in that folder. The rest of the cluster stays open. */
   keysDir?: string
+  definitions?: Cluster['definitions']
+  amqpDefaults?: Config['amqpDefaults']
 }
 
 /** One run of a listener's process. `listener` and `counters` are missing until it has started. */
@@ -67,6 +72,10 @@ export class Cluster {
   readonly brokers: Process[] = []
   /** How many servers each broker counts as connected. */
   readonly serversAt: unknown[] = []
+  /** Each listener gets these two at its start. */
+  definitions: Record<string, object[]> = {}
+  amqpDefaults: Config['amqpDefaults'] = {}
+  #folder: string | null = null
   #config = CONFIG
   #restore = (): void => {}
   #access: Partial<Config> = {}
@@ -88,6 +97,8 @@ export class Cluster {
   /** Starts all processes, and runs `main` once a listener is active. @throws the first error of any process */
   async run(options: ClusterOptions, main: () => Promise<unknown>): Promise<void> {
     if (options.keysDir !== undefined) this.#access = { access: 'keys', keysDir: options.keysDir }
+    this.definitions = { ...options.definitions }
+    this.amqpDefaults = options.amqpDefaults ?? {}
     const [usual, { pieceBytes }] = [{ ...LISTENER_LIMITS }, TRANSFER]
     TRANSFER.pieceBytes = options.pieceBytes ?? pieceBytes
     Object.assign(LISTENER_LIMITS, options.limits)
@@ -96,6 +107,7 @@ export class Cluster {
     } finally {
       Object.assign(LISTENER_LIMITS, usual)
       TRANSFER.pieceBytes = pieceBytes
+      if (this.#folder !== null) rmSync(this.#folder, { recursive: true })
     }
   }
 
@@ -129,7 +141,8 @@ export class Cluster {
   startListener(index: number): void {
     const [name, port, stoppers] = [`listener-${index + 1}`, FIRST_PORT + index, [] as (() => unknown)[]]
     const process = this.scheduler.spawn(name, async () => {
-      const config = { ...this.#config, ...this.#access, name, amqpPort: port }
+      const defined = { amqpDefaults: this.amqpDefaults, amqpDefinitions: this.#writeDefinitions() }
+      const config = { ...this.#config, ...this.#access, ...defined, name, amqpPort: port }
       started.counters = counts.dropped
       started.listener = await startListener({ ...this.#role(), config, onStop: (one) => void stoppers.unshift(one) })
     })
@@ -140,6 +153,14 @@ export class Cluster {
     const started: ListenerProcess = { process, port, stop: () => process.after(0, stop) }
     process.skewMs = this.listeners[index]?.process.skewMs ?? 0
     this.listeners[index] = started
+  }
+
+  #writeDefinitions(): string | null {
+    if (Object.keys(this.definitions).length === 0) return null
+    this.#folder ??= mkdtempSync(join(tmpdir(), 'compasso-sim-'))
+    const path = join(this.#folder, 'definitions.json')
+    writeFileSync(path, JSON.stringify(this.definitions))
+    return path
   }
 
   async #start({

@@ -168,8 +168,9 @@ export class LineJudge {
   #followListeners({ n, op, name, now, routes = [] }: Line): void {
     const [ledger, active] = [this.#ledger, this.#active]
     for (const { value } of routes as { value?: Data }[]) {
-      const queue = value?.kind === 'queue' ? ledger.queues.get(value.name as string) : undefined
-      if (queue !== undefined) queue.routedChannel = value!.channel as string
+      const [route, prefix] = value?.kind === 'vhost' ? [value.route as Data, `${value.vhost}/`] : [value, '']
+      const queue = route?.kind === 'queue' ? ledger.queues.get(prefix + route.name) : undefined
+      if (queue !== undefined) queue.routedChannel = route!.channel as string
     }
     if (op === 'renew') active.challengedAt = 0
     if (op !== 'hold' && op !== 'release') return

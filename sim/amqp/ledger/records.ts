@@ -15,7 +15,11 @@ export function fail(rule: 'lost' | 'doubled' | 'stuck' | 'silent' | 'unbounded'
 
 /** A queue as its program declares it. A message has one path to each queue, so it is there once at a time. */
 export type QueuePlan = {
+  /** Outside `/`, it has the form `vhost/queue`. */
   name: string
+  /** Whether the definitions have the queue and its bindings, and whether a policy has most of its arguments. */
+  isDefined?: boolean
+  hasPolicy?: boolean
   inMemory?: boolean
   autoDelete?: boolean
   ttl?: number | undefined
@@ -31,6 +35,9 @@ export type QueuePlan = {
   /** Arguments that change nothing for the ledger. */
   hints?: Record<string, unknown>
 }
+
+export const vhostOf = ({ name }: QueuePlan): string => name.split('/').at(-2) ?? '/'
+export const amqpNameOf = ({ name }: QueuePlan): string => name.split('/').at(-1)!
 
 /** The body begins with the id and a colon. */
 export type Sent = {

@@ -1,6 +1,7 @@
-/** Every function that these files export is a program. Programs run side by side, so their queues' names differ. */
+/** Programs run side by side, so their queues' names differ. */
 
 import type { Program } from '../stage.ts'
+import * as definitions from './definitions.ts'
 import * as drains from './drains.ts'
 import * as frameworks from './frameworks.ts'
 import * as largeValues from './large-values.ts'
@@ -8,11 +9,11 @@ import * as native from './native.ts'
 import * as overload from './overload.ts'
 import * as results from './results.ts'
 import * as schedules from './schedules.ts'
-import * as topology from './topology.ts'
+import { topology } from './topology.ts'
 import * as workflows from './workflows.ts'
 
 export const PROGRAMS: Readonly<Record<string, Program>> = {
-  ...topology,
+  topology,
   ...frameworks,
   ...overload,
   ...native,
@@ -21,4 +22,8 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
   ...drains,
   ...results,
   ...largeValues,
+  ...definitions,
 }
+
+/** These restart the listeners, so they begin before the others. */
+export const FIRST_PROGRAMS: readonly string[] = Object.keys(definitions)

@@ -1,7 +1,7 @@
 /** A random tree of queues with every argument, and clients of every temper. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Channel, Verdict } from '../channel.ts'
-import type { QueuePlan, QueueRecord } from '../ledger/records.ts'
+import { amqpNameOf, type QueuePlan, type QueueRecord, vhostOf } from '../ledger/records.ts'
 import type { Program, Stage } from '../stage.ts'
 
 const VERDICTS: readonly Verdict[] = ['ack', 'ack', 'ack', 'reject', 'reject', 'requeue']
@@ -37,8 +37,8 @@ async function consume(stage: Stage, channel: Channel, queue: QueueRecord): Prom
 }
 
 function addClient(stage: Stage, queue: QueueRecord): void {
-  const { random } = stage
-  if (random.chance(0.5)) return stage.serve({}, (channel) => consume(stage, channel, queue))
+  const [{ random }, vhost] = [stage, vhostOf(queue.plan)]
+  if (random.chance(0.5)) return stage.serve({ vhost }, (channel) => consume(stage, channel, queue))
   const get = async (channel: Channel): Promise<void> => {
     const delivery = await channel.get(queue)
     if (delivery !== null) channel.settle(delivery, random.pick(VERDICTS))
@@ -50,18 +50,26 @@ function addClient(stage: Stage, queue: QueueRecord): void {
   }
   const purge = (channel: Channel): Promise<unknown> => {
     queue.asked.add('purge')
-    return channel.amqp.purgeQueue(queue.plan.name)
+    return channel.amqp.purgeQueue(amqpNameOf(queue.plan))
   }
   const steps = [get, get, visit, (channel: Channel) => channel.declare(queue), ...(random.chance(0.2) ? [purge] : [])]
-  stage.repeat({ pauseMs: 1000 }, (channel) => random.pick(steps)(channel))
+  stage.repeat({ pauseMs: 1000, vhost }, (channel) => random.pick(steps)(channel))
 }
 
-export const topology: Program = async (stage) => {
-  const { random, ledger } = stage
-  const plans = Array.from({ length: random.between(2, 5) }, (_, index) => drawPlan(stage, `q${index}`))
+/** The first plans are the roots, which get the messages. */
+type Tree = { plans: QueuePlan[]; roots: number }
+
+export function drawTree(stage: Stage, prefix = ''): Tree {
+  const { random } = stage
+  const plans = Array.from({ length: random.between(2, 5) }, (_, index) => drawPlan(stage, `${prefix}q${index}`))
   const roots = random.between(1, 2)
   for (const [index, { name }] of plans.entries())
     if (index >= roots) random.pick(plans.slice(0, index)).deadTo!.push(name)
+  return { plans, roots }
+}
+
+export async function workOnTree(stage: Stage, { plans, roots }: Tree): Promise<void> {
+  const { random, ledger } = stage
   const queues = await stage.declare(...plans)
   for (const queue of queues) {
     const clients = random.pick([0, 1, 1, 2])
@@ -70,7 +78,7 @@ export const topology: Program = async (stage) => {
   }
   const ownTtls = random.pick([0, 0, 0.5, 1])
   for (let left = random.between(1, 2); left > 0; left--)
-    stage.repeat({ pauseMs: 2000 }, (channel) => {
+    stage.repeat({ pauseMs: 2000, vhost: vhostOf(plans[0]!) }, (channel) => {
       const targets = random.chance(0.5) ? queues.slice(0, roots) : [queues[random.between(0, roots - 1)]!]
       for (let burst = random.pick([1, 1, 3, 30]); burst > 0; burst--) {
         const [ttl, priority] = [stage.maybe(ownTtls, 0, 200, 3000, 600_000), stage.maybe(0.2, 1, 9)]
@@ -78,3 +86,5 @@ export const topology: Program = async (stage) => {
       }
     })
 }
+
+export const topology: Program = (stage) => workOnTree(stage, drawTree(stage))

@@ -15,6 +15,10 @@ export const between = (least: number, most: number): Rule => [
   (value) => Number.isInteger(value) && (value as number) >= least && (value as number) <= most,
 ]
 export const oneOf = (...values: unknown[]): Rule => [values.join(' or '), (value) => values.includes(value)]
+export const NAME: Rule = [
+  'a text of at most 255 bytes',
+  (value) => typeof value === 'string' && Buffer.byteLength(value) <= 255,
+]
 const ANY: Rule = ['any value', () => true]
 
 /** Where and how RabbitMQ stores a queue. */

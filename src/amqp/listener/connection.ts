@@ -2,6 +2,7 @@
  * One client's connection. It takes the frames one after the other, and reads no further while one of them has to wait:
  * for the cluster, for memory, or for the client to read. So a client cannot make the listener buffer without bound.
  */
+
 import type { Duplex } from 'node:stream'
 import { setImmediate as turn } from 'node:timers/promises'
 import { onAbort } from '../../platform/base/waiting.ts'
@@ -11,6 +12,7 @@ import { Budget } from './budget.ts'
 import type { Holder } from './buffers.ts'
 import { Channel } from './channels/channel.ts'
 import type { Link } from './channels/context.ts'
+import type { Common } from './common.ts'
 import { counts } from './counts.ts'
 import { Handshake } from './handshake.ts'
 import { Admission } from './large/admission.ts'
@@ -19,6 +21,7 @@ import { isLargeBody, LISTENER_LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
 import { Pending } from './pending.ts'
 import type { Vhost } from './vhost.ts'
+import type { Vhosts } from './vhosts.ts'
 import {
   announcedBytes,
   contentFrames,
@@ -47,12 +50,14 @@ const CLOSING_MS = 3000
 const STEPS_PER_TURN = 20_000
 
 export class Connection implements Link, Holder {
-  readonly vhost: Vhost
+  /** It is `/` until the handshake has chosen one. */
+  vhost: Vhost
   readonly unconfirmed = new Budget(UNCONFIRMED_BYTES)
   readonly unconfirmedLarge = new Budget(UNCONFIRMED_BYTES)
   readonly storing = new Pending()
   /** Resolves when the socket has closed, and all that the connection had is given back. */
   readonly ended: Promise<void>
+  readonly #common: Common
   readonly #socket: Duplex
   readonly #frames = new FrameReader()
   readonly #outlet: Outlet
@@ -77,13 +82,17 @@ export class Connection implements Link, Holder {
   /** The steps of routing at the time when it last let others have their turn. */
   #yieldedAt = 0
 
-  constructor(socket: Duplex, vhost: Vhost, admit: Admit) {
-    this.vhost = vhost
+  constructor(socket: Duplex, vhosts: Vhosts, admit: Admit) {
+    this.vhost = vhosts.root
+    this.#common = vhosts.common
     this.#socket = socket
     this.#outlet = new Outlet(socket, () => this.#noteWritten())
     this.#handshake = new Handshake(
       (name, fields) => this.send(0, name, fields),
       (user, password) => this.#awaitLogin(admit(user, password)),
+      (name) => {
+        this.vhost = vhosts.open(name, this.login)
+      },
     )
     this.#timer = setTimeout(() => socket.destroy(), LISTENER_LIMITS.handshakeMs)
     this.ended = new Promise((resolve) => {
@@ -119,7 +128,7 @@ export class Connection implements Link, Holder {
   }
 
   get isFull(): boolean {
-    const { buffers } = this.vhost
+    const { buffers } = this.#common
     if (buffers.isFull && !this.#isDisconnected) buffers.onRoom(this.#noteRoom)
     this.#wasFull ||= buffers.isFull || this.#outlet.unsent >= UNSENT.deliveries
     return this.#wasFull || this.#isDisconnected
@@ -186,11 +195,11 @@ export class Connection implements Link, Holder {
     }
     this.#account()
     if (this.#isWaiting) return
-    this.vhost.unread.noteCaughtUp(this)
+    this.#common.unread.noteCaughtUp(this)
     if (!this.#isDisconnected) return
     this.#state = 'closed'
     clearTimeout(this.#timer)
-    for (const budget of [this.vhost.memory, this.vhost.buffers]) budget.forget(this.#noteRoom)
+    for (const budget of [this.#common.memory, this.#common.buffers]) budget.forget(this.#noteRoom)
     void this.#clear().then(() => {
       counts.now.channels -= this.#channels.size
       this.#channels.clear()
@@ -202,7 +211,7 @@ export class Connection implements Link, Holder {
   #account(): void {
     const isOver = this.#state === 'closed' || this.#socket.destroyed
     if (this.#admission?.update(isOver ? 0 : this.#unfinishedBytes) === false) this.#admission = null
-    this.vhost.buffers.set(this, isOver ? 0 : this.#frames.length + this.#unfinishedBytes + this.#outlet.unsent)
+    this.#common.buffers.set(this, isOver ? 0 : this.#frames.length + this.#unfinishedBytes + this.#outlet.unsent)
   }
 
   #nextFrame(): Frame | null {
@@ -226,7 +235,7 @@ export class Connection implements Link, Holder {
     if (waited === null) return
     this.#isWaiting = true
     this.#socket.pause()
-    this.vhost.unread.noteBehind(this)
+    this.#common.unread.noteBehind(this)
     void waited
       .catch((error) => this.#fail(error, channel))
       .then(() => {
@@ -331,7 +340,7 @@ export class Connection implements Link, Holder {
   }
 
   get #fullBudget(): Budget | undefined {
-    const { memory, buffers } = this.vhost
+    const { memory, buffers } = this.#common
     if (memory.isFull) return memory
     // An admitted connection must go on, because only its next frames free what it has in the buffers.
     if (buffers.isFull && this.#admission === null) return buffers
@@ -366,11 +375,11 @@ export class Connection implements Link, Holder {
     const isTurn = (): boolean => {
       if (this.unconfirmedLarge.isFull) this.unconfirmedLarge.onRoom(this.#noteRoom)
       else if (this.#admission !== null) return true
-      else share ??= this.vhost.bodies.arriving.request(bytes, () => this.#wake?.())
+      else share ??= this.#common.bodies.arriving.request(bytes, () => this.#wake?.())
       return share?.isGranted === true
     }
     const wait = async (): Promise<void> => {
-      if (!this.vhost.term.hasUploads) await this.vhost.term.refreshLevel()
+      if (!this.#common.term.hasUploads) await this.#common.term.refreshLevel()
       if (this.#fullBudget === undefined && isTurn()) return
       await this.#untilRoom(isTurn)
       // Small messages and deliveries that have waited for the same room go first.
@@ -400,16 +409,16 @@ export class Connection implements Link, Holder {
       // Only a write finds out that a client has died whose socket is not read.
       this.#outlet.add(HEARTBEAT_FRAME)
     }, BLOCKED_MS)
-    this.vhost.unread.noteThrottled(1)
+    this.#common.unread.noteThrottled(1)
     for (let full = this.#fullBudget; (full !== undefined || !isTurn()) && this.#isReading; full = this.#fullBudget) {
       full?.onRoom(this.#noteRoom)
       await this.#untilWoken()
     }
     clearInterval(timer)
-    this.vhost.unread.noteThrottled(-1)
+    this.#common.unread.noteThrottled(-1)
     blocked.end(this.#isReading)
     // Otherwise publishers that give up and connect again would fill the memory. Nothing of this is confirmed.
-    if (!this.#isDisconnected || !this.vhost.memory.isFull) return
+    if (!this.#isDisconnected || !this.#common.memory.isFull) return
     this.#state = 'closed'
     void this.#clear()
   }

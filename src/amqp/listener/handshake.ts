@@ -31,11 +31,14 @@ export class Handshake {
   mayOmitGlobal = false
   readonly #send: (name: string, fields?: object) => void
   readonly #admit: Admit
+  readonly #open: (vhost: string) => void
   /** Only those that the listener has too, because a client can send any number. */
   #capabilities: string[] = []
   #expected: Method['name'] | null = 'ConnectionStartOk'
 
-  constructor(send: (name: string, fields?: object) => void, admit: Admit) {
+  /** @param open chooses the virtual host, or throws a refusal */
+  constructor(send: (name: string, fields?: object) => void, admit: Admit, open: (vhost: string) => void) {
+    this.#open = open
     this.#send = send
     this.#admit = admit
   }
@@ -63,8 +66,7 @@ export class Handshake {
     if (name === 'ConnectionStartOk') await this.#logIn(fields)
     else if (name === 'ConnectionTuneOk') this.#tune(fields)
     else if (name === 'ConnectionOpen') {
-      if (fields.virtualHost !== '/')
-        refuse('NOT_ALLOWED', `vhost ${fields.virtualHost} not found; Compasso has only /`)
+      this.#open(fields.virtualHost)
       this.#expected = null
       this.#send('ConnectionOpenOk')
     }

@@ -33,6 +33,10 @@ export const LISTENER_LIMITS = {
    * messages stops delivering and enforcing its TTL and length until acks arrive.
    */
   unacked: 65_535,
+  /** The file that `AMQP_DEFINITIONS` names. */
+  definitionsBytes: 32 * MIB,
+  /** Virtual hosts in that file. The limits on queues, exchanges and bindings are for all of them together. */
+  vhosts: 1000,
   /** Queues in memory. Further ones get 406. */
   memoryQueues: 10_000,
   /** Exchanges. Further ones get 406. */

@@ -1,4 +1,5 @@
 /** Stands by while another listener is active. Otherwise it gets a term, and serves AMQP clients until that ends. */
+
 import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -8,11 +9,12 @@ import { aborted, endedBy, pause } from '../../platform/base/waiting.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Admit } from './access/logins.ts'
+import type { TermOptions } from './common.ts'
 import { Connection } from './connection.ts'
 import { counts } from './counts.ts'
 import { type Active, acceptStandby, follow, Relays } from './standby.ts'
 import { Term } from './term.ts'
-import { Vhost, type VhostOptions } from './vhost.ts'
+import { Vhosts } from './vhosts.ts'
 import { Refusal } from './wire/refusal.ts'
 
 /** The pauses during a challenge, after an error, and after a challenge of a listener that cannot be reached, ms. */
@@ -26,10 +28,10 @@ export const LAST_WRITES_MS = 1500
 export type Standing =
   | { is: 'waiting'; why: string }
   | { is: 'standby'; active: Active }
-  | { is: 'active'; term: Term; vhost: Vhost }
+  | { is: 'active'; term: Term; vhosts: Vhosts }
 
 /** `name` stays the same when the listener restarts. */
-export type ListenerOptions = VhostOptions & {
+export type ListenerOptions = TermOptions & {
   /** That of a client whose key has all rights. */
   call: Requests['call']
   /** Where other listeners reach this one, as `host:port`. */
@@ -71,7 +73,7 @@ export class Listener {
     if (socket.destroyed || this.#stopping.signal.aborted) socket.destroy()
     else if (standing.is === 'standby') this.relays.add(socket, standing.active)
     else if (standing.is === 'active') {
-      const connection = new Connection(this.#options.open(socket), standing.vhost, this.#options.admit)
+      const connection = new Connection(this.#options.open(socket), standing.vhosts, this.#options.admit)
       this.connections.add(connection)
       counts.total.opened++
       void connection.ended.then(() => {
@@ -185,25 +187,25 @@ export class Listener {
 
   async #serve(term: Term): Promise<void> {
     const { signal } = this.#stopping
-    const vhost = new Vhost(term, this.#options)
+    const vhosts = new Vhosts(term, this.#options)
     const over = endedBy(term.ended, signal)
     this.#term = term
     this.#lastTerm = term.n
     this.relays.keepOnly(null)
     try {
-      await Promise.race([vhost.load(), aborted(over.signal)])
+      await Promise.race([vhosts.load(), aborted(over.signal)])
       if (over.signal.aborted) return
-      this.#become({ is: 'active', term, vhost })
+      this.#become({ is: 'active', term, vhosts })
       await aborted(over.signal)
       const why = signal.aborted ? 'the listener stops' : 'another listener has taken over'
       this.#become({ is: 'waiting', why })
-      vhost.keepQueues()
+      vhosts.keepQueues()
       const closed = [...this.connections].map((connection) => connection.close(new Refusal('CONNECTION_FORCED', why)))
-      const released = Promise.all(closed).then(() => vhost.releaseStocks())
+      const released = Promise.all(closed).then(() => vhosts.releaseStocks())
       await isDoneWithin(released, LAST_WRITES_MS)
     } finally {
       over.abort()
-      vhost.close()
+      vhosts.close()
       this.#term = null
       await term.release()
     }

@@ -15,11 +15,15 @@ import { isReplicated } from './queues/settings.ts'
 /** How often the health looks at the files of the certificate. */
 const CERTIFICATE_MS = 10_000
 
-/** @returns a function to call with each new standing */
-export function createReport(context: RoleContext, listener: Listener): (standing: Standing) => void {
+/** @param definitions their digest  @returns a function to call with each new standing */
+export function createReport(
+  context: RoleContext,
+  listener: Listener,
+  definitions?: string,
+): (standing: Standing) => void {
   const logStanding = createStandingLog(context.logger, listener.standing)
   const showHealth = (): void => {
-    const health = healthOf(context, listener.standing)
+    const health = { ...healthOf(context, listener.standing), definitions }
     context.setHealth(health.standing !== undefined, health)
   }
   showHealth()
@@ -44,7 +48,7 @@ function createStandingLog(logger: Logger, first: Standing): (standing: Standing
   let last = first
   return (standing) => {
     if (standing.is === 'active')
-      logger.tell('info', 'the listener is active', { term: standing.term.n, queues: standing.vhost.queues.size })
+      logger.tell('info', 'the listener is active', { term: standing.term.n, queues: standing.vhosts.queues.length })
     else if (standing.is === 'standby')
       logger.tell('info', 'the listener stands by', { active: standing.active.name, address: standing.active.address })
     else if (last.is === 'active') logger.tell('info', 'the term has ended', { term: last.term.n, why: standing.why })
@@ -86,13 +90,13 @@ function healthOf({ config }: RoleContext, given: Standing): ListenerHealth & { 
 }
 
 function readingsOf({ standing, connections, relays }: Listener): Readings {
-  const vhost = standing.is === 'active' ? standing.vhost : null
-  const queues = [...(vhost?.queues.values() ?? [])]
+  const vhosts = standing.is === 'active' ? standing.vhosts : null
+  const queues = vhosts?.queues ?? []
   const replicated = queues.filter(({ settings }) => isReplicated(settings)).length
   const { published, delivered, acked, returned } = counts.total
   const { memoryBytes, unackedBytes, bufferBytes } = LISTENER_LIMITS
   return {
-    listener_active: Number(vhost !== null),
+    listener_active: Number(vhosts !== null),
     connections: { served: connections.size, passed_on: relays.size },
     listener_consumers: counts.now.consumers,
     listener_queues: { replicated, memory: queues.length - replicated },
@@ -100,11 +104,11 @@ function readingsOf({ standing, connections, relays }: Listener): Readings {
     listener_dropped_total: counts.dropped,
     listener_held_dead_letters: counts.now.heldDeadLetters,
     listener_blocked_publishers: counts.now.blocked,
-    ...(vhost !== null && {
+    ...(vhosts !== null && {
       queue_length: {
-        message_bytes: vhost.memory.used,
-        unacked_bytes: vhost.unacked.used,
-        socket_bytes: vhost.buffers.used,
+        message_bytes: vhosts.common.memory.used,
+        unacked_bytes: vhosts.common.unacked.used,
+        socket_bytes: vhosts.common.buffers.used,
       },
       queue_limit: { message_bytes: memoryBytes, unacked_bytes: unackedBytes, socket_bytes: bufferBytes },
     }),

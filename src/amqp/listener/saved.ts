@@ -10,7 +10,7 @@ import type { Term } from './term.ts'
  * is `deleted` has left its channel behind, whose messages then ended at the position `last`. The owners of an exchange
  * are those of its alternate exchange, and the owners of a queue are those of its dead letters.
  */
-export type Saved =
+type Route =
   | ({ kind: 'exchange'; name: string; settings: ExchangeSettings } & Owned)
   | ({
       kind: 'queue'
@@ -25,6 +25,20 @@ export type Saved =
   /** The publications up to `n` are copied to this exchange. */
   | { kind: 'position'; name: string; n: number }
 
+/** `vhost` is missing for `/`. */
+export type Place = { vhost?: string }
+export type Saved = Route & Place
+
+/** Older listeners know only `/`, and ignore a kind that they do not know. So other hosts' routes are wrapped. */
+type Stored = Route | { kind: 'vhost'; vhost: string; route: Route }
+
+const wrap = ({ vhost, ...route }: Saved): Stored => (vhost === undefined ? route : { kind: 'vhost', vhost, route })
+const unwrap = (stored: Stored): Saved => (stored.kind === 'vhost' ? { ...stored.route, vhost: stored.vhost } : stored)
+
+/** Unique among all virtual hosts, because no name has a line feed. */
+export const fullName = ({ vhost, name }: Place & { name: string }): string =>
+  vhost === undefined ? name : `${vhost}\n${name}`
+
 /** So many removals fit into a request. */
 const MOST_REMOVED = 1000
 
@@ -32,13 +46,17 @@ const MOST_REMOVED = 1000
 function nameOf(saved: Saved): string {
   const kind = saved.kind === 'deleted' ? 'queue' : saved.kind
   const identity = saved.kind === 'binding' ? idOf(saved) : `${kind} ${saved.name}`
-  return createHash('sha256').update(identity).digest('base64url').slice(0, 22)
+  return createHash('sha256')
+    .update(fullName({ ...saved, name: identity }))
+    .digest('base64url')
+    .slice(0, 22)
 }
 
 /** Changes are written one after the other, in the order of the calls. */
 export class SavedRoutes {
   readonly #term: Term
   #last: Promise<unknown> = Promise.resolve()
+  #isOrdered = true
 
   constructor(term: Term) {
     this.#term = term
@@ -53,7 +71,7 @@ export class SavedRoutes {
     const all: Saved[] = []
     for (let after: unknown = 0; after !== null; ) {
       const { routes, next } = await this.#term.readFresh('routes', { after })
-      for (const { value } of routes as { value: Saved }[]) all.push(value)
+      for (const { value } of routes as { value: Stored }[]) all.push(unwrap(value))
       after = next
     }
     return all
@@ -61,7 +79,7 @@ export class SavedRoutes {
 
   /** @param channel the route goes when this channel is erased  @throws {CallError} */
   set(saved: Saved, channel?: string): Promise<unknown> {
-    return this.#write({ channel, routes: [{ name: nameOf(saved), value: saved }] })
+    return this.#write({ channel, routes: [{ name: nameOf(saved), value: wrap(saved) }] })
   }
 
   async remove(all: readonly Saved[]): Promise<void> {
@@ -71,7 +89,19 @@ export class SavedRoutes {
     await Promise.all(writes)
   }
 
+  /** Lets the changes of some work share their commits. Nobody else may change the same routes meanwhile. */
+  async inAnyOrder(work: () => Promise<void>): Promise<void> {
+    await this.#last
+    this.#isOrdered = false
+    try {
+      await work()
+    } finally {
+      this.#isOrdered = true
+    }
+  }
+
   #write(request: Record<string, unknown>): Promise<unknown> {
+    if (!this.#isOrdered) return this.#term.write('routes.set', request)
     const written = this.#last.then(() => this.#term.write('routes.set', request))
     this.#last = written.catch(() => {})
     return written

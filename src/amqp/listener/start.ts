@@ -1,4 +1,5 @@
 /** Starts the listener: its clients of the cluster, its logins and its port. */
+
 import type { AddressInfo } from 'node:net'
 import { type Client, connect } from '../../client/client.ts'
 import { PAYLOAD_READER } from '../../client/payload-reader.ts'
@@ -15,6 +16,7 @@ import { createMethods } from '../../rpc/methods.ts'
 import { createApplication, NO_HOST } from '../../services/index.ts'
 import { createLogins, warnOfGuest } from './access/logins.ts'
 import { Owners } from './access/owners.ts'
+import { loadDefinitions } from './definitions/load.ts'
 import { Listener } from './listener.ts'
 import { createAnswers } from './own/requests.ts'
 import { createTls, openPort } from './port.ts'
@@ -32,6 +34,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
   const wanted = config.amqpPort ?? fatal('AMQP_PORT must be set, for example to 5672')
   if (config.access === 'keys' && !isLoopback(host) && listenerTls === undefined)
     fatal(`with ACCESS=keys and BIND_HOST=${host}, set LISTENER_CERT_FILE, or passwords would travel in the clear`)
+  const { users, vhosts: defined, digest } = loadDefinitions(context)
   const complain = createComplaints(logger, MOST_REASONS)
   const open = listenerTls && createTls(listenerTls, complain)
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
@@ -65,10 +68,12 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     name: `${config.name.slice(0, LIMITS.nameLength - 6)}:${port}`,
     address,
     secret,
+    defined,
     open: open ?? ((socket) => socket),
     admit: createLogins({
       client: forUsers,
       audit,
+      users,
       keys: keys ? { list: keys.list, clusterKey, connectWith } : null,
     }),
     ...(keys && { owners: new Owners(keys) }),
@@ -76,11 +81,11 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     complain,
     onChange: (standing) => report(standing),
   })
-  const report = createReport(context, listener)
+  const report = createReport(context, listener, digest)
   const url = `${listenerTls ? 'amqps' : 'amqp'}://${address}`
   logger.tell('info', 'taking AMQP clients', { url })
   onBound?.(url)
-  void warnOfGuest(forUsers, config, (line) => logger.warn(line))
+  void warnOfGuest(forUsers, config, users, (line) => logger.warn(line))
   listener.start()
   onStop(async () => {
     server.close()

@@ -1,59 +1,53 @@
 /**
- * The virtual host `/` during one term: its queues, exchanges and bindings. A change takes effect in memory at once, and
+ * One virtual host during one term: its queues, exchanges and bindings. A change takes effect in memory at once, and
  * its method is answered when the part that must outlive the listener is saved.
  */
+
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import { EVENTS_EXCHANGE, type Owned, type SendNames, sendNameOf } from '../../protocol/forwarding.ts'
 import { Forwardings } from './access/forwardings.ts'
-import { type Declarer, type Owners, ownedBy } from './access/owners.ts'
+import { type Declarer, ownedBy } from './access/owners.ts'
 import { sendNamesOf } from './access/rights.ts'
-import { Budget } from './budget.ts'
-import { Buffers } from './buffers.ts'
-import { HeldAcks } from './channels/held-acks.ts'
-import { LargeBodies } from './large/bodies.ts'
+import type { Budget } from './budget.ts'
+import type { Common } from './common.ts'
+import { emptyVhost, ROOT, type VhostDefinition } from './definitions/definitions.ts'
+import { withPolicy } from './definitions/policies.ts'
+import type { LargeBodies } from './large/bodies.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
 import { EventCopier } from './own/events.ts'
-import { type Answers, OWN_QUEUES, OwnRequests } from './own/requests.ts'
+import { OWN_QUEUES, OwnRequests } from './own/requests.ts'
 import { ClusterStore } from './queues/cluster-store.ts'
-import { expireInheritedMessages } from './queues/inherited.ts'
 import { MemoryStore } from './queues/memory-store.ts'
 import type { Native, NativeView } from './queues/native.ts'
-import { watchForNativeChanges } from './queues/native-changes.ts'
 import { Queue, type QueueHost } from './queues/queue.ts'
-import { ReplicatedQueues } from './queues/replicated.ts'
+import type { Loaded, ReplicatedQueues } from './queues/replicated.ts'
 import { isReplicated, type QueueSettings } from './queues/settings.ts'
 import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
-import { BINDINGS_PER_TURN, BUILT_IN, Exchanges, type Removed } from './routing/exchanges.ts'
-import { type Saved, SavedRoutes } from './saved.ts'
+import { BINDINGS_PER_TURN, Exchanges, type Removed } from './routing/exchanges.ts'
+import type { Place, Saved, SavedRoutes } from './saved.ts'
 import { isRefused, type Term } from './term.ts'
-import { Unread } from './unread.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
 
-/** The listener takes jobs under its `name`. `owners` is missing if clients need no keys. */
-export type VhostOptions = { name: string; complain: Complain; answers: Answers; owners?: Owners }
-
 export class Vhost {
-  readonly exchanges = new Exchanges()
+  readonly name: string
+  /** What its routes have to name it. */
+  readonly place: Place
+  readonly defined: VhostDefinition
+  readonly common: Common
+  readonly exchanges: Exchanges
   readonly queues = new Map<string, Queue>()
-  /** For the messages in memory queues, and those on their way to the cluster. */
-  readonly memory = new Budget(LISTENER_LIMITS.memoryBytes)
-  /** For unacked messages of replicated queues, which are kept if they may become dead letters. */
-  readonly unacked = new Budget(LISTENER_LIMITS.unackedBytes)
-  readonly buffers = new Buffers()
-  readonly unread = new Unread()
-  readonly heldAcks = new HeldAcks()
+  readonly memory: Budget
   readonly bodies: LargeBodies
   readonly requests: OwnRequests
   readonly complain: Complain
   readonly term: Term
   readonly sendNames: SendNames = (name) => sendNamesOf(name, this.queues.get(name))
-  readonly #worker: string
   readonly #forwardings: Forwardings | undefined
   readonly #saved: SavedRoutes
   readonly #replicated: ReplicatedQueues
-  readonly #events: EventCopier
+  readonly #events: EventCopier | null
   readonly #host: QueueHost
   readonly #creating = new Map<string, Promise<Queue>>()
   /** The deleted queues that still have bindings. */
@@ -63,33 +57,37 @@ export class Vhost {
   readonly #owned = new Map<object, Set<Queue>>()
   /** The bindings that are routes too. */
   readonly #savedBindings = new WeakSet<Binding>()
-  #memoryQueues = 0
   /** How often a queue has come or gone. */
   #queueChanges = 0
 
-  constructor(term: Term, { name: worker, complain, answers, owners }: VhostOptions) {
-    this.complain = complain
+  constructor(name: string, common: Common) {
+    const { term, options, memory, unacked, unread, totals } = common
+    const { complain, answers, owners } = options
+    const isRoot = name === ROOT
+    this.name = name
+    this.place = isRoot ? {} : { vhost: name }
+    this.defined = options.defined?.get(name) ?? emptyVhost()
+    this.common = common
+    this.exchanges = new Exchanges(totals, this.defined.policies)
+    this.complain = (kind, fields) => complain(kind, { ...this.place, ...fields })
     this.term = term
-    this.bodies = new LargeBodies(term, this.memory, this.buffers)
-    this.#worker = worker
-    this.#forwardings = owners && new Forwardings(this, owners, term.ended)
-    this.#saved = new SavedRoutes(term)
-    this.#replicated = new ReplicatedQueues(term, this.#saved, complain)
+    this.memory = memory
+    this.bodies = common.bodies
+    this.#forwardings = isRoot ? owners && new Forwardings(this, owners, term.ended) : undefined
+    this.#saved = common.saved
+    this.#replicated = common.replicated
     this.requests = new OwnRequests(this, answers, term.ended)
-    this.#events = new EventCopier(this, term, this.#saved, answers.client)
-    this.exchanges.add(EVENTS_EXCHANGE, { type: 'topic', ...BUILT_IN })
-    // A count ends the long poll of each queue, which has no fences and could last for many seconds.
-    term.onFences = () => {
-      for (const queue of this.queues.values()) queue.countSoon()
-    }
+    this.#events = isRoot ? new EventCopier(this, term, this.#saved, answers.client) : null
+    if (isRoot) this.exchanges.addBuiltIn(EVENTS_EXCHANGE, 'topic')
     this.#host = {
+      vhost: name,
       ended: term.ended,
-      memory: this.memory,
-      unacked: this.unacked,
-      unread: this.unread,
-      complain,
+      memory,
+      unacked,
+      unread,
+      totals,
+      complain: this.complain,
       keepsQueues: false,
-      dropping: 0,
       targetsOf: ({ message, keys, mayEnter }, source) =>
         // A letter for a queue on the channel of its source enters the source too.
         this.route(message, keys).filter((queue) =>
@@ -102,48 +100,44 @@ export class Vhost {
     }
   }
 
-  /** Reads what earlier terms have saved. */
-  async load(): Promise<void> {
-    await this.term.readStanding()
-    const all = await this.#saved.read()
-    if (this.#forwardings !== undefined)
-      await this.#forwardings.untilKeysAreKnown(all.flatMap((saved) => ('owners' in saved && saved.owners) || []))
-    const queues = await this.#replicated.load(all)
+  /** Takes its routes and its replicated queues. @returns the bindings that have lost an end */
+  async load(all: readonly Saved[], queues: readonly Loaded[]): Promise<Saved[]> {
     for (const saved of all) if (saved.kind === 'exchange') this.#addExchange(saved.name, saved.settings, saved)
     const [byName, dangling] = [new Map(queues.map((queue) => [queue.name, queue])), [] as Saved[]]
     for (const [index, saved] of all.entries()) {
       if ((index + 1) % BINDINGS_PER_TURN === 0) await turn()
       if (saved.kind !== 'binding') continue
-      const hasDestination =
-        saved.to === 'queue' ? byName.has(saved.destination) : this.exchanges.get(saved.destination)
-      if (hasDestination && this.exchanges.get(saved.source) && this.exchanges.bind(saved)) {
-        this.#savedBindings.add(saved)
+      const { to, destination } = saved
+      const [source, target] = [this.exchanges.get(saved.source), this.exchanges.get(destination)]
+      const isLasting = to === 'queue' ? byName.has(destination) : target?.settings.durable
+      const hasDestination = to === 'queue' ? isLasting || this.isDefinedInMemory(destination) : target
+      if (hasDestination && source && this.exchanges.bind(saved)) {
+        if (isLasting && source.settings.durable) this.#savedBindings.add(saved)
         this.#forwardings?.reviewBinding(saved, (name) => [sendNameOf(name, byName.get(name))])
       } else dangling.push(saved)
     }
     this.term.ended.throwIfAborted()
     // The queues are added last and in one turn, because a queue may begin with dead letters for others.
     for (const { name, settings, view, owners } of queues) this.#addReplicated(name, settings, view, { owners })
+    for (const [name, settings] of this.defined.queues)
+      if (!isReplicated(settings) && !byName.has(name)) this.#addInMemory(name, settings, null, {})
     this.#forwardings?.watch()
-    this.#events.resume(all)
-    void watchForNativeChanges(this.term, this.queues)
-    void expireInheritedMessages([...this.queues.values()], this.term.ended)
-    await this.#saved.remove(dangling)
+    this.#events?.resume(all)
+    return dangling
   }
 
-  /** Call this before the listener closes its connections, so that no durable queue goes with its last consumer. */
+  isDefinedInMemory(queue: string): boolean {
+    const settings = this.defined.queues.get(queue)
+    return settings !== undefined && !isReplicated(settings)
+  }
+
+  /** Whether this is Compasso's own exchange. */
+  isEvents(exchange: string): boolean {
+    return exchange === EVENTS_EXCHANGE && this.#events !== null
+  }
+
   keepQueues(): void {
     this.#host.keepsQueues = true
-  }
-
-  /** Messages that are still in a stock at the end of the term count as delivered. */
-  releaseStocks(): Promise<unknown> {
-    return Promise.all([...this.queues.values()].map(({ store }) => store.releaseStock()))
-  }
-
-  /** For the end of the term. */
-  close(): void {
-    for (const queue of this.queues.values()) queue.close()
   }
 
   /** Of the queues that read one channel, it gives only the fullest, because a job in the channel is in all of them. */
@@ -187,8 +181,8 @@ export class Vhost {
     const owned = 'x-dead-letter-exchange' in settings.arguments ? ownedBy(by) : {}
     if (!isReplicated(settings)) return this.#addInMemory(name, settings, settings.exclusive ? connection : null, owned)
     const creating = this.#replicated
-      .create(name, settings, owned)
-      .then((view) => this.#addReplicated(name, settings, view, owned), asRefusal)
+      .create({ name, ...this.place }, settings, owned)
+      .then(({ view }) => this.#addReplicated(name, settings, view, owned), asRefusal)
       .finally(() => this.#creating.delete(name))
     this.#creating.set(name, creating)
     return creating
@@ -208,10 +202,10 @@ export class Vhost {
     this.#queueChanges++
     queue.close()
     if (owner !== null) this.#owned.get(owner)?.delete(queue)
-    if (!store.isShared) this.#memoryQueues--
+    if (!store.isShared) this.common.totals.memoryQueues--
     const readers = this.#readers.get(channelOf(queue))
     if (readers?.delete(queue.settings) && readers.size === 0) this.#readers.delete(channelOf(queue))
-    const route = store instanceof ClusterStore && this.#replicated.forget(name, store.native)
+    const route = store instanceof ClusterStore && this.#replicated.forget({ name, ...this.place }, store.native)
     const unbound = this.#removeInTurns(() => this.exchanges.unbindQueue(name, BINDINGS_PER_TURN))
     this.#unbinding.set(name, unbound)
     await Promise.all([route, unbound.finally(() => this.#unbinding.delete(name))])
@@ -256,7 +250,7 @@ export class Vhost {
   /** Both ends must exist. */
   async bind(binding: Binding, by?: Declarer): Promise<void> {
     await this.#bind(binding, by)
-    if (binding.source === EVENTS_EXCHANGE) await this.#events.noteBinding()
+    if (binding.source === EVENTS_EXCHANGE) await this.#events?.noteBinding()
   }
 
   async #bind(given: Binding, by: Declarer): Promise<void> {
@@ -287,7 +281,7 @@ export class Vhost {
 
   async #save(saved: Saved, channel: string | undefined, undo: () => Removed): Promise<void> {
     try {
-      await this.#saved.set(saved, channel)
+      await this.#saved.set({ ...saved, ...this.place }, channel)
     } catch (error) {
       await this.#forget(undo())
       asRefusal(error)
@@ -307,26 +301,34 @@ export class Vhost {
       ...bindings.filter((one) => this.#savedBindings.has(one)).map((one): Saved => ({ kind: 'binding', ...one })),
       ...exchanges.filter(({ settings }) => settings.durable).map(routeOf),
     ]
-    if (routes.length > 0) await this.#saved.remove(routes)
+    if (routes.length > 0) await this.#saved.remove(routes.map((route) => ({ ...route, ...this.place })))
   }
 
-  #addInMemory(name: string, settings: QueueSettings, owner: object | null, owned: Owned): Queue {
+  #addInMemory(name: string, declared: QueueSettings, owner: object | null, owned: Owned): Queue {
+    const settings = this.#withPolicy(name, declared)
     const most = LISTENER_LIMITS.memoryQueues
-    if (this.#memoryQueues >= most) refuse('PRECONDITION_FAILED', `Compasso allows at most ${most} queues in memory`)
+    if (this.common.totals.memoryQueues >= most)
+      refuse('PRECONDITION_FAILED', `Compasso allows at most ${most} queues in memory`)
     const mostPriority = settings.arguments['x-max-priority'] ?? 0
     const queue = new Queue(
       this.#host,
-      { name, settings, owner, ...owned },
+      { name, settings, declared, owner, ...owned },
       (events) => new MemoryStore(this.memory, mostPriority, events),
     )
-    this.#memoryQueues++
+    this.common.totals.memoryQueues++
     if (owner !== null) this.#owned.set(owner, (this.#owned.get(owner) ?? new Set<Queue>()).add(queue))
     this.queues.set(name, queue)
     this.#queueChanges++
     return queue
   }
 
-  #addReplicated(name: string, settings: QueueSettings, view: NativeView, owned: Owned): Queue {
+  /** In RabbitMQ, direct replies pass through no queue. */
+  #withPolicy(name: string, declared: QueueSettings): QueueSettings {
+    return name.startsWith('amq.rabbitmq.') ? declared : withPolicy(this.defined.policies, name, declared)
+  }
+
+  #addReplicated(name: string, declared: QueueSettings, view: NativeView, owned: Owned): Queue {
+    const settings = this.#withPolicy(name, declared)
     const readers = (this.#readers.get(view.channel) ?? new Set<QueueSettings>()).add(settings)
     this.#readers.set(view.channel, readers)
     const options = {
@@ -334,16 +336,19 @@ export class Vhost {
       budget: this.memory,
       bodies: this.bodies,
       complain: this.complain,
-      worker: this.#worker,
+      worker: this.common.options.name,
       name,
       view,
-      isSaved: async () => (await this.#saved.read()).some((one) => one.kind === 'queue' && one.name === name),
+      isSaved: async () =>
+        (await this.#saved.read()).some(
+          (one) => one.kind === 'queue' && one.name === name && one.vhost === this.place.vhost,
+        ),
       settings,
       readers,
     }
     const queue = new Queue(
       this.#host,
-      { name, settings, owner: null, ...owned },
+      { name, settings, declared, owner: null, ...owned },
       (events) => new ClusterStore(options, events),
     )
     this.queues.set(name, queue)

@@ -13,7 +13,7 @@ import { findHealthUrls } from './servers.ts'
 const LIMIT_MS = 1500
 
 /** An `unreachable` listener has the term, but does not answer. Only an active or unreachable one has a `term`. */
-export type FoundListener = Pick<ListenerHealth, 'address' | 'term' | 'why' | 'certificate'> & {
+export type FoundListener = Pick<ListenerHealth, 'address' | 'term' | 'why' | 'certificate' | 'definitions'> & {
   name: string
   state: 'active' | 'standby' | 'waiting' | 'unreachable'
 }
@@ -50,8 +50,16 @@ async function askHealthPorts(config: Config): Promise<FoundListener[]> {
   const answers = await Promise.all(urls.map((url) => getJson(`${url}/healthz`, LIMIT_MS).catch(() => null)))
   return answers.flatMap((answer): FoundListener[] => {
     if (!isMap(answer) || answer.role !== 'listener' || typeof answer.listener !== 'string') return []
-    const { listener: name, address, standing: state = 'waiting', term, why, certificate } = answer as ListenerHealth
-    return [{ name, address, state, term, why, certificate }]
+    const {
+      listener: name,
+      address,
+      standing: state = 'waiting',
+      term,
+      why,
+      certificate,
+      definitions,
+    } = answer as ListenerHealth
+    return [{ name, address, state, term, why, certificate, definitions }]
   })
 }
 

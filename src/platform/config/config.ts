@@ -64,6 +64,9 @@ export type Config = {
   amqpPort: number | null
   /** The listener's own certificate; undefined if its clients connect without TLS. */
   listenerTls: TlsFiles | undefined
+  amqpDefaults: AmqpDefaults
+  /** The path of a file as RabbitMQ exports it; null if there is none. */
+  amqpDefinitions: string | null
   brokerUrls: string[]
   brokerBackUrls: string[]
   proxyInUrls: string[]
@@ -110,6 +113,9 @@ export type Config = {
   /** Whether a server keeps the level of rules from rising. */
   holdRules: boolean
 }
+
+/** The listener's first user and virtual host, from RabbitMQ's variables. */
+export type AmqpDefaults = { [Name in 'user' | 'password' | 'vhost']?: string | undefined }
 
 /** An invalid value. The message is one line: the variable, what is allowed, and its value. */
 export class ConfigError extends Error {}
@@ -231,6 +237,11 @@ const urls = variable(
 const listOf = (form: RegExp, takes: string): Variable<string[]> =>
   variable((text) => itemsOf(text).map(matching(form, `${takes}, or several separated by commas`)), [])
 
+const amqpName = variable((text) => {
+  demand(Buffer.byteLength(text) <= 255 && !/[\r\n]/.test(text), 'one line of at most 255 bytes')
+  return text
+}, undefined)
+
 const AMQP_FORM = /^amqps?:\/\/([^/?#@]*@)?([\w.-]+|\[[\da-f:]+\])(:\d+)?([/?][^@]*)?$/
 const amqpUrl = variable((given) => {
   const text = withLowerScheme(given)
@@ -329,6 +340,10 @@ const VARIABLES = {
   AMQP_PORT: (text?: string): number | null => (/^\s*off\s*$/i.test(text ?? '') ? null : whole(1, 65535, null)(text)),
   LISTENER_CERT_FILE: path,
   LISTENER_KEY_FILE: path,
+  RABBITMQ_DEFAULT_USER: amqpName,
+  RABBITMQ_DEFAULT_PASS: (text?: string): string | undefined => text,
+  RABBITMQ_DEFAULT_VHOST: amqpName,
+  AMQP_DEFINITIONS: path,
   BROKER_URL: urls,
   BROKER_BACK_URL: urls,
   PROXY_IN_URL: urls,
@@ -374,8 +389,8 @@ export const VARIABLE_NAMES: readonly string[] = Object.keys(VARIABLES)
 
 const NAMES: Names = {
   own: VARIABLE_NAMES,
-  paths: VARIABLE_NAMES.filter((name) => /_(DIR|FILE)$/.test(name)),
-  secrets: ['AMQP_URL', 'LOG_URL', 'CLUSTER_SECRET'],
+  paths: VARIABLE_NAMES.filter((name) => /_(DIR|FILE|DEFINITIONS)$/.test(name)),
+  secrets: ['AMQP_URL', 'LOG_URL', 'CLUSTER_SECRET', 'RABBITMQ_DEFAULT_PASS'],
 }
 
 function assemble(given: Given): Config {
@@ -418,6 +433,12 @@ function assemble(given: Given): Config {
     amqpTls: tlsFiles(given, 'AMQP', given.AMQP_URL),
     amqpPort: given.AMQP_PORT === null ? null : shifted('AMQP_PORT', given.AMQP_PORT, given.PORT_OFFSET),
     listenerTls: listenerTls(given),
+    amqpDefaults: {
+      user: given.RABBITMQ_DEFAULT_USER,
+      password: given.RABBITMQ_DEFAULT_PASS,
+      vhost: given.RABBITMQ_DEFAULT_VHOST,
+    },
+    amqpDefinitions: given.AMQP_DEFINITIONS === undefined ? null : resolve(given.AMQP_DEFINITIONS),
     brokerUrls: given.BROKER_URL ?? given.KEY_FILE?.broker ?? [local(brokerPort)],
     brokerBackUrls: given.BROKER_BACK_URL ?? [local(brokerBackPort)],
     proxyInUrls: given.PROXY_IN_URL ?? [local(proxyInPort)],

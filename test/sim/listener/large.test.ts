@@ -82,7 +82,7 @@ virtualTest(
     await send('short', LARGE, LARGE)
     assert.deepEqual([await depth('brief'), await depth('short'), fetched], [0, 1, []])
     await get('short')
-    assert.ok(vhost().unacked.used < LARGE.length)
+    assert.ok(vhost().common.unacked.used < LARGE.length)
   },
 )
 

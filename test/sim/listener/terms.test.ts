@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { LAST_WRITES_MS } from '../../../src/amqp/listener/listener.ts'
 import { Term } from '../../../src/amqp/listener/term.ts'
-import { Vhost } from '../../../src/amqp/listener/vhost.ts'
+import { Vhosts } from '../../../src/amqp/listener/vhosts.ts'
 import type { Requests } from '../../../src/client/calls/requests.ts'
 import { deadTo, range, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
@@ -117,8 +117,9 @@ virtualTest('a new term checks its queues in turn, and a check that hangs stops 
   }
   const term = new Term(call, (await client.call('listener.hold', { name: 'next' })).term as number)
   const answers = { client, idSecret: Buffer.alloc(32), handlerOf: () => assert.fail('nobody has sent a request') }
-  const vhost = new Vhost(term, { name: 'next', complain: () => {}, answers })
-  await vhost.load()
+  const vhosts = new Vhosts(term, { name: 'next', complain: () => {}, answers })
+  const vhost = vhosts.root
+  await vhosts.load()
   await sleep(900)
   assert.deepEqual([[...checked], vhost.queues.get('rejecting')!.store.length], [['rejecting'], 2])
   assert.equal(await vhost.queues.get('asked')!.count(), 0)

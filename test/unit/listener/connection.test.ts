@@ -69,7 +69,7 @@ for (const [outageMs, answer] of [
         setTimeout(resolve, outageMs)
         setTimeout(reject, deadlineMs, new CallError('unavailable', 'the view changes', true))
       })
-    const admit = createLogins({ client: { call } as Client, audit() {}, keys: null })
+    const admit = createLogins({ client: { call } as Client, audit() {}, users: new Map(), keys: null })
     const { write } = await connectInMemory(t, { admit })
     t.mock.timers.tick(Math.min(outageMs, 30_000))
     assert.match(await write(), answer)
@@ -79,7 +79,7 @@ test('the log warns only if guest works beyond loopback', async () => {
   const warningsOf = async (bindHost: string, access: 'open' | 'keys', hasPassword = false) => {
     const lines: string[] = []
     const call = async () => (hasPassword ? Promise.reject(new CallError('unauthorised', 'no token', false)) : {})
-    await warnOfGuest({ call } as unknown as Client, { bindHost, access }, (line) => lines.push(line))
+    await warnOfGuest({ call } as unknown as Client, { bindHost, access }, new Map(), (line) => lines.push(line))
     return lines.join()
   }
   assert.match(await warningsOf('0.0.0.0', 'open'), /0\.0\.0\.0 .* guest.*password guest/)

@@ -5,7 +5,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import type { Admit } from '../../../src/amqp/listener/access/logins.ts'
 import { Connection } from '../../../src/amqp/listener/connection.ts'
 import type { Term } from '../../../src/amqp/listener/term.ts'
-import { Vhost } from '../../../src/amqp/listener/vhost.ts'
+import { Vhosts } from '../../../src/amqp/listener/vhosts.ts'
 import { contentFrames, FRAME, FrameReader, PROTOCOL_HEADER } from '../../../src/amqp/listener/wire/frames.ts'
 import { methodFrame, readMethod } from '../../../src/amqp/listener/wire/methods.ts'
 import { writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
@@ -19,7 +19,7 @@ const admitAll: Admit = async (user) => ({ user, guard: null, client: null! })
 export async function connectInMemory(t: TestContext, { admit = admitAll, channelMax, product }: Options = {}) {
   const term = { ended: new AbortController().signal } as Term
   const answers = { client: null!, idSecret: Buffer.of(0), handlerOf: () => async () => ({ text: '' }) }
-  const vhost = new Vhost(term, { name: 'test', complain() {}, answers })
+  const vhosts = new Vhosts(term, { name: 'test', complain() {}, answers })
   const [frames, got] = [new FrameReader(), [] as string[]]
   const socket = new Duplex({
     read() {},
@@ -33,11 +33,11 @@ export async function connectInMemory(t: TestContext, { admit = admitAll, channe
       done()
     },
   })
-  const { ended } = new Connection(socket, vhost, admit)
+  const { ended } = new Connection(socket, vhosts, admit)
   t.after(async () => {
     socket.destroy()
     await ended
-    vhost.close()
+    vhosts.close()
   })
   /** @returns the names of the methods that have come since, or their reply texts, with commas between them */
   const write = async (...pieces: Buffer[]): Promise<string> => {
@@ -63,5 +63,5 @@ export async function connectInMemory(t: TestContext, { admit = admitAll, channe
     methodFrame(0, 'ConnectionOpen'),
     methodFrame(1, 'ChannelOpen'),
   )
-  return { socket, vhost, write, call, publish, subscribe }
+  return { socket, vhost: vhosts.root, write, call, publish, subscribe }
 }

@@ -21,10 +21,15 @@ function inMemory(budget = new Budget(1 << 20), given = {}, retire = async () =>
     memory: budget,
     unacked: budget,
     keepsQueues: false,
-    dropping: 0,
+    vhost: '/',
+    totals: { dropping: 0 },
   }
   const settings = { durable: false, exclusive: true, auto_delete: false, arguments: given }
-  const queue = new Queue(host, { name: 'q', settings, owner: null }, (events) => new MemoryStore(budget, 0, events))
+  const queue = new Queue(
+    host,
+    { name: 'q', settings, declared: settings, owner: null },
+    (events) => new MemoryStore(budget, 0, events),
+  )
   const put = (text: string, plain = {}) => {
     const properties = propertiesOf(plain)
     const message = {

@@ -41,10 +41,6 @@ export class Forwardings {
     return this.#owners.changes + this.#ownerChanges
   }
 
-  untilKeysAreKnown(owners: readonly string[]): Promise<void> {
-    return this.#owners.untilKnown(owners, this.#ended)
-  }
-
   /** Call this when the queues are loaded. */
   watch(): void {
     const review = (): void => void this.#reviewAll()

@@ -1,4 +1,8 @@
-/** Who may log in: a user with a password, the name of a key with its token, and `guest` until it has a password. */
+/**
+ * Who may log in: a user of the variables or the definitions, a user of the cluster, the name of a key with its token,
+ * and `guest` until it has a password or a user is defined.
+ */
+
 import { createHmac, randomBytes } from 'node:crypto'
 import { CallError, type CallOptions, type Client, type Data } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
@@ -9,15 +13,20 @@ import type { Credentials } from '../../../platform/keys/pair.ts'
 import { credentialsOfToken, isKeyToken } from '../../../platform/keys/tokens.ts'
 import type { Audit } from '../../../platform/logger/audit.ts'
 import { isLoopback } from '../../../platform/process/open-ports.ts'
+import { quote } from '../../../protocol/errors.ts'
 import { ownerOf } from '../../../protocol/forwarding.ts'
 import { isPasswordLogin } from '../../../rpc/calls.ts'
+import { ROOT } from '../definitions/definitions.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { refuse } from '../wire/refusal.ts'
 import { Guard } from './rights.ts'
+import { hasPassword, type User } from './users.ts'
 
 export type Login = {
   user: string
-  /** Null for all rights. */
+  /** For a user of the variables or the definitions. */
+  defined?: User
+  /** Null unless it is a limited key. */
   guard: Guard | null
   /** For a key: what it declares works only while it has the rights. */
   owner?: string
@@ -27,12 +36,17 @@ export type Login = {
   revoked?: AbortSignal
 }
 
+/** A key's rights are about native names, which only `/` has. */
+export const mayOpen = ({ defined, owner }: Login, vhost: string): boolean =>
+  defined?.permissions.has(vhost) ?? (owner === undefined || vhost === ROOT)
+
 /** @returns null if the password is wrong  @throws {Refusal} if that cannot be told now */
 export type Admit = (user: string, password: string) => Promise<Login | null>
 
 export type LoginOptions = {
   client: Client
   audit: Audit
+  users: ReadonlyMap<string, User>
   /** Null if clients need no keys. */
   keys: { list: KeyList; clusterKey: ClusterKey; connectWith(credentials: Credentials): Client } | null
 }
@@ -42,13 +56,17 @@ const REMEMBERED = { ms: 60_000, count: 10_000 }
 
 const isGuest = (user: string, password: string): boolean => user === 'guest' && password === 'guest'
 
-export function createLogins({ client, audit, keys }: LoginOptions): Admit {
+export function createLogins({ client, audit, users, keys }: LoginOptions): Admit {
   const isPassword = createPasswordCheck(client)
   const admitKey = keys && createKeyLogins(keys, audit)
   const forPasswords = keys === null ? client : withoutClaims(client)
   return async (user, password) => {
     if (admitKey !== null && isKeyToken(password)) return admitKey(user, password)
     if (keys !== null && isGuest(user, password)) return null
+    const defined = users.get(user)
+    if (defined !== undefined)
+      return hasPassword(defined, password) ? { user, defined, guard: null, client: forPasswords } : null
+    if (user === 'guest' && users.size > 0) return null
     return (await isPassword(user, password)) ? { user, guard: null, client: forPasswords } : null
   }
 }
@@ -57,13 +75,19 @@ export function createLogins({ client, audit, keys }: LoginOptions): Admit {
 export async function warnOfGuest(
   client: Client,
   { bindHost, access }: Pick<Config, 'bindHost' | 'access'>,
+  users: ReadonlyMap<string, User>,
   warn: (line: string) => void,
 ): Promise<void> {
-  if (isLoopback(bindHost) || access === 'keys') return
+  const weak = [...users.values()].filter((user) => hasPassword(user, 'guest'))
+  for (const { name } of weak)
+    if (name === 'guest' && access === 'keys') warn('with ACCESS=keys, guest cannot log in with the password guest')
+    else if (!isLoopback(bindHost))
+      warn(`everybody who reaches the AMQP port on ${bindHost} can log in as ${quote(name)} with the password guest`)
+  if (isLoopback(bindHost) || access === 'keys' || users.size > 0) return
   const account = await client.call('account', { user: 'guest' }, { deadlineMs: Infinity }).catch(() => null)
   if (account === null) return
   warn(
-    `everybody who reaches the AMQP port on ${bindHost} can log in as guest, with all rights; run ${commandName()} password guest, or set ACCESS=keys`,
+    `everybody who reaches the AMQP port on ${bindHost} can log in as guest, with all rights; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS, run ${commandName()} password guest, or set ACCESS=keys`,
   )
 }
 

@@ -4,7 +4,9 @@ import type { Right } from '../../../protocol/rights.ts'
 import { RPC_QUEUE } from '../../services/rpc-handler.ts'
 import type { Login } from '../access/logins.ts'
 import type { Guard } from '../access/rights.ts'
+import type { Access, Permissions } from '../access/users.ts'
 import type { Budget } from '../budget.ts'
+import { ROOT } from '../definitions/definitions.ts'
 import type { Message } from '../message.ts'
 import type { Pending } from '../pending.ts'
 import type { Queue } from '../queues/queue.ts'
@@ -44,6 +46,10 @@ export class ChannelContext {
   readonly link: Link
   readonly vhost: Vhost
   readonly guard: Guard | null
+  /** Undefined unless the variables or the definitions name the user. */
+  readonly permissions: Permissions | undefined
+  /** Whether it may use Compasso's own queues and exchange, which reach beyond any permissions and virtual host. */
+  readonly reachesCluster: boolean
   /** Closes the channel because of work that has failed after its method. */
   readonly fail: (refusal: Refusal) => void
   readonly work: Work
@@ -62,8 +68,10 @@ export class ChannelContext {
     this.link = link
     this.vhost = link.vhost
     this.guard = link.login.guard
+    this.permissions = link.login.defined?.permissions.get(link.vhost.name)
+    this.reachesCluster = link.vhost.name === ROOT && link.login.defined?.isUnlimited !== false
     this.fail = fail
-    this.work = new Work(link.vhost.heldAcks)
+    this.work = new Work(link.vhost.common.heldAcks)
     this.#id = id
   }
 
@@ -76,28 +84,50 @@ export class ChannelContext {
   }
 
   /**
+   * @param right what a key needs
+   * @param access what a user needs
    * @returns undefined if there is no such queue
    * @throws {Refusal} without the right, or if the queue belongs to another connection
    */
-  findQueue(given: string, right: Right | 'any'): Queue | undefined {
+  findQueue(given: string, right: Right | 'any', access?: Access): Queue | undefined {
     const name = this.queueName(given)
     if (name === RPC_QUEUE) refuse('ACCESS_REFUSED', `queue '${name}' is Compasso's own, and only takes requests`)
     const queue = this.vhost.queues.get(name)
+    if (access !== undefined) this.permissions?.demand(access, 'queue', name)
     this.guard?.demandOnQueue(right, name, queue)
-    return queue === undefined || queue.owner === null || queue.owner === this.link ? queue : refuseLocked(queue)
+    return queue === undefined || queue.owner === null || queue.owner === this.link ? queue : this.refuseLocked(queue)
   }
 
-  queue(given: string, right: Right | 'any'): Queue {
-    return this.findQueue(given, right) ?? refuse('NOT_FOUND', `no queue '${this.queueName(given)}' in vhost '/'`)
+  queue(given: string, right: Right | 'any', access?: Access): Queue {
+    return (
+      this.findQueue(given, right, access) ??
+      refuse('NOT_FOUND', `no queue '${this.queueName(given)}' in vhost '${this.vhost.name}'`)
+    )
+  }
+
+  refuseLocked({ name }: Queue): never {
+    return refuse(
+      'RESOURCE_LOCKED',
+      `cannot obtain exclusive access to locked queue '${name}' in vhost '${this.vhost.name}'`,
+    )
+  }
+
+  /** @throws {Refusal} if a user lacks the permission */
+  demandExchange(access: Access, name: string): void {
+    this.permissions?.demand(access, 'exchange', name)
+    if (!this.reachesCluster && this.vhost.isEvents(name)) refuseOwn(name)
   }
 
   exchange(name: string): Exchange {
-    return this.vhost.exchanges.get(name) ?? refuse('NOT_FOUND', `no exchange '${name}' in vhost '/'`)
+    return this.vhost.exchanges.get(name) ?? refuse('NOT_FOUND', `no exchange '${name}' in vhost '${this.vhost.name}'`)
   }
 }
 
 /** RabbitMQ drops these from names. */
 export const withoutBreaks = (name: string): string => name.replace(/[\r\n]/g, '')
 
-export const refuseLocked = ({ name }: Queue): never =>
-  refuse('RESOURCE_LOCKED', `cannot obtain exclusive access to locked queue '${name}' in vhost '/'`)
+export const refuseOwn = (name: string): never =>
+  refuse(
+    'ACCESS_REFUSED',
+    `'${name}' needs the vhost '${ROOT}', and an administrator with all permissions in all vhosts`,
+  )

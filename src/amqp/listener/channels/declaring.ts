@@ -1,21 +1,17 @@
 /** The methods that declare, bind and delete. Each returns the fields of its reply. */
+
 import { randomBytes } from 'node:crypto'
-import {
-  alternateForwarding,
-  bindingForwarding,
-  deadLetterForwarding,
-  EVENTS_EXCHANGE,
-} from '../../../protocol/forwarding.ts'
+import { alternateForwarding, bindingForwarding, deadLetterForwarding } from '../../../protocol/forwarding.ts'
 import { RPC_QUEUE } from '../../services/rpc-handler.ts'
 import type { Guard } from '../access/rights.ts'
-import { checkArguments } from '../arguments.ts'
-import { comparable, isReplicated, type QueueSettings, readSettings } from '../queues/settings.ts'
-import { type Binding, EXCHANGE_TYPES, type ExchangeSettings } from '../routing/exchange.ts'
+import { comparable, isQuorum, isReplicated, type QueueSettings, readSettings } from '../queues/settings.ts'
+import type { Binding } from '../routing/exchange.ts'
 import { readBindingArguments } from '../routing/headers.ts'
+import { checkExchangeType, readExchange } from '../routing/settings.ts'
 import type { Vhost } from '../vhost.ts'
 import type { Arguments, Methods } from '../wire/methods.ts'
 import { refuse } from '../wire/refusal.ts'
-import { type ChannelContext, REPLY_TO, refuseLocked, withoutBreaks } from './context.ts'
+import { type ChannelContext, REPLY_TO, withoutBreaks } from './context.ts'
 
 export const uniqueName = (prefix: string): string => prefix + randomBytes(16).toString('base64url')
 
@@ -25,7 +21,7 @@ function checkSame(what: string, known: Arguments, given: Arguments): void {
   const [current, received] = [known[name], given[name]].map((value) => (value == null ? 'none' : `'${value}'`))
   refuse(
     'PRECONDITION_FAILED',
-    `inequivalent arg '${name}' for ${what} in vhost '/': received ${received} but current is ${current}`,
+    `inequivalent arg '${name}' for ${what}: received ${received} but current is ${current}`,
   )
 }
 
@@ -37,51 +33,42 @@ function exchangeName(given: string): string {
   return withoutBreaks(given) || refuse('ACCESS_REFUSED', 'operation not permitted on the default exchange')
 }
 
-function readExchange({
-  type,
-  durable,
-  autoDelete,
-  internal,
-  arguments: given,
-}: Methods['ExchangeDeclare']): ExchangeSettings {
-  const { 'alternate-exchange': alternate = null } = given
-  checkArguments('exchange', given)
-  if (alternate !== null && (typeof alternate !== 'string' || Buffer.byteLength(alternate) > 255))
-    refuse('PRECONDITION_FAILED', 'alternate-exchange: must be the name of an exchange')
-  return { type, durable, auto_delete: autoDelete, internal, alternate }
-}
-
 export async function declareExchange(channel: ChannelContext, fields: Methods['ExchangeDeclare']): Promise<void> {
-  const { vhost, guard } = channel
-  if (!fields.passive && !EXCHANGE_TYPES.includes(fields.type))
-    refuse('COMMAND_INVALID', `unknown exchange type '${fields.type}'; Compasso has ${EXCHANGE_TYPES.join(', ')}`)
+  const { vhost, guard, permissions } = channel
+  if (!fields.passive) checkExchangeType(fields.type)
   const name = exchangeName(fields.exchange)
   if (fields.passive || vhost.exchanges.get(name) !== undefined) guard?.demandAny(name)
   if (fields.passive) return void channel.exchange(name)
+  permissions?.demand('configure', 'exchange', name)
   const settings = readExchange(fields)
   if (vhost.exchanges.get(name) === undefined) {
     checkNotReserved('exchange', name)
     guard?.demand('manage', name)
-    if (settings.alternate !== null) guard?.demandAll(alternateForwarding(name, settings.alternate).needs)
+    if (settings.alternate !== null) {
+      guard?.demandAll(alternateForwarding(name, settings.alternate).needs)
+      permissions?.demand('read', 'exchange', name)
+      channel.demandExchange('write', settings.alternate)
+    }
   }
   const { owner } = channel.link.login
   const exchange = await vhost.declareExchange(name, settings, owner)
-  checkSame(`exchange '${name}'`, exchange.settings, settings)
+  checkSame(`exchange '${name}' in vhost '${vhost.name}'`, exchange.settings, settings)
   if (exchange.owners !== undefined) await vhost.shareExchange(exchange, owner)
 }
 
 export async function deleteExchange(
-  { vhost, guard }: ChannelContext,
+  { vhost, guard, permissions }: ChannelContext,
   fields: Methods['ExchangeDelete'],
 ): Promise<void> {
   const name = exchangeName(fields.exchange)
   guard?.demand('manage', name)
-  if (name.startsWith('amq.') || name === EVENTS_EXCHANGE)
-    refuse('ACCESS_REFUSED', `deletion of system exchange '${name}' in vhost '/' not allowed`)
+  permissions?.demand('configure', 'exchange', name)
+  if (name.startsWith('amq.') || vhost.isEvents(name))
+    refuse('ACCESS_REFUSED', `deletion of system exchange '${name}' in vhost '${vhost.name}' not allowed`)
   const exchange = vhost.exchanges.get(name)
   if (exchange === undefined) return
   if (fields.ifUnused && exchange.bindings.size > 0)
-    refuse('PRECONDITION_FAILED', `exchange '${name}' in vhost '/' in use`)
+    refuse('PRECONDITION_FAILED', `exchange '${name}' in vhost '${vhost.name}' in use`)
   await vhost.deleteExchange(exchange)
 }
 
@@ -95,25 +82,34 @@ async function checkMayDeclare(vhost: Vhost, guard: Guard, name: string, setting
   if (channel !== undefined) guard.demand('manage', channel)
 }
 
+function demandDeadLetters(channel: ChannelContext, name: string, { arguments: given }: QueueSettings): void {
+  if (given['x-dead-letter-exchange'] === undefined || channel.vhost.queues.has(name)) return
+  channel.permissions?.demand('read', 'queue', name)
+  channel.demandExchange('write', given['x-dead-letter-exchange'])
+}
+
 export async function declareQueue(channel: ChannelContext, fields: Methods['QueueDeclare']): Promise<object> {
   const { vhost, link } = channel
   // A server asks so whether the client that waits for its reply is still there.
   if (fields.queue.startsWith(`${REPLY_TO}.`) && !vhost.queues.has(fields.queue)) channel.queue(fields.queue, 'any')
   if (fields.queue.startsWith(REPLY_TO) || withoutBreaks(fields.queue) === RPC_QUEUE)
     return { queue: fields.queue, messageCount: 0, consumerCount: 1 }
-  const known = vhost.queues.get(fields.passive ? channel.queueName(fields.queue) : withoutBreaks(fields.queue))
+  const given = fields.passive ? channel.queueName(fields.queue) : withoutBreaks(fields.queue)
+  const [known, name] = [vhost.queues.get(given), given || uniqueName('amq.gen-')]
+  if (!fields.passive) channel.permissions?.demand('configure', 'queue', name)
   // The count comes first, because it makes the listener forget a queue that a native client has deleted.
   const counted = known?.store.isShared || known?.isDeleting ? await channel.queue(known.name, 'any').declare() : null
   let queue = fields.passive ? channel.queue(fields.queue, 'any') : null
   if (queue === null) {
-    const settings = readSettings(fields)
-    const given = withoutBreaks(fields.queue)
+    // A queue from before its virtual host's default type stays as it is.
+    const prefersQuorum = vhost.defined.prefersQuorum && (known === undefined || isQuorum(known.declared))
+    const settings = readSettings(fields, prefersQuorum)
     checkNotReserved('queue', vhost.queues.has(given) ? '' : given)
-    const name = given || uniqueName('amq.gen-')
+    demandDeadLetters(channel, name, settings)
     if (channel.guard !== null) await checkMayDeclare(vhost, channel.guard, name, settings)
     queue = await vhost.declareQueue(name, settings, link, link.login.owner)
-    if (queue.owner !== (settings.exclusive ? link : null)) refuseLocked(queue)
-    checkSame(`queue '${queue.name}'`, comparable(queue.settings), comparable(settings))
+    if (queue.owner !== (settings.exclusive ? link : null)) channel.refuseLocked(queue)
+    checkSame(`queue '${queue.name}' in vhost '${vhost.name}'`, comparable(queue.declared), comparable(settings))
     if (queue.owners !== undefined) await vhost.shareQueue(queue, link.login.owner)
   }
   channel.lastQueue = queue.name
@@ -122,14 +118,15 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
 }
 
 export async function purgeQueue(channel: ChannelContext, fields: Methods['QueuePurge']): Promise<object> {
-  return { messageCount: await channel.queue(fields.queue, 'manage').purge() }
+  return { messageCount: await channel.queue(fields.queue, 'manage', 'read').purge() }
 }
 
 export async function deleteQueue(channel: ChannelContext, fields: Methods['QueueDelete']): Promise<object> {
-  const queue = channel.findQueue(fields.queue, 'manage')
+  const queue = channel.findQueue(fields.queue, 'manage', 'configure')
   if (queue === undefined) return { messageCount: 0 }
   const result = await queue.delete(fields)
-  if (typeof result === 'string') refuse('PRECONDITION_FAILED', `queue '${queue.name}' in vhost '/' ${result}`)
+  if (typeof result === 'string')
+    refuse('PRECONDITION_FAILED', `queue '${queue.name}' in vhost '${channel.vhost.name}' ${result}`)
   return { messageCount: result }
 }
 
@@ -150,6 +147,14 @@ function bindingOf(channel: ChannelContext, fields: BindFields): Binding {
   return { source: exchangeName(fields.exchange), to: 'queue', destination, ...rest }
 }
 
+/** A user needs the same permissions to bind and to unbind. */
+function demandBinding(channel: ChannelContext, { source, to, destination, key }: Binding): void {
+  if (to === 'queue') channel.permissions?.demand('write', 'queue', destination)
+  else channel.demandExchange('write', destination)
+  channel.demandExchange('read', source)
+  channel.permissions?.demandTopics('read', channel.vhost.exchanges.get(source), [key])
+}
+
 export async function bind(channel: ChannelContext, fields: BindFields): Promise<void> {
   const binding = bindingOf(channel, fields)
   checkBinding(channel, binding)
@@ -167,6 +172,7 @@ export async function bind(channel: ChannelContext, fields: BindFields): Promise
 /** @throws {Refusal} without the rights, or if an end is missing */
 function checkBinding(channel: ChannelContext, binding: Binding): void {
   const { source, to, destination } = binding
+  demandBinding(channel, binding)
   const exchange = channel.vhost.exchanges.get(source)
   const isWorking = exchange?.find(binding).some((one) => !exchange.isStopped(one))
   if (!isWorking) channel.guard?.demandAll(bindingForwarding(binding, channel.vhost.sendNames).needs)
@@ -180,6 +186,7 @@ function checkBinding(channel: ChannelContext, binding: Binding): void {
 
 export function unbind(channel: ChannelContext, fields: BindFields): Promise<void> {
   const binding = bindingOf(channel, fields)
+  demandBinding(channel, binding)
   if (binding.to === 'queue') channel.findQueue(binding.destination, 'manage')
   else channel.guard?.demand('manage', binding.destination)
   return channel.vhost.unbind(binding)

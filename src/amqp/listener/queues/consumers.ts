@@ -37,13 +37,13 @@ export class Consumers {
     return true
   }
 
-  /** @param queue its name, for the refusal */
-  add(consumer: Consumer, queue: string): void {
+  /** The names are for the refusal. */
+  add(consumer: Consumer, queue: string, vhost: string): void {
     const [first] = this.#all
     if (consumer.isExclusive && this.#hasSingleActive)
       refuse('ACCESS_REFUSED', `queue '${queue}' has a single active consumer, and so no exclusive one`)
     if (first !== undefined && (first.isExclusive || consumer.isExclusive))
-      refuse('ACCESS_REFUSED', `queue '${queue}' in vhost '/' in exclusive use`)
+      refuse('ACCESS_REFUSED', `queue '${queue}' in vhost '${vhost}' in exclusive use`)
     this.#all.add(consumer)
   }
 

@@ -16,12 +16,12 @@ const PAUSE_MS = { least: 1000, forEach: 5 }
 const MOST_HEADS = 50
 
 /** Runs until the term ends. */
-export async function watchForNativeChanges(term: Term, queues: ReadonlyMap<string, Queue>): Promise<void> {
+export async function watchForNativeChanges(term: Term, listQueues: () => readonly Queue[]): Promise<void> {
   let earlier = new Map<string, NativeView>()
   while (!term.ended.aborted) {
     await pause(Math.max(PAUSE_MS.least, earlier.size * PAUSE_MS.forEach), term.ended)
     const watched = new Map<ClusterStore, Queue>()
-    for (const queue of queues.values()) if (queue.store instanceof ClusterStore) watched.set(queue.store, queue)
+    for (const queue of listQueues()) if (queue.store instanceof ClusterStore) watched.set(queue.store, queue)
     // After an error, the next round tries again.
     const all = watched.size === 0 ? null : await listNative(term).catch(() => null)
     if (all === null) continue

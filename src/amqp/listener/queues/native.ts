@@ -22,9 +22,13 @@ const isPlain = (name: string): boolean =>
 const keepsName = (name: string): boolean =>
   checkName(name, 'name') === null && isPlain(name) && !name.startsWith(PREFIX)
 
+/** @param name the full name. That of a queue outside `/` is never plain, and shows as `vhost/queue`. */
 function hashed(name: string): string {
   const hash = createHash('sha256').update(name).digest('hex').slice(0, 16)
-  return `${PREFIX}${name.replace(/[^!-~]/g, '_').slice(0, 42)}~${hash}`
+  return `${PREFIX}${name
+    .replace('\n', '/')
+    .replace(/[^!-~]/g, '_')
+    .slice(0, 42)}~${hash}`
 }
 
 /** Under an operator's default policy no channel can be deleted, so policies may run out. The default then applies. */

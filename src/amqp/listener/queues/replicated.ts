@@ -12,7 +12,7 @@ import type { Data } from '../../../protocol/envelope.ts'
 import type { Owned } from '../../../protocol/forwarding.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
-import type { Saved, SavedRoutes } from '../saved.ts'
+import { fullName, type Place, type Saved, type SavedRoutes } from '../saved.ts'
 import { isRefused, type Term } from '../term.ts'
 import { isFromListener } from './jobs.ts'
 import { listNative, type Native, type NativeView, openNative } from './native.ts'
@@ -24,7 +24,8 @@ const MOST_DELETED = 200
 const CLOSING_MS = 2000
 
 type Route = Extract<Saved, { kind: 'queue' }>
-type Loaded = Route & { view: NativeView }
+export type Loaded = Route & { view: NativeView }
+type Named = Place & { name: string }
 type Deleted = Extract<Saved, { kind: 'deleted' }>
 /** The last message of a channel. */
 type Last = Data | 'none' | 'no channel'
@@ -39,6 +40,7 @@ export class ReplicatedQueues {
   readonly #term: Term
   readonly #saved: SavedRoutes
   readonly #complain: Complain
+  /** These three have full names as keys. */
   readonly #changes = new Map<string, Promise<unknown>>()
   readonly #deleted = new Map<string, Deleted>()
   readonly #routes = new Map<string, Route>()
@@ -55,38 +57,40 @@ export class ReplicatedQueues {
     const views = new Map((await listNative(this.#term)).map((view) => [view.queue, view]))
     const loaded: Loaded[] = []
     for (const saved of all) {
-      if (saved.kind === 'deleted') this.#deleted.set(saved.name, saved)
+      if (saved.kind === 'deleted') this.#deleted.set(fullName(saved), saved)
       if (saved.kind !== 'queue') continue
-      this.#routes.set(saved.name, saved)
+      this.#routes.set(fullName(saved), saved)
       const view = views.get(saved.queue)
       if (view?.channel === saved.channel) loaded.push({ ...saved, view })
-      else await this.forget(saved.name, saved)
+      else await this.forget(saved, saved)
     }
     void this.#sweepRegularly()
     return loaded
   }
 
   /** @throws {CallError | Refusal} */
-  create(name: string, settings: QueueSettings, owned: Owned): Promise<NativeView> {
+  create(named: Named, settings: QueueSettings, owned: Owned): Promise<Loaded> {
+    const name = fullName(named)
     return this.#inTurn(name, async () => {
       const { view, isNew } = await openNative(this.#term, name)
       const { queue, channel } = view
       const isOwn = isNew && !isNative(await this.#lastMessage(channel, view.n), this.#deleted.get(name))
-      await this.#save({
+      const route: Route = {
         kind: 'queue',
-        name,
+        ...named,
         settings,
         queue,
         channel,
         ...(!isOwn && { keepsChannel: true }),
         ...owned,
-      })
+      }
+      await this.#save(route)
       this.#deleted.delete(name)
-      return view
+      return { ...route, view }
     })
   }
 
-  /** @throws {CallError} */
+  /** Only the queues of `/` have owners. @throws {CallError} */
   saveOwners(name: string, owners: Owned['owners']): Promise<void> {
     return this.#inTurn(name, async () => {
       if (!this.#routes.has(name)) return
@@ -97,13 +101,14 @@ export class ReplicatedQueues {
 
   async #save(route: Route): Promise<void> {
     await this.#saved.set(route, route.channel)
-    this.#routes.set(route.name, route)
+    this.#routes.set(fullName(route), route)
   }
 
   /** Call this when the native queue is gone. If the listener dies in between, the next one finds it missing. */
-  forget(name: string, { queue, channel }: Native): Promise<void> {
+  forget(named: Named, { queue, channel }: Native): Promise<void> {
+    const [name, { vhost }] = [fullName(named), named]
     return this.#inTurn(name, async () => {
-      const deleted: Deleted = { kind: 'deleted', name, channel }
+      const deleted: Deleted = { kind: 'deleted', name: named.name, channel, ...(vhost !== undefined && { vhost }) }
       const isOwn = !this.#routes.get(name)?.keepsChannel && channel === queue
       this.#routes.delete(name)
       const last = isOwn ? await this.#lastMessage(channel) : 'no channel'
@@ -156,10 +161,12 @@ export class ReplicatedQueues {
     const close = (closing: string[]): Promise<unknown> => this.#term.write('listener.hold', { closing })
     const each = (change: (deleted: Deleted) => Promise<unknown>): Promise<unknown> =>
       Promise.all(
-        all.map((one) => this.#inTurn(one.name, async () => this.#deleted.get(one.name) === one && change(one))),
+        all.map((one) =>
+          this.#inTurn(fullName(one), async () => this.#deleted.get(fullName(one)) === one && change(one)),
+        ),
       )
     await each((deleted) => this.#leaveIfUsed(deleted))
-    const unused = all.filter(({ name }) => this.#deleted.has(name))
+    const unused = all.filter((one) => this.#deleted.has(fullName(one)))
     if (unused.length === 0) return
     try {
       await close(unused.map(({ channel }) => channel))
@@ -174,7 +181,7 @@ export class ReplicatedQueues {
   async #leaveIfUsed(deleted: Deleted): Promise<boolean> {
     if (!isNative(await this.#lastMessage(deleted.channel), deleted)) return false
     await this.#saved.remove([deleted])
-    return this.#deleted.delete(deleted.name)
+    return this.#deleted.delete(fullName(deleted))
   }
 
   async #deleteChannel(deleted: Deleted): Promise<void> {
@@ -188,6 +195,6 @@ export class ReplicatedQueues {
         this.#complain('the channel of a deleted queue stays', { why: error.description })
       await this.#saved.remove([deleted])
     }
-    this.#deleted.delete(deleted.name)
+    this.#deleted.delete(fullName(deleted))
   }
 }

@@ -1,5 +1,5 @@
 /** What a `queue.declare` says about its queue. The settings have only the arguments that Compasso acts on. */
-import { between, checkArguments, oneOf, type Rule } from '../arguments.ts'
+import { between, checkArguments, NAME, oneOf, type Rule } from '../arguments.ts'
 import { LONGEST_TTL_MS } from '../message.ts'
 import type { Arguments, Methods } from '../wire/methods.ts'
 import { refuse } from '../wire/refusal.ts'
@@ -20,12 +20,7 @@ export type QueueArguments = {
 
 export type QueueSettings = { durable: boolean; exclusive: boolean; auto_delete: boolean; arguments: QueueArguments }
 
-const NAME: Rule = [
-  'a text of at most 255 bytes',
-  (value) => typeof value === 'string' && Buffer.byteLength(value) <= 255,
-]
-
-const RULES: Record<keyof QueueArguments, Rule> = {
+export const QUEUE_RULES: Record<keyof QueueArguments, Rule> = {
   'x-message-ttl': between(0, LONGEST_TTL_MS),
   'x-expires': between(1, LONGEST_TTL_MS),
   'x-dead-letter-exchange': NAME,
@@ -38,16 +33,17 @@ const RULES: Record<keyof QueueArguments, Rule> = {
   'x-max-priority': between(0, 255),
   'x-queue-type': oneOf('classic', 'quorum'),
 }
-const NAMES = Object.keys(RULES) as (keyof QueueArguments)[]
+const NAMES = Object.keys(QUEUE_RULES) as (keyof QueueArguments)[]
 
-/** @throws {Refusal} */
-export function readSettings({
-  durable,
-  exclusive,
-  autoDelete,
-  arguments: given,
-}: Methods['QueueDeclare']): QueueSettings {
-  const known = checkArguments('queue', given, RULES)
+type Declaration = Pick<Methods['QueueDeclare'], 'durable' | 'exclusive' | 'autoDelete' | 'arguments'>
+
+/** @param prefersQuorum whether that is the virtual host's default type  @throws {Refusal} */
+export function readSettings(
+  { durable, exclusive, autoDelete, arguments: given }: Declaration,
+  prefersQuorum = false,
+): QueueSettings {
+  const known = checkArguments('queue', given, QUEUE_RULES)
+  if (prefersQuorum && durable && !exclusive && !autoDelete) known['x-queue-type'] ??= 'quorum'
   if ('x-dead-letter-routing-key' in known && !('x-dead-letter-exchange' in known))
     refuse('PRECONDITION_FAILED', 'x-dead-letter-routing-key: needs x-dead-letter-exchange')
   if (known['x-queue-type'] === 'quorum' && (!durable || exclusive || autoDelete))
@@ -81,3 +77,5 @@ export const goesIfUnused = ({ auto_delete, arguments: given }: QueueSettings): 
 
 export const isAtLeastOnce = ({ arguments: given }: QueueSettings): boolean =>
   given['x-dead-letter-strategy'] === 'at-least-once'
+
+export const isQuorum = ({ arguments: given }: QueueSettings): boolean => given['x-queue-type'] === 'quorum'

@@ -83,9 +83,11 @@ export class Exchange {
   readonly #destinations = new Map<string, Destination>()
   readonly #byKey = new KeyIndex()
   readonly #byPath = new Trie()
+  readonly #alternate: string | null
   #looseBindings = 0
 
-  constructor(name: string, settings: ExchangeSettings) {
+  constructor(name: string, settings: ExchangeSettings, policyAlternate: string | null) {
+    this.#alternate = settings.alternate ?? policyAlternate
     this.name = name
     this.settings = settings
   }
@@ -111,7 +113,7 @@ export class Exchange {
 
   /** The exchange that now gets the messages that no binding matches. */
   get alternate(): string | null {
-    return this.#stopped.has(this) ? null : this.settings.alternate
+    return this.#stopped.has(this) ? null : this.#alternate
   }
 
   isStopped(binding: Binding): boolean {

@@ -1,4 +1,5 @@
-/** All exchanges and bindings, in memory. It knows queues only by their names. */
+/** The exchanges and bindings of one virtual host, in memory. It knows queues only by their names. */
+import { alternateByPolicy, type Policy } from '../definitions/policies.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
 import { refuse } from '../wire/refusal.ts'
@@ -6,6 +7,13 @@ import { Address, type Binding, EXCHANGE_TYPES, Exchange, type ExchangeSettings,
 
 /** Indexing all bindings at once could take so long that a standby takes over. */
 export const BINDINGS_PER_TURN = 1000
+
+export const BUILT_IN_TYPES: ReadonlyMap<string, string> = new Map([
+  ...EXCHANGE_TYPES.map((type) => [`amq.${type}`, type] as const),
+  ['amq.match', 'headers'],
+])
+
+type Totals = { exchanges: number; bindings: number }
 
 export const BUILT_IN: Omit<ExchangeSettings, 'type'> = {
   durable: true,
@@ -26,13 +34,16 @@ function firstOf(bindings: Iterable<Binding>, most: number): Binding[] {
 export class Exchanges {
   readonly #byName = new Map<string, Exchange>()
   readonly #incoming = { queue: new Map<string, Set<Binding>>(), exchange: new Map<string, Set<Binding>>() }
-  #bindings = 0
+  readonly #totals: Totals
+  readonly #policies: readonly Policy[]
   #steps = 0
   #changes = 0
 
-  constructor() {
-    for (const type of EXCHANGE_TYPES) this.add(`amq.${type}`, { type, ...BUILT_IN })
-    this.add('amq.match', { type: 'headers', ...BUILT_IN })
+  /** @param totals the counts of all virtual hosts, without their built-in exchanges */
+  constructor(totals: Totals = { exchanges: 0, bindings: 0 }, policies: readonly Policy[] = []) {
+    this.#totals = totals
+    this.#policies = policies
+    for (const [name, type] of BUILT_IN_TYPES) this.addBuiltIn(name, type)
   }
 
   /** The work of all calls of `route`. A step is one exchange, header, lookup, segment of a path, or destination. */
@@ -55,9 +66,18 @@ export class Exchanges {
   }
 
   add(name: string, settings: ExchangeSettings): Exchange {
-    if (this.#byName.size >= LISTENER_LIMITS.exchanges)
+    if (this.#totals.exchanges >= LISTENER_LIMITS.exchanges)
       refuse('PRECONDITION_FAILED', `Compasso allows at most ${LISTENER_LIMITS.exchanges} exchanges`)
-    const exchange = new Exchange(name, settings)
+    this.#totals.exchanges++
+    return this.#add(name, settings)
+  }
+
+  addBuiltIn(name: string, type: string): void {
+    this.#add(name, { type, ...BUILT_IN })
+  }
+
+  #add(name: string, settings: ExchangeSettings): Exchange {
+    const exchange = new Exchange(name, settings, alternateByPolicy(this.#policies, name))
     this.#byName.set(name, exchange)
     this.#changes++
     return exchange
@@ -67,12 +87,12 @@ export class Exchanges {
   bind(binding: Binding): boolean {
     const source = this.#byName.get(binding.source)!
     if (source.bindings.has(idOf(binding))) return false
-    if (this.#bindings >= LISTENER_LIMITS.bindings)
+    if (this.#totals.bindings >= LISTENER_LIMITS.bindings)
       refuse('PRECONDITION_FAILED', `Compasso allows at most ${LISTENER_LIMITS.bindings} bindings`)
     source.add(binding)
     const incoming = this.#incoming[binding.to]
     incoming.set(binding.destination, (incoming.get(binding.destination) ?? new Set<Binding>()).add(binding))
-    this.#bindings++
+    this.#totals.bindings++
     this.#changes++
     return true
   }
@@ -124,7 +144,8 @@ export class Exchanges {
       for (const binding of new Set([...outgoing.values(), ...(this.#incoming.exchange.get(name) ?? [])]))
         remove(binding)
     for (const { name } of exchanges) this.#byName.delete(name)
-    this.#bindings -= bindings.size
+    this.#totals.exchanges -= exchanges.size
+    this.#totals.bindings -= bindings.size
     this.#changes += exchanges.size + bindings.size
     return { exchanges: [...exchanges], bindings: [...bindings] }
   }

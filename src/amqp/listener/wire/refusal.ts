@@ -22,10 +22,12 @@ const TEXT_BYTES = 253
 
 export class Refusal extends Error {
   readonly code: number
+  readonly why: string
 
   constructor(name: keyof typeof CODES, why: string) {
     super(Buffer.from(`${name} - ${why}`).toString('utf8', 0, TEXT_BYTES))
     this.code = CODES[name]
+    this.why = why
   }
 
   /** Any other closes the connection. */

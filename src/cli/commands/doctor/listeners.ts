@@ -39,10 +39,16 @@ export async function checkListeners(config: Config, present: ReadonlySet<string
 
 export function judgeListeners(found: readonly FoundListener[]): Finding[] {
   const isServed = found.some(({ state }) => state === 'active')
-  return found.flatMap((one) => [
+  const findings = found.flatMap((one) => [
     standingOf(one, isServed),
     ...(one.certificate === undefined ? [] : [judgeCertificate(one.certificate, one.name)]),
   ])
+  // A listener whose health was not read lacks the field.
+  const [first, ...others] = found.filter((one) => 'definitions' in one)
+  const other = others.find(({ definitions }) => definitions !== first!.definitions)
+  if (other === undefined) return findings
+  const next = 'give all the same AMQP_DEFINITIONS and RABBITMQ_DEFAULT_ variables, and restart them'
+  return [...findings, wrong('listener', `${first!.name} and ${other.name} have different users or definitions`, next)]
 }
 
 function standingOf(one: FoundListener, isServed: boolean): Finding {

@@ -1,0 +1,60 @@
+/** The users that the variables or the definitions name, with RabbitMQ's permissions. They never enter the cluster. */
+import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
+import type { Pattern } from '../definitions/patterns.ts'
+import type { Exchange } from '../routing/exchange.ts'
+import { refuse } from '../wire/refusal.ts'
+
+const SALT_BYTES = 4
+/** The length of a salt and its hash. */
+export const HASH_BYTES: Readonly<Record<string, number>> = { md5: 20, sha256: 36, sha512: 68 }
+
+export type PasswordHash = { algorithm: string; bytes: Buffer }
+
+export type User = {
+  name: string
+  /** Null if the user cannot log in. */
+  hash: PasswordHash | null
+  tags: readonly string[]
+  /** By virtual host. The user cannot open any other. */
+  permissions: Map<string, Permissions>
+  /** Whether it is an administrator who may do everything. Compasso's own queues and exchange give that much. */
+  isUnlimited: boolean
+}
+
+export function hashOf(password: string, algorithm = 'sha256', salt: Buffer = randomBytes(SALT_BYTES)): PasswordHash {
+  return { algorithm, bytes: Buffer.concat([salt, createHash(algorithm).update(salt).update(password).digest()]) }
+}
+
+export function hasPassword({ hash }: User, password: string): boolean {
+  if (hash === null || password === '') return false
+  return timingSafeEqual(hash.bytes, hashOf(password, hash.algorithm, hash.bytes.subarray(0, SALT_BYTES)).bytes)
+}
+
+export type Access = 'configure' | 'write' | 'read'
+
+/** What one user may do in one virtual host. */
+export class Permissions {
+  readonly patterns: Readonly<Record<Access, Pattern>>
+  /** For the routing keys of topic exchanges, by exchange. */
+  readonly topics = new Map<string, Record<'write' | 'read', Pattern>>()
+  readonly #refused: string
+
+  constructor(user: string, vhost: string, patterns: Record<Access, Pattern>) {
+    this.patterns = patterns
+    this.#refused = `in vhost '${vhost}' refused for user '${user}'`
+  }
+
+  /** @throws {Refusal} */
+  demand(access: Access, kind: 'queue' | 'exchange', given: string): void {
+    const name = given || 'amq.default'
+    if (!this.patterns[access](name)) refuse('ACCESS_REFUSED', `${access} access to ${kind} '${name}' ${this.#refused}`)
+  }
+
+  /** @throws {Refusal} */
+  demandTopics(access: 'write' | 'read', exchange: Exchange | undefined, keys: readonly string[]): void {
+    const pattern = exchange?.settings.type === 'topic' ? this.topics.get(exchange.name)?.[access] : undefined
+    const key = pattern && keys.find((one) => !pattern(one))
+    if (key !== undefined)
+      refuse('ACCESS_REFUSED', `${access} access to topic '${key}' in exchange '${exchange!.name}' ${this.#refused}`)
+  }
+}

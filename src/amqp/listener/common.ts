@@ -1,0 +1,49 @@
+/** What all virtual hosts of a term have in common: the budgets, the counts for limits, and the stored routes. */
+import type { Complain } from '../../platform/logger/complaints.ts'
+import type { Owners } from './access/owners.ts'
+import { Budget } from './budget.ts'
+import { Buffers } from './buffers.ts'
+import { HeldAcks } from './channels/held-acks.ts'
+import type { VhostDefinition } from './definitions/definitions.ts'
+import { LargeBodies } from './large/bodies.ts'
+import { LISTENER_LIMITS } from './limits.ts'
+import type { Answers } from './own/requests.ts'
+import { ReplicatedQueues } from './queues/replicated.ts'
+import { SavedRoutes } from './saved.ts'
+import type { Term } from './term.ts'
+import { Unread } from './unread.ts'
+
+export type TermOptions = {
+  /** The listener takes jobs under this name. */
+  name: string
+  complain: Complain
+  answers: Answers
+  /** Missing if clients need no keys. */
+  owners?: Owners
+  defined?: ReadonlyMap<string, VhostDefinition>
+}
+
+export class Common {
+  /** For the messages in memory queues, and those on their way to the cluster. */
+  readonly memory = new Budget(LISTENER_LIMITS.memoryBytes)
+  /** For unacked messages of replicated queues, which are kept if they may become dead letters. */
+  readonly unacked = new Budget(LISTENER_LIMITS.unackedBytes)
+  readonly buffers = new Buffers()
+  readonly unread = new Unread()
+  readonly heldAcks = new HeldAcks()
+  /** `dropping` are the queues that are dropping what is too many or too old. */
+  readonly totals = { exchanges: 0, bindings: 0, memoryQueues: 0, dropping: 0 }
+  readonly term: Term
+  readonly options: TermOptions
+  readonly bodies: LargeBodies
+  readonly saved: SavedRoutes
+  readonly replicated: ReplicatedQueues
+
+  constructor(term: Term, options: TermOptions) {
+    this.term = term
+    this.options = options
+    this.bodies = new LargeBodies(term, this.memory, this.buffers)
+    this.saved = new SavedRoutes(term)
+    this.replicated = new ReplicatedQueues(term, this.saved, options.complain)
+  }
+}

@@ -1,0 +1,34 @@
+/** What a listener is given at its start: users, virtual hosts, and what these have. */
+import type { User } from '../access/users.ts'
+import type { QueueSettings } from '../queues/settings.ts'
+import type { Binding, ExchangeSettings } from '../routing/exchange.ts'
+import type { Policy } from './policies.ts'
+
+/** This virtual host always exists, and shares its names with native programs. */
+export const ROOT = '/'
+
+export type VhostDefinition = {
+  exchanges: Map<string, ExchangeSettings>
+  queues: Map<string, QueueSettings>
+  bindings: Binding[]
+  policies: Policy[]
+  /** Whether a queue is a quorum queue unless its declaration says otherwise. */
+  prefersQuorum: boolean
+}
+
+export const emptyVhost = (): VhostDefinition => ({
+  exchanges: new Map(),
+  queues: new Map(),
+  bindings: [],
+  policies: [],
+  prefersQuorum: false,
+})
+
+export type Definitions = {
+  users: Map<string, User>
+  vhosts: Map<string, VhostDefinition>
+  /** What would not be honoured. A listener does not start with any. */
+  problems: string[]
+  /** What has no effect, and does no harm. */
+  notes: string[]
+}

@@ -1,0 +1,141 @@
+/** What each entry of a definitions file means. A reader throws a `Refusal` for what would not be honoured. */
+import { quote } from '../../../protocol/errors.ts'
+import { EVENTS_EXCHANGE } from '../../../protocol/forwarding.ts'
+import { RPC_QUEUE } from '../../services/rpc-handler.ts'
+import { HASH_BYTES, hashOf, type PasswordHash, Permissions, type User } from '../access/users.ts'
+import { readSettings } from '../queues/settings.ts'
+import type { Binding } from '../routing/exchange.ts'
+import { BUILT_IN_TYPES } from '../routing/exchanges.ts'
+import { conditionOf, readBindingArguments } from '../routing/headers.ts'
+import { checkExchangeType, readExchange } from '../routing/settings.ts'
+import { refuse } from '../wire/refusal.ts'
+import { fieldOf } from '../wire/tables.ts'
+import { type Definitions, emptyVhost, ROOT, type VhostDefinition } from './definitions.ts'
+import { type Pattern, readPattern } from './patterns.ts'
+import { addToPolicy, type Policy } from './policies.ts'
+import { type Entry, isEmpty, type Section } from './schemas.ts'
+
+export type Context = Pick<Definitions, 'users' | 'vhosts'> & {
+  /** The entry's virtual host. */
+  vhost: string
+  note(text: string): void
+  /** Reports a refusal, and goes on. */
+  attempt(work: () => void): void
+}
+
+const TAGS = ['administrator', 'monitoring', 'policymaker', 'management', 'impersonator']
+
+const reject = (why: string): never => refuse('PRECONDITION_FAILED', why)
+
+const hostOf = ({ vhosts, vhost }: Context): VhostDefinition =>
+  vhosts.get(vhost) ?? reject('its virtual host is not among "vhosts"')
+
+const userOf = ({ users }: Context, name: string): User => users.get(name) ?? reject('its user is not among "users"')
+
+/** An empty pattern allows no name. */
+const readPermission = (source: string): Pattern => readPattern(source || '^$')
+
+function noteUnused({ note }: Context, what: string, names: readonly string[], used: readonly string[] = []): void {
+  for (const name of names) if (!used.includes(name)) note(`the ${what} ${quote(name)} has no effect`)
+}
+
+function readHash({ password, password_hash: text, hashing_algorithm: named }: Entry<'users'>): PasswordHash | null {
+  if (password && text) reject('it has both "password" and "password_hash"')
+  if (!text) return password ? hashOf(password) : null
+  const [bytes, known] = [Buffer.from(text, 'base64'), Object.keys(HASH_BYTES)]
+  const algorithm =
+    named?.toLowerCase().replace('rabbit_password_hashing_', '') ??
+    known.find((one) => HASH_BYTES[one] === bytes.length) ??
+    'sha256'
+  if (!known.includes(algorithm)) reject(`Compasso does not support the hashing_algorithm ${quote(named)}`)
+  if (bytes.length === HASH_BYTES[algorithm]) return { algorithm, bytes }
+  return reject(`password_hash is not a salted ${algorithm} hash in Base64; put a plain password into "password"`)
+}
+
+const builtInType = ({ vhost }: Context, exchange: string): string | undefined =>
+  vhost === ROOT && exchange === EVENTS_EXCHANGE ? 'topic' : BUILT_IN_TYPES.get(exchange)
+
+/** In the order in which the sections depend on each other. */
+export const READERS: { [Name in Section]: (entry: Entry<Name>, context: Context) => void } = {
+  vhosts({ name, metadata: { default_queue_type: inner, ...rest }, default_queue_type: outer }, context) {
+    const type = String(inner ?? outer)
+    context.vhosts.set(name, { ...emptyVhost(), prefersQuorum: type === 'quorum' })
+    const filled = Object.keys(rest).filter((field) => !isEmpty(rest[field]))
+    noteUnused(context, 'metadata', filled)
+    if (!['classic', 'quorum', 'undefined', 'null'].includes(type))
+      reject(`Compasso does not support the default_queue_type ${quote(type)}`)
+  },
+
+  users(entry, context) {
+    const tags = `${entry.tags}`.split(/[\s,]+/).filter(Boolean)
+    const user: User = { name: entry.name, hash: null, tags, permissions: new Map(), isUnlimited: false }
+    if (context.users.has(user.name)) context.note('it replaces the user of RABBITMQ_DEFAULT_USER and its password')
+    context.users.set(user.name, user)
+    user.hash = readHash(entry)
+    if (user.hash === null) context.note('it has no password, and cannot log in')
+    noteUnused(context, 'tag', tags, TAGS)
+  },
+
+  permissions({ user, vhost, configure, write, read }, context) {
+    hostOf(context)
+    const patterns = { configure: readPermission(configure), write: readPermission(write), read: readPermission(read) }
+    userOf(context, user).permissions.set(vhost, new Permissions(user, vhost, patterns))
+  },
+
+  topic_permissions({ user, vhost, exchange, write, read }, context) {
+    hostOf(context)
+    const literal = (variable: string): string =>
+      (variable === '{vhost}' ? vhost : user).replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
+    const expanded = (source: string): Pattern => readPermission(source.replace(/\{(username|vhost)\}/g, literal))
+    const permissions = userOf(context, user).permissions.get(vhost)
+    if (permissions === undefined) context.note('it has no effect, because the user cannot open that virtual host')
+    else permissions.topics.set(exchange, { write: expanded(write), read: expanded(read) })
+  },
+
+  policies({ name, pattern, 'apply-to': target, priority, definition }, context) {
+    if (target === 'streams') return context.note('it has no effect, because Compasso has no streams')
+    const policy: Policy = { name, matches: readPattern(pattern), target, priority, arguments: {}, alternate: null }
+    hostOf(context).policies.push(policy)
+    for (const [key, value] of Object.entries(definition))
+      context.attempt(() => addToPolicy(policy, key, value) || noteUnused(context, 'key', [key]))
+  },
+
+  exchanges(entry, context) {
+    const { name } = entry
+    if (name === '' || name.startsWith('amq.') || builtInType(context, name) !== undefined)
+      return context.note('it has no effect, because its name is reserved')
+    checkExchangeType(entry.type)
+    hostOf(context).exchanges.set(name, readExchange({ ...entry, autoDelete: entry.auto_delete }))
+    noteUnused(context, 'argument', Object.keys(entry.arguments), ['alternate-exchange'])
+  },
+
+  queues({ name, type, durable, auto_delete: autoDelete, arguments: given }, context) {
+    if (name.startsWith('amq.') || name === RPC_QUEUE)
+      return context.note('it has no effect, because its name is reserved')
+    const host = hostOf(context)
+    const typed = type === undefined ? given : { 'x-queue-type': type.replace(/^rabbit_|_queue$/g, ''), ...given }
+    const settings = readSettings({ durable, exclusive: false, autoDelete, arguments: typed }, host.prefersQuorum)
+    host.queues.set(name, settings)
+    noteUnused(context, 'argument', Object.keys(given), Object.keys(settings.arguments))
+  },
+
+  bindings({ source, destination, destination_type: to, routing_key: key, arguments: given }, context) {
+    const host = hostOf(context)
+    const typeOf = (name: string): string | undefined => host.exchanges.get(name)?.type ?? builtInType(context, name)
+    if (source === '' && key === destination) return context.note('it has no effect, because every queue has it')
+    if (source === '') reject('the default exchange takes no bindings')
+    if (source.startsWith('amq.') && typeOf(source) === undefined) reject('Compasso does not have that exchange')
+    const binding: Binding = { source, to, destination, key, ...readBindingArguments(given, fieldOf(given).bytes) }
+    if (typeOf(source) === 'headers') conditionOf(binding)
+    host.bindings.push(binding)
+    const hasDestination = to === 'queue' ? host.queues.has(destination) : typeOf(destination) !== undefined
+    if (typeOf(source) === undefined || !hasDestination)
+      context.note(
+        `the file lacks its ${hasDestination ? 'source' : 'destination'}, so the cluster must have that already`,
+      )
+  },
+
+  parameters: ({ component }) => reject(`Compasso does not support ${quote(component)}`),
+
+  global_parameters: (_, { note }) => note('it has no effect'),
+}

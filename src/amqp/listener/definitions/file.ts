@@ -1,0 +1,57 @@
+/** Reads a definitions file from disk. Its errors quote none of the text, which has passwords. */
+import { closeSync, openSync, readSync } from 'node:fs'
+import { parse } from 'lossless-json'
+import { decodeText, TextError } from '../../../platform/text/decode.ts'
+import { type Data, isDeeper, isMap } from '../../../protocol/envelope.ts'
+import { LISTENER_LIMITS } from '../limits.ts'
+
+/** The message names the file and the cause. */
+export class DefinitionsError extends Error {}
+
+const CAUSES: Readonly<Record<string, string>> = {
+  ENOENT: 'there is no such file',
+  EACCES: 'this user may not read it',
+  EISDIR: 'it is a folder; Docker mounts one in place of a file that is missing',
+}
+
+/** @throws {DefinitionsError} */
+export function readDefinitionsFile(path: string): Data {
+  let text = ''
+  try {
+    text = decodeText(readUpTo(path, LISTENER_LIMITS.definitionsBytes), path)
+    if (text.trim() === '') throw new Error('it is empty')
+    // Unlike `JSON.parse`, it refuses a repeated key instead of dropping the first value.
+    const file = parse(text, null, readNumber)
+    if (!isMap(file)) throw new Error('it must be a JSON object, as rabbitmqctl export_definitions writes it')
+    if (isDeeper(file, LISTENER_LIMITS.tableDepth)) throw new RangeError()
+    return file
+  } catch (error) {
+    const { code = '', message } = error as NodeJS.ErrnoException
+    if (error instanceof TextError) throw new DefinitionsError(message)
+    if (error instanceof RangeError) throw new DefinitionsError(`${path}: it is nested too deep`)
+    const [, cause, position] = (error instanceof SyntaxError && /^(.*) at position (\d+)$/s.exec(message)) || []
+    if (cause === undefined) throw new DefinitionsError(`${path}: ${CAUSES[code] ?? message}`)
+    const line = text.slice(0, Number(position)).split('\n').length
+    throw new DefinitionsError(`${path}, line ${line}: it is not valid JSON: ${cause}`)
+  }
+}
+
+/** A pipe has no size, so only reading tells. */
+function readUpTo(path: string, most: number): Buffer {
+  const [file, bytes] = [openSync(path, 'r'), Buffer.allocUnsafe(most + 1)]
+  try {
+    for (let length = 0; length <= most; ) {
+      const count = readSync(file, bytes, { offset: length })
+      if (count === 0) return bytes.subarray(0, length)
+      length += count
+    }
+    throw new Error(`it is larger than the limit of ${most >> 20} MiB`)
+  } finally {
+    closeSync(file)
+  }
+}
+
+function readNumber(text: string): number {
+  if (Math.abs(Number(text)) <= Number.MAX_SAFE_INTEGER) return Number(text)
+  throw new Error(`the number ${text.slice(0, 30)} is beyond 2^53, and would be rounded`)
+}

@@ -1,0 +1,34 @@
+/** Gives a starting listener its definitions, or ends it. */
+import { createHmac } from 'node:crypto'
+import { commandName } from '../../../platform/base/installation.ts'
+import type { RoleContext } from '../../../platform/process/role.ts'
+import type { Data } from '../../../protocol/envelope.ts'
+import type { Definitions } from './definitions.ts'
+import { DefinitionsError, readDefinitionsFile } from './file.ts'
+import { parseDefinitions } from './parse.ts'
+
+const MOST_LINES = 20
+
+/** By `digest`, `doctor` sees whether all listeners have the same. It is missing if nothing is defined. */
+export function loadDefinitions(context: RoleContext): Definitions & { digest?: string } {
+  const { config, logger, clusterKey, fatal } = context
+  const { amqpDefinitions: path, amqpDefaults } = config
+  let file: Data = {}
+  try {
+    if (path !== null) file = readDefinitionsFile(path)
+  } catch (error) {
+    if (!(error instanceof DefinitionsError)) throw error
+    fatal(`AMQP_DEFINITIONS: ${error.message}`)
+  }
+  const definitions = parseDefinitions(file, amqpDefaults)
+  const { problems, notes } = definitions
+  const more = (count: number): string => `${commandName()} amqp check ${path} lists ${count} more`
+  if (problems.length > 0)
+    fatal(`AMQP_DEFINITIONS: ${problems[0]}${problems.length > 1 ? `; ${more(problems.length - 1)}` : ''}`)
+  for (const note of notes.slice(0, MOST_LINES)) logger.warn(`AMQP_DEFINITIONS: ${note}`)
+  if (notes.length > MOST_LINES) logger.warn(`AMQP_DEFINITIONS: ${more(notes.length - MOST_LINES)}`)
+  const text = JSON.stringify([file, amqpDefaults])
+  if (text === '[{},{}]') return definitions
+  const digest = createHmac('sha256', clusterKey.secretFor('listeners')).update(text).digest('hex').slice(0, 16)
+  return { ...definitions, digest }
+}

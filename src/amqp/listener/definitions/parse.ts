@@ -1,0 +1,115 @@
+/** Reads the JSON of a definitions file. Every part of it is honoured, or is named in a problem or in a note. */
+import { isDeepStrictEqual } from 'node:util'
+import type { AmqpDefaults } from '../../../platform/config/config.ts'
+import { closest } from '../../../protocol/closest.ts'
+import { type Data, isMap } from '../../../protocol/envelope.ts'
+import { quote } from '../../../protocol/errors.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { hashOf, Permissions, type User } from '../access/users.ts'
+import { LISTENER_LIMITS } from '../limits.ts'
+import { isReplicated } from '../queues/settings.ts'
+import { Refusal } from '../wire/refusal.ts'
+import { type Definitions, emptyVhost, ROOT } from './definitions.ts'
+import { type Context, READERS } from './entries.ts'
+import { EVERYTHING } from './patterns.ts'
+import { IDENTITY, isEmpty, SCHEMAS, type Section } from './schemas.ts'
+
+const SECTIONS = Object.keys(READERS) as Section[]
+/** These say what has written the file. */
+const ABOUT_THE_EXPORT = /^(rabbit(mq)?_(version|definition_format)|product_(name|version)|original_\w+|explanation)$/
+
+export function parseDefinitions(file: Data, defaults: AmqpDefaults = {}): Definitions {
+  const all = fromVariables(defaults)
+  for (const name of Object.keys(file))
+    if (!ABOUT_THE_EXPORT.test(name)) reportUnknown(all, 'the file', name, file[name], SECTIONS)
+  for (const section of SECTIONS) {
+    const list = isEmpty(file[section]) ? [] : file[section]
+    if (Array.isArray(list)) readSection(all, section, list, defaults.vhost ?? ROOT)
+    else all.problems.push(`"${section}" must be a list`)
+  }
+  for (const user of all.users.values()) {
+    user.isUnlimited = isUnlimited(user, all)
+    if (user.permissions.size === 0) all.notes.push(`the user ${quote(user.name)} may open no virtual host`)
+  }
+  checkCounts(all)
+  return { ...all, notes: [...new Set(all.notes)] }
+}
+
+/** As in RabbitMQ, `guest` stands in for a missing name or password, and the user may open only its own virtual host. */
+function fromVariables({ user, password, vhost = ROOT }: AmqpDefaults): Definitions {
+  const vhosts = new Map([ROOT, vhost].map((name) => [name, emptyVhost()]))
+  const all: Definitions = { users: new Map(), vhosts, problems: [], notes: [] }
+  if ((user ?? password) === undefined) return all
+  const [name, patterns] = [user ?? 'guest', { configure: EVERYTHING, write: EVERYTHING, read: EVERYTHING }]
+  const permissions = new Map([[vhost, new Permissions(name, vhost, patterns)]])
+  all.users.set(name, {
+    name,
+    hash: hashOf(password ?? 'guest'),
+    tags: ['administrator'],
+    permissions,
+    isUnlimited: false,
+  })
+  return all
+}
+
+function readSection(all: Definitions, section: Section, list: readonly unknown[], defaultVhost: string): void {
+  const [schema, seen] = [SCHEMAS[section], new Map<string, unknown>()]
+  for (const [index, given] of list.entries()) {
+    const fields = isMap(given) ? given : {}
+    const names = IDENTITY.flatMap((name) => (typeof fields[name] === 'string' ? `${name} ${quote(fields[name])}` : []))
+    const where = `${section}[${index}]${names.length === 0 ? '' : ` (${names.join(', ')})`}`
+    const problem = (text: string): void => void all.problems.push(`${where}: ${text}`)
+    for (const name of Object.keys(fields)) reportUnknown(all, where, name, fields[name], Object.keys(schema.shape))
+    const { data, error } = schema.safeParse(given)
+    for (const { path, message } of error?.issues ?? []) problem([...path, message].join(': '))
+    if (data === undefined) continue
+    const entry: Data = { vhost: defaultVhost, ...data }
+    if ('vhost' in schema.shape && fields.vhost === undefined)
+      all.notes.push(`the ${section} without "vhost" belong to ${quote(defaultVhost)}`)
+    const id = section === 'bindings' ? `${index}` : JSON.stringify(IDENTITY.map((name) => entry[name]))
+    const context: Context = {
+      ...all,
+      vhost: entry.vhost as string,
+      note: (text) => void all.notes.push(`${where}: ${text}`),
+      attempt(work) {
+        try {
+          work()
+        } catch (error) {
+          if (!(error instanceof Refusal)) throw error
+          problem(error.why)
+        }
+      },
+    }
+    if (!seen.has(id)) context.attempt(() => READERS[section](data as never, context))
+    else if (!isDeepStrictEqual(seen.get(id), entry)) problem('an earlier entry defines the same in another way')
+    seen.set(id, entry)
+  }
+}
+
+/** A misspelt field is a problem, because what it was to set or forbid would be missing. */
+function reportUnknown(all: Definitions, where: string, name: string, value: unknown, known: readonly string[]): void {
+  if (known.includes(name) || isEmpty(value)) return
+  const meant = closest(name, known)
+  if (meant === undefined) all.notes.push(`${where}: the field ${quote(name)} has no effect`)
+  else all.problems.push(`${where}: the field ${quote(name)} is unknown; did you mean "${meant}"?`)
+}
+
+function isUnlimited({ tags, permissions }: User, { vhosts }: Definitions): boolean {
+  const isFull = ({ patterns, topics }: Permissions): boolean =>
+    topics.size === 0 && Object.values(patterns).every((pattern) => pattern === EVERYTHING)
+  return tags.includes('administrator') && permissions.size === vhosts.size && [...permissions.values()].every(isFull)
+}
+
+function checkCounts({ vhosts, problems }: Definitions): void {
+  const hosts = [...vhosts.values()]
+  const queues = hosts.flatMap((host) => [...host.queues.values()])
+  const counts: [what: string, all: readonly unknown[], most: number][] = [
+    ['virtual hosts', hosts, LISTENER_LIMITS.vhosts],
+    ['exchanges', hosts.flatMap((host) => [...host.exchanges]), LISTENER_LIMITS.exchanges],
+    ['bindings', hosts.flatMap((host) => host.bindings), LISTENER_LIMITS.bindings],
+    ['replicated queues', queues.filter(isReplicated), LIMITS.queues],
+    ['queues in memory', queues.filter((one) => !isReplicated(one)), LISTENER_LIMITS.memoryQueues],
+  ]
+  for (const [what, { length }, most] of counts)
+    if (length > most) problems.push(`the file has ${length} ${what}, and Compasso allows at most ${most}`)
+}

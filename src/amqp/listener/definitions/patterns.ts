@@ -1,0 +1,34 @@
+/**
+ * The regular expressions of permissions and policies. RabbitMQ matches bytes, anywhere in a name, with PCRE. Syntax
+ * that JavaScript would read in another way is refused, because it could give a user more rights.
+ */
+import { setFlagsFromString } from 'node:v8'
+import { quote } from '../../../protocol/errors.ts'
+import { refuse } from '../wire/refusal.ts'
+
+export type Pattern = (name: string) => boolean
+
+export const EVERYTHING: Pattern = () => true
+
+/** An escape, or a class that is named or begins with `]`. */
+const SPECIAL = /\\[\s\S]|\[:\^?\w+:\]|\[\^?\]/g
+const SAME_ESCAPE = /^\\([dDwWsSbBtnr]|[^\da-zA-Z])$/
+
+const asBytes = (text: string): string => (/^[ -~]*$/.test(text) ? text : Buffer.from(text).toString('latin1'))
+
+// Clients choose the names. With this, a pattern such as `(a+)+$` takes linear time.
+setFlagsFromString('--enable-experimental-regexp-engine-on-excessive-backtracks')
+
+/** @throws {Refusal} */
+export function readPattern(source: string): Pattern {
+  if (/^\^?(\.\*\$?)?$/.test(source)) return EVERYTHING
+  const other = source.match(SPECIAL)?.find((part) => !SAME_ESCAPE.test(part))
+  if (other !== undefined) refuse('PRECONDITION_FAILED', `Compasso does not support ${other} in ${quote(source)}`)
+  try {
+    const expression = new RegExp(asBytes(source))
+    return (name) => expression.test(asBytes(name))
+  } catch (error) {
+    const why = (error as Error).message.split(': ').at(-1)
+    return refuse('PRECONDITION_FAILED', `${quote(source)} is not a regular expression that Compasso reads: ${why}`)
+  }
+}

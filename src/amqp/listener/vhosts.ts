@@ -1,0 +1,92 @@
+/** The virtual hosts of one term: `/`, those of the definitions, and those that have routes from an earlier term. */
+import { type Login, mayOpen } from './access/logins.ts'
+import { Common, type TermOptions } from './common.ts'
+import { saveMissing } from './definitions/apply.ts'
+import { ROOT } from './definitions/definitions.ts'
+import { expireInheritedMessages } from './queues/inherited.ts'
+import { watchForNativeChanges } from './queues/native-changes.ts'
+import type { Queue } from './queues/queue.ts'
+import type { Saved } from './saved.ts'
+import type { Term } from './term.ts'
+import { Vhost } from './vhost.ts'
+import { refuse } from './wire/refusal.ts'
+
+function byVhost<Route extends Saved>(routes: readonly Route[]): Map<string, Route[]> {
+  const groups = new Map<string, Route[]>(routes.map(({ vhost = ROOT }) => [vhost, []]))
+  for (const route of routes) groups.get(route.vhost ?? ROOT)!.push(route)
+  return groups
+}
+
+export class Vhosts {
+  readonly common: Common
+  readonly byName = new Map<string, Vhost>()
+  readonly root: Vhost
+
+  constructor(term: Term, options: TermOptions) {
+    this.common = new Common(term, options)
+    this.root = this.#add(ROOT)
+    // A count ends the long poll of each queue, which has no fences and could last for many seconds.
+    term.onFences = () => {
+      for (const queue of this.queues) queue.countSoon()
+    }
+  }
+
+  get queues(): Queue[] {
+    return [...this.byName.values()].flatMap(({ queues }) => [...queues.values()])
+  }
+
+  /** Reads what earlier terms have saved, and adds what the definitions have besides. */
+  async load(): Promise<void> {
+    const { term, saved, replicated, options } = this.common
+    await term.readStanding()
+    const all = await saved.read()
+    const owners = all.flatMap((route) => ('owners' in route && route.owners) || [])
+    await options.owners?.untilKnown(owners, term.ended)
+    const [routes, queues] = [byVhost(all), byVhost(await replicated.load(all))]
+    for (const name of [...routes.keys(), ...(options.defined?.keys() ?? [])])
+      if (!this.byName.has(name)) this.#add(name)
+    const hosts = [...this.byName.values()].map((vhost) => ({
+      vhost,
+      routes: routes.get(vhost.name) ?? [],
+      queues: queues.get(vhost.name) ?? [],
+    }))
+    // D15: no queue runs before this, because a policy may send its dead letters along new routes.
+    await saved.inAnyOrder(() => saveMissing(this.common, hosts))
+    const dangling: Saved[][] = []
+    for (const { vhost, routes, queues } of hosts) dangling.push(await vhost.load(routes, queues))
+    void watchForNativeChanges(term, () => this.queues)
+    void expireInheritedMessages(this.queues, term.ended)
+    await saved.remove(dangling.flat())
+  }
+
+  /** @throws {Refusal} */
+  open(name: string, login: Login): Vhost {
+    const vhost = this.byName.get(name)
+    if (vhost === undefined)
+      refuse('NOT_ALLOWED', `vhost ${name} not found; name it in RABBITMQ_DEFAULT_VHOST or in AMQP_DEFINITIONS`)
+    if (mayOpen(login, name)) return vhost
+    const why = login.owner === undefined ? '' : `; a key may open only ${ROOT}`
+    return refuse('NOT_ALLOWED', `access to vhost '${name}' refused for user '${login.user}'${why}`)
+  }
+
+  /** Call this before the listener closes its connections, so that no durable queue goes with its last consumer. */
+  keepQueues(): void {
+    for (const vhost of this.byName.values()) vhost.keepQueues()
+  }
+
+  /** Messages that are still in a stock at the end of the term count as delivered. */
+  releaseStocks(): Promise<unknown> {
+    return Promise.all(this.queues.map(({ store }) => store.releaseStock()))
+  }
+
+  /** For the end of the term. */
+  close(): void {
+    for (const queue of this.queues) queue.close()
+  }
+
+  #add(name: string): Vhost {
+    const vhost = new Vhost(name, this.common)
+    this.byName.set(name, vhost)
+    return vhost
+  }
+}
