@@ -6,6 +6,8 @@ import { declarationOf } from './declarations.ts'
 import type { Ledger } from './ledger/ledger.ts'
 import { amqpNameOf, type Consumer, type Copy, NEVER, type QueueRecord, type Sent } from './ledger/records.ts'
 
+export const DELAYED_EXCHANGE = 'later'
+
 export type Verdict = 'ack' | 'reject' | 'requeue'
 /** `copy` is null if the message has left its queue meanwhile. */
 export type Delivery = { message: Message; copy: Copy | null }
@@ -51,6 +53,12 @@ export class Channel {
     for (const { plan: source } of this.#ledger.queues.values())
       if (source.deadTo?.includes(plan.name) && !plan.isDefined)
         await this.amqp.bindQueue(name, 'amq.direct', amqpNameOf(source))
+    if (plan.takesDelayed) {
+      await this.amqp.assertExchange(DELAYED_EXCHANGE, 'x-delayed-message', {
+        arguments: { 'x-delayed-type': 'direct' },
+      })
+      await this.amqp.bindQueue(name, DELAYED_EXCHANGE, name)
+    }
     if (queue.declaredAt !== NEVER || queue.deletedAt >= askedAt) return
     queue.declaredAt = performance.now()
     if (plan.inMemory) void this.closed.then(() => this.#ledger.deleted(queue))
@@ -58,7 +66,7 @@ export class Channel {
 
   /** Sends one message to some queues. On a channel with confirms, the ledger hears the answer. */
   publish(queues: readonly QueueRecord[], message: Sent = this.#ledger.newMessage()): Copy[] {
-    const { body, trace, ttl, priority } = Object.assign(message, { publisher: this })
+    const { body, trace, ttl, priority, delay } = Object.assign(message, { publisher: this })
     const [first, ...others] = queues.map(({ plan }) => amqpNameOf(plan))
     const copies = queues.map((queue) => this.#ledger.expect(message, queue))
     // Frameworks publish a retry with the headers that it came with, so every tenth message has died everywhere.
@@ -66,15 +74,21 @@ export class Channel {
       ? [...this.#ledger.queues.keys()].map((queue) => ({ queue, reason: 'expired', count: 1 }))
       : undefined
     const options = {
-      headers: { trace, 'x-death': deaths },
+      headers: { trace, 'x-death': deaths, 'x-delay': delay?.ms },
       expiration: ttl,
       priority,
       ...(others.length > 0 && { BCC: others }),
     }
-    this.amqp.sendToQueue(first!, body, options as Options.Publish, (error) => {
-      if (error === null) for (const copy of copies) this.#ledger.confirmed(copy)
-      else if (this.isOpen) this.#ledger.refused(copies, this)
-    })
+    this.amqp.publish(
+      delay === undefined ? '' : DELAYED_EXCHANGE,
+      first!,
+      body,
+      options as Options.Publish,
+      (error) => {
+        if (error === null) for (const copy of copies) this.#ledger.confirmed(copy)
+        else if (this.isOpen) this.#ledger.refused(copies, this)
+      },
+    )
     return copies
   }
 

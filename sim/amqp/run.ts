@@ -190,8 +190,8 @@ async function drain(stage: Stage): Promise<void> {
   await sleep(1000)
   const skip = setTimeout(
     () => {
-      if (ledger.cases.has('clock is wrong') && findOutstanding(ledger)?.queue.asked.has('native work'))
-        skipAnHour(stage)
+      const { queue, message } = findOutstanding(ledger) ?? {}
+      if (ledger.cases.has('clock is wrong') && (queue?.asked.has('native work') || message?.delay)) skipAnHour(stage)
     },
     (1000 * DRAIN_SECONDS) / 2,
   )

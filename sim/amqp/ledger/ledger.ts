@@ -3,7 +3,18 @@
  * listener. Queues in memory write no lines, so it learns of a death in one only when the dead letter appears.
  */
 import type { Message } from 'amqplib'
-import { Copy, fail, idIn, mayBeDead, NEVER, type QueuePlan, QueueRecord, type Receiver, type Sent } from './records.ts'
+import {
+  Copy,
+  fail,
+  idIn,
+  mayBeDead,
+  NEVER,
+  type QueuePlan,
+  QueueRecord,
+  type Receiver,
+  ROUNDING_MS,
+  type Sent,
+} from './records.ts'
 
 /** A listener may hear this late that a full queue has room again, because of a stall. */
 const FULL_MS = 15_000
@@ -57,6 +68,7 @@ export class Ledger {
   confirmed(copy: Copy): void {
     this.count('message confirmed')
     copy.isOwed = true
+    if (copy.message.delay?.isWaiting) return
     if (!copy.queue.plan.inMemory && copy.n === 0 && copy.hasRoute) fail('lost', `${copy} is confirmed and not stored`)
   }
 
@@ -102,7 +114,12 @@ export class Ledger {
 
   /** The copy of a message that has appeared in a queue. */
   explain(queue: QueueRecord, id: string): Copy {
-    return this.#find(queue, id, []) ?? fail('doubled', `${id} appears in ${queue.plan.name} without a cause`)
+    const copy = this.#find(queue, id, []) ?? fail('doubled', `${id} appears in ${queue.plan.name} without a cause`)
+    // A delay goes by the servers' clocks.
+    if (copy.parent === null && !this.cases.has('clock is wrong')) copy.delayMs = copy.message.delay?.ms ?? 0
+    if (performance.now() + ROUNDING_MS < copy.since + copy.delayMs)
+      fail('wrong', `${copy} comes before its delay ends`)
+    return copy
   }
 
   /** Expects the dead letters of a copy, once. */

@@ -59,6 +59,8 @@ export class LineJudge {
     const id = idIn(body.toString('latin1'))
     if (large !== undefined) this.#ledger.count('message stored in pieces')
     for (const queue of this.#ledger.queues.values()) {
+      const delay = line.due === undefined ? undefined : queue.copies.get(id)?.message.delay
+      if (delay !== undefined) delay.isWaiting = true
       if (queue.channel !== channel) continue
       const copy = this.#ledger.explain(queue, id)
       if (copy.n > 0) fail('doubled', `${copy} is stored again as job ${n}`)
@@ -66,7 +68,7 @@ export class LineJudge {
       const [{ publisher }, number] = [copy.message, Number(id.slice(1))]
       if (publisher !== undefined && !body.equals(copy.message.body))
         fail('wrong', `${copy} is stored with other bytes`)
-      if (publisher === undefined || copy.parent !== null) continue
+      if (publisher === undefined || copy.parent !== null || copy.message.delay !== undefined) continue
       if (number < (queue.lastOf.get(publisher) ?? 0)) fail('wrong', `${copy} was overtaken on its channel`)
       queue.lastOf.set(publisher, number)
     }

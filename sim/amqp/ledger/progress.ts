@@ -27,7 +27,8 @@ function* overdueIn(queue: QueueRecord, termSince: number, mostUnacked: number):
   if ([...queue.jobs.values()].filter(({ holder }) => holder?.isOpen).length >= mostUnacked) return
   const consumers = [...queue.consumers].filter(({ receiver }) => receiver.isOpen)
   const isWanted = consumers.length > 0 && consumers[plan.singleActive ? 'every' : 'some'](({ isHung }) => !isHung)
-  const waits = (copy: Copy): boolean => copy.isOwed && copy.hasRoute && !copy.holder?.isOpen && !mayBeDead(copy, now)
+  const waits = (copy: Copy): boolean =>
+    copy.isOwed && copy.hasRoute && !copy.message.delay && !copy.holder?.isOpen && !mayBeDead(copy, now)
   if (isWanted && (plan.inMemory ? [...queue.copies.values()].some(waits) : ready.length > 0))
     yield `${plan.name} has messages and a consumer, and stays at ${queue.deliveries} deliveries and ${drops} drops`
   const unheld = [...queue.jobs.values()].filter(({ lease, holder }) => lease?.isOfListener && !holder?.isOpen)

@@ -21,6 +21,8 @@ export type QueuePlan = {
   isDefined?: boolean
   hasPolicy?: boolean
   inMemory?: boolean
+  /** Whether it is bound to the delayed exchange. */
+  takesDelayed?: boolean
   autoDelete?: boolean
   ttl?: number | undefined
   expires?: number | undefined
@@ -47,6 +49,8 @@ export type Sent = {
   trace?: string | undefined
   ttl?: number | undefined
   priority?: number | undefined
+  /** With this, it goes through the delayed exchange. `isWaiting` says that a line of the delay queue has it. */
+  delay?: { ms: number; isWaiting?: true }
   /** The AMQP channel that has published it. */
   publisher?: object
 }
@@ -65,6 +69,8 @@ export class Copy {
   readonly since: number
   /** Whether a confirm, or a line in the log, has promised it. */
   isOwed = false
+  /** The part of its delay that must pass before it enters the queue. */
+  delayMs = 0
   /** Its line; 0 before that, and in a queue in memory. */
   n = 0
   storedAt = NEVER
@@ -181,7 +187,7 @@ export const ROUNDING_MS = 2
 /** The reasons that AMQP gives for a dead letter, and whether each is true at a time. */
 export const REASONS: Record<string, (copy: Copy, now: number) => boolean> = {
   rejected: ({ verdicts }) => verdicts.has('reject'),
-  expired: ({ since, ttl }, now) => now + ROUNDING_MS >= since + ttl,
+  expired: ({ since, delayMs, ttl }, now) => now + ROUNDING_MS >= since + delayMs + ttl,
   delivery_limit: ({ attempts, queue }) => attempts > (queue.plan.deliveryLimit ?? NEVER),
   maxlen: (copy) => (copy.n > 0 ? copy.wasExcess : copy.mayHaveMetFullQueue),
 }

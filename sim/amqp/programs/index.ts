@@ -9,6 +9,7 @@ import * as native from './native.ts'
 import * as overload from './overload.ts'
 import * as results from './results.ts'
 import * as schedules from './schedules.ts'
+import * as timers from './timers.ts'
 import { topology } from './topology.ts'
 import * as workflows from './workflows.ts'
 
@@ -23,6 +24,7 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
   ...results,
   ...largeValues,
   ...definitions,
+  ...timers,
 }
 
 /** These restart the listeners, so they begin before the others. */

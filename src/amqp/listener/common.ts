@@ -38,6 +38,7 @@ export class Common {
   readonly bodies: LargeBodies
   readonly saved: SavedRoutes
   readonly replicated: ReplicatedQueues
+  readonly #begunAt = performance.now()
 
   constructor(term: Term, options: TermOptions) {
     this.term = term
@@ -45,5 +46,10 @@ export class Common {
     this.bodies = new LargeBodies(term, this.memory, this.buffers)
     this.saved = new SavedRoutes(term)
     this.replicated = new ReplicatedQueues(term, this.saved, options.complain)
+  }
+
+  /** Whether the clients of the previous term may still be connecting again. */
+  get awaitsClients(): boolean {
+    return performance.now() - this.#begunAt < LISTENER_LIMITS.reconnectMs
   }
 }

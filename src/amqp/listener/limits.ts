@@ -85,6 +85,8 @@ export const LISTENER_LIMITS = {
     /** Time for a request to one of Compasso's own queues. */
     ms: 30_000,
   },
+  /** Time after a takeover in which an earlier delayed message waits for a missing route. */
+  reconnectMs: 60_000,
   /** Time until the channel of a deleted queue is removed. */
   sweepMs: 3_600_000,
 } as const

@@ -16,6 +16,8 @@ export type Message = {
   hiddenKeys?: readonly string[] | undefined
   /** How many entries at the end of `x-death` its publisher has sent. They make no cycle. */
   oldDeaths?: number | undefined
+  /** The exchanges at which its routing goes on after its delay. The routing sets this. */
+  delayedBy?: readonly string[] | undefined
   /** The payload of a native job whose body is beyond the limit. Its dead letter can be stored in the same form. */
   payload?: unknown
 }

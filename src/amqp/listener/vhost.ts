@@ -24,6 +24,7 @@ import type { Native, NativeView } from './queues/native.ts'
 import { Queue, type QueueHost } from './queues/queue.ts'
 import type { Loaded, ReplicatedQueues } from './queues/replicated.ts'
 import { isReplicated, type QueueSettings } from './queues/settings.ts'
+import { DELAY_QUEUE, DELAY_SETTINGS } from './routing/delays.ts'
 import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
 import { BINDINGS_PER_TURN, Exchanges, type Removed } from './routing/exchanges.ts'
 import type { Place, Saved, SavedRoutes } from './saved.ts'
@@ -88,15 +89,20 @@ export class Vhost {
       totals,
       complain: this.complain,
       keepsQueues: false,
-      targetsOf: ({ message, keys, mayEnter }, source) =>
+      targetsOf: ({ message, keys, exchanges, mayEnter }, source) =>
         // A letter for a queue on the channel of its source enters the source too.
-        this.route(message, keys).filter((queue) =>
+        this.route(message, keys, exchanges).filter((queue) =>
           mayEnter(channelOf(queue) === channelOf(source) ? source.name : queue.name),
         ),
       forget: (queue) => this.#forgetQueue(queue),
       whyStopped: (source) => this.#forwardings?.whyNoDeadLetters(source) ?? null,
+      mayLackRoutes: ({ n }) => this.#host.keepsQueues || (n < term.n && common.awaitsClients),
       routingVersion: () =>
-        (this.#forwardings?.changes ?? 0) + this.#queueChanges + this.exchanges.changes + Number(term.hasFences),
+        (this.#forwardings?.changes ?? 0) +
+        this.#queueChanges +
+        this.exchanges.changes +
+        Number(term.hasFences) +
+        Number(!common.awaitsClients),
     }
   }
 
@@ -141,8 +147,8 @@ export class Vhost {
   }
 
   /** Of the queues that read one channel, it gives only the fullest, because a job in the channel is in all of them. */
-  route(message: Message, keys: readonly string[]): Queue[] {
-    const queues = [...this.exchanges.route(message, keys)].flatMap((name) => this.queues.get(name) ?? [])
+  route(message: Message, keys: readonly string[], from?: readonly string[]): Queue[] {
+    const queues = [...this.exchanges.route(message, keys, from)].flatMap((name) => this.queues.get(name) ?? [])
     if (queues.length < 2) return queues
     const byChannel = new Map<unknown, Queue>()
     for (const queue of queues) {
@@ -209,6 +215,12 @@ export class Vhost {
     const unbound = this.#removeInTurns(() => this.exchanges.unbindQueue(name, BINDINGS_PER_TURN))
     this.#unbinding.set(name, unbound)
     await Promise.all([route, unbound.finally(() => this.#unbinding.delete(name))])
+    if (name === DELAY_QUEUE && [...this.exchanges.all].some(({ settings }) => settings.delayed))
+      await this.declareDelayQueue()
+  }
+
+  declareDelayQueue(): Promise<Queue> {
+    return this.declareQueue(DELAY_QUEUE, DELAY_SETTINGS, this)
   }
 
   /** Deletes the exclusive queues of a connection that has closed. */
@@ -220,6 +232,7 @@ export class Vhost {
 
   /** @returns the exchange with this name, which may have other settings, or else a new one */
   async declareExchange(name: string, settings: ExchangeSettings, by?: Declarer): Promise<Exchange> {
+    if (settings.delayed && !this.queues.has(DELAY_QUEUE)) await this.declareDelayQueue()
     const known = this.exchanges.get(name)
     const exchange = known ?? this.#addExchange(name, settings, settings.alternate === null ? {} : ownedBy(by))
     if (!exchange.settings.durable) return exchange
@@ -322,9 +335,11 @@ export class Vhost {
     return queue
   }
 
-  /** In RabbitMQ, direct replies pass through no queue. */
+  /** In RabbitMQ, direct replies and delays pass through no queue. */
   #withPolicy(name: string, declared: QueueSettings): QueueSettings {
-    return name.startsWith('amq.rabbitmq.') ? declared : withPolicy(this.defined.policies, name, declared)
+    return name.startsWith('amq.rabbitmq.') || name === DELAY_QUEUE
+      ? declared
+      : withPolicy(this.defined.policies, name, declared)
   }
 
   #addReplicated(name: string, declared: QueueSettings, view: NativeView, owned: Owned): Queue {

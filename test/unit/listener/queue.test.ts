@@ -14,6 +14,7 @@ function inMemory(budget = new Budget(1 << 20), given = {}, retire = async () =>
     ended: new AbortController().signal,
     targetsOf: () => [],
     whyStopped: () => null,
+    mayLackRoutes: () => false,
     routingVersion: () => 0,
     unread: new Unread(),
     forget: retire,

@@ -7,7 +7,7 @@ import type { Guard } from '../access/rights.ts'
 import { comparable, isQuorum, isReplicated, type QueueSettings, readSettings } from '../queues/settings.ts'
 import type { Binding } from '../routing/exchange.ts'
 import { readBindingArguments } from '../routing/headers.ts'
-import { checkExchangeType, readExchange } from '../routing/settings.ts'
+import { checkExchangeType, comparableExchange, readExchange } from '../routing/settings.ts'
 import type { Vhost } from '../vhost.ts'
 import type { Arguments, Methods } from '../wire/methods.ts'
 import { refuse } from '../wire/refusal.ts'
@@ -52,7 +52,11 @@ export async function declareExchange(channel: ChannelContext, fields: Methods['
   }
   const { owner } = channel.link.login
   const exchange = await vhost.declareExchange(name, settings, owner)
-  checkSame(`exchange '${name}' in vhost '${vhost.name}'`, exchange.settings, settings)
+  checkSame(
+    `exchange '${name}' in vhost '${vhost.name}'`,
+    comparableExchange(exchange.settings),
+    comparableExchange(settings),
+  )
   if (exchange.owners !== undefined) await vhost.shareExchange(exchange, owner)
 }
 

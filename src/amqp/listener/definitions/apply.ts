@@ -1,10 +1,12 @@
 /** At the start of a term, adds the exchanges, replicated queues and bindings of the definitions that are missing. */
+
 import { setImmediate as turn } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { Common } from '../common.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Loaded } from '../queues/replicated.ts'
 import { comparable, isReplicated } from '../queues/settings.ts'
+import { DELAY_QUEUE, DELAY_SETTINGS } from '../routing/delays.ts'
 import { idOf } from '../routing/exchange.ts'
 import { conditionOf } from '../routing/headers.ts'
 import type { Saved } from '../saved.ts'
@@ -59,9 +61,12 @@ function exchangeSteps({ vhost, routes }: Host, { saved }: Common, reserve: Rese
   ])
 }
 
-function queueSteps({ vhost, queues }: Host, { replicated }: Common): Step[] {
+function queueSteps({ vhost, routes, queues }: Host, { replicated }: Common): Step[] {
   const known = new Map(queues.map(({ name, settings }) => [name, comparable(settings)]))
-  return [...vhost.defined.queues].map(([name, settings]) => [
+  const wanted = new Map(vhost.defined.queues)
+  if (routes.some((route) => route.kind === 'exchange' && route.settings.delayed))
+    wanted.set(DELAY_QUEUE, DELAY_SETTINGS)
+  return [...wanted].map(([name, settings]) => [
     `queue '${name}'`,
     async () => {
       if (isDeepStrictEqual(known.get(name), comparable(settings))) return

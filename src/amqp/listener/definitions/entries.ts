@@ -106,7 +106,7 @@ export const READERS: { [Name in Section]: (entry: Entry<Name>, context: Context
       return context.note('it has no effect, because its name is reserved')
     checkExchangeType(entry.type)
     hostOf(context).exchanges.set(name, readExchange({ ...entry, autoDelete: entry.auto_delete }))
-    noteUnused(context, 'argument', Object.keys(entry.arguments), ['alternate-exchange'])
+    noteUnused(context, 'argument', Object.keys(entry.arguments), ['alternate-exchange', 'x-delayed-type'])
   },
 
   queues({ name, type, durable, auto_delete: autoDelete, arguments: given }, context) {

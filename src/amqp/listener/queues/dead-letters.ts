@@ -16,11 +16,14 @@ import {
 } from '../wire/tables.ts'
 import type { QueueArguments } from './settings.ts'
 
-export type Reason = 'rejected' | 'expired' | 'maxlen' | 'delivery_limit'
+/** `due` is only for the delay queue. */
+export type Reason = 'rejected' | 'expired' | 'maxlen' | 'delivery_limit' | 'due'
 
 export type DeadLetter = {
   message: Message
   keys: string[]
+  /** Where its routing begins, if not at the message's exchange. */
+  exchanges?: readonly string[]
   /** Whether it may go to a queue: a cycle needs a rejection or a publish, or it would never end. */
   mayEnter(queue: string): boolean
 }
@@ -74,7 +77,7 @@ export function deathsIn(headers: Table): Table[] {
 const tableIn = ({ type, bytes }: Field): Table[] => (type === 'F' ? [readTable(bytes)] : [])
 
 /** A native producer may have stored a `CC` that is no list. */
-function copiesOf(message: Message): string[] {
+export function copiesOf(message: Message): string[] {
   try {
     return keysIn(message, 'CC')
   } catch (error) {

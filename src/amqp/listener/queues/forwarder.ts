@@ -2,6 +2,7 @@
  * Moves the dead messages of one queue to the queues of their dead letters. A message whose letter cannot be stored now
  * is *held*: it stays taken, and is tried again. A letter is dropped only where RabbitMQ drops it (D10).
  */
+
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Complain } from '../../../platform/logger/complaints.ts'
 import type { Owned } from '../../../protocol/forwarding.ts'
@@ -10,6 +11,7 @@ import { counts } from '../counts.ts'
 import { isLargeBody, LISTENER_LIMITS } from '../limits.ts'
 import { type Message, sizeOf } from '../message.ts'
 import { Pending } from '../pending.ts'
+import { DELAY_QUEUE, dueLetterOf } from '../routing/delays.ts'
 import { Alarm } from './alarm.ts'
 import type { ClusterStore } from './cluster-store.ts'
 import { type DeadLetter, deadLetterOf, type Reason } from './dead-letters.ts'
@@ -51,7 +53,9 @@ export type ForwarderHost = {
   targetsOf(letter: DeadLetter, source: Source): Target[]
   /** Why the queue may pass on no letters now, or null. */
   whyStopped(source: Source): string | null
-  /** It rises whenever `targetsOf`, `whyStopped`, or what a target takes, may have changed. */
+  /** Whether clients may be about to declare again the routes that a delayed message has lost with a term. */
+  mayLackRoutes(entry: Entry): boolean
+  /** It rises whenever one of these three, or what a target takes, may have changed. */
   routingVersion(): number
 }
 
@@ -143,6 +147,7 @@ export class Forwarder {
   }
 
   #letterOf(message: Message, reason: Reason): DeadLetter {
+    if (reason === 'due') return dueLetterOf(message)
     return deadLetterOf(message, this.#source.name, this.#source.settings.arguments, reason)
   }
 
@@ -202,8 +207,7 @@ export class Forwarder {
     const routed = this.#host.targetsOf(letter, this.#source).filter((target) => !dead.reached?.includes(target))
     const whyUnrouted = this.#host.whyStopped(this.#source) ?? this.#whyUnrouted(dead, letter, routed)
     const why = whyUnrouted ?? this.#whyWaits(dead, routed)
-    if (why !== null && why !== dead.loggedWhy)
-      this.#host.complain('dead letters wait in their queue', { queue: this.#source.name, why })
+    if (why !== null && why !== dead.loggedWhy) this.#complain((what) => `${what}s wait in their queue`, why)
     dead.loggedWhy = why
     dead.route = whyUnrouted === null ? `\n${routed.map(({ name }) => name).join('\n')}` : UNROUTED
     const isSent = why === null && !(isNew && this.#held.has(dead.route))
@@ -225,8 +229,9 @@ export class Forwarder {
     return isAtLeastOnce(this.#source.settings)
   }
 
-  #whyUnrouted({ entry, reached }: Dead, letter: DeadLetter, routed: readonly Target[]): string | null {
-    if (this.#isAtLeastOnce && routed.length === 0 && !reached?.length) return this.#whyNoRoute(letter)
+  #whyUnrouted({ entry, reason, reached }: Dead, letter: DeadLetter, routed: readonly Target[]): string | null {
+    const needsRoute = reason === 'due' ? this.#host.mayLackRoutes(entry) : this.#isAtLeastOnce
+    if (needsRoute && routed.length === 0 && !reached?.length) return this.#whyNoRoute(letter)
     return isJob(entry) ? (routed.find(({ store }) => store.isShared)?.store.whyNot(letter.message) ?? null) : null
   }
 
@@ -291,8 +296,14 @@ export class Forwarder {
   }
 
   #noteDropped(count: number, why: string): void {
-    counts.dropped.dead_letter += count
-    if (count > 0) this.#host.complain('dropped a dead letter', { queue: this.#source.name, why })
+    counts.dropped[this.#source.name === DELAY_QUEUE ? 'unroutable' : 'dead_letter'] += count
+    if (count > 0) this.#complain((what) => `dropped a ${what}`, why)
+  }
+
+  #complain(textOf: (what: string) => string, why: string): void {
+    const { name: queue } = this.#source
+    if (queue === DELAY_QUEUE) this.#host.complain(textOf('delayed message'), { why })
+    else this.#host.complain(textOf('dead letter'), { queue, why })
   }
 
   #hold(dead: Dead): void {

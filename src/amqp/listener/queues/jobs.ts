@@ -123,11 +123,12 @@ export function messageOf({ meta, payload, message, large }: Data, queue: string
   if (large !== undefined) return { ...headOf(meta, (large as Large).as === 'json', queue), body: Buffer.alloc(0) }
   const value = payload === undefined ? message : payload
   const isJson = typeof value !== 'string' && !(value instanceof Uint8Array || value instanceof Utf8Text)
-  const { exchange, routingKey, properties, raw, hiddenKeys, oldDeaths } = headOf(meta, isJson, queue)
+  const { exchange, routingKey, properties, raw, hiddenKeys, oldDeaths, delayedBy } = headOf(meta, isJson, queue)
   const body = value instanceof Utf8Text ? value.bytes : Buffer.from(isJson ? jsonOf(value) : (value as string))
   const made: Message = { exchange, routingKey, properties, raw, body }
   if (hiddenKeys !== undefined) made.hiddenKeys = hiddenKeys
   if (oldDeaths !== undefined) made.oldDeaths = oldDeaths
+  if (delayedBy !== undefined) made.delayedBy = delayedBy
   if (isLargeBody(body.length)) made.payload = value
   return made
 }
@@ -152,6 +153,7 @@ function headOf(meta: unknown, isJson: boolean, queue: string): Head {
     properties,
     raw: writeProperties(properties),
     hiddenKeys: hiddenKeysIn(meta),
+    delayedBy: Array.isArray(meta.delayed_by) ? meta.delayed_by.filter(isShort) : undefined,
     oldDeaths: typeof meta.old_deaths === 'number' && meta.old_deaths >= 1 ? meta.old_deaths : undefined,
   }
   if (!isJson) lastHead = { meta, head }

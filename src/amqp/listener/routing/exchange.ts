@@ -16,6 +16,8 @@ export type ExchangeSettings = {
   internal: boolean
   /** It gets the messages that no binding matches. */
   alternate: string | null
+  /** For `x-delayed-message`. `type` is then its `x-delayed-type`. */
+  delayed?: true
 }
 
 export type Binding = BindingEnds & { key: string } & BindingArguments & Owned

@@ -1,8 +1,10 @@
 /** The exchanges and bindings of one virtual host, in memory. It knows queues only by their names. */
+
 import { alternateByPolicy, type Policy } from '../definitions/policies.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
 import { refuse } from '../wire/refusal.ts'
+import { DELAY_QUEUE, delayOf } from './delays.ts'
 import { Address, type Binding, EXCHANGE_TYPES, Exchange, type ExchangeSettings, idOf } from './exchange.ts'
 
 /** Indexing all bindings at once could take so long that a standby takes over. */
@@ -150,14 +152,25 @@ export class Exchanges {
     return { exchanges: [...exchanges], bindings: [...bindings] }
   }
 
-  /** The names of the queues for a message. @param keys its routing key, and those of `CC` and `BCC` */
-  route(message: Message, keys: readonly string[]): Set<string> {
+  /**
+   * The names of the queues for a message. If the delay queue is among them, the message gets its `delayedBy`.
+   * @param keys its routing key, and those of `CC` and `BCC`
+   */
+  route(message: Message, keys: readonly string[], from: readonly string[] = [message.exchange]): Set<string> {
     const [address, queues] = [new Address(message, keys), new Set<string>()]
-    const reached = new Set([message.exchange])
+    const reached = new Set(from)
+    let delayedBy: string[] | undefined
     for (const name of reached) {
-      if (name === '') for (const key of keys) queues.add(key)
+      if (name === '') for (const key of keys) if (key !== DELAY_QUEUE) queues.add(key)
       const exchange = this.#byName.get(name)
       if (exchange === undefined) continue
+      if (exchange.settings.delayed && (delayedBy !== undefined || delayOf(message) !== 0)) {
+        delayedBy ??= []
+        delayedBy.push(name)
+        message.delayedBy = delayedBy
+        queues.add(DELAY_QUEUE)
+        continue
+      }
       const { found, steps } = exchange.search(address)
       this.#steps += steps
       for (const destination of found) (destination.to === 'queue' ? queues : reached).add(destination.name)

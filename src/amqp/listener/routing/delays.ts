@@ -1,0 +1,63 @@
+/**
+ * Exchanges of the type `x-delayed-message`. A message with `x-delay` waits as a delayed job in the *delay queue*, a
+ * replicated queue of its virtual host that no client can name. When it is due, it moves on as a dead letter does. So,
+ * as with RabbitMQ's plug-in, bindings, TTLs and lengths apply at the end of the delay (D17).
+ */
+import type { Data } from '../../../protocol/envelope.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { headersOf, type Message, withHeaders } from '../message.ts'
+import type { Consumer } from '../queues/consumers.ts'
+import { copiesOf, type DeadLetter } from '../queues/dead-letters.ts'
+import type { QueueSettings } from '../queues/settings.ts'
+import { fieldIn, fieldOf, plainOf, without } from '../wire/tables.ts'
+
+/** Line breaks are removed from the names that clients give. */
+export const DELAY_QUEUE = '\rdelayed'
+
+/** Nobody can declare this exchange. So an older listener, which takes the queue for a plain one, drops nothing. */
+export const DELAY_SETTINGS: QueueSettings = {
+  durable: true,
+  exclusive: false,
+  auto_delete: false,
+  arguments: { 'x-dead-letter-exchange': 'amq.delayed', 'x-dead-letter-strategy': 'at-least-once' },
+}
+
+/** It only makes the delay queue take its due messages. The queue forwards those, and never delivers one. */
+export const DELAY_CONSUMER: Consumer = {
+  isExclusive: true,
+  credit: () => LIMITS.leaseJobs,
+  hasRivals: () => true,
+  deliver() {},
+  onMissed() {},
+  onCancelled() {},
+}
+
+/** @returns the ms; 0 if there is no delay, and NaN if the header is no number */
+export function delayOf(message: Message): number {
+  const field = message.properties.headers?.includes('x-delay') ? fieldIn(headersOf(message), 'x-delay') : undefined
+  if (field === undefined) return 0
+  return Math.max(0, Math.trunc(Number(field.type === 'x' ? `${field.bytes}` : plainOf(field))))
+}
+
+export const whyNoDelay = (message: Message): string | null =>
+  delayOf(message) <= LIMITS.delayMs ? null : `x-delay must be a number of ms up to ${LIMITS.delayMs}`
+
+export const withDelay = ({ meta, payload }: Data, message: Message): Data => ({
+  delay_ms: delayOf(message),
+  meta: { ...(meta as Data), delayed_by: message.delayedBy },
+  payload,
+})
+
+/** As in the plug-in, the header becomes negative, so that no exchange delays the message again. */
+export function dueLetterOf(message: Message): DeadLetter {
+  const { routingKey, hiddenKeys = [], delayedBy = [] } = message
+  return {
+    message: withHeaders(message, [
+      ...without(headersOf(message), 'x-delay'),
+      ['x-delay', fieldOf(-delayOf(message) || 0)],
+    ]),
+    keys: [routingKey, ...copiesOf(message), ...hiddenKeys],
+    exchanges: delayedBy,
+    mayEnter: () => true,
+  }
+}

@@ -1,0 +1,112 @@
+/** Exchanges of the type x-delayed-message. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import '../../../sim/virtual/seam.ts'
+import { deadTo, IN_MEMORY, KINDS, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
+
+const TYPE = 'x-delayed-message'
+const TOPIC = { arguments: { 'x-delayed-type': 'topic' } }
+const LATER = {
+  definitions: {
+    exchanges: [{ name: 'later', type: TYPE, ...TOPIC }],
+    queues: [{ name: 'q' }],
+    bindings: [{ source: 'later', destination: 'q', destination_type: 'queue', routing_key: 'q.*' }],
+    policies: [{ name: 'not for the delay queue', pattern: 'delayed', definition: { 'max-length': 0 } }],
+  },
+}
+
+function delay({ channel }: Pick<Scene, 'channel'>, ms: unknown, { exchange = 'later', key = 'q.1', ...options } = {}) {
+  channel.publish(exchange, key, Buffer.from(`${ms}`), { headers: { 'x-delay': ms }, ...options })
+  return channel.waitForConfirms()
+}
+
+virtualTest('messages arrive when their delays end, with a negative header and no death', LATER, async (scene) => {
+  const got = await scene.collect('q')
+  for (const ms of [3000, '2000', 1000.5, 0, -5, undefined]) await delay(scene, ms)
+  await sleep(900)
+  assert.deepEqual(textsOf(got.splice(0)), ['0', '-5', 'undefined'])
+  for (const ms of [1000, 2000, 3000]) {
+    await sleep(1000)
+    const seen = got
+      .splice(0)
+      .map(({ fields, properties }) => [fields.exchange, fields.redelivered, properties.headers])
+    assert.deepEqual(seen, [['later', false, { 'x-delay': -ms }]])
+  }
+  assert.equal(Math.max(...Object.values((await scene.counts()).dropped)), 0)
+})
+
+for (const [kind, options] of KINDS) {
+  virtualTest(`bindings, purges and TTLs count only after the delay (${kind})`, LATER, async (scene) => {
+    const { channel, declare, depth } = scene
+    await delay(scene, 5000, { expiration: 1000 } as object)
+    await channel.purgeQueue('q')
+    await declare({ late: options })
+    await channel.bindQueue('late', 'later', '#')
+    for (const [ms, count] of [
+      [4500, 0],
+      [1000, 1],
+      [1000, 0],
+    ]) {
+      await sleep(ms)
+      assert.deepEqual([await depth('q'), await depth('late')], [count, count])
+    }
+  })
+
+  virtualTest(`a dead letter is delayed once, also behind another exchange (${kind})`, LATER, async (scene) => {
+    const { channel, declare, get, drain } = scene
+    await declare({ work: { ...options, ...deadTo('q.2'), deadLetterExchange: 'amq.fanout' }, copy: {} })
+    await channel.bindExchange('later', 'amq.fanout', '')
+    await channel.bindQueue('copy', 'amq.fanout', '')
+    await delay(scene, 1000, { exchange: '', key: 'work' })
+    channel.reject(await get('work'), false)
+    assert.deepEqual([await drain('copy'), await drain('q')], [['1000'], []])
+    await sleep(1000 + SETTLE_MS)
+    assert.deepEqual([await drain('copy'), await drain('q')], [[], ['1000']])
+  })
+}
+
+virtualTest('after a takeover, a due message waits a minute for its route', {}, async (scene) => {
+  const transient = { ...TOPIC, durable: false }
+  await scene.channel.assertExchange('later', TYPE, transient)
+  await delay(scene, 1000)
+  await delay(scene, 1001, { key: 'none' })
+  const { channel, declare, drain } = await scene.restart()
+  await sleep(50_000)
+  await channel.assertExchange('later', TYPE, transient)
+  await declare({ q: IN_MEMORY })
+  await channel.bindQueue('q', 'later', 'q.*')
+  await sleep(SETTLE_MS)
+  assert.deepEqual([await drain('q'), (await scene.counts()).dropped.unroutable], [['1000'], 0])
+  await sleep(10_000)
+  assert.equal((await scene.counts()).dropped.unroutable, 1)
+  assert.match(scene.cluster.trace.join(), /no queue for the key 'none'","msg":"dropped a delayed message/)
+})
+
+virtualTest('a wrong declaration or delay is refused by name', LATER, async ({ newChannel }) => {
+  const cases = [
+    [TYPE, {}, /needs the argument x-delayed-type/],
+    [TYPE, { 'x-delayed-type': TYPE }, /needs direct or fanout/],
+    [TYPE, { 'x-delayed-type': 'direct' }, /inequivalent arg 'x-delayed-type'/],
+    ['topic', {}, /inequivalent arg 'type'/],
+  ] as const
+  for (const [type, given, expected] of cases)
+    await assert.rejects((await newChannel()).assertExchange('later', type, { arguments: given }), expected)
+  for (const ms of ['soon', 2 ** 40]) {
+    const channel = await newChannel()
+    delay({ channel }, ms).catch(() => {})
+    assert.match(`${await once(channel, 'error')}`, /406.*x-delay must be a number/)
+  }
+})
+
+virtualTest('clients cannot name the delay queue, and it returns after a native deletion', LATER, async (scene) => {
+  scene.channel.sendToQueue('\rdelayed', Buffer.of(), { mandatory: true })
+  await once(scene.channel, 'return')
+  await assert.rejects((await scene.newChannel()).purgeQueue('\rdelayed'), /404/)
+  const { queue } = (await scene.client.call('queues', {})).queues.find((one) => one.queue !== 'q')!
+  await scene.client.call('queue.delete', { queue })
+  await sleep(5000)
+  await delay(scene, 10)
+  await sleep(1000)
+  assert.deepEqual(await scene.drain('q'), ['10'])
+})
