@@ -248,6 +248,7 @@ services:
     environment: &listening
       <<: *environment
       AMQP_PORT: 5672
+      AMQP_CONSUMER_TIMEOUT_MS: ${AMQP_CONSUMER_TIMEOUT_MS:-}
       AMQP_DEFINITIONS: ${AMQP_DEFINITIONS:+/definitions.json}
       RABBITMQ_DEFAULT_USER: ${RABBITMQ_DEFAULT_USER:-}
       RABBITMQ_DEFAULT_PASS: ${RABBITMQ_DEFAULT_PASS:-}

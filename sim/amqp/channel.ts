@@ -13,8 +13,8 @@ export type Verdict = 'ack' | 'reject' | 'requeue'
 export type Delivery = { message: Message; copy: Copy | null }
 export type ConsumeOptions = { noAck?: boolean; isHung?: boolean }
 
-/** The ids of `tx.select` and `tx.commit`, for which amqplib has no functions. That of each reply is one higher. */
-const TX = { select: 0x5a000a, commit: 0x5a0014 }
+/** The ids of the methods of `tx`, for which amqplib has no functions. That of each reply is one higher. */
+const TX = { select: 0x5a000a, commit: 0x5a0014, rollback: 0x5a001e }
 
 export function callTx(channel: object, method: keyof typeof TX): Promise<unknown> {
   return (channel as { rpc(id: number, fields: object, reply: number): Promise<unknown> }).rpc(

@@ -12,6 +12,7 @@ const argumentsOf = (plan: QueuePlan): Data => ({
   'x-max-length': plan.maxLength,
   'x-overflow': plan.overflow,
   'x-delivery-limit': plan.deliveryLimit,
+  'x-consumer-timeout': plan.consumerTimeout,
   'x-max-priority': plan.maxPriority,
   'x-single-active-consumer': plan.singleActive,
   'x-dead-letter-strategy': plan.atLeastOnce ? 'at-least-once' : undefined,

@@ -48,7 +48,7 @@ export const AMQP_CASES: readonly string[] = [
   ...['clock is wrong', 'message refused', 'message erased', 'channel erased', 'queue expired', 'queue purged'],
   ...['queue deleted by a client', 'queue deleted with its last consumer', 'step done', 'level has risen'],
   ...['listener takes ahead', 'worker takes ahead', 'direct connection closes'],
-  ...['message stored in pieces', 'upload ended early'],
+  ...['message stored in pieces', 'upload ended early', 'ack timed out'],
   ...['workers stopped', 'attempt failed: job_dead', 'attempt failed: step_changed'],
 ]
 

@@ -7,7 +7,7 @@ const QUEUES = 'amqp/listener/queues'
 const CHANNELS = 'amqp/listener/channels'
 const ACCESS = 'amqp/listener/access'
 const DEFINITIONS = 'amqp/listener/definitions'
-const DELAYS = 'amqp/listener/routing/delays.js'
+const DELAYS = `${QUEUES}/delays.js`
 const STORE = `${QUEUES}/cluster-store.js`
 const LETTERS = `${QUEUES}/letter-sender.js`
 const STOCK = `${QUEUES}/stock.js`
@@ -182,6 +182,8 @@ const ROWS: readonly Row[] = [
   ['x-delay: it ends early', 'delayedExchange', DELAYS, 'delay_ms: delayOf(message)', 'delay_ms: 1'],
   ['x-delay: BCC is forgotten', 'delayedExchange', DELAYS, ', ...hiddenKeys]', ']'],
   ['x-delay: a full queue drops the message', 'delayedExchange', DELAYS, "'at-least-once'", "'at-most-once'"],
+  ['x-consumer-timeout: it ends early', 'forgottenAcks', `${CHANNELS}/ack-timer.js`, 'now() + ms', 'now()'],
+  ['x-consumer-timeout: it never ends', 'forgottenAcks', `${CHANNELS}/ack-timer.js`, 'isStalled ? 0 : now', '0'],
 ]
 
 export const LISTENER_MUTANTS: readonly Mutant[] = ROWS.map(([name, program, file, find, replace]) => ({

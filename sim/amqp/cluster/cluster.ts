@@ -46,6 +46,7 @@ export type ClusterOptions = {
   level?: number
   /** With this, the listeners admit only the keys in that folder. The rest of the cluster stays open. */
   keysDir?: string
+  consumerTimeoutMs?: number
   definitions?: Cluster['definitions']
   amqpDefaults?: Config['amqpDefaults']
 }
@@ -78,7 +79,7 @@ export class Cluster {
   #folder: string | null = null
   #config = CONFIG
   #restore = (): void => {}
-  #access: Partial<Config> = {}
+  #forListeners: Partial<Config> = {}
 
   constructor(seed: number) {
     this.scheduler = new Scheduler(seed)
@@ -96,7 +97,8 @@ export class Cluster {
 
   /** Starts all processes, and runs `main` once a listener is active. @throws the first error of any process */
   async run(options: ClusterOptions, main: () => Promise<unknown>): Promise<void> {
-    if (options.keysDir !== undefined) this.#access = { access: 'keys', keysDir: options.keysDir }
+    if (options.keysDir !== undefined) this.#forListeners = { access: 'keys', keysDir: options.keysDir }
+    this.#forListeners.consumerTimeoutMs = options.consumerTimeoutMs ?? 0
     this.definitions = { ...options.definitions }
     this.amqpDefaults = options.amqpDefaults ?? {}
     const [usual, { pieceBytes }] = [{ ...LISTENER_LIMITS }, TRANSFER]
@@ -142,7 +144,7 @@ export class Cluster {
     const [name, port, stoppers] = [`listener-${index + 1}`, FIRST_PORT + index, [] as (() => unknown)[]]
     const process = this.scheduler.spawn(name, async () => {
       const defined = { amqpDefaults: this.amqpDefaults, amqpDefinitions: this.#writeDefinitions() }
-      const config = { ...this.#config, ...this.#access, ...defined, name, amqpPort: port }
+      const config = { ...this.#config, ...this.#forListeners, ...defined, name, amqpPort: port }
       started.counters = counts.dropped
       started.listener = await startListener({ ...this.#role(), config, onStop: (one) => void stoppers.unshift(one) })
     })

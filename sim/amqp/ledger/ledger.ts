@@ -97,6 +97,7 @@ export class Ledger {
     if (copy.holder?.isOpen && copy.holder.term === this.term.n && !queue.asked.has('native work'))
       fail('doubled', `${copy} is with two consumers`)
     copy.holder = receiver
+    copy.heldSince = performance.now()
     if (queue.plan.inMemory) copy.attempts++
     return copy
   }

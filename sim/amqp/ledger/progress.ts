@@ -25,6 +25,9 @@ export function watchProgress(ledger: Ledger, mostUnacked: () => number): () => 
 function* overdueIn(queue: QueueRecord, termSince: number, mostUnacked: number): Generator<string> {
   const [{ plan, ready, drops }, now] = [queue, performance.now()]
   if ([...queue.jobs.values()].filter(({ holder }) => holder?.isOpen).length >= mostUnacked) return
+  for (const copy of queue.jobs.values())
+    if (copy.holder?.isOpen && now > copy.heldSince + (plan.consumerTimeout ?? now))
+      yield `${copy} is unacked beyond its time limit, in delivery ${copy.deliveries}`
   const consumers = [...queue.consumers].filter(({ receiver }) => receiver.isOpen)
   const isWanted = consumers.length > 0 && consumers[plan.singleActive ? 'every' : 'some'](({ isHung }) => !isHung)
   const waits = (copy: Copy): boolean =>

@@ -30,6 +30,7 @@ export type QueuePlan = {
   overflow?: string | undefined
   deliveryLimit?: number | undefined
   maxPriority?: number | undefined
+  consumerTimeout?: number
   singleActive?: boolean
   atLeastOnce?: boolean
   /** The queues that get its dead letters. */
@@ -83,6 +84,7 @@ export class Copy {
   attempts = 0
   deliveries = 0
   holder: Receiver | null = null
+  heldSince = 0
   readonly verdicts = new Set<'ack' | 'reject'>()
   /** Whether its last take has left at least `x-max-length` messages behind it. */
   wasExcess = false

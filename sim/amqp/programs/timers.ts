@@ -1,4 +1,5 @@
-/** Delayed exchanges (D17). */
+/** Delayed exchanges (D17), and the time limit for acks (D18). */
+import { fail, NEVER } from '../ledger/records.ts'
 import type { Program } from '../stage.ts'
 
 /** One delayed message goes to several queues: a plain one, one with a TTL, a short one, and one in memory. */
@@ -28,4 +29,29 @@ export const delayedExchange: Program = async (stage) => {
       )
     }
   })
+}
+
+/** Consumers forget some messages. The time limit must give those to others, or to the dead letters. */
+export const forgottenAcks: Program = async (stage) => {
+  const { random, ledger } = stage
+  const consumerTimeout = random.pick([300, 2500])
+  const [queue] = await stage.declare(
+    { name: 'renders', consumerTimeout, deliveryLimit: stage.maybe(0.5, 1), deadTo: ['unrendered'] },
+    { name: 'unrendered' },
+  )
+  for (let left = 2; left > 0; left--)
+    stage.serve({ mayGet: /timed out/ }, async (channel) => {
+      let firstTakenAt = NEVER
+      channel.amqp.on('error', ({ message }: Error) => {
+        if (!message.includes('timed out')) return
+        ledger.count('ack timed out')
+        if (performance.now() < firstTakenAt + consumerTimeout) fail('wrong', 'a channel times out early')
+      })
+      await channel.amqp.prefetch(random.pick([0, 3]))
+      await channel.consume(queue, { isHung: true }, (delivery) => {
+        firstTakenAt = Math.min(firstTakenAt, delivery.copy?.takenAt ?? 0)
+        if (!stage.isBusy || random.chance(0.8)) channel.settle(delivery, 'ack')
+      })
+    })
+  stage.repeat({ pauseMs: 400 }, (channel) => channel.publish([queue]))
 }

@@ -21,6 +21,8 @@ export type TermOptions = {
   /** Missing if clients need no keys. */
   owners?: Owners
   defined?: ReadonlyMap<string, VhostDefinition>
+  /** The default time limit for acks; 0 is none. */
+  consumerTimeoutMs?: number
 }
 
 export class Common {

@@ -25,6 +25,9 @@ type Route =
   /** The publications up to `n` are copied to this exchange. */
   | { kind: 'position'; name: string; n: number }
 
+/** This virtual host always exists, and shares its names with native programs. */
+export const ROOT = '/'
+
 /** `vhost` is missing for `/`. */
 export type Place = { vhost?: string }
 export type Saved = Route & Place

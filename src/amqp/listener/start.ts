@@ -69,6 +69,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     address,
     secret,
     defined,
+    consumerTimeoutMs: config.consumerTimeoutMs,
     open: open ?? ((socket) => socket),
     admit: createLogins({
       client: forUsers,

@@ -27,6 +27,10 @@ export class Unread {
     this.#throttledAt = performance.now()
   }
 
+  isBehindSince(connection: object, time: number): boolean {
+    return (this.#since.get(connection) ?? Number.POSITIVE_INFINITY) <= time
+  }
+
   /** Whether a frame that was sent before this time may not have been handled yet. */
   mayPredate(time: number): boolean {
     const [earliest = Number.POSITIVE_INFINITY] = this.#since.values()

@@ -11,23 +11,23 @@ import { type Declarer, ownedBy } from './access/owners.ts'
 import { sendNamesOf } from './access/rights.ts'
 import type { Budget } from './budget.ts'
 import type { Common } from './common.ts'
-import { emptyVhost, ROOT, type VhostDefinition } from './definitions/definitions.ts'
-import { withPolicy } from './definitions/policies.ts'
+import { emptyVhost, type VhostDefinition } from './definitions/definitions.ts'
+import { alternateByPolicy, withPolicy } from './definitions/policies.ts'
 import type { LargeBodies } from './large/bodies.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
 import { EventCopier } from './own/events.ts'
 import { OWN_QUEUES, OwnRequests } from './own/requests.ts'
 import { ClusterStore } from './queues/cluster-store.ts'
+import { DELAY_QUEUE, DELAY_SETTINGS } from './queues/delays.ts'
 import { MemoryStore } from './queues/memory-store.ts'
 import type { Native, NativeView } from './queues/native.ts'
 import { Queue, type QueueHost } from './queues/queue.ts'
 import type { Loaded, ReplicatedQueues } from './queues/replicated.ts'
 import { isReplicated, type QueueSettings } from './queues/settings.ts'
-import { DELAY_QUEUE, DELAY_SETTINGS } from './routing/delays.ts'
 import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
 import { BINDINGS_PER_TURN, Exchanges, type Removed } from './routing/exchanges.ts'
-import type { Place, Saved, SavedRoutes } from './saved.ts'
+import { type Place, ROOT, type Saved, type SavedRoutes } from './saved.ts'
 import { isRefused, type Term } from './term.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
 
@@ -69,7 +69,7 @@ export class Vhost {
     this.place = isRoot ? {} : { vhost: name }
     this.defined = options.defined?.get(name) ?? emptyVhost()
     this.common = common
-    this.exchanges = new Exchanges(totals, this.defined.policies)
+    this.exchanges = new Exchanges(totals, (exchange) => alternateByPolicy(this.defined.policies, exchange))
     this.complain = (kind, fields) => complain(kind, { ...this.place, ...fields })
     this.term = term
     this.memory = memory

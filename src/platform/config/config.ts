@@ -67,6 +67,8 @@ export type Config = {
   amqpDefaults: AmqpDefaults
   /** The path of a file as RabbitMQ exports it; null if there is none. */
   amqpDefinitions: string | null
+  /** The default time limit for an AMQP consumer's ack; 0 for none. */
+  consumerTimeoutMs: number
   brokerUrls: string[]
   brokerBackUrls: string[]
   proxyInUrls: string[]
@@ -344,6 +346,7 @@ const VARIABLES = {
   RABBITMQ_DEFAULT_PASS: (text?: string): string | undefined => text,
   RABBITMQ_DEFAULT_VHOST: amqpName,
   AMQP_DEFINITIONS: path,
+  AMQP_CONSUMER_TIMEOUT_MS: whole(0, 999_999_999, 0),
   BROKER_URL: urls,
   BROKER_BACK_URL: urls,
   PROXY_IN_URL: urls,
@@ -439,6 +442,7 @@ function assemble(given: Given): Config {
       vhost: given.RABBITMQ_DEFAULT_VHOST,
     },
     amqpDefinitions: given.AMQP_DEFINITIONS === undefined ? null : resolve(given.AMQP_DEFINITIONS),
+    consumerTimeoutMs: given.AMQP_CONSUMER_TIMEOUT_MS,
     brokerUrls: given.BROKER_URL ?? given.KEY_FILE?.broker ?? [local(brokerPort)],
     brokerBackUrls: given.BROKER_BACK_URL ?? [local(brokerBackPort)],
     proxyInUrls: given.PROXY_IN_URL ?? [local(proxyInPort)],

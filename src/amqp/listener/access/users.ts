@@ -1,8 +1,8 @@
 /** The users that the variables or the definitions name, with RabbitMQ's permissions. They never enter the cluster. */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
-import type { Pattern } from '../definitions/patterns.ts'
 import type { Exchange } from '../routing/exchange.ts'
 import { refuse } from '../wire/refusal.ts'
+import type { Pattern } from './patterns.ts'
 
 const SALT_BYTES = 4
 /** The length of a salt and its hash. */

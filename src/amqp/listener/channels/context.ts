@@ -6,11 +6,11 @@ import type { Login } from '../access/logins.ts'
 import type { Guard } from '../access/rights.ts'
 import type { Access, Permissions } from '../access/users.ts'
 import type { Budget } from '../budget.ts'
-import { ROOT } from '../definitions/definitions.ts'
 import type { Message } from '../message.ts'
 import type { Pending } from '../pending.ts'
 import type { Queue } from '../queues/queue.ts'
 import type { Exchange } from '../routing/exchange.ts'
+import { ROOT } from '../saved.ts'
 import type { Vhost } from '../vhost.ts'
 import { type Refusal, refuse } from '../wire/refusal.ts'
 import { Work } from './work.ts'
@@ -62,7 +62,7 @@ export class ChannelContext {
   /** Whether the client has asked to close it. It then gets no deliveries, but still its last confirms. */
   isClosing = false
   isClosed = false
-  readonly #id: number
+  readonly id: number
 
   constructor(link: Link, id: number, fail: (refusal: Refusal) => void) {
     this.link = link
@@ -72,11 +72,11 @@ export class ChannelContext {
     this.reachesCluster = link.vhost.name === ROOT && link.login.defined?.isUnlimited !== false
     this.fail = fail
     this.work = new Work(link.vhost.common.heldAcks)
-    this.#id = id
+    this.id = id
   }
 
   send(name: string, fields?: object, message?: Message): void {
-    if (!this.isClosed) this.link.send(this.#id, name, fields, message)
+    if (!this.isClosed) this.link.send(this.id, name, fields, message)
   }
 
   queueName(given: string): string {

@@ -114,6 +114,11 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
     queue = await vhost.declareQueue(name, settings, link, link.login.owner)
     if (queue.owner !== (settings.exclusive ? link : null)) channel.refuseLocked(queue)
     checkSame(`queue '${queue.name}' in vhost '${vhost.name}'`, comparable(queue.declared), comparable(settings))
+    const timeout = settings.arguments['x-consumer-timeout']
+    if (timeout !== undefined && timeout !== queue.declared.arguments['x-consumer-timeout'])
+      vhost.complain('x-consumer-timeout has no effect on a queue that exists; give it to the consumer', {
+        queue: name,
+      })
     if (queue.owners !== undefined) await vhost.shareQueue(queue, link.login.owner)
   }
   channel.lastQueue = queue.name

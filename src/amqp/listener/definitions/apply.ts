@@ -4,9 +4,9 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { Common } from '../common.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
+import { DELAY_QUEUE, DELAY_SETTINGS } from '../queues/delays.ts'
 import type { Loaded } from '../queues/replicated.ts'
-import { comparable, isReplicated } from '../queues/settings.ts'
-import { DELAY_QUEUE, DELAY_SETTINGS } from '../routing/delays.ts'
+import { comparable, isReplicated, type QueueSettings } from '../queues/settings.ts'
 import { idOf } from '../routing/exchange.ts'
 import { conditionOf } from '../routing/headers.ts'
 import type { Saved } from '../saved.ts'
@@ -61,15 +61,17 @@ function exchangeSteps({ vhost, routes }: Host, { saved }: Common, reserve: Rese
   ])
 }
 
+const allOf = (settings: QueueSettings): object => ({ ...settings.arguments, ...comparable(settings) })
+
 function queueSteps({ vhost, routes, queues }: Host, { replicated }: Common): Step[] {
-  const known = new Map(queues.map(({ name, settings }) => [name, comparable(settings)]))
+  const known = new Map(queues.map(({ name, settings }) => [name, allOf(settings)]))
   const wanted = new Map(vhost.defined.queues)
   if (routes.some((route) => route.kind === 'exchange' && route.settings.delayed))
     wanted.set(DELAY_QUEUE, DELAY_SETTINGS)
   return [...wanted].map(([name, settings]) => [
     `queue '${name}'`,
     async () => {
-      if (isDeepStrictEqual(known.get(name), comparable(settings))) return
+      if (isDeepStrictEqual(known.get(name), allOf(settings))) return
       if (known.has(name)) throw new Error(DIFFERS)
       if (isReplicated(settings)) queues.push(await replicated.create({ name, ...vhost.place }, settings, {}))
     },

@@ -4,9 +4,6 @@ import type { QueueSettings } from '../queues/settings.ts'
 import type { Binding, ExchangeSettings } from '../routing/exchange.ts'
 import type { Policy } from './policies.ts'
 
-/** This virtual host always exists, and shares its names with native programs. */
-export const ROOT = '/'
-
 export type VhostDefinition = {
   exchanges: Map<string, ExchangeSettings>
   queues: Map<string, QueueSettings>

@@ -1,17 +1,19 @@
 /** What each entry of a definitions file means. A reader throws a `Refusal` for what would not be honoured. */
+
 import { quote } from '../../../protocol/errors.ts'
 import { EVENTS_EXCHANGE } from '../../../protocol/forwarding.ts'
 import { RPC_QUEUE } from '../../services/rpc-handler.ts'
+import { type Pattern, readPattern } from '../access/patterns.ts'
 import { HASH_BYTES, hashOf, type PasswordHash, Permissions, type User } from '../access/users.ts'
 import { readSettings } from '../queues/settings.ts'
 import type { Binding } from '../routing/exchange.ts'
 import { BUILT_IN_TYPES } from '../routing/exchanges.ts'
 import { conditionOf, readBindingArguments } from '../routing/headers.ts'
 import { checkExchangeType, readExchange } from '../routing/settings.ts'
+import { ROOT } from '../saved.ts'
 import { refuse } from '../wire/refusal.ts'
 import { fieldOf } from '../wire/tables.ts'
-import { type Definitions, emptyVhost, ROOT, type VhostDefinition } from './definitions.ts'
-import { type Pattern, readPattern } from './patterns.ts'
+import { type Definitions, emptyVhost, type VhostDefinition } from './definitions.ts'
 import { addToPolicy, type Policy } from './policies.ts'
 import { type Entry, isEmpty, type Section } from './schemas.ts'
 

@@ -1,17 +1,19 @@
 /** Reads the JSON of a definitions file. Every part of it is honoured, or is named in a problem or in a note. */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { AmqpDefaults } from '../../../platform/config/config.ts'
 import { closest } from '../../../protocol/closest.ts'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
+import { EVERYTHING } from '../access/patterns.ts'
 import { hashOf, Permissions, type User } from '../access/users.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { isReplicated } from '../queues/settings.ts'
+import { ROOT } from '../saved.ts'
 import { Refusal } from '../wire/refusal.ts'
-import { type Definitions, emptyVhost, ROOT } from './definitions.ts'
+import { type Definitions, emptyVhost } from './definitions.ts'
 import { type Context, READERS } from './entries.ts'
-import { EVERYTHING } from './patterns.ts'
 import { IDENTITY, isEmpty, SCHEMAS, type Section } from './schemas.ts'
 
 const SECTIONS = Object.keys(READERS) as Section[]

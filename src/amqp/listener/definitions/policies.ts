@@ -1,9 +1,10 @@
 /** Policies give further arguments to the queues and exchanges whose names they match. They are never stored. */
+
+import type { Pattern } from '../access/patterns.ts'
 import { checkArguments, NAME } from '../arguments.ts'
 import { QUEUE_RULES, type QueueArguments, type QueueSettings } from '../queues/settings.ts'
 import type { Arguments } from '../wire/methods.ts'
 import { refuse } from '../wire/refusal.ts'
-import type { Pattern } from './patterns.ts'
 
 export const POLICY_TARGETS = ['all', 'queues', 'classic_queues', 'quorum_queues', 'streams', 'exchanges'] as const
 
@@ -18,7 +19,7 @@ export type Policy = {
 
 const FOR_QUORUM_QUEUES = ['x-delivery-limit', 'x-dead-letter-strategy']
 const FOR_QUEUES = [
-  ...['x-message-ttl', 'x-expires', 'x-max-length', 'x-overflow'],
+  ...['x-message-ttl', 'x-expires', 'x-max-length', 'x-overflow', 'x-consumer-timeout'],
   ...['x-dead-letter-exchange', 'x-dead-letter-routing-key', ...FOR_QUORUM_QUEUES],
 ]
 /** These say where and how RabbitMQ stores a queue. */

@@ -16,9 +16,12 @@ export type QueueArguments = {
   'x-single-active-consumer'?: boolean
   'x-max-priority'?: number
   'x-queue-type'?: string
+  'x-consumer-timeout'?: number
 }
 
 export type QueueSettings = { durable: boolean; exclusive: boolean; auto_delete: boolean; arguments: QueueArguments }
+
+export const CONSUMER_RULES = { 'x-consumer-timeout': between(1, Number.MAX_SAFE_INTEGER) }
 
 export const QUEUE_RULES: Record<keyof QueueArguments, Rule> = {
   'x-message-ttl': between(0, LONGEST_TTL_MS),
@@ -32,8 +35,10 @@ export const QUEUE_RULES: Record<keyof QueueArguments, Rule> = {
   'x-single-active-consumer': oneOf(true, false),
   'x-max-priority': between(0, 255),
   'x-queue-type': oneOf('classic', 'quorum'),
+  ...CONSUMER_RULES,
 }
-const NAMES = Object.keys(QUEUE_RULES) as (keyof QueueArguments)[]
+/** As in RabbitMQ, two declarations may differ in the time limit for acks. */
+const NAMES = Object.keys(QUEUE_RULES).filter((name) => name !== 'x-consumer-timeout') as (keyof QueueArguments)[]
 
 type Declaration = Pick<Methods['QueueDeclare'], 'durable' | 'exclusive' | 'autoDelete' | 'arguments'>
 

@@ -1,10 +1,9 @@
 /** The exchanges and bindings of one virtual host, in memory. It knows queues only by their names. */
 
-import { alternateByPolicy, type Policy } from '../definitions/policies.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
+import { DELAY_QUEUE, delayOf } from '../queues/delays.ts'
 import { refuse } from '../wire/refusal.ts'
-import { DELAY_QUEUE, delayOf } from './delays.ts'
 import { Address, type Binding, EXCHANGE_TYPES, Exchange, type ExchangeSettings, idOf } from './exchange.ts'
 
 /** Indexing all bindings at once could take so long that a standby takes over. */
@@ -15,6 +14,7 @@ export const BUILT_IN_TYPES: ReadonlyMap<string, string> = new Map([
   ['amq.match', 'headers'],
 ])
 
+type AlternateByPolicy = (exchange: string) => string | null
 type Totals = { exchanges: number; bindings: number }
 
 export const BUILT_IN: Omit<ExchangeSettings, 'type'> = {
@@ -37,14 +37,14 @@ export class Exchanges {
   readonly #byName = new Map<string, Exchange>()
   readonly #incoming = { queue: new Map<string, Set<Binding>>(), exchange: new Map<string, Set<Binding>>() }
   readonly #totals: Totals
-  readonly #policies: readonly Policy[]
+  readonly #alternateByPolicy: AlternateByPolicy
   #steps = 0
   #changes = 0
 
   /** @param totals the counts of all virtual hosts, without their built-in exchanges */
-  constructor(totals: Totals = { exchanges: 0, bindings: 0 }, policies: readonly Policy[] = []) {
+  constructor(totals: Totals = { exchanges: 0, bindings: 0 }, alternateByPolicy: AlternateByPolicy = () => null) {
     this.#totals = totals
-    this.#policies = policies
+    this.#alternateByPolicy = alternateByPolicy
     for (const [name, type] of BUILT_IN_TYPES) this.addBuiltIn(name, type)
   }
 
@@ -79,7 +79,7 @@ export class Exchanges {
   }
 
   #add(name: string, settings: ExchangeSettings): Exchange {
-    const exchange = new Exchange(name, settings, alternateByPolicy(this.#policies, name))
+    const exchange = new Exchange(name, settings, this.#alternateByPolicy(name))
     this.#byName.set(name, exchange)
     this.#changes++
     return exchange

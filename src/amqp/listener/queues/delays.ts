@@ -6,10 +6,10 @@
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { headersOf, type Message, withHeaders } from '../message.ts'
-import type { Consumer } from '../queues/consumers.ts'
-import { copiesOf, type DeadLetter } from '../queues/dead-letters.ts'
-import type { QueueSettings } from '../queues/settings.ts'
 import { fieldIn, fieldOf, plainOf, without } from '../wire/tables.ts'
+import type { Consumer } from './consumers.ts'
+import { copiesOf, type DeadLetter } from './dead-letters.ts'
+import type { QueueSettings } from './settings.ts'
 
 /** Line breaks are removed from the names that clients give. */
 export const DELAY_QUEUE = '\rdelayed'
