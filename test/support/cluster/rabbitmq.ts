@@ -45,6 +45,7 @@ export type RabbitOptions = {
   nodes?: number
   /** More lines for rabbitmq.conf. */
   config?: readonly string[]
+  plugins?: readonly string[]
   /** Where the nodes keep their messages, each in a folder of its own. By default a temporary folder. */
   dataDir?: string
 }
@@ -57,7 +58,12 @@ export function rabbitIsMissing(): string | false {
   return reason
 }
 
-export async function startRabbit({ nodes: count = 1, config = [], dataDir }: RabbitOptions = {}): Promise<Rabbit> {
+export async function startRabbit({
+  nodes: count = 1,
+  config = [],
+  plugins = [],
+  dataDir,
+}: RabbitOptions = {}): Promise<Rabbit> {
   const folder = mkdtempSync(join(tmpdir(), 'compasso-rabbitmq-'))
   const [epmdPort, ...ports] = await freePorts(1 + 2 * count)
   const names = Array.from({ length: count }, (_, index) => `rabbit${index + 1}@localhost`)
@@ -66,7 +72,7 @@ export async function startRabbit({ nodes: count = 1, config = [], dataDir }: Ra
     ...names.map((name, index) => `cluster_formation.classic_config.nodes.${index + 1} = ${name}`),
   ]
   writeFileSync(join(folder, 'rabbitmq.conf'), `${[...(count > 1 ? cluster : []), ...config].join('\n')}\n`)
-  writeFileSync(join(folder, 'plugins'), '[].\n')
+  writeFileSync(join(folder, 'plugins'), `[${plugins.join()}].\n`)
   writeFileSync(join(folder, '.erlang.cookie'), randomUUID(), { mode: 0o400 })
   mkdirSync(join(folder, 'log'))
   const env = {
