@@ -1,11 +1,16 @@
 /** RabbitMQ's behaviour is the specification. `SEEDS=FIRST-LAST` chooses other sequences. CI runs fewer than the soak. */
+
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { startCluster } from '../../support/cluster/cluster.ts'
 import { rabbitIsMissing, startRabbit } from '../../support/cluster/rabbitmq.ts'
 import { leftToSoak } from '../../support/soak.ts'
-import { clearSequence, runSequence } from './sequences.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
+import { definitionsFor, tryPermissions } from './definitions.ts'
+import { clearSequence, hasVhost, runSequence } from './sequences.ts'
 
 const [FIRST, LAST] = (process.env.SEEDS ?? (leftToSoak ? '1-16' : '1-100')).split('-').map(Number) as [number, number]
 const AT_ONCE = 8
@@ -17,9 +22,22 @@ const isLateFrame = (error: unknown): boolean =>
 
 test('random sequences of methods get the same answers as from RabbitMQ', { skip: rabbitIsMissing() }, async (t) => {
   assert.ok(FIRST <= LAST, 'SEEDS must be FIRST-LAST')
-  const [rabbit, cluster] = await Promise.all([startRabbit(), startCluster({ env: { AMQP_PORT: '5672' } })])
-  t.after(() => Promise.all([rabbit.stop(), cluster.stop()]))
+  const [given, exported] = ['given.json', 'exported.json'].map((name) => join(temporaryFolder(t), name)) as [
+    string,
+    string,
+  ]
+  const seeds = Array.from({ length: LAST - FIRST + 1 }, (_, index) => FIRST + index)
+  writeFileSync(given, JSON.stringify(definitionsFor(seeds.filter(hasVhost))))
+  const rabbit = await startRabbit({ config: [`load_definitions = ${given}`] })
+  t.after(() => rabbit.stop())
+  await rabbit.nodes[0]!.control('export_definitions', exported)
+  const cluster = await startCluster({ env: { AMQP_PORT: '5672', AMQP_DEFINITIONS: exported } })
+  t.after(() => cluster.stop())
   await cluster.ready
+  await t.test('the users of its export have their passwords and permissions', async () => {
+    const [ours, theirs] = await Promise.all([cluster.config.amqpPort!, rabbit.nodes[0]!.port].map(tryPermissions))
+    assert.deepEqual(ours, theirs)
+  })
   const url = `amqp://127.0.0.1:${cluster.config.amqpPort}`
   const askRabbit = async (seed: number): Promise<unknown[]> => {
     for (let attempt = 1; ; attempt++) {

@@ -14,9 +14,14 @@ const PATTERNS = [...KEYS, '#', '*', 'a.#', '*.b', '#.b.#']
 const ROUNDS_TO_REST = 3
 const RESOURCE_LOCKED = 405
 
+/** An even seed has a virtual host of its own, with the same names as the others. */
+export const hasVhost = (seed: number): boolean => seed % 2 === 0
+
+const connectFor = (url: string, seed: number) => connect(hasVhost(seed) ? `${url}/v${seed}` : url, { noDelay: true })
+
 const namesOf = (seed: number) => ({
-  queues: ['p', 'q', 'r'].map((name) => `${name}-${seed}`),
-  exchanges: ['x', 'y', 'z'].map((name) => `${name}-${seed}`),
+  queues: ['p', 'q', 'r'].map((name) => (hasVhost(seed) ? name : `${name}-${seed}`)),
+  exchanges: ['x', 'y', 'z'].map((name) => (hasVhost(seed) ? name : `${name}-${seed}`)),
 })
 
 async function deleteAll(channel: Channel, seed: number): Promise<true> {
@@ -28,7 +33,7 @@ async function deleteAll(channel: Channel, seed: number): Promise<true> {
 
 /** Removes what a sequence has left behind that was cut short, so that it can run again. */
 export async function clearSequence(url: string, seed: number): Promise<void> {
-  const connection = await connect(url, { noDelay: true })
+  const connection = await connectFor(url, seed)
   const isCleared = async (): Promise<boolean> => {
     const channel = (await connection.createChannel()).on('error', () => {})
     return deleteAll(channel, seed).catch((error) => (error.code === RESOURCE_LOCKED ? false : Promise.reject(error)))
@@ -39,7 +44,7 @@ export async function clearSequence(url: string, seed: number): Promise<void> {
 export async function runSequence(url: string, seed: number): Promise<unknown[]> {
   const random = createRandom(seed)
   const { queues, exchanges } = namesOf(seed)
-  const connection = await connect(url, { noDelay: true })
+  const connection = await connectFor(url, seed)
   const answers: unknown[] = []
   connection.on('error', ({ message }) => answers.push(message))
   const consumed = new Set<string>()

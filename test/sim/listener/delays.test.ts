@@ -1,6 +1,7 @@
 /** Exchanges of the type x-delayed-message. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import '../../../sim/virtual/seam.ts'
 import { deadTo, IN_MEMORY, KINDS, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
@@ -109,4 +110,22 @@ virtualTest('clients cannot name the delay queue, and it returns after a native 
   await delay(scene, 10)
   await sleep(1000)
   assert.deepEqual(await scene.drain('q'), ['10'])
+})
+
+virtualTest("a stored virtual host's routes and delayed job are used", {}, async ({ client, restart, open }) => {
+  const fixture = readFileSync(new URL('../../../../test/vectors/listener-routes-6.jsonl', import.meta.url), 'utf8')
+  const { term } = await client.call('listener', {})
+  await restart(async () => {
+    for (const line of fixture.trimEnd().split('\n')) {
+      const { channel, ...fields } = JSON.parse(line)
+      if (channel !== undefined) await client.call('queue.set', { queue: channel })
+      if ('value' in fields) await client.call('routes.set', { term, channel, routes: [fields] })
+      else await client.call('enqueue' as string, { term, channel, jobs: [fields] })
+    }
+  })
+  const { channel, drain } = await open(0, 'guest:guest', 'shop')
+  await sleep(2000)
+  assert.deepEqual(await drain('q'), ['stored'])
+  await channel.deleteExchange('later')
+  assert.doesNotMatch(JSON.stringify(await client.call('routes', {})), /later/)
 })

@@ -65,7 +65,7 @@ function readSection(all: Definitions, section: Section, list: readonly unknown[
     const { data, error } = schema.safeParse(given)
     for (const { path, message } of error?.issues ?? []) problem([...path, message].join(': '))
     if (data === undefined) continue
-    const entry: Data = { vhost: defaultVhost, ...data }
+    const entry: Data = { ...data, vhost: fields.vhost ?? defaultVhost }
     if ('vhost' in schema.shape && fields.vhost === undefined)
       all.notes.push(`the ${section} without "vhost" belong to ${quote(defaultVhost)}`)
     const id = section === 'bindings' ? `${index}` : JSON.stringify(IDENTITY.map((name) => entry[name]))

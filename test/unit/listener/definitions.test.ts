@@ -1,0 +1,150 @@
+/** Reading a definitions file, and `compasso amqp check`. */
+import assert from 'node:assert/strict'
+import { truncateSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { warnOfGuest } from '../../../src/amqp/listener/access/logins.ts'
+import { readPattern } from '../../../src/amqp/listener/access/patterns.ts'
+import { hasPassword } from '../../../src/amqp/listener/access/users.ts'
+import { readDefinitionsFile } from '../../../src/amqp/listener/definitions/file.ts'
+import { parseDefinitions } from '../../../src/amqp/listener/definitions/parse.ts'
+import { withPolicy } from '../../../src/amqp/listener/definitions/policies.ts'
+import { judgeListeners } from '../../../src/cli/commands/doctor/listeners.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
+
+const vhost = '/'
+const policy = (definition: object) => ({ policies: [{ vhost, name: 'p', pattern: '', definition }] })
+const queue = (fields: object) => ({ queues: [{ vhost, name: 'q', ...fields }] })
+const user = (fields: object) => ({ users: [{ name: 'u', ...fields }] })
+const binding = (source: string, more = {}) => ({
+  bindings: [{ vhost, source, destination: 'q', destination_type: 'queue', ...more }],
+})
+
+test('each of the three hashes takes its password and no other', () => {
+  const hashes = {
+    md5: 'kI3GChNpte2FApYFXScl+0dIluk=',
+    sha256: 'kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR',
+    sha512: 'kI3GChuNuIYf8lRbCCxZjgjKwsY19ns6+uFO0zcXRBGA/XGJPYD8OWMy7EB8TaOmAzjP2azv84GbINYwX2cDWb4DHnc=',
+  }
+  for (const [name, password_hash] of Object.entries(hashes))
+    for (const hashing_algorithm of [`rabbit_password_hashing_${name}`, null]) {
+      const defined = parseDefinitions(user({ password_hash, hashing_algorithm })).users.get('u')!
+      assert.deepEqual(
+        ['test12', 'test1', '', password_hash].filter((one) => hasPassword(defined, one)),
+        ['test12'],
+      )
+    }
+})
+
+test('whatever would not be honoured is a problem that names it', () => {
+  const cases: [object, RegExp][] = [
+    [queue({ type: 'stream' }), /^queues\[0\] \(vhost "\/", name "q"\): x-queue-type/],
+    [queue({ vhost: 'other' }), /virtual host is not among/],
+    [queue({ durable: 'yes' }), /durable: .*boolean/],
+    [queue({ argument: { a: 1 } }), /did you mean "arguments"/],
+    [{ queues: [{ name: 'q' }, { name: 'q' }, { vhost, name: 'q', durable: false }] }, /^queues\[2\].*earlier entry/],
+    [{ topic_permission: [1] }, /did you mean "topic_permissions"/],
+    [{ users: { u: 1 } }, /must be a list/],
+    [user({ password_hash: 'secret' }), /not a salted sha256 hash/],
+    [user({ password: 'secret', limits: { 'max-connections': 1 } }), /no limits/],
+    [{ permissions: [{ user: 'u', vhost, configure: '', write: '', read: '' }] }, /user is not among/],
+    [policy({ 'max-length-bytes': 1, 'federation-upstream-set': 'all' }), /max-length-bytes.*federation/],
+    [policy({ 'message-ttl': '5' }), /message-ttl.*whole number/],
+    [{ parameters: [{ vhost, component: 'shovel', name: 's', value: 'secret' }] }, /support "shovel"/],
+    [{ exchanges: [{ name: 'x', type: 'x-random' }] }, /x-random/],
+    [binding('amq.rabbitmq.trace'), /does not have that exchange/],
+    [binding('amq.match', { arguments: { 'x-match': 'some' } }), /x-match must be/],
+    [{ vhosts: Array.from({ length: 1000 }, (_, at) => ({ name: `${at}` })) }, /1001 virtual hosts/],
+  ]
+  for (const [file, expected] of cases) {
+    const said = parseDefinitions({ ...file }).problems.join()
+    assert.match(said, expected)
+    assert.doesNotMatch(said, /secret/)
+  }
+})
+
+test('whatever has no effect is a note', () => {
+  const cases: [object, RegExp][] = [
+    [policy({ 'ha-mode': 'all' }), /"ha-mode" has no effect/],
+    [queue({ arguments: { 'x-queue-mode': 'lazy', owner: 1 }, comment: 'c' }), /comment.*x-queue-mode.*owner/],
+    [queue({ vhost: undefined, arguments: [] }), /without "vhost" belong to "\/"/],
+    [queue({ name: 'amq.gen-1' }), /reserved/],
+    [user({ password_hash: '', tags: 'management, boss' }), /no password.*"boss".*no virtual host/],
+    [binding('amq.topic'), /lacks its destination/],
+    [{ global_parameters: [{ name: 'cluster_name', value: 'c' }] }, /cluster_name/],
+  ]
+  for (const [file, expected] of cases) {
+    const { notes, problems } = parseDefinitions({ ...file })
+    assert.deepEqual(problems, [])
+    assert.match(notes.join(), expected)
+  }
+})
+
+test('a pattern matches bytes, and syntax that JavaScript reads differently is refused', () => {
+  assert.deepEqual(
+    ['^.$', '^..$', '\\-|ã'].map((source) => readPattern(source)('ã')),
+    [false, true, true],
+  )
+  assert.equal(readPattern('^(a+)+$')(`${'a'.repeat(200)}!`), false)
+  for (const source of ['\\Aq', '[^[:alpha:]]', '[^]a]', '(?i)q', 'a++', '*'])
+    assert.throws(() => readPattern(source), /Compasso/)
+})
+
+test("a policy's delivery limit is only for quorum queues, whose overflow it also decides", () => {
+  const { policies } = parseDefinitions(policy({ 'delivery-limit': 2, overflow: 'reject-publish' })).vhosts.get(vhost)!
+  const merged = ['classic', 'quorum'].map((type) => {
+    const given = { 'x-queue-type': type, 'x-overflow': 'drop-head' }
+    return Object.values(
+      withPolicy(policies, 'q', { durable: true, exclusive: false, auto_delete: false, arguments: given }).arguments,
+    )
+  })
+  assert.deepEqual(merged, [
+    ['classic', 'drop-head'],
+    ['quorum', 'reject-publish', 2],
+  ])
+})
+
+test('a file is read as Windows saves it, and a wrong one is refused with its cause', (t) => {
+  const folder = temporaryFolder(t)
+  const path = join(folder, 'definitions.json')
+  const read = (content: string | Buffer) => {
+    writeFileSync(path, content)
+    return readDefinitionsFile(path)
+  }
+  for (const encoding of ['utf8', 'utf16le'] as const)
+    assert.deepEqual(read(Buffer.from('\ufeff{\r\n"a":"ã"}\r\n', encoding)), { a: 'ã' })
+  assert.throws(() => read('{"users":[1],\n"users":[]}'), /line 2: .*Duplicate key 'users'/)
+  assert.throws(() => read('{\n"password": secret}'), /line 2: it is not valid JSON(?!.*secret)/)
+  assert.throws(() => read('['.repeat(100_000)), /nested too deep/)
+  assert.throws(() => read('[]'), /must be a JSON object/)
+  assert.throws(() => readDefinitionsFile(folder), /it is a folder/)
+  truncateSync(path, 1 << 30)
+  assert.throws(() => readDefinitionsFile(path), /limit of 32 MiB/)
+})
+
+test('amqp check needs no cluster, and fails on a problem', async (t) => {
+  const path = join(temporaryFolder(t), 'definitions.json')
+  writeFileSync(path, JSON.stringify(policy({ 'ha-mode': 'all', '\u001b[2J': 1 })))
+  const { code, out: output } = await compasso(['amqp', 'check', path])
+  assert.deepEqual([code, output.includes('\u001b')], [1, false])
+  assert.match(output, /^note .*ha-mode.*\nproblem .*does not support this key\n$/)
+})
+
+test('the log warns of a defined user only if its password is guest', async () => {
+  const lines: string[] = []
+  for (const defaults of [{ user: 'ana' }, { password: 'secret' }])
+    await warnOfGuest(null!, { bindHost: '0.0.0.0', access: 'open' }, parseDefinitions({}, defaults).users, (line) =>
+      lines.push(line),
+    )
+  assert.match(lines.join('\n'), /^.*log in as "ana" with the password guest$/)
+})
+
+test('doctor reports listeners with different definitions', () => {
+  const judged = (...digests: (string | undefined)[]) =>
+    JSON.stringify(
+      judgeListeners(digests.map((definitions) => ({ name: 'l', address: '', state: 'standby', definitions }))),
+    )
+  assert.match(judged('a', undefined), /different users or definitions/)
+  assert.doesNotMatch(judged('a', 'a'), /different/)
+})
