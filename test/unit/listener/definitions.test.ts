@@ -117,6 +117,8 @@ test('a file is read as Windows saves it, and a wrong one is refused with its ca
   assert.throws(() => read('{"users":[1],\n"users":[]}'), /line 2: .*Duplicate key 'users'/)
   assert.throws(() => read('{\n"password": secret}'), /line 2: it is not valid JSON(?!.*secret)/)
   assert.throws(() => read('['.repeat(100_000)), /nested too deep/)
+  assert.throws(() => read('{"users":[1,\n]}'), /line 2: .*remove the comma before \]/)
+  assert.throws(() => read('{ // mine\n}'), /remove the comment/)
   assert.throws(() => read('[]'), /must be a JSON object/)
   assert.throws(() => readDefinitionsFile(folder), /it is a folder/)
   truncateSync(path, 1 << 30)

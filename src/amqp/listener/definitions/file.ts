@@ -31,9 +31,15 @@ export function readDefinitionsFile(path: string): Data {
     if (error instanceof RangeError) throw new DefinitionsError(`${path}: it is nested too deep`)
     const [, cause, position] = (error instanceof SyntaxError && /^(.*) at position (\d+)$/s.exec(message)) || []
     if (cause === undefined) throw new DefinitionsError(`${path}: ${CAUSES[code] ?? message}`)
-    const line = text.slice(0, Number(position)).split('\n').length
-    throw new DefinitionsError(`${path}, line ${line}: it is not valid JSON: ${cause}`)
+    const [before, after] = [text.slice(0, Number(position)), text.slice(Number(position))]
+    const line = before.split('\n').length
+    throw new DefinitionsError(`${path}, line ${line}: it is not valid JSON: ${usualMistake(before, after) ?? cause}`)
   }
+}
+
+function usualMistake(before: string, after: string): string | null {
+  if (/^(#|\/[/*])/.test(after)) return 'remove the comment'
+  return /^[\]}]/.test(after) && before.trimEnd().endsWith(',') ? `remove the comma before ${after[0]}` : null
 }
 
 /** A pipe has no size, so only reading tells. */
