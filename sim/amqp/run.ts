@@ -148,7 +148,11 @@ async function runBusy(stage: Stage, programs: readonly string[], busyMs: number
   const { cluster, random } = stage
   cluster.log.commitMs = random.pick([2, 2, 10, 30])
   cluster.network.latencyMs = random.pick([0.2, 2])
-  cluster.scheduler.afterEach = () => checkMemory(cluster)
+  cluster.scheduler.afterEach = () => {
+    checkMemory(cluster)
+    if (cluster.servers.some(({ state: { queues } }) => queues.entries >= queues.sizes.entries))
+      stage.ledger.noMemoryAt = cluster.scheduler.now
+  }
   stage.isUpgrading = cluster.servers[0]!.state.level < NEWEST_LEVEL
   for (const name of programs) await PROGRAMS[name]!(stage)
   if (stage.isUpgrading) await upgrade(stage)

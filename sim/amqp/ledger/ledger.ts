@@ -25,6 +25,8 @@ export class Ledger {
   readonly cases = new Map<string, number>()
   /** The current term, or 0, and when that last changed. */
   term = { n: 0, since: 0 }
+  /** When a server last had no memory for a delayed job. */
+  noMemoryAt = -1
   /** It may replace the body that a program has chosen. */
   reshape = (body: Buffer): Buffer => body
   #messages = 0
@@ -75,7 +77,10 @@ export class Ledger {
   /** For a nack, or a commit that is refused. */
   refused(copies: readonly Copy[], { term }: Receiver): void {
     this.count('message refused')
-    const hasCause = (copy: Copy): boolean => !copy.hasRoute || (copy.queue.rejectsOverflow && copy.mayHaveMetFullQueue)
+    const hasCause = (copy: Copy): boolean =>
+      !copy.hasRoute ||
+      (copy.queue.rejectsOverflow && copy.mayHaveMetFullQueue) ||
+      (copy.message.delay !== undefined && this.noMemoryAt >= copy.since)
     if (term === this.term.n && !copies.some(hasCause)) fail('wrong', `${copies[0]} is refused without a cause`)
   }
 
