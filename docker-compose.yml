@@ -248,6 +248,8 @@ services:
     environment: &listening
       <<: *environment
       AMQP_PORT: 5672
+      # It is not published, because a RabbitMQ on the host may have that port.
+      AMQP_MANAGEMENT_PORT: 15672
       AMQP_CONSUMER_TIMEOUT_MS: ${AMQP_CONSUMER_TIMEOUT_MS:-}
       AMQP_DEFINITIONS: ${AMQP_DEFINITIONS:+/definitions.json}
       RABBITMQ_DEFAULT_USER: ${RABBITMQ_DEFAULT_USER:-}

@@ -15,17 +15,22 @@ import {
   handOverData,
   IMAGE_USER,
   isBesideNode,
+  isLoneNode,
   isReadOnly,
   isSetUpForCluster,
   openLoneNode,
   userOfNode,
 } from './container/node.mjs'
+import { dataFolder, openManagement, prepareVolume, rabbitVolume } from './container/rabbitmq.mjs'
 
 /** A folder of the checkout. Only its owner matters. */
 const CHECKOUT = '/checkout'
 
 const words = process.argv.slice(2)
 if (words[0] === 'compasso' && words[1] === 'node') words.shift()
+if (words[0] === 'rabbitmq-server') words[0] = 'node'
+if (/^(\S*sh .*)?rabbitmq/s.test(words.join(' ')))
+  fail("Compasso does not have RabbitMQ's commands; remove the command, and see docs/reference/rabbitmq-image.md")
 if (words[0]?.startsWith('-')) words.unshift('node')
 const role = words.shift() ?? (isSetUpForCluster() ? 'cluster' : 'node')
 const command = role === 'compasso' ? words[0] : undefined
@@ -35,7 +40,14 @@ if (!/^[a-z]+$/.test(role) || !existsSync(program))
   fail(
     `there is no role "${role}"; choose one of node, ref, broker, proxy, server, client, console, amqp, listener, cluster, compasso`,
   )
-if (role === 'node' || (role === 'compasso' && command !== 'start' && isBesideNode())) prepareNode()
+// A team's services often share one file of variables, in which AMQP_URL is meant for the clients.
+if (
+  role === 'cluster' &&
+  !process.env.AMQP_PORT &&
+  (rabbitVolume() || existsSync('/etc/rabbitmq') || process.env.RABBITMQ_DEFAULT_USER)
+)
+  warn('this container has no AMQP listener; to replace RabbitMQ, leave its AMQP_URL, REPLICAS and BOTS empty')
+if (role === 'node' || (role === 'compasso' && command !== 'start' && isBesideNode())) await prepareNode()
 else await prepareProcess()
 if (role === 'server' || role === 'console') {
   const number = await containerNumber()
@@ -48,15 +60,28 @@ process.title = program.pathname
 process.argv.splice(1, Infinity, program.pathname, ...words)
 await import(program.href)
 
-function prepareNode() {
-  process.env.DATA_DIR ||= DATA
+async function prepareNode() {
+  process.env.DATA_DIR ||= dataFolder()
   if (role === 'node' && isReadOnly(process.env.DATA_DIR))
     fail(`${process.env.DATA_DIR} is read-only; mount a volume there, as in -v data:${process.env.DATA_DIR}`)
-  if (role === 'node') openLoneNode(words)
+  if (role === 'node') await replaceRabbit()
+  if (role === 'node' && isLoneNode(words)) {
+    openLoneNode()
+    for (const note of await openManagement()) warn(note)
+  }
   if (process.getuid() !== 0) return
   if (role === 'node' || command === 'restore') handOverData()
   // A command may meet data that no node has taken over.
   become(role === 'node' || !existsSync(process.env.DATA_DIR) ? userOfNode() : statSync(process.env.DATA_DIR))
+}
+
+async function replaceRabbit() {
+  const { takeRabbitSettings } = await import('../dist/src/node/rabbitmq-settings.js')
+  try {
+    for (const note of [...takeRabbitSettings(process.env), ...prepareVolume()]) warn(note)
+  } catch (error) {
+    fail(error.message)
+  }
 }
 
 async function prepareProcess() {
@@ -79,6 +104,10 @@ function become({ uid, gid }, mayReturn = false) {
   } catch {
     fail(`this container may not change its user; give it --user ${uid}:${gid}, or the capabilities SETUID and SETGID`)
   }
+}
+
+function warn(line) {
+  process.stderr.write(`compasso: warning: ${line}\n`)
 }
 
 function fail(line) {

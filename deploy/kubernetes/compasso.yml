@@ -45,6 +45,7 @@ spec:
           image: compasso
           imagePullPolicy: IfNotPresent
           env:
+            - { name: AMQP_MANAGEMENT_PORT, value: '15672' }
             - name: PEERS
               value: compasso-0.compasso-peers,compasso-1.compasso-peers,compasso-2.compasso-peers
             - { name: CLUSTER_SECRET_FILE, value: /secret/secret }
@@ -57,6 +58,7 @@ spec:
             - { name: broker, containerPort: 5555 }
             - { name: proxy, containerPort: 5558 }
             - { name: amqp, containerPort: 5672 }
+            - { name: management, containerPort: 15672 }
             - { name: http, containerPort: 8080 }
             - { name: health, containerPort: 9110 }
           readinessProbe:
@@ -121,6 +123,7 @@ spec:
     - { name: broker, port: 5555 }
     - { name: proxy, port: 5558 }
     - { name: amqp, port: 5672 }
+    - { name: management, port: 15672 }
     - { name: http, port: 8080 }
 ---
 apiVersion: policy/v1

@@ -13,7 +13,7 @@ const { env } = process
 const isRoots = (path) => statSync(path, { throwIfNoEntry: false })?.uid === 0
 
 /** A folder that cannot be read counts as empty. The program reports it. */
-function entriesOf(folder) {
+export function entriesOf(folder) {
   try {
     return readdirSync(folder)
   } catch {
@@ -44,12 +44,11 @@ export function isBesideNode() {
   return !(hasRootsKeys || env.BROKER_URL || env.REF_URL || isSetUpForCluster())
 }
 
-/**
- * Gives a node without peers the defaults that make published ports work.
- * @param {string[]} words the node's arguments
- */
-export function openLoneNode(words) {
-  if (env.PEERS || words.some((word) => /^(--peers|--help|-h$)/.test(word))) return
+/** @param {string[]} words the node's arguments */
+export const isLoneNode = (words) => !env.PEERS && !words.some((word) => /^(--peers|--help|-h$)/.test(word))
+
+/** Gives a node without peers the defaults that make published ports work. */
+export function openLoneNode() {
   env.BIND_HOST ||= '0.0.0.0'
   // The log and key files would otherwise name the container's id, which its host cannot resolve.
   if (env.BIND_HOST === '0.0.0.0') env.ADVERTISE_HOST ||= '127.0.0.1'

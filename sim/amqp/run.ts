@@ -93,7 +93,7 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
   }
   let calmAt = NEVER
   const error = await cluster
-    .run(options, async () => {
+    .run({ ...options, hasManagement: programs.includes('monitoring') }, async () => {
       cluster.note(`${programs.join(', ')}; ${JSON.stringify(options)}`)
       if (hasPieces) usePieces(stage)
       await runBusy(stage, programs, busyMs)

@@ -3,7 +3,7 @@
 import { relative, resolve } from 'node:path'
 import { commandName, packageFile } from '../platform/base/installation.ts'
 import { type Config, withoutPassword } from '../platform/config/config.ts'
-import { addressRows, block, listenerRow } from '../platform/process/banner.ts'
+import { addressRows, block, listenerRow, managementUrl } from '../platform/process/banner.ts'
 import { shellWord } from '../platform/text/shell.ts'
 import { table } from '../platform/text/table.ts'
 import { type ProcessPlan, reachable } from './plan.ts'
@@ -17,6 +17,7 @@ export function addresses(config: Config, plans: readonly ProcessPlan[]): Record
     ref: `tcp://${host}:${config.refPort}`,
     http: `http://${host}:${config.httpPort}`,
     ...(config.amqpPort !== null && { listener: listenerRow(config, `${host}:${config.amqpPort}`)[1] }),
+    ...(config.managementPort !== null && { management: managementUrl(config, host) }),
     data: config.dataDir,
     health: Object.fromEntries(plans.map(({ name, healthPort }) => [name, `http://${host}:${healthPort}/healthz`])),
   }
@@ -38,6 +39,7 @@ export function banner(config: Config, hasEnter: boolean): string {
       proxy: `tcp://${host}:${config.proxyOutPort}`,
     }),
     ...(config.amqpPort === null ? [] : [listenerRow(config, `${host}:${config.amqpPort}`)]),
+    ...(config.managementPort === null ? [] : [['', managementUrl(config, host)!, 'the management API']]),
     ...(config.amqpUrl === null
       ? []
       : [['amqp', withoutPassword(config.amqpUrl), `RabbitMQ, see ${packageFile('docs/reference/amqp-services.md')}`]]),

@@ -6,7 +6,7 @@ import { StartError } from '../platform/base/start-error.ts'
 import type { Config } from '../platform/config/config.ts'
 import { DirectoryInUse, type DirectoryLock, lockDirectory } from '../platform/disk/lock.ts'
 import { ignoreInGit } from '../platform/keys/git.ts'
-import { AMQP_PORT_IN_USE } from '../platform/process/open-ports.ts'
+import { IN_USE_BY_RABBITMQ, listenerVariableOf } from '../platform/process/open-ports.ts'
 import { requireNoPeers } from './peers-note.ts'
 import { type ProcessPlan, portsOf } from './plan.ts'
 
@@ -51,8 +51,9 @@ async function checkPorts(config: Config, plans: readonly ProcessPlan[]): Promis
     if (other !== undefined) throw new StartError(`port ${port} is configured twice: ${other}; ${owner}`)
     taken.set(port, owner)
     const code = await tryPort(config.bindHost, port)
-    if (code === 'EADDRINUSE' && port === config.amqpPort)
-      throw new StartError(`port ${port} (${owner}) ${AMQP_PORT_IN_USE}`)
+    const variable = listenerVariableOf(config, port)
+    if (code === 'EADDRINUSE' && variable !== null)
+      throw new StartError(`port ${port} (${owner}) ${IN_USE_BY_RABBITMQ} ${variable}`)
     if (code !== null) throw new StartError(`port ${port} (${owner}) ${WHY[code] ?? `cannot be used: ${code}`}`)
   }
 }

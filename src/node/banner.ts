@@ -2,7 +2,7 @@
 import { commandName } from '../platform/base/installation.ts'
 import type { Config } from '../platform/config/config.ts'
 import type { Logger } from '../platform/logger/logger.ts'
-import { listenerRow } from '../platform/process/banner.ts'
+import { listenerRow, managementUrl } from '../platform/process/banner.ts'
 
 export function logReady(config: Config, logger: Logger): void {
   const { advertiseHost: host, amqpPort, access, portOffset } = config
@@ -12,6 +12,7 @@ export function logReady(config: Config, logger: Logger): void {
     broker: `tcp://${host}:${config.brokerPort}`,
     proxy: `tcp://${host}:${config.proxyOutPort}`,
     listener: amqpPort === null ? null : listenerRow(config, `${host}:${amqpPort}`)[1]!,
+    management: managementUrl(config, host),
     data: config.dataDir,
     next:
       access === 'keys'

@@ -29,7 +29,15 @@ export type LogFields = {
   // The launcher, the Lab and every role
   starting: { servers: number; bots: number }
   'waiting for processes that are not ready': { missing: string }
-  'node ready': { http: string; broker: string; proxy: string; listener: string | null; data: string; next: string }
+  'node ready': {
+    http: string
+    broker: string
+    proxy: string
+    listener: string | null
+    management?: string | undefined
+    data: string
+    next: string
+  }
   'cluster ready': Data
   'ended unexpectedly': { child: string; code?: number | null; signal?: string; again_in_ms: number }
   'stopping: bots and console, servers, broker and proxy, ref': None

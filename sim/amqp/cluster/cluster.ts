@@ -28,6 +28,7 @@ import { type Server, startServer } from './server.ts'
 const CONFIG = loadConfig({})
 export const KEY = new ClusterKey(Buffer.alloc(32))
 const FIRST_PORT = 5672
+export const MANAGEMENT_OFFSET = 10_000
 const BROKER_CONFIGS = [0, 100, 200].map((offset) => loadConfig({ PORT_OFFSET: String(offset) }))
 
 export type ClusterOptions = {
@@ -47,6 +48,7 @@ export type ClusterOptions = {
   /** With this, the listeners admit only the keys in that folder. The rest of the cluster stays open. */
   keysDir?: string
   consumerTimeoutMs?: number
+  hasManagement?: boolean
   definitions?: Cluster['definitions']
   amqpDefaults?: Config['amqpDefaults']
 }
@@ -78,6 +80,7 @@ export class Cluster {
   amqpDefaults: Config['amqpDefaults'] = {}
   #folder: string | null = null
   #config = CONFIG
+  #hasManagement = false
   #restore = (): void => {}
   #forListeners: Partial<Config> = {}
 
@@ -99,6 +102,7 @@ export class Cluster {
   async run(options: ClusterOptions, main: () => Promise<unknown>): Promise<void> {
     if (options.keysDir !== undefined) this.#forListeners = { access: 'keys', keysDir: options.keysDir }
     this.#forListeners.consumerTimeoutMs = options.consumerTimeoutMs ?? 0
+    this.#hasManagement = options.hasManagement ?? false
     this.definitions = { ...options.definitions }
     this.amqpDefaults = options.amqpDefaults ?? {}
     const [usual, { pieceBytes }] = [{ ...LISTENER_LIMITS }, TRANSFER]
@@ -145,6 +149,7 @@ export class Cluster {
     const process = this.scheduler.spawn(name, async () => {
       const defined = { amqpDefaults: this.amqpDefaults, amqpDefinitions: this.#writeDefinitions() }
       const config = { ...this.#config, ...this.#forListeners, ...defined, name, amqpPort: port }
+      if (this.#hasManagement) config.managementPort = port + MANAGEMENT_OFFSET
       started.counters = counts.dropped
       started.listener = await startListener({ ...this.#role(), config, onStop: (one) => void stoppers.unshift(one) })
     })

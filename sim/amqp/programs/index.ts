@@ -5,6 +5,7 @@ import * as definitions from './definitions.ts'
 import * as drains from './drains.ts'
 import * as frameworks from './frameworks.ts'
 import * as largeValues from './large-values.ts'
+import { monitoring } from './monitoring.ts'
 import * as native from './native.ts'
 import * as overload from './overload.ts'
 import * as results from './results.ts'
@@ -25,6 +26,7 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
   ...largeValues,
   ...definitions,
   ...timers,
+  monitoring,
 }
 
 /** These restart the listeners, so they begin before the others. */

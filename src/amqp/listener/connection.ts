@@ -114,7 +114,15 @@ export class Connection implements Link, Holder {
     socket.resume()
   }
 
-  /** Only channels ask for it, and they come after the handshake. */
+  get isOpen(): boolean {
+    return this.#isReading && this.#handshake.isDone
+  }
+
+  get channelCount(): number {
+    return this.#channels.size
+  }
+
+  /** It exists only after the handshake. */
   get login(): Login {
     return this.#handshake.login!
   }

@@ -85,6 +85,14 @@ export const LISTENER_LIMITS = {
     /** Time for a request to one of Compasso's own queues. */
     ms: 30_000,
   },
+  management: {
+    /** Connections to the management API. Further ones are closed at once. */
+    connections: 256,
+    /** Time for which a management request waits for the cluster. After that it gets 503. */
+    answerMs: 5000,
+    /** Time for sending a management request and reading its answer. A slower connection is closed. */
+    connectionMs: 30_000,
+  },
   /** Time after a takeover in which an earlier delayed message waits for a missing route. */
   reconnectMs: 60_000,
   /** Time until the channel of a deleted queue is removed. */

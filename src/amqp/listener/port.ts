@@ -1,4 +1,4 @@
-/** The listener's port. The first bytes of a connection say whether it comes from a client or from a standby. */
+/** A port of the listener. The first bytes of a connection say whether it comes from a client or from a standby. */
 import { once } from 'node:events'
 import { createServer, type Server, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -16,28 +16,35 @@ const TLS_RECORD = 0x16
 export type PortOptions = {
   host: string
   port: number
+  scheme: 'amqp' | 'http'
   hasTls: boolean
   /** What a standby sends first. No client begins with its first byte. */
   greeting: Buffer
+  httpPrefix: Buffer
   complain: Complain
   /** These get a paused socket. A client's first bytes can still be read from it. */
   onClient(socket: Socket): void
   onStandby(socket: Socket): void
+  onPassedOnHttp(socket: Socket): void
 }
 
 /** @throws any error from listening */
 export async function openPort(options: PortOptions): Promise<Server> {
-  const { hasTls, greeting, complain } = options
+  const { scheme, hasTls, greeting, httpPrefix, complain } = options
   const sort = (socket: Socket, first: Buffer): void => {
     if (first.equals(greeting)) return options.onStandby(socket)
+    if (first.subarray(0, httpPrefix.length).equals(httpPrefix)) {
+      socket.unshift(first.subarray(httpPrefix.length))
+      return options.onPassedOnHttp(socket)
+    }
     if ((first[0] === TLS_RECORD) === hasTls) {
       socket.unshift(first)
       return options.onClient(socket)
     }
     complain(
       hasTls
-        ? 'refused a client without TLS; it must use amqps://'
-        : 'refused a client with TLS; set LISTENER_CERT_FILE, or let it use amqp://',
+        ? `refused a client without TLS; it must use ${scheme}s://`
+        : `refused a client with TLS; set LISTENER_CERT_FILE, or let it use ${scheme}://`,
     )
     socket.destroy()
   }

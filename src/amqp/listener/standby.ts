@@ -23,6 +23,9 @@ const signed = (secret: Buffer, text: string): string => createHmac('sha256', se
 /** What a standby sends first. */
 export const greetingOf = (secret: Buffer): Buffer => Buffer.from(`standby ${signed(secret, 'standby')}`)
 
+/** What it sends before the bytes of a client of the management API. It begins like the greeting, and is as long. */
+export const httpPrefixOf = (secret: Buffer): Buffer => Buffer.from(`standby ${signed(secret, 'management')}`)
+
 /** Any client with all rights can get a term. Without the secret, it gets none of the standbys' clients. */
 const proofOf = (secret: Buffer, term: number): string => `${signed(secret, `term ${term}`)}\n`
 
@@ -94,9 +97,10 @@ export class Relays {
     return this.#all.size
   }
 
-  add(client: Socket, { term, address }: Active): void {
+  add(client: Socket, { term, address }: Active, prefix?: Buffer): void {
     const upstream = connectTo(address)
     this.#all.set(upstream, term)
+    if (prefix !== undefined) upstream.write(prefix)
     client.pipe(upstream).pipe(client)
     // What one side has sent before it closed still reaches the other.
     client.once('close', () => upstream.resume().destroySoon())

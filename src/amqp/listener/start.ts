@@ -1,6 +1,6 @@
-/** Starts the listener: its clients of the cluster, its logins and its port. */
+/** Starts the listener: its clients of the cluster, its logins and its ports. */
 
-import type { AddressInfo } from 'node:net'
+import type { AddressInfo, Server, Socket } from 'node:net'
 import { type Client, connect } from '../../client/client.ts'
 import { PAYLOAD_READER } from '../../client/payload-reader.ts'
 import { SHARED_CLOCK } from '../../client/shared-clock.ts'
@@ -8,7 +8,7 @@ import type { Credentials } from '../../platform/keys/pair.ts'
 import { createComplaints } from '../../platform/logger/complaints.ts'
 import { ownClock } from '../../platform/net/ask.ts'
 import { shareKeys } from '../../platform/net/share-keys.ts'
-import { AMQP_PORT_IN_USE, isLoopback } from '../../platform/process/open-ports.ts'
+import { IN_USE_BY_RABBITMQ, isLoopback, listenerVariableOf } from '../../platform/process/open-ports.ts'
 import { loadServices } from '../../platform/process/plugins.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -18,11 +18,12 @@ import { createLogins, warnOfGuest } from './access/logins.ts'
 import { Owners } from './access/owners.ts'
 import { loadDefinitions } from './definitions/load.ts'
 import { Listener } from './listener.ts'
+import { Management } from './management/server.ts'
 import { createAnswers } from './own/requests.ts'
 import { createTls, openPort } from './port.ts'
 import { readJobPayload } from './queues/jobs.ts'
 import { createReport } from './report.ts'
-import { greetingOf } from './standby.ts'
+import { greetingOf, httpPrefixOf } from './standby.ts'
 
 /** Whoever moves from RabbitMQ reads the log to learn all that is refused. */
 const MOST_REASONS = 20
@@ -30,13 +31,13 @@ const MOST_REASONS = 20
 /** @param onBound gets the URL for clients */
 export async function startListener(context: RoleContext, onBound?: (url: string) => void): Promise<Listener> {
   const { config, logger, clientKey, clusterKey, audit, onStop, setClock, fatal } = context
-  const { bindHost: host, listenerTls } = config
+  const { bindHost: host, listenerTls, managementPort, httpPort: consolePort } = config
   const wanted = config.amqpPort ?? fatal('AMQP_PORT must be set, for example to 5672')
   if (config.access === 'keys' && !isLoopback(host) && listenerTls === undefined)
     fatal(`with ACCESS=keys and BIND_HOST=${host}, set LISTENER_CERT_FILE, or passwords would travel in the clear`)
   const { users, vhosts: defined, digest } = loadDefinitions(context)
   const complain = createComplaints(logger, MOST_REASONS)
-  const open = listenerTls && createTls(listenerTls, complain)
+  const open = listenerTls ? createTls(listenerTls, complain) : (socket: Socket) => socket
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const options = { broker: config.brokerUrls, log: logger, [SHARED_CLOCK]: ownClock }
   const forQueues = { ...options, key: clientKey, [PAYLOAD_READER]: readJobPayload }
@@ -48,17 +49,31 @@ export async function startListener(context: RoleContext, onBound?: (url: string
   const keys = await shareKeys(context, 'listener')
 
   const secret = clusterKey.secretFor('listeners')
-  const server = await openPort({
-    host,
-    port: wanted,
-    hasTls: listenerTls !== undefined,
-    greeting: greetingOf(secret),
-    complain,
-    onClient: (socket) => listener.acceptClient(socket),
-    onStandby: (socket) => listener.acceptStandby(socket),
-  }).catch((error: NodeJS.ErrnoException) =>
-    error.code === 'EADDRINUSE' ? fatal(`address ${host}:${wanted} ${AMQP_PORT_IN_USE}`) : Promise.reject(error),
-  )
+  const admit = createLogins({
+    client: forUsers,
+    audit,
+    users,
+    keys: keys ? { list: keys.list, clusterKey, connectWith } : null,
+  })
+  const httpPrefix = httpPrefixOf(secret)
+  const listen = (scheme: 'amqp' | 'http', port: number, onClient: (socket: Socket) => void): Promise<Server> =>
+    openPort({
+      host,
+      port,
+      scheme,
+      hasTls: listenerTls !== undefined,
+      greeting: greetingOf(secret),
+      httpPrefix,
+      complain,
+      onClient,
+      onStandby: (socket) => listener.acceptStandby(socket),
+      onPassedOnHttp: (socket) => management.accept(socket, true),
+    }).catch((error: NodeJS.ErrnoException) =>
+      error.code === 'EADDRINUSE'
+        ? fatal(`address ${host}:${port} ${IN_USE_BY_RABBITMQ} ${listenerVariableOf(config, port)}`)
+        : Promise.reject(error),
+    )
+  const server = await listen('amqp', wanted, (socket) => listener.acceptClient(socket))
   // A temporary cluster lets the system choose the port.
   const port = wanted || (server.address() as AddressInfo).port
   const address = `${config.advertiseHost}:${port}`
@@ -70,18 +85,28 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     secret,
     defined,
     consumerTimeoutMs: config.consumerTimeoutMs,
-    open: open ?? ((socket) => socket),
-    admit: createLogins({
-      client: forUsers,
-      audit,
-      users,
-      keys: keys ? { list: keys.list, clusterKey, connectWith } : null,
-    }),
+    open,
+    admit,
     ...(keys && { owners: new Owners(keys) }),
     answers: createAnswers(forUsers, createMethods(app.services), clusterKey.secretFor('amqp ids'), complain),
     complain,
     onChange: (standing) => report(standing),
   })
+  const ports = new Map([
+    [listenerTls ? 'amqp/ssl' : 'amqp', port],
+    [listenerTls ? 'https' : 'http', managementPort],
+  ])
+  const management: Management = new Management({
+    listener,
+    prefix: httpPrefix,
+    ports,
+    consolePort,
+    open,
+    admit,
+    complain,
+  })
+  const http =
+    managementPort === null ? null : await listen('http', managementPort, (socket) => management.accept(socket, false))
   const report = createReport(context, listener, digest)
   const url = `${listenerTls ? 'amqps' : 'amqp'}://${address}`
   logger.tell('info', 'taking AMQP clients', { url })
@@ -90,6 +115,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
   listener.start()
   onStop(async () => {
     server.close()
+    http?.close()
     await listener.stop()
   })
   return listener

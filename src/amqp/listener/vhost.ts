@@ -29,6 +29,7 @@ import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
 import { BINDINGS_PER_TURN, Exchanges, type Removed } from './routing/exchanges.ts'
 import { type Place, ROOT, type Saved, type SavedRoutes } from './saved.ts'
 import { isRefused, type Term } from './term.ts'
+import type { Traffic } from './traffic.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
 
 export class Vhost {
@@ -39,6 +40,7 @@ export class Vhost {
   readonly common: Common
   readonly exchanges: Exchanges
   readonly queues = new Map<string, Queue>()
+  readonly traffic: Traffic = {}
   readonly memory: Budget
   readonly bodies: LargeBodies
   readonly requests: OwnRequests

@@ -62,6 +62,8 @@ export type Config = {
   amqpTls: TlsFiles | undefined
   /** The port of the AMQP listener; null if there is no listener. */
   amqpPort: number | null
+  /** Null also without a listener. */
+  managementPort: number | null
   /** The listener's own certificate; undefined if its clients connect without TLS. */
   listenerTls: TlsFiles | undefined
   amqpDefaults: AmqpDefaults
@@ -339,7 +341,8 @@ const VARIABLES = {
   AMQP_CA_FILE: path,
   AMQP_CERT_FILE: path,
   AMQP_KEY_FILE: path,
-  AMQP_PORT: (text?: string): number | null => (/^\s*off\s*$/i.test(text ?? '') ? null : whole(1, 65535, null)(text)),
+  AMQP_PORT: portOrOff,
+  AMQP_MANAGEMENT_PORT: portOrOff,
   LISTENER_CERT_FILE: path,
   LISTENER_KEY_FILE: path,
   RABBITMQ_DEFAULT_USER: amqpName,
@@ -385,6 +388,10 @@ const VARIABLES = {
   HOLD_RULES: flag('0'),
 }
 
+function portOrOff(text?: string): number | null {
+  return /^\s*off\s*$/i.test(text ?? '') ? null : whole(1, 65535, null)(text)
+}
+
 type Given = { [Name in keyof typeof VARIABLES]: ReturnType<(typeof VARIABLES)[Name]> }
 
 /** The names of all variables. */
@@ -397,7 +404,7 @@ const NAMES: Names = {
 }
 
 function assemble(given: Given): Config {
-  const at = (name: Exclude<keyof Given, 'AMQP_PORT'> & `${string}_PORT`): number =>
+  const at = (name: Exclude<keyof Given, `AMQP_${string}`> & `${string}_PORT`): number =>
     shifted(name, given[name], given.PORT_OFFSET)
   const local = (number: number): string =>
     `tcp://${given.BIND_HOST === '0.0.0.0' ? '127.0.0.1' : given.BIND_HOST}:${number}`
@@ -435,6 +442,10 @@ function assemble(given: Given): Config {
     amqpUrl: given.AMQP_URL,
     amqpTls: tlsFiles(given, 'AMQP', given.AMQP_URL),
     amqpPort: given.AMQP_PORT === null ? null : shifted('AMQP_PORT', given.AMQP_PORT, given.PORT_OFFSET),
+    managementPort:
+      given.AMQP_PORT === null || given.AMQP_MANAGEMENT_PORT === null
+        ? null
+        : shifted('AMQP_MANAGEMENT_PORT', given.AMQP_MANAGEMENT_PORT, given.PORT_OFFSET),
     listenerTls: listenerTls(given),
     amqpDefaults: {
       user: given.RABBITMQ_DEFAULT_USER,

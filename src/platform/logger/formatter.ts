@@ -122,11 +122,12 @@ export class LogFormatter {
   readonly #formatKnown = byMessage<Line>({
     starting: (plan) => `starting ${count(plan.servers, 'server')}, ${count(plan.bots, 'bot')}, and what connects them`,
     'waiting for processes that are not ready': ({ missing }) => `still waiting for ${listed(missing.split(' '))}`,
-    'node ready': ({ http, broker, proxy, listener, data, next }) => [
+    'node ready': ({ http, broker, proxy, listener, management, data, next }) => [
       `ready, with its data in ${data}`,
       `the console is at ${http}`,
       `clients send requests to ${broker}, and subscribe at ${proxy}`,
       ...(listener === null ? [] : [`RabbitMQ's clients connect to ${listener}`]),
+      ...(management === undefined ? [] : [`the management API is at ${management}`]),
       next,
     ],
     'cluster ready': () => 'cluster ready',

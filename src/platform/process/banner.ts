@@ -62,5 +62,8 @@ export const listenerRow = ({ listenerTls }: Config, address: string): string[] 
   `RabbitMQ's clients: ${packageFile('docs/reference/amqp.md')}`,
 ]
 
+export const managementUrl = ({ listenerTls, managementPort }: Config, host: string): string | undefined =>
+  managementPort === null ? undefined : `${listenerTls ? 'https' : 'http'}://${host}:${managementPort}/api/`
+
 export const block = (lines: readonly string[]): string =>
   `\n${lines.map((line) => `  ${line}`.trimEnd()).join('\n')}\n\n`

@@ -29,15 +29,22 @@ export function portsOfRole(role: Role, config: Config): Port[] {
     case 'server':
       return [{ port: config.peerPort, owner: 'server, for others' }]
     case 'listener':
-      return config.amqpPort === null ? [] : [{ port: config.amqpPort, owner: 'listener' }]
+      return [
+        ...(config.amqpPort === null ? [] : [{ port: config.amqpPort, owner: 'listener' }]),
+        ...(config.managementPort === null ? [] : [{ port: config.managementPort, owner: 'listener, for management' }]),
+      ]
     case 'amqp':
     case 'client':
       return []
   }
 }
 
-/** Why the listener's port is most likely taken. */
-export const AMQP_PORT_IN_USE = 'is in use, perhaps by RabbitMQ; stop that, or choose another AMQP_PORT'
+/** Why a port of the listener is most likely taken. The name of its variable follows. */
+export const IN_USE_BY_RABBITMQ = 'is in use, perhaps by RabbitMQ; stop that, or choose another'
+
+/** @returns null if the port is not one of the listener's */
+export const listenerVariableOf = ({ amqpPort, managementPort }: Config, port: number): string | null =>
+  port === amqpPort ? 'AMQP_PORT' : port === managementPort ? 'AMQP_MANAGEMENT_PORT' : null
 
 export const isLoopback = (host: string): boolean => host.startsWith('127.')
 

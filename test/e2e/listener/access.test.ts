@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { get } from 'node:https'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { after, before, type TestContext, test } from 'node:test'
 import type { ConfirmChannel } from 'amqplib'
 import { type Client, connect } from '../../../src/client/client.ts'
@@ -13,6 +15,7 @@ import { type Certificates, makeCertificates } from '../../support/cluster/certi
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { makeKey, makeToken } from '../../support/cluster/limited.ts'
 import { startListener, type TestListener } from '../../support/cluster/listener.ts'
+import { freePorts } from '../../support/cluster/ports.ts'
 import { rpc } from '../amqp/clients.ts'
 import { open, textsOf } from './connecting.ts'
 
@@ -28,6 +31,7 @@ const KEYS: Record<string, Partial<Rights> | null> = {
 
 const folder = mkdtempSync(join(tmpdir(), 'compasso-listener-'))
 const tokens: Record<string, string> = {}
+const [managementPort] = await freePorts(1)
 let certificates: Certificates
 let cluster: Cluster
 let client: Client
@@ -48,7 +52,7 @@ before(async () => {
   const env = { LISTENER_CERT_FILE: certificates.server.cert, LISTENER_KEY_FILE: certificates.server.key }
   active = await startListener(cluster, env)
   await active.becomes('active')
-  standby = await startListener(cluster, env)
+  standby = await startListener(cluster, { ...env, AMQP_MANAGEMENT_PORT: String(managementPort) })
   await standby.becomes('standby')
 })
 after(async () => {
@@ -121,6 +125,20 @@ test('limited keys send, work and reply with the rights that they need', async (
   await channel.assertQueue('team.copy', { deadLetterExchange: '', deadLetterRoutingKey: 'team.dead' })
   await channel.bindQueue('team.copy', 'shop', '')
   await channel.deleteQueue('team.copy')
+})
+
+test('the management API shows a limited key only its queues, with TLS and through a standby', async (t) => {
+  const ask = async (user: string, path: string): Promise<string> => {
+    const options = { ca: readFileSync(certificates.ca.cert), auth: `${user}:${tokens[user] ?? user}` }
+    return text((await once(get(`https://127.0.0.1:${managementPort}/api/${path}`, options), 'response'))[0])
+  }
+  const { channel } = await logIn(t, 'admin')
+  for (const name of ['orders', 'salaries']) await channel.assertQueue(name)
+  assert.match(await ask('admin', 'queues'), /orders.*salaries/)
+  assert.equal(await ask('worker', 'queues?columns=name'), '[{"name":"orders"}]')
+  assert.match(await ask('worker', 'queues/%2F/salaries'), /Not Found/)
+  assert.match(await ask('worker', 'overview'), /"queues":1,/)
+  assert.match(await ask('guest', 'queues'), /Login failed/)
 })
 
 test('a limited key is refused everything else, with the name of the missing right', async (t) => {

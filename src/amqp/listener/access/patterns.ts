@@ -20,12 +20,12 @@ const asBytes = (text: string): string => (/^[ -~]*$/.test(text) ? text : Buffer
 setFlagsFromString('--enable-experimental-regexp-engine-on-excessive-backtracks')
 
 /** @throws {Refusal} */
-export function readPattern(source: string): Pattern {
+export function readPattern(source: string, flags = ''): Pattern {
   if (/^\^?(\.\*\$?)?$/.test(source)) return EVERYTHING
   const other = source.match(SPECIAL)?.find((part) => !SAME_ESCAPE.test(part))
   if (other !== undefined) refuse('PRECONDITION_FAILED', `Compasso does not support ${other} in ${quote(source)}`)
   try {
-    const expression = new RegExp(asBytes(source))
+    const expression = new RegExp(asBytes(source), flags)
     return (name) => expression.test(asBytes(name))
   } catch (error) {
     const why = (error as Error).message.split(': ').at(-1)

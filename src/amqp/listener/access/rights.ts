@@ -47,6 +47,10 @@ export class Guard {
 
   /** For a declaration that changes nothing. Libraries repeat those, whatever their program is going to do. */
   demandAny(name: string): void {
-    if (!RIGHTS.some((right) => allows(this.#rights, right, name))) this.demand('read', name)
+    if (!this.allowsAny(name)) this.demand('read', name)
+  }
+
+  allowsAny(name: string): boolean {
+    return RIGHTS.some((right) => allows(this.#rights, right, name))
   }
 }

@@ -4,6 +4,7 @@ import type { Budget } from '../budget.ts'
 import { type Message, sizeOf, ttlOf, unpooled } from '../message.ts'
 import {
   DELETED,
+  type Depth,
   type Ending,
   type Entry,
   type Head,
@@ -47,6 +48,10 @@ export class MemoryStore implements Store {
 
   get length(): number {
     return this.#ready.size
+  }
+
+  get depth(): Depth {
+    return { ready: this.length, unacked: this.#taken.size }
   }
 
   whyNot(): null {

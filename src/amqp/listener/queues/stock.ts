@@ -46,6 +46,10 @@ export class Stock {
     this.#source = source
   }
 
+  get size(): number {
+    return this.#entries.length
+  }
+
   get isEmpty(): boolean {
     return this.#entries.length === 0
   }

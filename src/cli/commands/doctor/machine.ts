@@ -9,6 +9,7 @@ import { packageFile, startCommand } from '../../../platform/base/installation.t
 import { type Config, ConfigError, envWarnings, loadConfig, readEnvironment } from '../../../platform/config/config.ts'
 import { holderOf } from '../../../platform/disk/lock.ts'
 import { readSpace } from '../../../platform/disk/space.ts'
+import { listenerVariableOf } from '../../../platform/process/open-ports.ts'
 import { pluginWarnings } from '../../../platform/process/plugin-sources.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
@@ -120,12 +121,13 @@ export async function checkPorts(config: Config, present: ReadonlySet<string>): 
 }
 
 /** @param code the error with which binding the port has failed */
-export function busyPort({ amqpPort }: Config, port: number, owner: string, code: string): Finding {
+export function busyPort(config: Config, port: number, owner: string, code: string): Finding {
+  const variable = listenerVariableOf(config, port)
   const isUsed = code === 'EADDRINUSE'
   const by = isUsed ? `is in use by ${portOwner(port) ?? 'another process'}` : `cannot be used (${code})`
   const next =
-    isUsed && port === amqpPort
-      ? 'stop that program, which is often RabbitMQ, or choose another AMQP_PORT'
+    isUsed && variable !== null
+      ? `stop that program, which is often RabbitMQ, or choose another ${variable}`
       : 'stop that program, or move all ports of the cluster: PORT_OFFSET=100'
   return wrong('ports', `port ${port} (${owner}) ${by}`, next)
 }

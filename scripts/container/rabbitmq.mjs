@@ -1,0 +1,62 @@
+/** Lets a node take the place of `image: rabbitmq`. docs/reference/rabbitmq-image.md has the rules. */
+import { chownSync, existsSync, mkdirSync, readFileSync, statSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { DATA, entriesOf } from './node.mjs'
+
+const MANAGEMENT_PORT = 15672
+const { env } = process
+
+const mounts = () =>
+  readFileSync('/proc/self/mountinfo', 'utf8')
+    .split('\n')
+    .map((line) => line.split(' ')[4])
+
+/** Some Compose files mount only `mnesia`, and some only the Erlang cookie. @returns {string | undefined} */
+export const rabbitVolume = () =>
+  mounts()
+    .sort()
+    .find((path) => /^\/var\/lib\/rabbitmq(\/|$)/.test(path) && existsSync(`${path}/.`))
+
+const hasData = (folder) => entriesOf(folder).some((name) => name.startsWith('server-'))
+
+/** The default of `DATA_DIR`. An empty volume at /data must not hide the data of earlier runs. @returns {string} */
+export function dataFolder() {
+  const volume = rabbitVolume()
+  if (volume === undefined || hasData(DATA)) return DATA
+  const folder = `${volume}/compasso`
+  return mounts().includes(DATA) && !existsSync(folder) ? DATA : folder
+}
+
+/** The new folder gets the volume's owner, who may be the only one who can reach it. @returns {string[]} notes */
+export function prepareVolume() {
+  const volume = rabbitVolume()
+  if (volume === undefined) return []
+  if (env.DATA_DIR === `${volume}/compasso` && !existsSync(env.DATA_DIR))
+    try {
+      const { uid, gid } = statSync(volume)
+      mkdirSync(env.DATA_DIR)
+      if (process.getuid() === 0) chownSync(env.DATA_DIR, uid, gid)
+    } catch {
+      // Some shared folders have no owners, and the node reports a folder that it cannot use.
+    }
+  return [`RabbitMQ's messages, queues and users in ${volume} are not read; Compasso's data is in ${env.DATA_DIR}`]
+}
+
+/**
+ * On the host's network, a node with another `AMQP_PORT` may run beside a RabbitMQ, which needs its management port.
+ * @returns {Promise<string[]>} notes
+ */
+export async function openManagement() {
+  if (env.AMQP_MANAGEMENT_PORT || !/^(567[12])?$/.test(env.AMQP_PORT ?? '')) return []
+  const port = MANAGEMENT_PORT + Number(env.PORT_OFFSET || 0)
+  try {
+    await new Promise((resolve, reject) => {
+      const server = createServer().on('error', reject)
+      server.listen(port, env.BIND_HOST, () => server.close(resolve))
+    })
+  } catch {
+    return [`there is no management API, because port ${port} is not free; set AMQP_MANAGEMENT_PORT`]
+  }
+  env.AMQP_MANAGEMENT_PORT = String(MANAGEMENT_PORT)
+  return []
+}

@@ -1,0 +1,38 @@
+/** How many messages the queues have. It only reads, and goes past the queues' loops, so they notice nothing. */
+import { pause } from '../../../platform/base/waiting.ts'
+import { ClusterStore } from '../queues/cluster-store.ts'
+import type { MemoryStore } from '../queues/memory-store.ts'
+import { findNative, listNative } from '../queues/native.ts'
+import type { Queue } from '../queues/queue.ts'
+import type { Depth } from '../queues/store.ts'
+import type { Term } from '../term.ts'
+
+export type DepthOf = (queue: Queue) => Depth
+
+/** The least time between two reads of all queues. */
+const PAUSE_MS = 200
+
+/** `next` has not begun yet, so all requests that come until then can share it. */
+const reads = new WeakMap<Term, { next: Promise<DepthOf> | null; over: Promise<unknown> }>()
+
+const depthsFrom =
+  (counts: ReadonlyMap<number, { ready: number; leased: number }>): DepthOf =>
+  ({ store }) =>
+    store instanceof ClusterStore ? store.depthBy(counts.get(store.native.made)) : (store as MemoryStore).depth
+
+export async function readDepth(term: Term, { store }: Queue): Promise<DepthOf> {
+  const view = store instanceof ClusterStore ? await findNative(term, store.native.queue) : undefined
+  return depthsFrom(new Map(view && [[view.n, view]]))
+}
+
+export function readDepths(term: Term): Promise<DepthOf> {
+  const read = reads.get(term) ?? { next: null, over: Promise.resolve() }
+  if (read.next !== null) return read.next
+  reads.set(term, read)
+  read.next = read.over.then(async () => {
+    read.next = null
+    return depthsFrom(new Map((await listNative(term)).map((view) => [view.n, view])))
+  })
+  read.over = Promise.allSettled([read.next]).then(() => pause(PAUSE_MS, term.ended))
+  return read.next
+}

@@ -1,0 +1,130 @@
+/** RabbitMQ's parameters for columns, order, pages and names. */
+import { createContext, runInContext } from 'node:vm'
+import { type Data, isMap } from '../../../protocol/envelope.ts'
+import { quote } from '../../../protocol/errors.ts'
+import { readPattern } from '../access/patterns.ts'
+import { Refusal } from '../wire/refusal.ts'
+import { badRequest } from './errors.ts'
+import { paced } from './pace.ts'
+
+/** The pieces of a JSON text. Each is made when the client has read the earlier ones. */
+export type Body = Iterable<string> | AsyncIterable<string>
+export type Fields<Item> = Readonly<Record<string, (item: Item) => unknown>>
+
+/** RabbitMQ does not read `pagination`. The last two only allow it to leave fields out. */
+const PARAMETERS =
+  /^(columns|sort|sort_reverse|page|page_size|name|use_regex|pagination|disable_stats|enable_queue_totals)$/
+const PAGE_SIZE = { usual: 100, most: 500 }
+const MOST_COLUMNS = 100
+const ITEMS_PER_PIECE = 200
+/** Some expressions take exponential time. A standby would take a much longer silence for a death. */
+const MATCHING_MS = 250
+
+let sandbox: object | undefined
+
+/** @throws {HttpError} */
+export function readQuery(text: string): URLSearchParams {
+  const query = new URLSearchParams(text)
+  for (const name of query.keys())
+    if (!PARAMETERS.test(name)) throw badRequest(`Compasso does not have the parameter ${quote(name)}`)
+  return query
+}
+
+/** @param path as in `message_stats.publish_details.rate` */
+function readerOf<Item>(fields: Fields<Item>, path: string): (item: Item) => unknown {
+  const [first = '', ...rest] = path.split('.')
+  const missing = (): never => {
+    throw badRequest(`Compasso does not have the field ${quote(path)}`)
+  }
+  const step = (value: unknown, name: string): unknown =>
+    isMap(value) && Object.hasOwn(value, name) ? value[name] : first === 'arguments' ? undefined : missing()
+  return Object.hasOwn(fields, first) ? (item) => rest.reduce(step, fields[first]!(item)) : missing()
+}
+
+function writerOf<Item>(fields: Fields<Item>, query: URLSearchParams): (item: Item) => string {
+  const paths = query.get('columns') ? [...new Set(query.get('columns')!.split(','))] : Object.keys(fields)
+  if (paths.length > MOST_COLUMNS) throw badRequest(`columns may name at most ${MOST_COLUMNS} fields`)
+  const columns = paths
+    .filter((path) => !paths.some((other) => path.startsWith(`${other}.`)))
+    .map((path) => ({ names: path.split('.'), read: readerOf(fields, path) }))
+  return (item) => {
+    const row: Data = {}
+    for (const { names, read } of columns) {
+      const value = read(item)
+      if (value === undefined) continue
+      let parent = row
+      for (const name of names.slice(0, -1)) {
+        parent[name] ??= {}
+        parent = parent[name] as Data
+      }
+      parent[names.at(-1)!] = value
+    }
+    return JSON.stringify(row)
+  }
+}
+
+export const showOne = <Item>(item: Item, fields: Fields<Item>, query: URLSearchParams): Body => [
+  writerOf(fields, query)(item),
+]
+
+/** As in RabbitMQ, `name` and `page_size` count only with `page`. @throws {HttpError} before the first piece */
+export function showList<Item extends { name: string }>(
+  all: Item[],
+  fields: Fields<Item>,
+  query: URLSearchParams,
+): Body {
+  const write = writerOf(fields, query)
+  if (all.length > 0) write(all[0]!)
+  if (!query.has('page')) return inPieces('[', sorted(all, fields, query), write, ']')
+  const [page, size] = [Number(query.get('page')), Number(query.get('page_size') ?? PAGE_SIZE.usual)]
+  if (![page, size].every((number) => Number.isInteger(number) && number > 0) || size > PAGE_SIZE.most)
+    throw badRequest(`page must be 1 or more, and page_size 1 to ${PAGE_SIZE.most}`, 'invalid_pagination_parameters')
+  const found = sorted(filtered(all, query), fields, query)
+  const items = found.slice((page - 1) * size, page * size)
+  if ((page - 1) * size > found.length) throw badRequest(`there are only ${found.length} items`, 'page_out_of_range')
+  const counts = { total_count: all.length, filtered_count: found.length, item_count: items.length }
+  const head = JSON.stringify({ ...counts, page, page_size: size, page_count: Math.ceil(found.length / size) })
+  return inPieces(`${head.slice(0, -1)},"items":[`, items, write, ']}')
+}
+
+function filtered<Item extends { name: string }>(all: Item[], query: URLSearchParams): Item[] {
+  const wanted = query.get('name') ?? ''
+  const part = wanted.toLowerCase()
+  if (query.get('use_regex') !== 'true') return all.filter(({ name }) => name.toLowerCase().includes(part))
+  try {
+    const matches = readPattern(wanted, 'i')
+    sandbox ??= createContext()
+    Object.assign(sandbox, { filter: () => all.filter(({ name }) => matches(name)) })
+    return runInContext('filter()', sandbox, { timeout: MATCHING_MS })
+  } catch (error) {
+    throw badRequest(`name: ${error instanceof Refusal ? error.why : 'the regular expression takes too long'}`)
+  } finally {
+    Object.assign(sandbox ?? {}, { filter: null })
+  }
+}
+
+function sorted<Item>(items: Item[], fields: Fields<Item>, query: URLSearchParams): Item[] {
+  const paths = [query.get('sort'), 'vhost' in fields && 'vhost', 'name']
+  const readers = paths.flatMap((path) => (path ? readerOf(fields, path) : []))
+  const rows = items.map((item) => ({ item, keys: readers.map((read) => (read(item) ?? 0) as string | number) }))
+  rows.sort(({ keys: a }, { keys: b }) => {
+    const at = a.findIndex((key, index) => key !== b[index])
+    return a[at]! < b[at]! ? -1 : 1
+  })
+  if (query.get('sort_reverse') === 'true') rows.reverse()
+  return rows.map(({ item }) => item)
+}
+
+async function* inPieces<Item>(
+  head: string,
+  items: readonly Item[],
+  write: (item: Item) => string,
+  tail: string,
+): AsyncIterable<string> {
+  yield head
+  for (let at = 0; at < items.length; at += ITEMS_PER_PIECE) {
+    const some = items.slice(at, at + ITEMS_PER_PIECE)
+    yield await paced(() => `${at === 0 ? '' : ','}${some.map(write).join()}`)
+  }
+  yield tail
+}

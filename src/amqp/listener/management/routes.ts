@@ -1,0 +1,152 @@
+/** The routes under `/api`, and the fields of their answers. */
+import { version } from '../../../platform/base/version.ts'
+import type { Data } from '../../../protocol/envelope.ts'
+import { mayOpen } from '../access/logins.ts'
+import type { Common } from '../common.ts'
+import type { Connection } from '../connection.ts'
+import type { Queue } from '../queues/queue.ts'
+import { TRAFFIC_KINDS, type Traffic } from '../traffic.ts'
+import type { Vhost } from '../vhost.ts'
+import { type DepthOf, readDepth, readDepths } from './depths.ts'
+import { notAuthorised, notFound, notImplemented, unavailable } from './errors.ts'
+import { paced } from './pace.ts'
+import { type Body, type Fields, showList, showOne } from './query.ts'
+import type { Viewer } from './viewer.ts'
+
+export type Request = {
+  viewer: Viewer
+  query: URLSearchParams
+  common: Common
+  connections: ReadonlySet<Connection>
+  /** The active listener's ports, by RabbitMQ's names for their protocols. */
+  ports: ReadonlyMap<string, number | null>
+}
+type Route = (request: Request, ...names: string[]) => Promise<Body>
+
+const ROUTES = Object.entries<Route>({
+  queues: listQueues,
+  'queues/*': listQueues,
+  'queues/*/*': showQueue,
+  vhosts: listVhosts,
+  overview: showOverview,
+  'aliveness-test/*': checkVhost,
+  'healthchecks/node': checkAlarms,
+  'health/checks/alarms': checkAlarms,
+  'health/checks/local-alarms': checkAlarms,
+  'health/checks/virtual-hosts': (request) => checkCluster(request),
+  'health/checks/port-listener/*': checkPort,
+  'health/checks/protocol-listener/*': checkProtocol,
+}).map(([path, route]) => ({ pattern: ['', 'api', ...path.split('/')], route }))
+
+/** @param parts those of the path, decoded  @throws {HttpError} */
+export function findRoute(parts: readonly string[]): (request: Request) => Promise<Body> {
+  for (const { pattern, route } of ROUTES)
+    if (pattern.length === parts.length && pattern.every((part, at) => part === '*' || part === parts[at]))
+      return (request) => route(request, ...parts.filter((_, at) => pattern[at] === '*'))
+  throw notImplemented(`the route ${parts.map(encodeURIComponent).join('/').slice(0, 200)}`)
+}
+
+const sum = <Item>(items: readonly Item[], count: (item: Item) => number): number =>
+  items.reduce((total, item) => total + count(item), 0)
+
+function statsOf(all: readonly { traffic: Traffic }[]): Data {
+  const stats: Data = {}
+  for (const kind of TRAFFIC_KINDS) {
+    stats[kind] = sum(all, ({ traffic }) => traffic[kind]?.total ?? 0)
+    stats[`${kind}_details`] = { rate: sum(all, ({ traffic }) => traffic[kind]?.perSecond ?? 0) }
+  }
+  return stats
+}
+
+const depthFields = <Item>(depthOf: DepthOf, queuesOf: (item: Item) => Queue[]): Fields<Item> => ({
+  messages: (item) => sum(queuesOf(item).map(depthOf), ({ ready, unacked }) => ready + unacked),
+  messages_ready: (item) => sum(queuesOf(item), (queue) => depthOf(queue).ready),
+  messages_unacknowledged: (item) => sum(queuesOf(item), (queue) => depthOf(queue).unacked),
+})
+
+const queueFields = (depthOf: DepthOf): Fields<Queue> => ({
+  name: ({ name }) => name,
+  vhost: ({ vhost }) => vhost,
+  type: ({ declared }) => declared.arguments['x-queue-type'] ?? 'classic',
+  durable: ({ declared }) => declared.durable,
+  exclusive: ({ declared }) => declared.exclusive,
+  auto_delete: ({ declared }) => declared.auto_delete,
+  arguments: ({ declared }) => declared.arguments,
+  state: () => 'running',
+  consumers: ({ consumers }) => consumers.size,
+  ...depthFields(depthOf, (queue: Queue) => [queue]),
+  message_stats: (queue) => statsOf([queue]),
+})
+
+async function listQueues({ viewer, query, common }: Request, name?: string): Promise<Body> {
+  const vhosts =
+    name === undefined ? viewer.listedVhosts.filter((one) => viewer.mayLookInto(one)) : [viewer.vhost(name)]
+  const fields = queueFields(await readDepths(common.term))
+  return paced(() => showList(viewer.queuesOf(vhosts), fields, query))
+}
+
+async function showQueue({ viewer, query, common }: Request, vhost: string, name: string): Promise<Body> {
+  const queue = viewer.vhost(vhost).queues.get(name)
+  if (queue === undefined || !viewer.sees(queue)) throw notFound()
+  return showOne(queue, queueFields(await readDepth(common.term, queue)), query)
+}
+
+async function listVhosts({ viewer, query, common }: Request): Promise<Body> {
+  const depths = depthFields(await readDepths(common.term), (vhost: Vhost) => viewer.queuesOf([vhost]))
+  return paced(() => showList(viewer.listedVhosts, { name: ({ name }) => name, ...depths }, query))
+}
+
+/** It has no `rabbitmq_version`, from which clients would conclude what they can use. */
+async function showOverview({ viewer, query, common, connections }: Request): Promise<Body> {
+  const depths = Object.entries(depthFields(await readDepths(common.term), (queues: Queue[]) => queues))
+  const { listedVhosts: vhosts, login } = viewer
+  const open = [...connections].filter((one) => one.isOpen && (viewer.isMonitor || one.login.user === login.user))
+  const exchangesOf = (vhost: Vhost): number =>
+    sum([...vhost.exchanges.all], ({ name }) => Number(!vhost.isEvents(name) && login.guard?.allowsAny(name) !== false))
+  const fields: Fields<Queue[]> = {
+    product_name: () => 'Compasso',
+    product_version: () => version(),
+    object_totals: (queues) => ({
+      connections: open.length,
+      channels: sum(open, ({ channelCount }) => channelCount),
+      // Each virtual host also has the default exchange.
+      exchanges: vhosts.length + sum(vhosts, exchangesOf),
+      queues: queues.length,
+      consumers: sum(queues, ({ consumers }) => consumers.size),
+    }),
+    queue_totals: (queues) => Object.fromEntries(depths.map(([name, read]) => [name, read(queues)])),
+    message_stats: (queues) => statsOf(login.guard === null ? vhosts : queues),
+  }
+  return paced(() => showOne(viewer.queuesOf(vhosts), fields, query))
+}
+
+/** A server gives a fresh answer only while it belongs to a majority. */
+async function checkCluster({ common: { term } }: Request, fields: Data = {}): Promise<Body> {
+  if ((await term.readFresh('listener', {})).term !== term.n) throw unavailable('another listener has taken over')
+  return [JSON.stringify({ status: 'ok', ...fields })]
+}
+
+function checkVhost(request: Request, name: string): Promise<Body> {
+  if (!mayOpen(request.viewer.login, request.viewer.vhost(name).name)) throw notAuthorised('Access refused.')
+  return checkCluster(request)
+}
+
+function checkAlarms(request: Request): Promise<Body> {
+  const { memory, buffers } = request.common
+  if (memory.isFull || buffers.isFull) throw unavailable('publishers are blocked: the listener is low on memory')
+  return checkCluster(request)
+}
+
+function checkPort(request: Request, port: string): Promise<Body> {
+  if (![...request.ports.values()].includes(Number(port))) throw unavailable('No active listener')
+  return checkCluster(request, { port: Number(port) })
+}
+
+function checkProtocol(request: Request, name: string): Promise<Body> {
+  const protocol = name
+    .toLowerCase()
+    .replace(/^amqp0-?9-?1$/, 'amqp')
+    .replace(/^amqps$/, 'amqp/ssl')
+  if (!request.ports.has(protocol)) throw unavailable('No active listener')
+  return checkCluster(request, { protocol })
+}

@@ -1,0 +1,113 @@
+/** The read-only part of RabbitMQ's management API. A connection has one request, so none outlives its term. */
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import { type Duplex, Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { isDoneWithin } from '../../../platform/base/done-within.ts'
+import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { Admit, Login } from '../access/logins.ts'
+import { LISTENER_LIMITS } from '../limits.ts'
+import type { Listener } from '../listener.ts'
+import { badRequest, HttpError, notImplemented, unavailable } from './errors.ts'
+import { type Body, readQuery } from './query.ts'
+import { findRoute, type Request } from './routes.ts'
+import { Viewer } from './viewer.ts'
+
+export type ManagementOptions = Pick<Request, 'ports'> & {
+  listener: Listener
+  /** What a standby sends before the bytes of a client. */
+  prefix: Buffer
+  consolePort: number
+  open(socket: Socket): Duplex
+  admit: Admit
+  complain: Complain
+}
+
+export class Management {
+  readonly #options: ManagementOptions
+  readonly #http = createServer((request, response) => void this.#respond(request, response))
+  #sockets = 0
+  /** An answer may still wait for the cluster when its socket has closed. */
+  #answers = 0
+
+  constructor(options: ManagementOptions) {
+    this.#options = options
+    this.#http.maxRequestsPerSocket = 1
+  }
+
+  /** @param isPassedOn whether it comes from a standby, and so must not be passed on again */
+  accept(socket: Socket, isPassedOn: boolean): void {
+    const { listener, prefix, open, complain } = this.#options
+    const { connections, connectionMs } = LISTENER_LIMITS.management
+    if (Math.max(this.#sockets, this.#answers) >= connections) {
+      complain(`refused a connection: the management API takes at most ${connections}`)
+      return void socket.destroy()
+    }
+    const timer = setTimeout(() => socket.destroy(), connectionMs)
+    this.#sockets++
+    socket.once('close', () => {
+      this.#sockets--
+      clearTimeout(timer)
+    })
+    const { standing, relays } = listener
+    if (standing.is === 'standby' && !isPassedOn) return relays.add(socket, standing.active, prefix)
+    const stream = open(socket)
+    this.#http.emit('connection', stream)
+    stream.resume()
+  }
+
+  async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    this.#answers++
+    const answer = this.#answer(request).finally(() => this.#answers--)
+    let body: Body
+    try {
+      if (!(await isDoneWithin(answer, LISTENER_LIMITS.management.answerMs)))
+        throw unavailable('the cluster does not answer in time')
+      body = await answer
+    } catch (thrown) {
+      const error = thrown instanceof HttpError ? thrown : unavailable((thrown as Error).message)
+      if (error.status !== 404) this.#options.complain('refused a management request', { why: error.message })
+      if (error.status === 401) response.setHeader('www-authenticate', 'Basic realm="Compasso"')
+      response.statusCode = error.status
+      body = [JSON.stringify(error.body)]
+    }
+    response.sendDate = false
+    response.setHeader('content-type', 'application/json').setHeader('cache-control', 'no-store')
+    response.setHeader('connection', 'close')
+    // The client may have gone.
+    await pipeline(Readable.from(body, { highWaterMark: 1 }), response).catch(() => {})
+  }
+
+  async #answer({ method, url = '', headers }: IncomingMessage): Promise<Body> {
+    const { listener, ports, consolePort } = this.#options
+    const { standing, connections } = listener
+    if (method !== 'GET' && method !== 'HEAD') throw notImplemented(`${method}, because its management API only reads`)
+    if (standing.is !== 'active') throw unavailable('no listener is active')
+    if (standing.term.isCutOff) throw unavailable('the cluster does not answer')
+    const [path = '', ...rest] = url.split('?')
+    if (path === '/') {
+      const message = `Compasso does not have RabbitMQ's management page. Open its console, on port ${consolePort}.`
+      return [JSON.stringify({ message })]
+    }
+    const route = findRoute(partsOf(path))
+    const viewer = new Viewer(await this.#logIn(headers.authorization), standing.vhosts)
+    return route({ viewer, query: readQuery(rest.join('?')), common: standing.vhosts.common, connections, ports })
+  }
+
+  async #logIn(authorization = ''): Promise<Login> {
+    const text = Buffer.from(/^Basic +(\S+)$/i.exec(authorization)?.[1] ?? '', 'base64').toString()
+    const colon = text.indexOf(':')
+    const login = colon > 0 && (await this.#options.admit(text.slice(0, colon), text.slice(colon + 1)))
+    // Only here does RabbitMQ spell it with a z.
+    if (!login) throw new HttpError(401, 'Login failed', { error: 'not_authorized' })
+    return login
+  }
+}
+
+function partsOf(path: string): string[] {
+  try {
+    return path.replace(/\/$/, '').split('/').map(decodeURIComponent)
+  } catch {
+    throw badRequest('the path has a wrong escape; write % as %25')
+  }
+}

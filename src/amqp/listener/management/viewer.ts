@@ -1,0 +1,53 @@
+/** What a login may see. RabbitMQ's tags decide for a defined user. Others see what they could use over AMQP. */
+import { type Login, mayOpen } from '../access/logins.ts'
+import { REPLY_TO } from '../channels/context.ts'
+import { DELAY_QUEUE } from '../queues/delays.ts'
+import type { Queue } from '../queues/queue.ts'
+import type { Vhost } from '../vhost.ts'
+import type { Vhosts } from '../vhosts.ts'
+import { notAuthorised, notFound } from './errors.ts'
+
+const TAGS = ['management', 'policymaker', 'monitoring', 'administrator']
+
+export class Viewer {
+  readonly login: Login
+  /** Whether it sees the names and totals of all virtual hosts. */
+  readonly isMonitor: boolean
+  readonly #isAdministrator: boolean
+  readonly #vhosts: Vhosts
+
+  /** @throws {HttpError} */
+  constructor(login: Login, vhosts: Vhosts) {
+    const tags = login.defined?.tags ?? [login.owner === undefined ? 'administrator' : 'management']
+    if (!TAGS.some((tag) => tags.includes(tag))) throw notAuthorised('Not management user')
+    this.login = login
+    this.#isAdministrator = tags.includes('administrator')
+    this.isMonitor = this.#isAdministrator || tags.includes('monitoring')
+    this.#vhosts = vhosts
+  }
+
+  get listedVhosts(): Vhost[] {
+    return [...this.#vhosts.byName.values()].filter((vhost) => this.isMonitor || this.mayLookInto(vhost))
+  }
+
+  mayLookInto({ name }: Vhost): boolean {
+    return this.#isAdministrator || mayOpen(this.login, name)
+  }
+
+  /** @throws {HttpError} */
+  vhost(name: string): Vhost {
+    const vhost = this.#vhosts.byName.get(name)
+    if (vhost === undefined) throw notFound()
+    if (!this.mayLookInto(vhost)) throw notAuthorised('User not authorised to access virtual host')
+    return vhost
+  }
+
+  /** In RabbitMQ, direct replies and delays pass through no queue. */
+  sees({ name }: Queue): boolean {
+    return name !== DELAY_QUEUE && !name.startsWith(REPLY_TO) && this.login.guard?.allowsAny(name) !== false
+  }
+
+  queuesOf(vhosts: readonly Vhost[]): Queue[] {
+    return vhosts.flatMap(({ queues }) => [...queues.values()].filter((queue) => this.sees(queue)))
+  }
+}

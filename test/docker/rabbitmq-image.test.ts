@@ -1,0 +1,78 @@
+/** The image in place of `image: rabbitmq`. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { before, describe, test } from 'node:test'
+import { leftToSoak } from '../support/soak.ts'
+import { waitFor } from '../support/wait.ts'
+import { createProject, MINUTE_MS } from './project.ts'
+
+const TEAM = 'test/docker/team'
+const { name, dataDir, env, docker, compose } = await createProject('team')
+const team = (...words: string[]): Promise<string> => compose('--file', `${TEAM}/compose.yml`, ...words)
+
+/** Waits for the row of the queue `celery` on Flower's page: all, unacked and ready messages, and consumers. */
+async function flowerShows(row: string): Promise<void> {
+  let page = ''
+  const isShown = async (): Promise<boolean> => {
+    page = await fetch(`http://127.0.0.1:${env.HTTP_HOST_PORT}/broker`).then((response) => response.text(), String)
+    return page.replace(/(<[^>]*>|\s)+/g, ' ').includes(` celery ${row} `)
+  }
+  await waitFor(isShown, () => `Flower to show ${row}; it shows ${page}`, MINUTE_MS, 500)
+}
+
+describe('in place of RabbitMQ', { skip: leftToSoak }, () => {
+  before(() => compose('build', 'ref'))
+
+  test("Celery works, Flower shows depths, and RabbitMQ's volume keeps the tasks", async (t) => {
+    await docker('build', '--tag', `${name}-celery`, TEAM)
+    t.after(() => team('down', '--volumes').then(() => docker('image', 'rm', `${name}-celery`)))
+    await team('up', '--detach')
+    await team(
+      'exec',
+      '-T',
+      'worker',
+      'python3',
+      '-c',
+      'import tasks\nfor s in [0] * 3 + [600] * 7: tasks.rest.delay(s)',
+    )
+    await flowerShows('7 2 5 1')
+    assert.match(await team('logs', 'rabbitmq'), /COOKIE has no effect.*are not read.*:15672/s)
+    assert.match(await team('exec', '-T', 'rabbitmq', 'compasso', 'queues'), /myvhost\/celery/)
+    await team('down')
+    await team('up', '--detach', 'flower')
+    await flowerShows('7 0 7 0')
+  })
+
+  for (const [path, user] of [
+    ['/var/lib/rabbitmq', 'root'],
+    ['/var/lib/rabbitmq/mnesia', 'rabbitmq'],
+  ] as const)
+    test(`RabbitMQ's files in ${path} stay as they are, with the user ${user}`, async (t) => {
+      const volume = `--volume=${name}:${path}`
+      const list = `find ${path}/old -printf '%p %U %m %C@'`
+      const fill = `cd ${path}; mkdir old; touch old/queue; chown 999 . old; chmod 700 .; ${list}`
+      t.after(() => docker('rm', '--force', name).then(() => docker('volume', 'rm', name)))
+      const old = await docker('run', '--rm', volume, '--entrypoint=sh', name, '-c', fill)
+      await docker('run', '--detach', `--name=${name}`, `--user=${user}`, '--health-interval=1s', volume, name)
+      await waitFor(
+        async () => (await docker('container', 'inspect', name)).includes('"healthy"'),
+        'health',
+        MINUTE_MS,
+        500,
+      )
+      assert.match(await docker('logs', name), /listener.* active/)
+      assert.equal(await docker('exec', name, 'sh', '-c', `test -d ${path}/compasso/server-1 && ${list}`), old)
+    })
+
+  test('definitions with a problem end the container, with one line', async () => {
+    writeFileSync(join(dataDir, 'rabbitmq.conf'), 'load_definitions = /etc/rabbitmq/definitions.json\n')
+    const queues = [{ name: 'log', vhost: '/', durable: true, arguments: { 'x-queue-type': 'stream' } }]
+    writeFileSync(join(dataDir, 'definitions.json'), JSON.stringify({ queues }))
+    const { code, stdout, stderr } = await docker('run', '--rm', `--volume=${dataDir}:/etc/rabbitmq:ro`, name).catch(
+      (error) => error,
+    )
+    assert.equal(code, 1)
+    assert.equal(`${stdout}${stderr}`.match(/AMQP_DEFINITIONS: .*x-queue-type/g)?.length, 1, stdout + stderr)
+  })
+})
