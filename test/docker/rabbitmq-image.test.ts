@@ -1,5 +1,6 @@
 /** The image in place of `image: rabbitmq`. */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { before, describe, test } from 'node:test'
@@ -54,7 +55,16 @@ describe('in place of RabbitMQ', { skip: leftToSoak }, () => {
       const fill = `cd ${path}; mkdir old; touch old/queue; chown 999 . old; chmod 700 .; ${list}`
       t.after(() => docker('rm', '--force', name).then(() => docker('volume', 'rm', name)))
       const old = await docker('run', '--rm', volume, '--entrypoint=sh', name, '-c', fill)
-      await docker('run', '--detach', `--name=${name}`, `--user=${user}`, '--health-interval=1s', volume, name)
+      await docker(
+        'run',
+        '--detach',
+        `--name=${name}`,
+        `--user=${user}`,
+        '--init',
+        '--health-interval=1s',
+        volume,
+        name,
+      )
       await waitFor(
         async () => (await docker('container', 'inspect', name)).includes('"healthy"'),
         'health',
@@ -64,6 +74,14 @@ describe('in place of RabbitMQ', { skip: leftToSoak }, () => {
       assert.match(await docker('logs', name), /listener.* active/)
       assert.equal(await docker('exec', name, 'sh', '-c', `test -d ${path}/compasso/server-1 && ${list}`), old)
     })
+
+  test('a container that is still reading its settings is not healthy', async (t) => {
+    execFileSync('mkfifo', [join(dataDir, 'pipe')])
+    const options = [`--volume=${dataDir}:/secrets`, '--env=RABBITMQ_DEFAULT_PASS_FILE=/secrets/pipe']
+    await docker('run', '--detach', `--name=${name}`, ...options, name)
+    t.after(() => docker('rm', '--force', name))
+    await assert.rejects(docker('exec', name, 'scripts/container/health'), { code: 1, stderr: '' })
+  })
 
   test('definitions with a problem end the container, with one line', async () => {
     writeFileSync(join(dataDir, 'rabbitmq.conf'), 'load_definitions = /etc/rabbitmq/definitions.json\n')
