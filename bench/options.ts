@@ -9,6 +9,7 @@ import {
   GOAL_WORKS,
   JOB_WORKS,
   LARGE_WORKS,
+  MANY_WORKS,
   RETENTION_WORKS,
   STEADY_WORKS,
   WORKS,
@@ -22,7 +23,7 @@ export const USAGE = `usage: npm run bench -- [options]
                            large for those with messages of 1 and 16 MiB;
                            all-jobs stands for all works that begin with jobs or drain;
                            amqp stands for ${AMQP_WORKS.join(', ')};
-                           amqp-steady stands for all works that begin with amqp-steady-;
+                           amqp-steady and amqp-many stand for all works that begin so;
                            backlog stands for ${BACKLOG_WORKS.join(', ')};
                            retention stands for all works that begin with retention-
   --against REVISION       also measures another version of this repository, in turns; prints ratios
@@ -73,7 +74,7 @@ const KEYED_WORKS = ['publish', 'jobs']
 /** The memory is read after the minute of rest, and before any load. */
 const NODE_WORKS = ['idle', 'memory', 'start', 'publish', 'publish-1', 'kill', 'jobs']
 /** These need the launcher, which starts a killed server again. */
-const NOT_FOR_NODES = ['recover', 'catch-up', ...BACKLOG_WORKS, ...RETENTION_WORKS, ...STEADY_WORKS]
+const NOT_FOR_NODES = ['recover', 'catch-up', ...BACKLOG_WORKS, ...RETENTION_WORKS, ...STEADY_WORKS, ...MANY_WORKS]
 
 const GROUPS = new Map([
   ['failover', FAILOVER_WORKS],
@@ -82,6 +83,7 @@ const GROUPS = new Map([
   ['all-jobs', JOB_WORKS],
   ['amqp', AMQP_WORKS],
   ['amqp-steady', STEADY_WORKS],
+  ['amqp-many', MANY_WORKS],
   ['backlog', BACKLOG_WORKS],
   ['retention', RETENTION_WORKS],
 ])

@@ -29,6 +29,7 @@ import {
   forgets,
   GOAL_WORKS,
   LARGE_WORKS,
+  MANY_WORKS,
   ownBytesOf,
   STEADY_WORKS,
   usesQueues,
@@ -260,7 +261,7 @@ function whereCpuGoes(groups: readonly Row[][]): string {
 
 const usual = usualRows().filter((rows) => !usesQueues(rows[0]!.work))
 const large = usualRows().filter((rows) => LARGE_WORKS.includes(rows[0]!.work))
-const apart = [...LARGE_WORKS, ...BACKLOG_WORKS, ...AMQP_WORKS, ...STEADY_WORKS]
+const apart = [...LARGE_WORKS, ...BACKLOG_WORKS, ...AMQP_WORKS, ...STEADY_WORKS, ...MANY_WORKS]
 const queued = usualRows().filter((rows) => usesQueues(rows[0]!.work) && !apart.includes(rows[0]!.work))
 const isFailover = (rows: readonly Row[]): boolean => FAILOVER_WORKS.includes(rows[0]!.work)
 const compared = usual.filter((rows) => rows.some(isPeer) && !isFailover(rows))

@@ -1,4 +1,5 @@
 /** Runs the benchmark: every work in every setting, on all systems. */
+import { measureManyQueues } from './amqp/many-queues.ts'
 import { measureSteady } from './amqp/steady.ts'
 import { isEnding } from './cleanup.ts'
 import type { Cluster } from './cluster.ts'
@@ -12,7 +13,17 @@ import { measureRetention } from './retention/run.ts'
 import { buildRevision, root } from './revision.ts'
 import { measureWork, type Sample, unitOf } from './rounds.ts'
 import type { System } from './system.ts'
-import { BACKLOG_WORKS, forgets, isLone, type LoneWork, ownBytesOf, STEADY_WORKS, usesQueues, WORKS } from './works.ts'
+import {
+  BACKLOG_WORKS,
+  forgets,
+  isLone,
+  type LoneWork,
+  MANY_WORKS,
+  ownBytesOf,
+  STEADY_WORKS,
+  usesQueues,
+  WORKS,
+} from './works.ts'
 
 export type Listener = {
   /** Takes messages about progress. */
@@ -89,6 +100,8 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
       await attempt('backlog', () => measureBacklogWorks(setting, bench).then(rowsIn))
     if (queueWorks.some((key) => STEADY_WORKS.includes(key)))
       await attempt('amqp-steady', () => measureSteady(setting, bench).then(rowsIn))
+    if (queueWorks.some((key) => MANY_WORKS.includes(key)))
+      await attempt('amqp-many', () => measureManyQueues(setting, bench).then(rowsIn))
     if (options.works.some(forgets)) await attempt('retention', () => measureRetention(setting, bench).then(rowsIn))
   }
   return outcome

@@ -80,7 +80,15 @@ export type SteadyWork = {
   queues: true
 }
 
-export type Work = LoadWork | LifeWork | LoneWork | FailoverWork | BacklogWork | RetentionWork | SteadyWork
+/** A figure of a cluster with 10,000 replicated queues that have consumers. */
+export type ManyWork = {
+  title: string
+  unit: Unit
+  figure: 'declare' | 'idle' | 'memory' | 'busy' | 'takeover' | 'back'
+  queues: true
+}
+
+export type Work = LoadWork | LifeWork | LoneWork | FailoverWork | BacklogWork | RetentionWork | SteadyWork | ManyWork
 
 const failover = (what: string, signal: Fault['signal'], withRef: boolean): FailoverWork => ({
   title: `${what}, until a write is confirmed`,
@@ -158,6 +166,13 @@ const steady = (figure: SteadyWork['figure'], what: string): SteadyWork => ({
   unit: 'MB',
   figure,
   base: 'earlier',
+  queues: true,
+})
+
+const many = (figure: ManyWork['figure'], what: string, unit: Unit): ManyWork => ({
+  title: `10,000 AMQP queues: ${what}`,
+  unit,
+  figure,
   queues: true,
 })
 
@@ -257,6 +272,12 @@ export const WORKS: Readonly<Record<string, Work>> = {
   'amqp-steady-disk': steady('disk', 'largest directory'),
   'amqp-steady-memory': steady('memory', 'most memory of a server'),
   'amqp-steady-listener': steady('listener', 'most memory of the listener'),
+  'amqp-many-declare': many('declare', 'declaring and consuming all', 's'),
+  'amqp-many-idle': many('idle', 'idle cluster, all processes', '% of a core'),
+  'amqp-many-memory': many('memory', 'memory of a server', 'MB'),
+  'amqp-many-busy': many('busy', 'whole messages in one of them', 'per second'),
+  'amqp-many-takeover': many('takeover', 'kill -9 of the listener, until the standby delivers', 's'),
+  'amqp-many-back': many('back', 'kill -9 of the listener, until all consumers are back', 's'),
   'publish-queue': {
     title: 'durable publish with a queue on its channel',
     operation: 'publishQueued',
@@ -327,6 +348,9 @@ export const LARGE_WORKS = Object.keys(WORKS).filter((key) => /-\d+m$/.test(key)
 
 /** The works that `--work amqp-steady` stands for. */
 export const STEADY_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('amqp-steady-'))
+
+/** The works that `--work amqp-many` stands for. */
+export const MANY_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('amqp-many-'))
 
 /** The works that `--work backlog` stands for. */
 export const BACKLOG_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('backlog-'))

@@ -26,6 +26,9 @@ const DIRECT_EVERY = 4
 /** In such a run, many bodies of all programs are stored in pieces. */
 const PIECES = ', pieces'
 const PIECES_EVERY = { seeds: 7, from: 5 }
+/** In such a run, idle queues stop their long polls, as they do among thousands. */
+const DORMANT = ', dormant'
+const DORMANT_EVERY = { seeds: 11, from: 7 }
 const BUSY_MS = 8000
 /** The time that clients and leases need to find each other again after the last fault. */
 const RECOVERY_MS = 2000
@@ -74,17 +77,23 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
   const hasNodes = profile === 'amqp' ? seed % NODES_EVERY === 0 : profile.includes(NODES)
   const isDirect = profile === 'amqp' ? seed % DIRECT_EVERY === 0 : profile.includes(DIRECT)
   const hasPieces = profile === 'amqp' ? seed % PIECES_EVERY.seeds >= PIECES_EVERY.from : profile.includes(PIECES)
+  const isDormant = profile === 'amqp' ? seed % DORMANT_EVERY.seeds >= DORMANT_EVERY.from : profile.includes(DORMANT)
   const options = {
     ...drawCluster(stage.random),
     ...(isMixed && { level: LEVELS.terms }),
     ...(hasNodes && { brokers: 3, listeners: 3 }),
-    ...(hasPieces && { ...SMALL_PIECES, limits: { ...LIMITS, ...SMALL_PIECES.limits } }),
+    ...(hasPieces && SMALL_PIECES),
+    limits: {
+      ...LIMITS,
+      ...(hasPieces && SMALL_PIECES.limits),
+      ...(isDormant && { pollingQueues: 0, takesAtOnce: 2 }),
+    },
     isDirect,
   }
   if (hasNodes) stage.favoured.push('broker is killed', 'link to a listener breaks')
   if (isDirect) stage.favoured.push('link to a server breaks')
   const programs = programsOf(
-    [MIXED, NODES, DIRECT, PIECES].reduce((rest, part) => rest.replace(part, ''), profile),
+    [MIXED, NODES, DIRECT, PIECES, DORMANT].reduce((rest, part) => rest.replace(part, ''), profile),
     stage.random,
   )
   cluster.log.onLine = (line) => {
@@ -108,7 +117,7 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
     .catch((thrown: Error) => thrown)
   const { now } = cluster.scheduler
   return {
-    profile: `amqp ${programs.join('+')}${hasNodes ? NODES : ''}${isDirect ? DIRECT : ''}${hasPieces ? PIECES : ''}${isMixed ? MIXED : ''}`,
+    profile: `amqp ${programs.join('+')}${hasNodes ? NODES : ''}${isDirect ? DIRECT : ''}${hasPieces ? PIECES : ''}${isDormant ? DORMANT : ''}${isMixed ? MIXED : ''}`,
     servers: cluster.servers.length,
     failures: error ? [error instanceof Violation ? error.message : String(error.stack ?? error)] : [],
     crashed: error !== undefined && !(error instanceof Violation),
@@ -137,7 +146,6 @@ const drawCluster = (random: Random): ClusterOptions => ({
   servers: random.pick([1, 2, 3]),
   listeners: random.pick([1, 2]),
   sizes: { dedupe: 10_000, ...(random.chance(0.4) && { ready: 30, tail: 10, load: 15, entries: 100 }) },
-  limits: LIMITS,
 })
 
 function describe({ log, clock, origin, seq, id, time, stillLeased, meta, payload, ...rest }: Line): string {

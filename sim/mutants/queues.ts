@@ -141,8 +141,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a load forgets the jobs that it has no room for',
     file: 'services/queues/load.js',
-    find: 'if (!hasRoom(state, queue))',
-    replace: 'if (!hasRoom(state, queue)) break; else if (false)',
+    find: 'if (!hasRoom(state, queue, true))',
+    replace: 'if (!hasRoom(state, queue, true)) break; else if (false)',
     ...CALM,
   },
   {

@@ -36,7 +36,7 @@ const OWN_MAX_LONG = 8
 const PUBLISH = Buffer.from('\xa7service\xa7publish', 'latin1')
 
 /** The listener asks these regularly. On another server, each would end a promise ahead (core/writes/ahead.ts). */
-const OF_LISTENER = ['listener', 'listener.hold', 'queues']
+const OF_LISTENER = ['listener', 'listener.hold', 'listener:queues', 'queues']
 const OF_JOBS = ['enqueue', 'queue.take', 'queue.finish', 'queue:results', ...OF_LISTENER].map((name) =>
   Buffer.concat([encode('service'), encode(name)]),
 )

@@ -19,7 +19,7 @@ import { NO_WORKER, type Request } from './dispatch.ts'
 import { bytesIn } from './frames.ts'
 import { RecentWakes } from './recent-wakes.ts'
 
-export const MAX_PARKED = 10_000
+export const MAX_PARKED = 20_000
 export const MAX_PARKED_BYTES = 16 << 20
 /** The time between two looks at one of few keys. With a sweep and a round trip, it stays under a second. */
 export const AGAIN_MS = 900

@@ -38,6 +38,8 @@ export const LEVELS = {
   fewerCommits: 13,
   /** H1 to H7 of services/queues/uploads/README.md. */
   largeValues: 14,
+  /** More queues and retention policies, and `listener:queues`. */
+  manyQueues: 15,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

@@ -61,6 +61,15 @@ export const sharedQueue: Program = async (stage) => {
   })
 }
 
+/** A consumer waits in silence, and only a native producer sends, seldom. So no method of AMQP wakes the queue (D19). */
+export const quietQueue: Program = async (stage) => {
+  const [queue] = await stage.declare({ name: 'quiet' })
+  stage.serve({}, (channel) => channel.work(queue, 100))
+  stage.native('seldom producer', async (client) => {
+    for (; stage.isBusy; await sleep(stage.random.between(500, 4000))) await add(stage, client, queue)
+  })
+}
+
 /** A native program deletes an AMQP client's queue, and makes its own with that name. */
 export const replacedQueue: Program = async (stage) => {
   const { random } = stage

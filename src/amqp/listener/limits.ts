@@ -37,6 +37,10 @@ export const LISTENER_LIMITS = {
   definitionsBytes: 32 * MIB,
   /** Virtual hosts in that file. The limits on queues, exchanges and bindings are for all of them together. */
   vhosts: 1000,
+  /** Replicated queues that all wait in the broker. With more, an idle one notices a native job up to 0.5 s late. */
+  pollingQueues: 1000,
+  /** Long polls among more queues than that, and other takes at once. Further takes wait. */
+  takesAtOnce: 50,
   /** Queues in memory. Further ones get 406. */
   memoryQueues: 10_000,
   /** Exchanges. Further ones get 406. */

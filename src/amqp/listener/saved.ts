@@ -55,11 +55,16 @@ function nameOf(saved: Saved): string {
     .slice(0, 22)
 }
 
-/** Changes are written one after the other, in the order of the calls. */
+/**
+ * Changes are written one after the other, in the order of the calls. Only the routes of queues may overtake each
+ * other, so that they share commits. Their caller makes one change at a time for each name.
+ */
 export class SavedRoutes {
   readonly #term: Term
   #last: Promise<unknown> = Promise.resolve()
   #isOrdered = true
+  /** The last change that nothing may overtake. */
+  #barrier = this.#last
 
   constructor(term: Term) {
     this.#term = term
@@ -82,7 +87,8 @@ export class SavedRoutes {
 
   /** @param channel the route goes when this channel is erased  @throws {CallError} */
   set(saved: Saved, channel?: string): Promise<unknown> {
-    return this.#write({ channel, routes: [{ name: nameOf(saved), value: wrap(saved) }] })
+    const isOfQueue = saved.kind === 'queue' || saved.kind === 'deleted'
+    return this.#write({ channel, routes: [{ name: nameOf(saved), value: wrap(saved) }] }, isOfQueue)
   }
 
   async remove(all: readonly Saved[]): Promise<void> {
@@ -103,10 +109,11 @@ export class SavedRoutes {
     }
   }
 
-  #write(request: Record<string, unknown>): Promise<unknown> {
+  #write(request: Record<string, unknown>, isOfQueue = false): Promise<unknown> {
     if (!this.#isOrdered) return this.#term.write('routes.set', request)
-    const written = this.#last.then(() => this.#term.write('routes.set', request))
-    this.#last = written.catch(() => {})
+    const written = (isOfQueue ? this.#barrier : this.#last).then(() => this.#term.write('routes.set', request))
+    this.#last = Promise.allSettled([this.#last, written]).then(() => {})
+    if (!isOfQueue) this.#barrier = this.#last
     return written
   }
 }

@@ -1,4 +1,5 @@
 /** Writes readings in the text format of Prometheus. */
+import { setImmediate as turn } from 'node:timers/promises'
 import { METRICS, type Metric, type MetricName } from './catalogue.ts'
 import { BOUNDS_MS, type Histogram, sumOf } from './histogram.ts'
 import type { Readings } from './measure.ts'
@@ -6,29 +7,44 @@ import type { Readings } from './measure.ts'
 type Labels = Record<string, string | number>
 type Sample = { metricName?: string; labels: Labels; value: number }
 
+/** Thousands of queues have so many samples that the process must do other work between their parts. */
+const PART_SAMPLES = 1000
+
 /** @param processes the readings of each process, with the labels that tell it from the others */
 export async function toPrometheus(
   processes: readonly { labels: Labels; readings: Readings }[],
 ): Promise<{ type: string; text: string }> {
   // The library is loaded by the first scrape, so that it does not slow down the start of every process.
-  const { AggregatorRegistry } = await import('prom-client')
-  const families = Object.entries<Metric>(METRICS).flatMap(([key, { type, help, label, inner }]) => {
-    const name = `compasso_${key}`
-    const values = processes.flatMap(({ labels, readings }): Sample[] => {
+  const registry = new (await import('prom-client')).Registry()
+  const texts: string[] = []
+  for (const [key, metric] of Object.entries<Metric>(METRICS)) {
+    const [name, values] = [`compasso_${key}`, [] as Sample[]]
+    registry.registerMetric({ name, get: () => ({ ...metric, name, values: values.splice(0) }) } as never)
+    const parts: string[] = []
+    const writePart = async (): Promise<void> => {
+      const text = await registry.getSingleMetricAsString(name)
+      // Only the first part keeps the lines HELP and TYPE.
+      parts.push(parts.length === 0 ? text : text.replace(/^.*\n.*\n/, ''))
+    }
+    for (const { labels, readings } of processes) {
       const value = readings[key as MetricName]
-      if (value === undefined) return []
-      if (type === 'histogram') return histogramSamples(name, labels, value as Histogram)
-      return samplesOf(value, labels, label, inner)
-    })
-    return values.length === 0 ? [] : [{ name, help, type, values, aggregator: 'first' }]
-  })
-  const registry = AggregatorRegistry.aggregate([families])
-  return { type: registry.contentType, text: await registry.metrics() }
+      if (value === undefined) continue
+      const samples =
+        metric.type === 'histogram'
+          ? histogramSamples(name, labels, value as Histogram)
+          : samplesOf(value, labels, metric.label, metric.inner)
+      for (const sample of samples) if (values.push(sample) === PART_SAMPLES) await writePart().then(() => turn())
+    }
+    if (values.length > 0) await writePart()
+    if (parts.length > 0) texts.push(parts.join('\n'))
+  }
+  return { type: registry.contentType, text: `${texts.join('\n\n')}\n` }
 }
 
-function samplesOf(value: number | object, labels: Labels, label?: string, inner?: string): Sample[] {
-  if (label === undefined || typeof value !== 'object') return [{ labels, value: Number(value) }]
-  return Object.entries(value).flatMap(([kind, one]) => samplesOf(one ?? 0, { ...labels, [label]: kind }, inner))
+function* samplesOf(value: number | object, labels: Labels, label?: string, inner?: string): Generator<Sample> {
+  if (label === undefined || typeof value !== 'object') return yield { labels, value: Number(value) }
+  for (const [kind, one] of Object.entries(value))
+    yield* samplesOf(one ?? 0, Object.assign({}, labels, { [label]: kind }), inner)
 }
 
 function histogramSamples(name: string, labels: Labels, { counts, sumMs }: Histogram): Sample[] {

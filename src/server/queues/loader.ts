@@ -1,4 +1,5 @@
 /** Reads the next messages of queues that have fallen behind, and tells all servers of them. */
+import { nonEmptyQueues } from '../../services/queues/activity.ts'
 import { mayLoad } from '../../services/queues/erased.ts'
 import { load, loadOf, queryOf, wantsLoad } from '../../services/queues/load.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
@@ -8,6 +9,10 @@ import { type Files, MissingLines, snapshotOf } from './completion.ts'
 /** The pause after a load that has failed, ms. */
 const AGAIN_MS = 500
 const AT_ONCE = 4
+/** The same for the loads that takes wait for, which is one for each queue of earlier levels. */
+const MOST_AWAITED = 1000
+/** A review looks at so many queues, and the next one goes on from there. */
+const REVIEWED = 200
 
 /** What the loader and the sweeper need of their server. */
 export type QueueHost = {
@@ -22,14 +27,18 @@ export type QueueHost = {
 export type LoaderOptions = QueueHost & { rank: number; files: Files }
 
 export type Loader = {
-  /** Begins the loads that are wanted. */
-  look(): void
+  /** Begins the loads that these queues want, now or when others have ended. */
+  look(queues: Iterable<Queue>): void
+  /** Call this several times a second. It finds the loads that have failed, or that other queues have made room for. */
+  review(): void
   /** Resolves when the load that a queue needs has ended, with whether it has succeeded; null if it needs none. */
   awaited(queue: Queue): Promise<boolean> | null
 }
 
 export function createLoader({ state, rank, files, position, canWrite, ask, onError }: LoaderOptions): Loader {
   const running = new Map<Queue, Promise<boolean>>()
+  const waiting = new Set<Queue>()
+  let unreviewed: Queue[] = []
   let failedAt = Number.NEGATIVE_INFINITY
 
   const run = async (queue: Queue): Promise<boolean> => {
@@ -49,7 +58,7 @@ export function createLoader({ state, rank, files, position, canWrite, ask, onEr
       return false
     } finally {
       running.delete(queue)
-      look()
+      look([queue])
     }
   }
   const start = (queue: Queue): void => {
@@ -59,13 +68,23 @@ export function createLoader({ state, rank, files, position, canWrite, ask, onEr
     if (!canWrite() || all.byName.get(queue.name) !== queue || performance.now() - failedAt < AGAIN_MS) return
     running.set(queue, run(queue))
   }
-  const look = (): void => {
-    for (const queue of state.queues.byName.values()) if (running.size < AT_ONCE) start(queue)
+  const look = (queues: Iterable<Queue>): void => {
+    for (const queue of queues) if (wantsLoad(state, queue, rank)) waiting.add(queue)
+    for (const queue of waiting) {
+      if (running.size >= AT_ONCE) return
+      waiting.delete(queue)
+      start(queue)
+    }
   }
   return {
     look,
+    review() {
+      if (unreviewed.length === 0) unreviewed = [...nonEmptyQueues(state.queues)]
+      look(unreviewed.splice(-REVIEWED))
+    },
     awaited(queue) {
-      start(queue)
+      if (running.size < MOST_AWAITED) start(queue)
+      else look([queue])
       return running.get(queue) ?? null
     },
   }

@@ -1,5 +1,6 @@
 /** The way of a job through a queue: where it waits, when it is free, and what a failure does. */
 
+import { noteCreation } from './activity.ts'
 import { Heap } from './heap.ts'
 import type { Message } from './message.ts'
 import { OpenJobs } from './open-jobs.ts'
@@ -57,6 +58,7 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
   all.byName.set(name, queue)
   all.channels.set(channel.name, channel)
   channel.queues.push(queue)
+  noteCreation(all, queue)
   return queue
 }
 

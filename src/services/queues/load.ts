@@ -11,7 +11,7 @@ import { PUBLICATIONS } from '../publication.ts'
 import { admit, isBehind, setLoaded } from './feed.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { LARGE_BYTES, messageOfRow, rowTailOf } from './message.ts'
-import { hasRoom, type MemoryState, mostStock, placesFor, stockOf } from './room.ts'
+import { hasManyQueues, hasRoom, type MemoryState, mostStock, placesFor, stockOf } from './room.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
 /** A message in a `load`. Position and time are differences from the message before; message.ts has the rest. */
@@ -26,13 +26,14 @@ export type LoadRequest = { queue: string; since: number; from: number; to: numb
  */
 export function wantsLoad(state: MemoryState, queue: Queue, rank: number): boolean {
   if (!isBehind(queue) || !hasRoom(state, queue)) return false
-  const most = mostStock(state)
+  const most = mostStock(state, queue.leased > 0)
   return stockOf(queue) <= (queue.loadedBy === rank ? Math.max(most - state.queues.sizes.load, most / 2) : most / 4)
 }
 
 /** The question for the files, whose answer `loadOf` takes. */
 export function queryOf(state: MemoryState, queue: Queue): Query {
-  const limit = Math.min(state.queues.sizes.load, Math.max(1, placesFor(state, queue)))
+  const wanted = hasManyQueues(state) ? mostStock(state, queue.leased > 0) - stockOf(queue) : Number.POSITIVE_INFINITY
+  const limit = Math.max(1, Math.min(state.queues.sizes.load, placesFor(state, queue), wanted))
   return { log: PUBLICATIONS, anyOf: [{ channel: queue.channel.name }], limit, before: null, after: queue.loaded }
 }
 
@@ -89,7 +90,8 @@ export function applyLoad(event: QueueEvent, queue: Queue, all: Queues, level: n
     n += row[0]
     time += row[2]
     if (n <= queue.loaded) continue
-    if (!hasRoom(state, queue)) return null
+    // The queue may be between two leases now. If it was not busy, its server has read fewer messages.
+    if (!hasRoom(state, queue, true)) return null
     admit(all, queue, messageOfRow(n, time, row), now)
   }
   setLoaded(queue, to)

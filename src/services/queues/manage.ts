@@ -4,6 +4,7 @@ import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { orderedService } from '../define.ts'
 import { termField } from '../terms.ts'
+import { noteDeletion } from './activity.ts'
 import { findQueue, jobField, lacksQueue, listOf, noQueue, queueField } from './fields.ts'
 import { closeJob, restartJob } from './jobs.ts'
 import { DELETE_FENCES } from './listeners/fences.ts'
@@ -101,6 +102,7 @@ export function applyDelete(queue: Queue, all: Queues): null {
   const { channel } = queue
   noteDeleted(all, queue)
   all.byName.delete(queue.name)
+  noteDeletion(all, queue)
   all.entries -= queue.jobs.size
   channel.queues.splice(channel.queues.indexOf(queue), 1)
   if (channel.queues.length === 0) all.channels.delete(channel.name)

@@ -3,7 +3,8 @@
  * has loaded the messages in front of it (Q14). Until then it is *ahead*.
  */
 
-const SPARE_NUMBERS = 1000
+/** Each of thousands of queues may keep so many numbers of closed jobs. */
+const SPARE_NUMBERS = 16
 
 /** Jobs that are added in the order of their numbers. */
 class Run<Job extends { n: number }> {

@@ -7,6 +7,7 @@
  * Workers extend after a third of a lease, so a healthy cluster is not probed. No event or snapshot has what a server
  * has seen: the line of a `take` names the leases that it ends. All times are agreed times, in ms.
  */
+import { leasingQueues } from './activity.ts'
 import type { Lease, Queue, Queues, Uptime } from './types.ts'
 
 /** The time between two probes, and how long a probe vouches for the cluster. */
@@ -79,13 +80,12 @@ export function watchForOutages({ queues, now, probe }: ProbeHost): () => void {
 }
 
 /** Since when some lease has needed probes. */
-function wantedSince({ byName, uptime }: Queues, now: number): number {
+function wantedSince(all: Queues, now: number): number {
   let since = Number.POSITIVE_INFINITY
-  for (const { deadlines, settings } of byName.values()) {
-    if (deadlines.size === 0) continue
+  for (const { deadlines, settings } of leasingQueues(all)) {
     const leadMs = Math.min(settings.lease_ms / 2, LEAD_MS)
     deadlines.upTo(now + leadMs, ({ until }) => {
-      if (until > uptime.settledAt) since = Math.min(since, until - leadMs)
+      if (until > all.uptime.settledAt) since = Math.min(since, until - leadMs)
     })
   }
   return since

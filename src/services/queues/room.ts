@@ -1,6 +1,7 @@
 /** Q10: how many jobs and messages the queues keep in memory. `e2e/overload/jobs` measures what these numbers cost. */
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { EARLIER_CAPACITY } from '../capacity.ts'
 import type { Queue, QueueState } from './types.ts'
 
 export type MemoryState = Pick<QueueState, 'queues' | 'level'>
@@ -8,7 +9,7 @@ export type MemoryState = Pick<QueueState, 'queues' | 'level'>
 const FULL = LIMITS.jobsInMemory
 /** The queues load so many more, so that jobs which can run still pass. */
 const HEADROOM = 20_000
-/** Short queues may exceed the limit by so many jobs together, and then each may have SHORTEST. */
+/** Short queues may exceed the limit by so many jobs together, and then share as many again, up to SHORTEST each. */
 const SPARE = 20_000
 const SHORTEST = 20
 /** Near the limit, the queues share so many places for ready jobs. */
@@ -17,6 +18,9 @@ const STOCKS = 40_000
 const TAILS = 20_000
 
 const hasSmallLimits = ({ level }: MemoryState): boolean => level >= LEVELS.fairAttempts
+
+/** This is never so below level 15, so the events of earlier levels keep their effects. */
+export const hasManyQueues = ({ queues }: MemoryState): boolean => queues.byName.size > EARLIER_CAPACITY.queues
 
 /** A higher limit, as earlier levels have it, follows the jobs down. So a cluster with more of them works on. */
 export function lowerLimit(state: MemoryState): void {
@@ -51,23 +55,28 @@ export const fullAt = (state: MemoryState): number =>
 /** The jobs that count as ready. In a serial queue nearly all are behind another one, so all count. */
 export const stockOf = (queue: Queue): number => (queue.settings.serial ? queue.jobs.loaded.size : queue.ready.size)
 
-/** Ready jobs can as well wait in the files. So a queue keeps fewer as memory fills, and they alone never fill it. */
-export function mostStock(state: MemoryState): number {
+/**
+ * Ready jobs can as well wait in the files. So a queue keeps fewer as memory fills, and they alone never fill it. Among
+ * very many queues, a share of STOCKS is too small for a busy one. Then the third quarter is kept for the busy queues.
+ */
+export function mostStock(state: MemoryState, isBusy: boolean): number {
   const { sizes, entries, byName } = state.queues
   const used = entries / Math.min(FULL, sizes.entries)
   if (!hasSmallLimits(state) || used <= 1 / 2) return sizes.ready
-  return Math.min(sizes.ready, sizes.load, used <= 3 / 4 ? sizes.load : Math.floor(STOCKS / byName.size))
+  const getsShare = used > 3 / 4 || (!isBusy && hasManyQueues(state))
+  return Math.min(sizes.ready, sizes.load, getsShare ? Math.floor(STOCKS / byName.size) : sizes.load)
 }
 
 /** How many more jobs the limit of all queues allows this one. */
 export function placesFor(state: MemoryState, queue: Queue): number {
-  const { sizes, entries } = state.queues
-  const short = hasSmallLimits(state) && entries >= sizes.entries + SPARE ? SHORTEST : sizes.load
+  const { sizes, entries, byName } = state.queues
+  const isSpent = hasSmallLimits(state) && entries >= sizes.entries + SPARE
+  const short = isSpent ? Math.min(SHORTEST, Math.floor(SPARE / byName.size)) : sizes.load
   return Math.max(sizes.entries - entries, short - queue.jobs.loaded.size)
 }
 
-export const hasRoom = (state: MemoryState, queue: Queue): boolean =>
-  stockOf(queue) < mostStock(state) && placesFor(state, queue) > 0
+export const hasRoom = (state: MemoryState, queue: Queue, isBusy = queue.leased > 0): boolean =>
+  stockOf(queue) < mostStock(state, isBusy) && placesFor(state, queue) > 0
 
 export function mostTail(state: MemoryState): number {
   const { sizes, channels } = state.queues

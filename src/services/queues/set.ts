@@ -15,6 +15,7 @@ import {
   type RetentionPolicy,
   STORAGE_LIMITS,
 } from '../../protocol/storage.ts'
+import { capacityOf, describeCapacity } from '../capacity.ts'
 import { CLOSED, isClosed } from '../closed.ts'
 import { orderedService } from '../define.ts'
 import { untilLevel } from '../levels.ts'
@@ -101,8 +102,8 @@ function merged(old: Settings, given: Partial<Settings>): Settings {
 }
 
 function describe(code: ErrorCode, { queue, channel, from, keep_ms }: Request): string {
-  const rules = keep_ms == null ? '' : `, and programs may add rules up to ${STORAGE_LIMITS.askedPolicies}`
-  if (code === 'too_large') return `a cluster may have at most ${LIMITS.queues} queues${rules}`
+  const rules = keep_ms == null ? '' : `, and programs may add up to ${describeCapacity('askedPolicies', 'rules')}`
+  if (code === 'too_large') return `a cluster may have at most ${describeCapacity('queues', 'queues')}${rules}`
   if (code === 'bad_request') {
     const early = `from: the cluster has not reached position ${from}`
     const exists =
@@ -114,9 +115,9 @@ function describe(code: ErrorCode, { queue, channel, from, keep_ms }: Request): 
 }
 
 /** Why a queue cannot be set on a channel, or null. */
-function check({ queues, channels }: QueueState, queue: Queue | undefined, channel: string): ErrorCode | null {
+function check({ queues, channels, level }: QueueState, queue: Queue | undefined, channel: string): ErrorCode | null {
   if (queue !== undefined) return queue.channel.name === channel ? null : 'already_exists'
-  if (queues.byName.size >= LIMITS.queues) return 'too_large'
+  if (queues.byName.size >= capacityOf({ level }).queues) return 'too_large'
   return !channels.has(channel) && channels.hasTwin(channel) ? 'already_exists' : null
 }
 
@@ -126,12 +127,13 @@ function askedBy({ keep_ms: ms, keep_bytes: bytes, deletable, term }: Request, l
   const policy: RetentionPolicy = { ms, bytes: 0, asked: true }
   if (level >= LEVELS.safeDeletion) policy.yields = true
   if (level >= LEVELS.workflows && term != null) policy.byListener = true
-  return level < LEVELS.terms ? policy : { ...policy, bytes: bytes ?? 0, ...(deletable && { deletable }) }
+  // With a spread, V8 would give each of thousands of policies a shape of its own.
+  return level < LEVELS.terms ? policy : Object.assign(policy, { bytes: bytes ?? 0 }, deletable ? { deletable } : {})
 }
 
 /** Why a policy is refused, or null. An operator's policy outweighs it, so a program can repeat its request. */
 function checkKeep(
-  { channels, queues, storage: { policies } }: QueueState,
+  { channels, queues, level, storage: { policies } }: QueueState,
   channel: string,
   asked: RetentionPolicy | null,
 ): ErrorCode | null {
@@ -140,7 +142,7 @@ function checkKeep(
   const isSame = policy?.ms === asked.ms && policy.bytes === asked.bytes && policy.deletable === asked.deletable
   if (policy !== undefined) return policy.asked && !isSame ? 'bad_request' : null
   if (channels.has(channel) || queues.channels.has(channel)) return 'bad_request'
-  return policies.channels.size >= STORAGE_LIMITS.askedPolicies ? 'too_large' : null
+  return policies.channels.size >= capacityOf({ level }).askedPolicies ? 'too_large' : null
 }
 
 const channelOf = ({ queue, channel }: Request, state: QueueState): string =>

@@ -4,6 +4,7 @@
  */
 
 import { LIMITS } from '../../protocol/limits.ts'
+import { createActivity } from './activity.ts'
 import { Dedupe } from './dedupe.ts'
 import { addJob, addLease, addQueue, move } from './jobs.ts'
 import { MESSAGE_NUMBERS, putMessage, readMessage } from './message.ts'
@@ -56,6 +57,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     uploads: restoreUploads(),
     swept: 0,
     accepted: LIMITS.jobsInMemory,
+    activity: createActivity(),
     uptime: createUptime(),
   }
   // Jobs refer to each other, so states are compared by this.
@@ -157,7 +159,12 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
   const all = createQueues(head.sizes)
   all.uploads = restoreUploads(head.uploads)
   if (head.schedules !== undefined) all.schedules = restoreSchedules(head.schedules)
-  const channels = new Map(head.channels.map((one): [string, Channel] => [one.name, { ...one, queues: [], skip: 0 }]))
+  const channels = new Map(
+    head.channels.map(({ name, tail, tailAfter }): [string, Channel] => [
+      name,
+      { name, queues: [], tail, skip: 0, tailAfter },
+    ]),
+  )
   for (const stored of head.queues) {
     const { name, channel, settings, counts, workers, leases, jobs, handed = [], ofTerm = [] } = stored
     const queue = addQueue(all, name, channels.get(channel)!, settings, readCounts(counts))

@@ -232,6 +232,8 @@ export type Queues = {
   swept: number
   /** This server's JOBS_IN_MEMORY. */
   accepted: number
+  /** @internal See activity.ts. A queue stays in `nonEmpty` and `leasing` until a reader finds it out of place. */
+  activity: Record<'changed' | 'nonEmpty' | 'leasing', Set<Queue>> & { names: string[] | null }
   uptime: Uptime
 }
 

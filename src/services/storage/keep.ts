@@ -4,6 +4,7 @@ import { beginPolicy } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { CUTS_LOG, POLICY_FILES, STORAGE_LIMITS, type StorageState } from '../../protocol/storage.ts'
+import { capacityOf, describeCapacity } from '../capacity.ts'
 import { orderedService } from '../define.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import { name, shown } from '../schema.ts'
@@ -33,17 +34,17 @@ const event = z
 const schema = event.refine(({ ms }) => ms === 0 || ms >= STORAGE_LIMITS.leastMs, 'an age must be at least an hour')
 
 function check(
-  { channels, storage: { policies } }: State,
+  { channels, level, storage: { policies } }: State,
   { channel, unset }: z.output<typeof event>,
 ): ErrorCode | null {
   if (channel === undefined || policies.channels.has(channel)) return null
   if (!channels.has(channel)) return 'unknown_channel'
-  return unset || policies.channels.size < STORAGE_LIMITS.policies ? null : 'too_large'
+  return unset || policies.channels.size < capacityOf({ level }).policies ? null : 'too_large'
 }
 
 const describe = (code: ErrorCode, { channel }: z.output<typeof event>): string =>
   code === 'too_large'
-    ? `at most ${STORAGE_LIMITS.policies} channels may have a rule of their own; the default covers all others`
+    ? `at most ${describeCapacity('policies', 'channels')} may have a rule of their own; the default covers all others`
     : `there is no channel ${quote(channel)}`
 
 export const keep = orderedService({

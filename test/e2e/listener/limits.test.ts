@@ -1,4 +1,5 @@
 /** Each limit is refused just above it, and no client makes the listener's memory grow without bound. */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -13,6 +14,7 @@ import { LIMITS } from '../../../src/protocol/limits.ts'
 import { connectPatiently } from '../../support/clients/patient-client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { startActiveListener, type TestListener } from '../../support/cluster/listener.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { rpc } from '../amqp/clients.ts'
 import { open, openRaw } from './connecting.ts'
 
@@ -200,14 +202,16 @@ for (const [what, most, taken, frame] of COUNTED)
     await gets('ConnectionCloseOk')
   })
 
-test('a replicated queue beyond the limit of the cluster is refused, until another is deleted', async (t) => {
+test('a replicated queue beyond the limit of the cluster is refused, until another is deleted', {
+  skip: leftToSoak,
+}, async (t) => {
   const client = connectPatiently(cluster)
   t.after(() => client.close(0))
   const { queues } = await client.call('queues', {})
   await Promise.all(times(LIMITS.queues - queues.length - 1, (i) => client.call('queue.set', { queue: `native${i}` })))
   const { channel, newChannel } = await open(t, listener.url)
   await channel.assertQueue('the last')
-  await assert.rejects((await newChannel()).assertQueue('one more'), /406.*1000/)
+  await assert.rejects((await newChannel()).assertQueue('one more'), /406.*10000/)
   await channel.deleteQueue('the last')
   await channel.assertQueue('one more')
 })

@@ -62,7 +62,18 @@ const FOR_ALL = [
 const FOR_FULL_KEYS = [
   ...['login', 'account', 'account.erase', 'users', 'online', 'message', 'private_history', 'publications'],
   ...['playlist.create', 'playlist.delete', 'playlist.add', 'playlist.remove', 'playlist.list', 'playlist.get'],
-  ...['profile.set', 'profile.get', 'play', 'plays', 'top', 'listener', 'listener.hold', 'routes', 'routes.set'],
+  ...[
+    'profile.set',
+    'profile.get',
+    'play',
+    'plays',
+    'top',
+    'listener',
+    'listener.hold',
+    'listener:queues',
+    'routes',
+    'routes.set',
+  ],
 ]
 
 const sections = readFileSync(join(root, 'docs/reference/services.md'), 'utf8').split('\n### ')

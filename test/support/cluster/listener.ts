@@ -39,7 +39,7 @@ export async function startActiveListener(cluster: Cluster): Promise<TestListene
 
 /** It does not wait for a term. @param env further variables, which override the others */
 export async function startListener(
-  { config }: Pick<Cluster, 'config'>,
+  { config }: { config: Pick<Cluster['config'], 'dataDir' | 'keysDir' | 'brokerUrls'> & Partial<Cluster['config']> },
   env: Record<string, string> = {},
 ): Promise<TestListener> {
   const [port, healthPort] = (await freePorts(2)) as [number, number]

@@ -37,3 +37,10 @@ test('the recent log is bounded, keeps warnings during a flood, and has only the
   assert.match(String(records[1]!.text), /^x{500}…$/)
   assert.doesNotMatch(JSON.stringify(records), /secret/)
 })
+
+test('a metric with thousands of samples has one heading, and each sample once', async () => {
+  const names = Array.from({ length: 2001 }, (_, i) => `q${i}`)
+  const readings = { jobs_paused: Object.fromEntries(names.map((name) => [name, 1])) }
+  const { text } = await toPrometheus([{ labels: {}, readings }])
+  assert.deepEqual(text.split('\n').slice(2), [...names.map((name) => `compasso_jobs_paused{queue="${name}"} 1`), ''])
+})

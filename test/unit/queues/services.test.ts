@@ -204,7 +204,7 @@ test('each limit is taken, and refused just above with its cause', () => {
     assert.equal(bench.call(service, { ...data(0) }).status, 'OK', `${cause}`)
   }
   for (let i = 1; i < LIMITS.queues; i++) assert.equal(bench.call('queue.set', { queue: `q${i}` }).status, 'OK')
-  assert.match(bench.call('queue.set', { queue: 'one more' }).description, /at most 1000 queues/)
+  assert.match(bench.call('queue.set', { queue: 'one more' }).description, /at most 10000 queues/)
 })
 
 test('a wrong request changes nothing and names its cause', () => {

@@ -33,6 +33,7 @@ const KNOWN: Record<number, object> = {
   12: { effects: '6d0bbb819d253305', erasures: '31d3816913eb201c' },
   13: { effects: 'ca75e72cdeac9921', erasures: '9612fbebfd4765e8' },
   14: { effects: 'e15ce009d4c49e3d', erasures: 'f73fbc210e8e41a1' },
+  15: { effects: 'c17b38dd3dc8c18e', erasures: '7ed4aa897b8326bc' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 

@@ -1,6 +1,6 @@
 /** The methods that declare, bind and delete. Each returns the fields of its reply. */
 
-import { randomBytes } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
 import { alternateForwarding, bindingForwarding, deadLetterForwarding } from '../../../protocol/forwarding.ts'
 import { RPC_QUEUE } from '../../services/rpc-handler.ts'
 import type { Guard } from '../access/rights.ts'
@@ -13,7 +13,9 @@ import type { Arguments, Methods } from '../wire/methods.ts'
 import { refuse } from '../wire/refusal.ts'
 import { type ChannelContext, REPLY_TO, withoutBreaks } from './context.ts'
 
-export const uniqueName = (prefix: string): string => prefix + randomBytes(16).toString('base64url')
+/** `randomBytes` takes many times as long, and thousands of consumers come at once after a takeover. */
+export const uniqueName = (prefix: string): string =>
+  prefix + Buffer.from(randomUUID().replaceAll('-', ''), 'hex').toString('base64url', 0, 16)
 
 function checkSame(what: string, known: Arguments, given: Arguments): void {
   const name = Object.keys(known).find((one) => known[one] !== given[one])

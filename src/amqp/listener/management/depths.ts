@@ -2,7 +2,8 @@
 import { pause } from '../../../platform/base/waiting.ts'
 import { ClusterStore } from '../queues/cluster-store.ts'
 import type { MemoryStore } from '../queues/memory-store.ts'
-import { findNative, listNative } from '../queues/native.ts'
+import { findNative } from '../queues/native.ts'
+import { readCounts } from '../queues/native-changes.ts'
 import type { Queue } from '../queues/queue.ts'
 import type { Depth } from '../queues/store.ts'
 import type { Term } from '../term.ts'
@@ -31,7 +32,7 @@ export function readDepths(term: Term): Promise<DepthOf> {
   reads.set(term, read)
   read.next = read.over.then(async () => {
     read.next = null
-    return depthsFrom(new Map((await listNative(term)).map((view) => [view.n, view])))
+    return depthsFrom(await readCounts(term))
   })
   read.over = Promise.allSettled([read.next]).then(() => pause(PAUSE_MS, term.ended))
   return read.next

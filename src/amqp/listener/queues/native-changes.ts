@@ -4,6 +4,7 @@
  * listener compares its queues with the cluster's from time to time.
  */
 import { pause } from '../../../platform/base/waiting.ts'
+import type { Overview } from '../../../services/queues/listeners/overview.ts'
 import type { Term } from '../term.ts'
 import { ClusterStore } from './cluster-store.ts'
 import { listNative, type NativeView } from './native.ts'
@@ -11,24 +12,30 @@ import type { Queue } from './queue.ts'
 import { hasTtlOrLength } from './settings.ts'
 
 /** The pause between two rounds grows with the number of native queues. */
-const PAUSE_MS = { least: 1000, forEach: 5 }
+const PAUSE_MS = { least: 1000, forEach: 5, forEachInOverview: 0.3 }
 /** A check of a head reads the servers' files, so a round begins only so many. */
 const MOST_HEADS = 50
 
+type Counts = Pick<NativeView, 'ready' | 'leased' | 'head' | 'lease'>
+const EMPTY: Counts = { ready: 0, leased: 0, head: 0, lease: 0 }
+
 /** Runs until the term ends. */
 export async function watchForNativeChanges(term: Term, listQueues: () => readonly Queue[]): Promise<void> {
-  let earlier = new Map<string, NativeView>()
+  const listReplicated = (): Queue[] => listQueues().filter(({ store }) => store instanceof ClusterStore)
+  let watched = listReplicated()
+  let earlier = new Map<number, Counts>()
   while (!term.ended.aborted) {
-    await pause(Math.max(PAUSE_MS.least, earlier.size * PAUSE_MS.forEach), term.ended)
-    const watched = new Map<ClusterStore, Queue>()
-    for (const queue of listQueues()) if (queue.store instanceof ClusterStore) watched.set(queue.store, queue)
+    if (term.hasOverview) term.dormancy.noteQueues(watched.length)
+    const eachMs = term.hasOverview ? PAUSE_MS.forEachInOverview : PAUSE_MS.forEach
+    await pause(Math.max(PAUSE_MS.least, earlier.size * eachMs), term.ended)
+    watched = listReplicated()
     // After an error, the next round tries again.
-    const all = watched.size === 0 ? null : await listNative(term).catch(() => null)
-    if (all === null) continue
-    const views = new Map(all.map((view) => [view.queue, view]))
+    const views = watched.length === 0 ? null : await readCounts(term).catch(() => null)
+    if (views === null) continue
     let heads = 0
-    for (const [store, queue] of watched) {
-      const [view, before] = [views.get(store.native.queue), earlier.get(store.native.queue)]
+    for (const queue of watched) {
+      const store = queue.store as ClusterStore
+      const [view, before] = [views.get(store.native.made), earlier.get(store.native.made)]
       // The count decides what becomes of a queue that is gone or new, and of the jobs that it finds.
       if (view === undefined || needsCount(queue, store, view, before)) queue.countSoon()
       const head = view?.head ?? 0
@@ -39,10 +46,21 @@ export async function watchForNativeChanges(term: Term, listQueues: () => readon
   }
 }
 
-function needsCount({ settings }: Queue, store: ClusterStore, view: NativeView, before?: NativeView): boolean {
+/** By the position at which each queue was made, so a later queue with the same name is another one. */
+export async function readCounts(term: Term): Promise<Map<number, Counts>> {
+  if (!term.hasOverview) return new Map((await listNative(term)).map((view) => [view.n, view]))
+  const { queues, counts, changed } = (await term.readFresh('listener:queues', {})) as Overview
+  term.ages.notePosition(changed)
+  const all = new Map<number, Counts>()
+  for (const n of queues) all.set(n, EMPTY)
+  for (const [n, ready, leased, head, lease] of counts) all.set(n, { ready, leased, head, lease })
+  return all
+}
+
+function needsCount({ settings }: Queue, store: ClusterStore, view: Counts, before?: Counts): boolean {
   const { native, length } = store
   // A lease that is unknown only once may be that of a take whose reply is on its way.
-  if (!native.is(view) || (native.hasUnknownLease(view) && view.lease === before?.lease)) return true
+  if (native.hasUnknownLease(view) && view.lease === before?.lease) return true
   if (before !== undefined && store.mayHaveUnknownJobs(before) && store.mayHaveUnknownJobs(view)) return true
   return hasTtlOrLength(settings) && (length !== view.ready || length > (settings.arguments['x-max-length'] ?? length))
 }

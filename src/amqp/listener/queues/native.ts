@@ -1,6 +1,7 @@
 /** Finds or makes the native queue of a replicated one. */
 import { createHash } from 'node:crypto'
 import type { Data } from '../../../protocol/envelope.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
 import { checkName } from '../../../protocol/names.ts'
 import { type Keeps, LISTENER_POLICY } from '../../../protocol/storage.ts'
 import type { ListenerView, QueueView } from '../../../services/queues/view.ts'
@@ -55,7 +56,7 @@ async function readViews(term: Term, request: Data): Promise<{ views: NativeView
 export async function listNative(term: Term): Promise<NativeView[]> {
   const all: NativeView[] = []
   for (let after: unknown; after !== null; ) {
-    const { views, next } = await readViews(term, { after })
+    const { views, next } = await readViews(term, { after, limit: LIMITS.historyItems })
     all.push(...views)
     after = next
   }

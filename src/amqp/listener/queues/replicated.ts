@@ -20,6 +20,8 @@ import type { QueueSettings } from './settings.ts'
 
 /** The channels of deleted queues go early when there are so many. */
 const MOST_DELETED = 200
+/** The pause after a sweep that has left as many, because one takes only a part of thousands. */
+const BEHIND_MS = 30_000
 /** A `publish` is answered before it is ordered, so the servers get this long to hear that a channel is closed. */
 const CLOSING_MS = 2000
 
@@ -142,7 +144,8 @@ export class ReplicatedQueues {
   async #sweepRegularly(): Promise<void> {
     const { ended } = this.#term
     while (!ended.aborted) {
-      await pause(LISTENER_LIMITS.sweepMs, ended, (release) => {
+      const isBehind = this.#deleted.size >= MOST_DELETED
+      await pause(isBehind ? BEHIND_MS : LISTENER_LIMITS.sweepMs, ended, (release) => {
         this.#sweepNow = release
       })
       if (!this.#term.hasFences) continue

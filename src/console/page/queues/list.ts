@@ -7,7 +7,7 @@ import { isUnattended, record } from './samples.ts'
 /** `unattended` means that it has jobs for a worker, and that no worker comes. */
 export type SeenQueue = QueuePage['queues'][number] & { unattended: boolean }
 
-/** Reads all queues, which takes at most ten requests. @param only the name of the one queue that is wanted */
+/** Reads all queues, a hundred with each request. @param only the name of the one queue that is wanted */
 export async function readQueues(only?: string): Promise<Answer & { queues: SeenQueue[] }> {
   const views: QueuePage['queues'] = []
   let stale = false

@@ -3,6 +3,7 @@
  * as after a restart. Otherwise its request is a *challenge*, which the active one answers by renewing its term. So two
  * listeners that cannot reach each other do not take turns, and an idle one makes no events.
  */
+
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
@@ -12,6 +13,7 @@ import { orderedService, readService } from '../../define.ts'
 import { untilLevel } from '../../levels.ts'
 import { name as nameField, omissible, optional, optionalText } from '../../schema.ts'
 import { termField, withTerm } from '../../terms.ts'
+import { noteChange } from '../activity.ts'
 import { flag, listOf } from '../fields.ts'
 import type { QueueEvent, QueueState, Term } from '../types.ts'
 import { endLeasesOfTerm, extendLeasesOfTerm } from './leases.ts'
@@ -134,8 +136,11 @@ export function applyRenew({ n, rank, now, body }: QueueEvent, state: QueueState
   state.term = { ...state.term, challengedAt: 0 }
   if (state.level < LEVELS.fences) return null
   const { watch, closing } = body
-  for (const queue of state.queues.byName.values())
-    if (queue.since === watch) Object.assign(queue, { watch: { n, isUsed: false }, lastEventAt: n, lastEventBy: rank })
+  for (const queue of watch === undefined ? [] : state.queues.byName.values()) {
+    if (queue.since !== watch) continue
+    noteChange(state.queues, queue)
+    Object.assign(queue, { watch: { n, isUsed: false }, lastEventAt: n, lastEventBy: rank })
+  }
   if (!Array.isArray(closing)) return null
   state.term.closing = closing
   // Q26: a server that is behind may have accepted a message for one of them.

@@ -1,4 +1,5 @@
 /** A `take` that names a term gives a lease of that term. Such leases are extended together, and end together. */
+import { leasingQueues } from '../activity.ts'
 import { prolong } from '../extend.ts'
 import { refill } from '../feed.ts'
 import { hasAttempts, heldBy, letWait, move } from '../jobs.ts'
@@ -6,7 +7,7 @@ import { DEAD, EXPIRED, type QueueEvent, type QueueState } from '../types.ts'
 import { peeksOf } from './fences.ts'
 
 export function extendLeasesOfTerm({ queues }: QueueState, now: number): void {
-  for (const queue of queues.byName.values())
+  for (const queue of leasingQueues(queues))
     for (const lease of queue.leases.values()) if (lease.isOfTerm) prolong(queue, lease, now)
 }
 

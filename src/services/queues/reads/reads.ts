@@ -8,6 +8,7 @@ import { allows, noRight } from '../../../protocol/rights.ts'
 import type { Refused } from '../../../protocol/service.ts'
 import { NOTHING, readService } from '../../define.ts'
 import { name, omissible, oneOf, optional, optionalText } from '../../schema.ts'
+import { sortedNames } from '../activity.ts'
 import { findDedupe, isBehind } from '../feed.ts'
 import { findQueue, flag, jobField, lacksQueue, largeField, queueField, waitField } from '../fields.ts'
 import { headOf, viewForListener } from '../listeners/fences.ts'
@@ -20,6 +21,8 @@ import type { JobHistory } from './job-history.ts'
 
 /** So many queues with all their workers fit into a frame, and so many jobs with their errors. */
 const MOST_IN_PAGE = 100
+/** This fits too. A listener that takes over reads all queues, so it gets larger pages. */
+const LISTENER_PAGE = { queues: 500, workers: 2000 }
 const limitField = (what: string) =>
   optional(1, LIMITS.historyItems, `the maximum number of ${what}; a page has at most ${MOST_IN_PAGE}`)
 const pageSize = (limit: number | null | undefined): number => Math.min(limit ?? MOST_IN_PAGE, MOST_IN_PAGE)
@@ -50,7 +53,7 @@ export type QueuePage = {
  * With `listener`, a queue has five more fields. `ready` counts the waiting jobs, including those in overdue leases of
  * native workers, but not those in the term's leases. `head` is the first ready job, or 0. `changed` is the position of
  * the queue's last event. `lease` is the lease of the last take with a `turn` if it still has jobs, or 0. `used` is
- * whether `if_unused` would keep the queue, or nil if the queue was never watched.
+ * whether `if_unused` would keep the queue, or nil if the queue was never watched. A page may then have 500.
  */
 export const listQueues = readService({
   // `replyToQueues` in server/queues/replies.ts completes `oldest_lease` from the files.
@@ -66,14 +69,18 @@ export const listQueues = readService({
   needs: NOTHING,
   read({ limit, after, queue: only, details, listener }, state: QueueState, now, rights): { data: QueuePage } {
     const all = state.queues
-    const asked = only == null ? [...all.byName.keys()] : [findQueue(state, only)?.name ?? []].flat()
+    const asked = only == null ? sortedNames(all) : [findQueue(state, only)?.name ?? []].flat()
     const isShown = (one: string): boolean => rights === undefined || allows(rights, 'read', one)
-    const names = asked.filter((one) => (after == null || one > after) && isShown(one)).sort()
-    const page = names.slice(0, pageSize(limit))
+    const most = listener && limit != null ? Math.min(limit, LISTENER_PAGE.queues) : pageSize(limit)
+    const names: string[] = []
+    for (const one of asked) if ((after == null || one > after) && isShown(one) && names.push(one) > most) break
+    const workers = names.reduce((sum, one) => sum + all.byName.get(one)!.workers.size, 0)
+    const page = names.slice(0, workers > LISTENER_PAGE.workers ? pageSize(limit) : most)
     const queues = page.map((one) => {
       const queue = all.byName.get(one)!
-      const view = { ...viewQueue(queue, now), ...(listener && viewForListener(queue, now)) }
-      return { ...view, ...untakenLarge(queue, view, now), ...(details && detailsOf(queue, view, now)) }
+      // Spreading takes several times as long, and a listener that takes over reads all queues.
+      const view = Object.assign({}, viewQueue(queue, now), listener ? viewForListener(queue, now) : {})
+      return Object.assign(view, untakenLarge(queue, view, now), details ? detailsOf(queue, view, now) : {})
     })
     const data = { queues, next: names.length > page.length ? page.at(-1)! : null, entries: all.entries }
     return { data: details ? { ...data, level: state.level, stacks: state.level >= LEVELS.fullJobs } : data }

@@ -1,4 +1,5 @@
 /** Q30, Q31: what the drop or the retry of a parent does to its steps, and to theirs. */
+import { noteChange } from '../activity.ts'
 import { refill } from '../feed.ts'
 import { closeJob, hasAttempts, restartJob } from '../jobs.ts'
 import type { MemoryState } from '../room.ts'
@@ -38,6 +39,7 @@ export function retrySteps(all: Queues, own: Queue, parent: Job, event: QueueEve
       if (queue === undefined || job === undefined || !hasDied(queue, job, event.now)) continue
       restartJob(queue, job, event)
       Object.assign(queue, { lastEventAt: event.n, lastEventBy: event.rank })
+      noteChange(all, queue)
       retried.push(queue.workflows.get(job.n))
     }
 }

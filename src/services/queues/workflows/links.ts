@@ -1,5 +1,7 @@
 /** Q27: the links between open jobs and their steps. They follow what happens to jobs, and change no job themselves. */
+
 import { spellingOf } from '../../look-alikes.ts'
+import { nonEmptyQueues } from '../activity.ts'
 import type { Job, Queue, Queues, Step, Workflow, Workflows } from '../types.ts'
 
 /** A parent's record takes as much memory as so many links. */
@@ -7,9 +9,9 @@ const LINKS_PER_PARENT = 4
 
 export const createWorkflows = (): Workflows => ({ steps: new Map(), dropped: [], firstStep: 0 })
 
-export function countLinks({ workflows, byName }: Queues): number {
-  let count = workflows.steps.size
-  for (const queue of byName.values()) count += LINKS_PER_PARENT * queue.workflows.size + queue.cancelled.size
+export function countLinks(all: Queues): number {
+  let count = all.workflows.steps.size
+  for (const queue of nonEmptyQueues(all)) count += LINKS_PER_PARENT * queue.workflows.size + queue.cancelled.size
   return count
 }
 

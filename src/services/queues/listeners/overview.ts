@@ -1,0 +1,57 @@
+/** What a listener must know of all queues, in one short reply. */
+import { z } from 'zod'
+import { LEVELS } from '../../../protocol/levels.ts'
+import { readService } from '../../define.ts'
+import { nonEmptyQueues } from '../activity.ts'
+import { isBehind } from '../feed.ts'
+import { flag } from '../fields.ts'
+import { hasRoom, stockOf } from '../room.ts'
+import { nextChange } from '../take.ts'
+import type { QueueState, Queues } from '../types.ts'
+import { countWaiting, viewForListener } from './fences.ts'
+
+/** A queue is due so long before its next job, so that a take is waiting by then. */
+const LEAD_MS = 1000
+
+export type Overview = {
+  queues: number[]
+  counts: [n: number, ready: number, leased: number, head: number, lease: number][]
+  changed: number
+}
+
+/**
+ * @contract listener:queues
+ * `queues` has each queue's `n`. Without `due`, `counts` has `[n, ready, leased, head, lease]` for those with jobs, and
+ * `changed` is their last event.
+ */
+export const readOverview = readService({
+  name: 'listener:queues',
+  summary: 'All queues in brief.',
+  since: LEVELS.manyQueues,
+  largeReplies: true,
+  schema: z.object({ due: flag('only those in which a take may find a job within a second') }),
+  read: ({ due }, state: QueueState, now) => ({ data: due ? listDue(state, now) : listAll(state.queues, now) }),
+})
+
+function listDue(state: QueueState, now: number): Pick<Overview, 'queues'> {
+  const queues: number[] = []
+  for (const queue of nonEmptyQueues(state.queues)) {
+    // A take begins its queue's load at once, however many other queues are loading.
+    const needsLoad = stockOf(queue) === 0 && isBehind(queue) && hasRoom(state, queue)
+    if (needsLoad || nextChange(queue, now) < now + LEAD_MS) queues.push(queue.since)
+  }
+  return { queues: queues.sort((a, b) => a - b) }
+}
+
+function listAll(all: Queues, now: number): Overview {
+  const overview: Overview = { queues: Array.from(all.byName.values(), ({ since }) => since), counts: [], changed: 0 }
+  for (const queue of nonEmptyQueues(all)) {
+    const { ready, head, lease, changed } = viewForListener(queue, now)
+    // The jobs that a native worker has abandoned count as ready.
+    const leased = queue.leased - (ready - countWaiting(queue, now))
+    overview.counts.push([queue.since, ready, leased, head, lease])
+    overview.changed = Math.max(overview.changed, changed)
+  }
+  overview.counts.sort(([a], [b]) => a - b)
+  return overview
+}
