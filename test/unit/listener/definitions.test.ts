@@ -40,6 +40,7 @@ test('each of the three hashes takes its password and no other', () => {
 test('whatever would not be honoured is a problem that names it', () => {
   const cases: [object, RegExp][] = [
     [queue({ type: 'stream' }), /^queues\[0\] \(vhost "\/", name "q"\): x-queue-type/],
+    [queue({ arguments: { 'x-max-age': '1D', 'x-queue-type': 'stream' } }), /"stream"/],
     [queue({ vhost: 'other' }), /virtual host is not among/],
     [queue({ durable: 'yes' }), /durable: .*boolean/],
     [queue({ argument: { a: 1 } }), /did you mean "arguments"/],
@@ -71,6 +72,9 @@ test('whatever has no effect is a note', () => {
     [queue({ vhost: undefined, arguments: [] }), /without "vhost" belong to "\/"/],
     [queue({ name: 'amq.gen-1' }), /reserved/],
     [user({ password_hash: '', tags: 'management, boss' }), /no password.*"boss".*no virtual host/],
+    [{ exchanges: [{ name: 'x', type: 'headers', arguments: { 'x-match': 'all' } }] }, /"x-match" has no effect/],
+    [{ exchanges: [{ name: 'x', type: 'topic', arguments: { 'x-delayed-type': 'topic' } }] }, /"x-delayed-type" has/],
+    [user({ limits: { 'max-connections': -1 } }), /no password/],
     [binding('amq.topic'), /lacks its destination/],
     [{ global_parameters: [{ name: 'cluster_name', value: 'c' }] }, /cluster_name/],
   ]
@@ -79,6 +83,26 @@ test('whatever has no effect is a note', () => {
     assert.deepEqual(problems, [])
     assert.match(notes.join(), expected)
   }
+})
+
+test('an entry with a problem is not also reported as missing', () => {
+  const [limits, permissions] = [{ max: 1 }, [{ user: 'u', vhost, configure: '', write: '', read: '' }]]
+  for (const file of [
+    { ...user({ password: 'x', limits }), permissions },
+    { vhosts: [{ name: 'v', limits }], ...queue({ vhost: 'v' }) },
+    { ...queue({ type: 'stream' }), ...binding('amq.topic') },
+    { exchanges: [{ vhost, name: 'x' }], ...queue({}), ...binding('x') },
+  ]) {
+    const { problems, notes } = parseDefinitions(file)
+    assert.deepEqual([problems.length, notes], [1, []])
+  }
+})
+
+test('as in RabbitMQ, the field "type" alone makes no quorum queue', () => {
+  const { vhosts, notes } = parseDefinitions(queue({ type: 'quorum' }))
+  assert.deepEqual(vhosts.get(vhost)!.queues.get('q')!.arguments, {})
+  assert.match(notes.join(), /"type" has no effect/)
+  assert.deepEqual(parseDefinitions(queue({ type: 'quorum', arguments: { 'x-queue-type': 'quorum' } })).notes, [])
 })
 
 test('a pattern matches bytes, and syntax that JavaScript reads differently is refused', () => {
@@ -117,8 +141,10 @@ test('a file is read as Windows saves it, and a wrong one is refused with its ca
   assert.throws(() => read('{"users":[1],\n"users":[]}'), /line 2: .*Duplicate key 'users'/)
   assert.throws(() => read('{\n"password": secret}'), /line 2: it is not valid JSON(?!.*secret)/)
   assert.throws(() => read('['.repeat(100_000)), /nested too deep/)
-  assert.throws(() => read('{"users":[1,\n]}'), /line 2: .*remove the comma before \]/)
-  assert.throws(() => read('{ // mine\n}'), /remove the comment/)
+  assert.deepEqual(read('{ // "mine\n"a":["\\"//,]", "/*\\\\", /* b */\n],}'), { a: ['"//,]', '/*\\'] })
+  assert.throws(() => read('{ /*\n*/ # mine\n}'), /line 2: .*remove the comment/)
+  for (const text of ['{} /* open', '{"a":[1,,]}', '{"a":1/**/2}', '{} //'.padEnd(2 << 20)])
+    assert.throws(() => read(text), /not valid JSON/)
   assert.throws(() => read('[]'), /must be a JSON object/)
   assert.throws(() => readDefinitionsFile(folder), /it is a folder/)
   truncateSync(path, 1 << 30)

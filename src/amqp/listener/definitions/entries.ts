@@ -1,11 +1,12 @@
 /** What each entry of a definitions file means. A reader throws a `Refusal` for what would not be honoured. */
 
+import { isMap } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { EVENTS_EXCHANGE } from '../../../protocol/forwarding.ts'
 import { RPC_QUEUE } from '../../services/rpc-handler.ts'
 import { type Pattern, readPattern } from '../access/patterns.ts'
 import { HASH_BYTES, hashOf, type PasswordHash, Permissions, type User } from '../access/users.ts'
-import { readSettings } from '../queues/settings.ts'
+import { isQuorum, readSettings } from '../queues/settings.ts'
 import type { Binding } from '../routing/exchange.ts'
 import { BUILT_IN_TYPES } from '../routing/exchanges.ts'
 import { conditionOf, readBindingArguments } from '../routing/headers.ts'
@@ -20,6 +21,8 @@ import { type Entry, isEmpty, type Section } from './schemas.ts'
 export type Context = Pick<Definitions, 'users' | 'vhosts'> & {
   /** The entry's virtual host. */
   vhost: string
+  /** Whether the file has this entry for that virtual host, but with a problem. */
+  isRefused(section: 'queues' | 'exchanges', name: string): boolean
   note(text: string): void
   /** Reports a refusal, and goes on. */
   attempt(work: () => void): void
@@ -41,6 +44,13 @@ function noteUnused({ note }: Context, what: string, names: readonly string[], u
   for (const name of names) if (!used.includes(name)) note(`the ${what} ${quote(name)} has no effect`)
 }
 
+/** A negative number means that there is no limit. */
+function checkNoLimits(limits: unknown): void {
+  if (isEmpty(limits) || (isMap(limits) && Object.values(limits).every((most) => typeof most === 'number' && most < 0)))
+    return
+  reject('limits: Compasso has no limits for single users or virtual hosts')
+}
+
 function readHash({ password, password_hash: text, hashing_algorithm: named }: Entry<'users'>): PasswordHash | null {
   if (password && text) reject('it has both "password" and "password_hash"')
   if (!text) return password ? hashOf(password) : null
@@ -59,9 +69,10 @@ const builtInType = ({ vhost }: Context, exchange: string): string | undefined =
 
 /** In the order in which the sections depend on each other. */
 export const READERS: { [Name in Section]: (entry: Entry<Name>, context: Context) => void } = {
-  vhosts({ name, metadata: { default_queue_type: inner, ...rest }, default_queue_type: outer }, context) {
+  vhosts({ name, limits, metadata: { default_queue_type: inner, ...rest }, default_queue_type: outer }, context) {
     const type = String(inner ?? outer)
     context.vhosts.set(name, { ...emptyVhost(), prefersQuorum: type === 'quorum' })
+    context.attempt(() => checkNoLimits(limits))
     const filled = Object.keys(rest).filter((field) => !isEmpty(rest[field]))
     noteUnused(context, 'metadata', filled)
     if (!['classic', 'quorum', 'undefined', 'null'].includes(type))
@@ -73,6 +84,7 @@ export const READERS: { [Name in Section]: (entry: Entry<Name>, context: Context
     const user: User = { name: entry.name, hash: null, tags, permissions: new Map(), isUnlimited: false }
     if (context.users.has(user.name)) context.note('it replaces the user of RABBITMQ_DEFAULT_USER and its password')
     context.users.set(user.name, user)
+    context.attempt(() => checkNoLimits(entry.limits))
     user.hash = readHash(entry)
     if (user.hash === null) context.note('it has no password, and cannot log in')
     noteUnused(context, 'tag', tags, TAGS)
@@ -107,17 +119,26 @@ export const READERS: { [Name in Section]: (entry: Entry<Name>, context: Context
     if (name === '' || name.startsWith('amq.') || builtInType(context, name) !== undefined)
       return context.note('it has no effect, because its name is reserved')
     checkExchangeType(entry.type)
-    hostOf(context).exchanges.set(name, readExchange({ ...entry, autoDelete: entry.auto_delete }))
-    noteUnused(context, 'argument', Object.keys(entry.arguments), ['alternate-exchange', 'x-delayed-type'])
+    // RabbitMQ ignores all other arguments too.
+    const used = ['alternate-exchange', ...(entry.type === 'x-delayed-message' ? ['x-delayed-type'] : [])]
+    const given = Object.fromEntries(Object.entries(entry.arguments).filter(([key]) => used.includes(key)))
+    hostOf(context).exchanges.set(name, readExchange({ ...entry, autoDelete: entry.auto_delete, arguments: given }))
+    noteUnused(context, 'argument', Object.keys(entry.arguments), used)
   },
 
   queues({ name, type, durable, auto_delete: autoDelete, arguments: given }, context) {
     if (name.startsWith('amq.') || name === RPC_QUEUE)
       return context.note('it has no effect, because its name is reserved')
     const host = hostOf(context)
-    const typed = type === undefined ? given : { 'x-queue-type': type.replace(/^rabbit_|_queue$/g, ''), ...given }
+    const field = type?.replace(/^rabbit_|_queue$/g, '')
+    // RabbitMQ makes no quorum queue for the field alone, so the clients of such a queue declare a classic one.
+    const kind = given['x-queue-type'] ?? (field === 'quorum' ? undefined : field)
+    // The type comes first, so that a stream is refused as one, and not for one of its arguments.
+    const typed = kind === undefined ? given : { 'x-queue-type': kind, ...given }
     const settings = readSettings({ durable, exclusive: false, autoDelete, arguments: typed }, host.prefersQuorum)
     host.queues.set(name, settings)
+    if (field === 'quorum' && !isQuorum(settings))
+      context.note('the field "type" has no effect; a quorum queue needs the argument x-queue-type')
     noteUnused(context, 'argument', Object.keys(given), Object.keys(settings.arguments))
   },
 
@@ -130,8 +151,10 @@ export const READERS: { [Name in Section]: (entry: Entry<Name>, context: Context
     const binding: Binding = { source, to, destination, key, ...readBindingArguments(given, fieldOf(given).bytes) }
     if (typeOf(source) === 'headers') conditionOf(binding)
     host.bindings.push(binding)
-    const hasDestination = to === 'queue' ? host.queues.has(destination) : typeOf(destination) !== undefined
-    if (typeOf(source) === undefined || !hasDestination)
+    const hasExchange = (name: string): boolean => typeOf(name) !== undefined || context.isRefused('exchanges', name)
+    const hasQueue = (name: string): boolean => host.queues.has(name) || context.isRefused('queues', name)
+    const hasDestination = (to === 'queue' ? hasQueue : hasExchange)(destination)
+    if (!hasExchange(source) || !hasDestination)
       context.note(
         `the file lacks its ${hasDestination ? 'source' : 'destination'}, so the cluster must have that already`,
       )

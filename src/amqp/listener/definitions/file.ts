@@ -14,14 +14,19 @@ const CAUSES: Readonly<Record<string, string>> = {
   EISDIR: 'it is a folder; Docker mounts one in place of a file that is missing',
 }
 
+/** Only people write comments, and removing them takes up to 100 times the text's size in memory. */
+const LENIENT_LENGTH = 1 << 20
+/** Each captures what is to be removed. It also matches strings, and a comment without an end, to skip them. */
+const COMMENT = /"[^"\\]*(?:\\.[^"\\]*)*"?|(\/\/[^\r\n]*|\/\*.*?\*\/)|\/\*.*/gs
+const TRAILING_COMMA = /"[^"\\]*(?:\\.[^"\\]*)*"?|(,)(?=\s*[\]}])/gs
+
 /** @throws {DefinitionsError} */
 export function readDefinitionsFile(path: string): Data {
   let text = ''
   try {
     text = decodeText(readUpTo(path, LISTENER_LIMITS.definitionsBytes), path)
     if (text.trim() === '') throw new Error('it is empty')
-    // Unlike `JSON.parse`, it refuses a repeated key instead of dropping the first value.
-    const file = parse(text, null, readNumber)
+    const file = parseLeniently(text)
     if (!isMap(file)) throw new Error('it must be a JSON object, as rabbitmqctl export_definitions writes it')
     if (isDeeper(file, LISTENER_LIMITS.tableDepth)) throw new RangeError()
     return file
@@ -31,15 +36,22 @@ export function readDefinitionsFile(path: string): Data {
     if (error instanceof RangeError) throw new DefinitionsError(`${path}: it is nested too deep`)
     const [, cause, position] = (error instanceof SyntaxError && /^(.*) at position (\d+)$/s.exec(message)) || []
     if (cause === undefined) throw new DefinitionsError(`${path}: ${CAUSES[code] ?? message}`)
-    const [before, after] = [text.slice(0, Number(position)), text.slice(Number(position))]
-    const line = before.split('\n').length
-    throw new DefinitionsError(`${path}, line ${line}: it is not valid JSON: ${usualMistake(before, after) ?? cause}`)
+    const line = text.slice(0, Number(position)).split('\n').length
+    const why = text[Number(position)] === '#' ? 'remove the comment' : cause
+    throw new DefinitionsError(`${path}, line ${line}: it is not valid JSON: ${why}`)
   }
 }
 
-function usualMistake(before: string, after: string): string | null {
-  if (/^(#|\/[/*])/.test(after)) return 'remove the comment'
-  return /^[\]}]/.test(after) && before.trimEnd().endsWith(',') ? `remove the comma before ${after[0]}` : null
+/** RabbitMQ 3.10 takes comments and trailing commas. They become spaces, so that an error keeps its position. */
+function parseLeniently(text: string): unknown {
+  const blank = (all: string, found?: string): string => (found === undefined ? all : ' '.repeat(all.length))
+  try {
+    // Unlike `JSON.parse`, it refuses a repeated key instead of dropping the first value.
+    return parse(text, null, readNumber)
+  } catch (error) {
+    if (!(error instanceof SyntaxError) || text.length > LENIENT_LENGTH) throw error
+    return parse(text.replace(COMMENT, blank).replace(TRAILING_COMMA, blank), null, readNumber)
+  }
 }
 
 /** A pipe has no size, so only reading tells. */

@@ -21,12 +21,12 @@ const SECTIONS = Object.keys(READERS) as Section[]
 const ABOUT_THE_EXPORT = /^(rabbit(mq)?_(version|definition_format)|product_(name|version)|original_\w+|explanation)$/
 
 export function parseDefinitions(file: Data, defaults: AmqpDefaults = {}): Definitions {
-  const all = fromVariables(defaults)
+  const [all, refused] = [fromVariables(defaults), new Set<string>()]
   for (const name of Object.keys(file))
     if (!ABOUT_THE_EXPORT.test(name)) reportUnknown(all, 'the file', name, file[name], SECTIONS)
   for (const section of SECTIONS) {
     const list = isEmpty(file[section]) ? [] : file[section]
-    if (Array.isArray(list)) readSection(all, section, list, defaults.vhost ?? ROOT)
+    if (Array.isArray(list)) readSection(all, section, list, defaults.vhost ?? ROOT, refused)
     else all.problems.push(`"${section}" must be a list`)
   }
   for (const user of all.users.values()) {
@@ -54,13 +54,23 @@ function fromVariables({ user, password, vhost = ROOT }: AmqpDefaults): Definiti
   return all
 }
 
-function readSection(all: Definitions, section: Section, list: readonly unknown[], defaultVhost: string): void {
+function readSection(
+  all: Definitions,
+  section: Section,
+  list: readonly unknown[],
+  defaultVhost: string,
+  refused: Set<string>,
+): void {
   const [schema, seen] = [SCHEMAS[section], new Map<string, unknown>()]
   for (const [index, given] of list.entries()) {
     const fields = isMap(given) ? given : {}
     const names = IDENTITY.flatMap((name) => (typeof fields[name] === 'string' ? `${name} ${quote(fields[name])}` : []))
     const where = `${section}[${index}]${names.length === 0 ? '' : ` (${names.join(', ')})`}`
-    const problem = (text: string): void => void all.problems.push(`${where}: ${text}`)
+    const keyOf = (kind: Section, name: unknown): string => JSON.stringify([kind, fields.vhost ?? defaultVhost, name])
+    const problem = (text: string): void => {
+      refused.add(keyOf(section, fields.name))
+      all.problems.push(`${where}: ${text}`)
+    }
     for (const name of Object.keys(fields)) reportUnknown(all, where, name, fields[name], Object.keys(schema.shape))
     const { data, error } = schema.safeParse(given)
     for (const { path, message } of error?.issues ?? []) problem([...path, message].join(': '))
@@ -72,6 +82,7 @@ function readSection(all: Definitions, section: Section, list: readonly unknown[
     const context: Context = {
       ...all,
       vhost: entry.vhost as string,
+      isRefused: (kind, name) => refused.has(keyOf(kind, name)),
       note: (text) => void all.notes.push(`${where}: ${text}`),
       attempt(work) {
         try {

@@ -18,7 +18,7 @@ const map = z.preprocess(
   z.custom<Record<string, unknown>>(isMap, 'must be an object'),
 )
 const optionalMap = map.default({})
-const limits = z.custom(isEmpty, 'Compasso has no limits for single users or virtual hosts').optional()
+const limits = z.unknown().optional()
 const flags = { durable: z.boolean().default(true), auto_delete: z.boolean().default(false), arguments: optionalMap }
 const access = { user: filled, vhost: filled, write: z.string(), read: z.string() }
 
