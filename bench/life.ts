@@ -58,12 +58,16 @@ export const memoryOf = (pid: number): number =>
 
 /** @returns the CPU time of all processes without any requests, in percent of one core */
 export async function idleCpu(cluster: Cluster): Promise<number> {
+  return idleCpuOver(cluster, IDLE_SECONDS)
+}
+
+export async function idleCpuOver(cluster: Cluster, idleSeconds: number): Promise<number> {
   // V8 is still optimizing code and collecting garbage from earlier work.
   await sleep(SETTLE_SECONDS * 1000)
   const used = (): number => Object.values(cpuSeconds(cluster.pids())).reduce((sum, seconds) => sum + seconds, 0)
   const before = used()
-  await sleep(IDLE_SECONDS * 1000)
-  return ((used() - before) / IDLE_SECONDS) * 100
+  await sleep(idleSeconds * 1000)
+  return ((used() - before) / idleSeconds) * 100
 }
 
 async function kill(cluster: Cluster, server: string): Promise<void> {

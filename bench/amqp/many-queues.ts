@@ -5,7 +5,7 @@ import { startListener, type TestListener } from '../../test/support/cluster/lis
 import { atEnd } from '../cleanup.ts'
 import type { Cluster } from '../cluster.ts'
 import { startClusters } from '../clusters.ts'
-import { idleCpu, memory } from '../life.ts'
+import { idleCpuOver, memory } from '../life.ts'
 import type { Bench, Measured } from '../queues/run.ts'
 import { describeSample, rowsOf, type Setting, withBase } from '../report.ts'
 import { measureWork, type Sample } from '../rounds.ts'
@@ -16,6 +16,8 @@ import { throughListener } from './listener.ts'
 /** RabbitMQ's driver declares three more. */
 const QUEUES = LIMITS.queues - 3
 const CONNECTIONS = 100
+/** With these large heaps, a process sometimes takes a second at once, which would decide a short measurement. */
+const IDLE_SECONDS = 60
 
 /** The first listener is the active one. The launcher would restart its own before the standby could take over. */
 type Served = Cluster & { listeners: TestListener[] }
@@ -35,7 +37,8 @@ export async function measureManyQueues(setting: Setting, { versions, options, s
     }
     const measure: Record<ManyWork['figure'], () => Promise<Sample[][]>> = {
       declare: async () => [[{ value: declared }]],
-      idle: () => Promise.all([many, one].map(async (cluster) => [{ value: await idleCpu(cluster) }])),
+      idle: () =>
+        Promise.all([many, one].map(async (cluster) => [{ value: await idleCpuOver(cluster, IDLE_SECONDS) }])),
       memory: () => Promise.all([many, one].map(async (cluster) => [{ value: await memory(cluster) }])),
       takeover: () => afterKills('first'),
       back: () => afterKills('last'),
