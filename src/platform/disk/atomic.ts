@@ -113,6 +113,9 @@ function placeWithoutLinks(temporary: string, path: string): void {
     writeFileSync(temporary, content, { mode: 0o600, flush: true })
     if (!existsSync(path)) renameSync(temporary, path)
     rmSync(first, { recursive: true, force: true })
+  } catch (error) {
+    // Another process may have placed this one's content, and removed the folder.
+    if (!existsSync(path)) throw error
   } finally {
     rmSync(own, { recursive: true, force: true })
   }

@@ -115,6 +115,22 @@ test('processes agree on one cluster key in a folder without hard links and with
   for (const { said } of all) assert.equal(said, readFileSync(join(shared, name!), 'utf8').trim())
 })
 
+test('without hard links, a process has made the key even if another one puts it in place', async (t) => {
+  const { shared, run } = machine(t)
+  const script = `const { default: fs } = await import('node:fs')
+    const { renameSync } = fs
+    fs.renameSync = (from, to) => {
+      renameSync(from, to)
+      if (!to.endsWith('.first')) return
+      renameSync(to + '/content', to.slice(0, -6))
+      fs.rmdirSync(to)
+    }
+    await import('node:module').then((module) => module.syncBuiltinESMExports())
+    const { makeClusterKey } = await import('${moduleOf('keys/cluster-key')}')
+    console.log(String(makeClusterKey(${JSON.stringify(shared)})))`
+  assert.equal((await run(script, ['no links'])).said, 'true')
+})
+
 test('on Windows, npm start and a lock each end with one line of advice', async (t) => {
   const { shared, lock } = machine(t)
   assert.match((await lock(['Windows'])).said, /^[^\n]*on Windows.*Docker.*WSL 2$/)
