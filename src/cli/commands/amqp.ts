@@ -19,6 +19,7 @@ export function addAmqp(program: Command): void {
   program
     .command('amqp')
     .description("Check RabbitMQ's definitions before you move.")
+    .addHelpText('after', '\nExamples:\n  ./compasso amqp check definitions.json\n')
     .command('check')
     .description('Say which parts of a definitions file would not be honoured.')
     .argument('<file>', 'the file for AMQP_DEFINITIONS')

@@ -42,6 +42,7 @@ const NO_JSON = new Set([
   'logs export',
   'playlist',
   'keys',
+  'amqp',
   'reset',
   'new-log',
 ])
