@@ -92,7 +92,7 @@ async function prepareProcess() {
   if (KEYS_DIR && !replacesAll) await takeClusterKey(resolve(KEYS_DIR))
   if (process.getuid() !== 0 || (KEYS_DIR && command === 'keys')) return
   const isMounted = statSync(DATA).dev !== statSync('/').dev
-  become(isMounted ? ownerOfData() : (ownerOfTlsKey() ?? IMAGE_USER), replacesAll)
+  become(isMounted ? ownerOfData() : (ownerOfSecrets() ?? IMAGE_USER), replacesAll)
 }
 
 function become({ uid, gid }, mayReturn = false) {
@@ -130,9 +130,9 @@ function ownerOfData() {
   return owner
 }
 
-/** A private key is usually readable only by its owner. A listener faces clients, so it never stays root for that. */
-function ownerOfTlsKey() {
-  const file = process.env.LISTENER_KEY_FILE || process.env.LISTENER_CERT_FILE
+/** Often only their owner can read a private key or definitions. A listener faces clients, so it never stays root. */
+function ownerOfSecrets() {
+  const file = process.env.LISTENER_KEY_FILE || process.env.LISTENER_CERT_FILE || process.env.AMQP_DEFINITIONS
   if (role !== 'listener' || !file || !existsSync(file)) return null
   const owner = statSync(file)
   return owner.uid === 0 ? null : owner

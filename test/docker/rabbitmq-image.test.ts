@@ -83,6 +83,13 @@ describe('in place of RabbitMQ', { skip: leftToSoak }, () => {
     await assert.rejects(docker('exec', name, 'scripts/container/health'), { code: 1, stderr: '' })
   })
 
+  test('a listener reads definitions that only their owner may read', async () => {
+    const script = 'install -m 600 -o 1234 /dev/null /d.json && exec node scripts/container.mjs listener'
+    const options = ['--env=AMQP_DEFINITIONS=/d.json', '--env=AMQP_PORT=5672', '--env=KEYS_DIR=/keys']
+    const ended = await docker('run', '--rm', ...options, '--entrypoint=sh', name, '-c', script).catch((error) => error)
+    assert.match(`${ended.stdout}${ended.stderr}`, /d\.json: it is empty/)
+  })
+
   test('definitions with a problem end the container, with one line', async () => {
     writeFileSync(join(dataDir, 'rabbitmq.conf'), 'load_definitions = /etc/rabbitmq/definitions.json\n')
     const queues = [{ name: 'log', vhost: '/', durable: true, arguments: { 'x-queue-type': 'stream' } }]
