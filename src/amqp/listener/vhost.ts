@@ -32,6 +32,9 @@ import { isRefused, type Term } from './term.ts'
 import type { Traffic } from './traffic.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
 
+/** Matching a name against so many policies takes about as long as indexing one binding. */
+const POLICIES_PER_BINDING = 100
+
 export class Vhost {
   readonly name: string
   /** What its routes have to name it. */
@@ -108,12 +111,21 @@ export class Vhost {
     }
   }
 
-  /** Takes its routes and its replicated queues. @returns the bindings that have lost an end */
-  async load(all: readonly Saved[], queues: readonly Loaded[]): Promise<Saved[]> {
-    for (const saved of all) if (saved.kind === 'exchange') this.#addExchange(saved.name, saved.settings, saved)
+  /**
+   * Takes its routes and its replicated queues.
+   * @param endsTurn counts work, measured in bindings, and says when other work must have its turn
+   * @returns the bindings that have lost an end
+   */
+  async load(all: readonly Saved[], queues: readonly Loaded[], endsTurn: (work: number) => boolean): Promise<Saved[]> {
+    const matching = this.defined.policies.length / POLICIES_PER_BINDING
+    for (const saved of all) {
+      if (saved.kind !== 'exchange') continue
+      if (endsTurn(matching)) await turn()
+      this.#addExchange(saved.name, saved.settings, saved)
+    }
     const [byName, dangling] = [new Map(queues.map((queue) => [queue.name, queue])), [] as Saved[]]
-    for (const [index, saved] of all.entries()) {
-      if ((index + 1) % BINDINGS_PER_TURN === 0) await turn()
+    for (const saved of all) {
+      if (endsTurn(1)) await turn()
       if (saved.kind !== 'binding') continue
       const { to, destination } = saved
       const [source, target] = [this.exchanges.get(saved.source), this.exchanges.get(destination)]
@@ -124,11 +136,19 @@ export class Vhost {
         this.#forwardings?.reviewBinding(saved, (name) => [sendNameOf(name, byName.get(name))])
       } else dangling.push(saved)
     }
+    const inMemory = [...this.defined.queues].flatMap(([name, settings]) =>
+      isReplicated(settings) || byName.has(name) ? [] : { name, settings },
+    )
+    const withPolicies = new Map<string, QueueSettings>()
+    for (const { name, settings } of [...queues, ...inMemory]) {
+      if (endsTurn(matching)) await turn()
+      withPolicies.set(name, this.#withPolicy(name, settings))
+    }
     this.term.ended.throwIfAborted()
     // The queues are added last and in one turn, because a queue may begin with dead letters for others.
-    for (const { name, settings, view, owners } of queues) this.#addReplicated(name, settings, view, { owners })
-    for (const [name, settings] of this.defined.queues)
-      if (!isReplicated(settings) && !byName.has(name)) this.#addInMemory(name, settings, null, {})
+    for (const { name, settings, view, owners } of queues)
+      this.#addReplicated(name, settings, view, { owners }, withPolicies.get(name))
+    for (const { name, settings } of inMemory) this.#addInMemory(name, settings, null, {}, withPolicies.get(name))
     this.#forwardings?.watch()
     this.#events?.resume(all)
     return dangling
@@ -150,7 +170,10 @@ export class Vhost {
 
   /** Of the queues that read one channel, it gives only the fullest, because a job in the channel is in all of them. */
   route(message: Message, keys: readonly string[], from?: readonly string[]): Queue[] {
-    const queues = [...this.exchanges.route(message, keys, from)].flatMap((name) => this.queues.get(name) ?? [])
+    const names = this.exchanges.route(message, keys, from)
+    if (names.has(DELAY_QUEUE) && !this.queues.has(DELAY_QUEUE))
+      this.#declareDelayQueue().catch(({ message: why }: Error) => this.complain('cannot delay messages', { why }))
+    const queues = [...names].flatMap((name) => this.queues.get(name) ?? [])
     if (queues.length < 2) return queues
     const byChannel = new Map<unknown, Queue>()
     for (const queue of queues) {
@@ -218,10 +241,10 @@ export class Vhost {
     this.#unbinding.set(name, unbound)
     await Promise.all([route, unbound.finally(() => this.#unbinding.delete(name))])
     if (name === DELAY_QUEUE && [...this.exchanges.all].some(({ settings }) => settings.delayed))
-      await this.declareDelayQueue()
+      await this.#declareDelayQueue()
   }
 
-  declareDelayQueue(): Promise<Queue> {
+  #declareDelayQueue(): Promise<Queue> {
     return this.declareQueue(DELAY_QUEUE, DELAY_SETTINGS, this)
   }
 
@@ -234,7 +257,8 @@ export class Vhost {
 
   /** @returns the exchange with this name, which may have other settings, or else a new one */
   async declareExchange(name: string, settings: ExchangeSettings, by?: Declarer): Promise<Exchange> {
-    if (settings.delayed && !this.queues.has(DELAY_QUEUE)) await this.declareDelayQueue()
+    // An existing exchange could be deleted during this wait, and the rights for a new one have not been checked.
+    if (settings.delayed && !this.exchanges.get(name) && !this.queues.has(DELAY_QUEUE)) await this.#declareDelayQueue()
     const known = this.exchanges.get(name)
     const exchange = known ?? this.#addExchange(name, settings, settings.alternate === null ? {} : ownedBy(by))
     if (!exchange.settings.durable) return exchange
@@ -319,8 +343,13 @@ export class Vhost {
     if (routes.length > 0) await this.#saved.remove(routes.map((route) => ({ ...route, ...this.place })))
   }
 
-  #addInMemory(name: string, declared: QueueSettings, owner: object | null, owned: Owned): Queue {
-    const settings = this.#withPolicy(name, declared)
+  #addInMemory(
+    name: string,
+    declared: QueueSettings,
+    owner: object | null,
+    owned: Owned,
+    settings: QueueSettings = this.#withPolicy(name, declared),
+  ): Queue {
     const most = LISTENER_LIMITS.memoryQueues
     if (this.common.totals.memoryQueues >= most)
       refuse('PRECONDITION_FAILED', `Compasso allows at most ${most} queues in memory`)
@@ -344,8 +373,13 @@ export class Vhost {
       : withPolicy(this.defined.policies, name, declared)
   }
 
-  #addReplicated(name: string, declared: QueueSettings, view: NativeView, owned: Owned): Queue {
-    const settings = this.#withPolicy(name, declared)
+  #addReplicated(
+    name: string,
+    declared: QueueSettings,
+    view: NativeView,
+    owned: Owned,
+    settings: QueueSettings = this.#withPolicy(name, declared),
+  ): Queue {
     const readers = (this.#readers.get(view.channel) ?? new Set<QueueSettings>()).add(settings)
     this.#readers.set(view.channel, readers)
     const options = {

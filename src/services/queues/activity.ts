@@ -11,6 +11,7 @@ export const createActivity = (): Queues['activity'] => ({
   names: null,
 })
 
+/** `refill` calls this, and so must any event that changes a queue without it. */
 export function noteChange({ activity }: Queues, queue: Queue): void {
   activity.changed.add(queue)
   activity.nonEmpty.add(queue)

@@ -1,9 +1,11 @@
 /** Users, virtual hosts and definitions over several terms. e2e/listener/like-rabbitmq compares them with RabbitMQ. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { mock } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import '../../../sim/virtual/seam.ts'
-import { deadTo, IN_MEMORY, KINDS, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
+import { Exchanges } from '../../../src/amqp/listener/routing/exchanges.ts'
+import { deadTo, IN_MEMORY, KINDS, range, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
 const GUEST = 'guest:guest'
 const vhosts = [{ name: 'a' }, { name: 'b' }]
@@ -165,3 +167,36 @@ virtualTest(
     assert.match(textsOf(replies).join(), /"result"/)
   },
 )
+
+virtualTest('a term loads in short turns, however small its virtual hosts or many its policies', {}, async (scene) => {
+  const hosts = range(4).map((name) => ({ name }))
+  const ends = { source: '0', destination: 'amq.topic', destination_type: 'exchange' }
+  const inEach = (count: number, make: (name: string) => object) =>
+    hosts.flatMap(({ name: vhost }) => range(count).map((name) => ({ vhost, ...make(name) })))
+  scene.cluster.definitions = {
+    vhosts: hosts,
+    policies: range(2000).map((name) => ({ vhost: '0', name, pattern: 'none', definition: {} })),
+    exchanges: [...inEach(1, (name) => ({ name })), ...range(100).map((name) => ({ vhost: '0', name }))].map((one) => ({
+      ...one,
+      type: 'direct',
+      durable: false,
+    })),
+    bindings: inEach(400, (routing_key) => ({ ...ends, routing_key })),
+  }
+  const most = { add: 0, bind: 0 }
+  for (const name of ['add', 'bind'] as const) {
+    const original = Exchanges.prototype[name]
+    let inTurn = 0
+    mock.method(Exchanges.prototype, name, function (this: Exchanges, ...given: unknown[]) {
+      if (inTurn++ === 0)
+        setImmediate(() => {
+          inTurn = 0
+        })
+      most[name] = Math.max(most[name], inTurn)
+      return Reflect.apply(original, this, given)
+    })
+  }
+  await scene.restart().finally(() => mock.restoreAll())
+  assert.equal(scene.vhost().common.totals.bindings, 1600)
+  assert.ok(most.add <= 60 && most.bind <= 1000, JSON.stringify(most))
+})

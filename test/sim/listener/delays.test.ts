@@ -4,6 +4,8 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import '../../../sim/virtual/seam.ts'
+import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
+import { capacityOf } from '../../../src/services/capacity.ts'
 import { deadTo, IN_MEMORY, KINDS, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
 const TYPE = 'x-delayed-message'
@@ -128,4 +130,45 @@ virtualTest("a stored virtual host's routes and delayed job are used", {}, async
   assert.deepEqual(await drain('q'), ['stored'])
   await channel.deleteExchange('later')
   assert.doesNotMatch(JSON.stringify(await client.call('routes', {})), /later/)
+})
+
+for (const [kind, options] of KINDS) {
+  const work = { ...options, ...deadTo('q.2'), deadLetterExchange: 'later', messageTtl: 0 }
+
+  virtualTest(`a dead letter with a wrong delay is not delayed (${kind})`, LATER, async (scene) => {
+    await scene.declare({ work })
+    const wrong = ['soon', 'Infinity', `${2 ** 40}`]
+    for (const ms of wrong) await delay(scene, ms, { exchange: '', key: 'work' })
+    await sleep(1000)
+    assert.deepEqual(await scene.drain('q'), wrong)
+    assert.doesNotMatch(scene.cluster.trace.join(), /stays in memory/)
+  })
+
+  virtualTest(`a dead letter waits while the cluster has no room for the delay queue (${kind})`, {}, async (first) => {
+    await first.declare({ q: {}, spare: {}, work })
+    const capacity = capacityOf({ level: NEWEST_LEVEL })
+    const { queues } = capacity
+    capacity.queues = (await first.client.call('queues', {})).queues.length
+    try {
+      first.cluster.definitions = LATER.definitions
+      const scene = await first.restart()
+      await scene.declare({ work })
+      await delay(scene, 10, { exchange: '', key: 'work' })
+      await sleep(1000)
+      await scene.channel.deleteQueue('spare')
+      await sleep(3000)
+      assert.deepEqual(await scene.drain('q'), ['10'])
+    } finally {
+      capacity.queues = queues
+    }
+  })
+}
+
+virtualTest('a declaration that was checked for an existing exchange makes no new one', {}, async (scene) => {
+  const other = await (await scene.open(0)).newChannel()
+  await scene.channel.assertExchange('x', 'topic')
+  await Promise.all([
+    assert.rejects(other.assertExchange('x', TYPE, { ...TOPIC, alternateExchange: 'unchecked' }), /inequivalent/),
+    sleep(2).then(() => scene.channel.deleteExchange('x')),
+  ])
 })

@@ -57,6 +57,13 @@ test('whatever would not be honoured is a problem that names it', () => {
     [binding('amq.rabbitmq.trace'), /does not have that exchange/],
     [binding('amq.match', { arguments: { 'x-match': 'some' } }), /x-match must be/],
     [{ vhosts: Array.from({ length: 1000 }, (_, at) => ({ name: `${at}` })) }, /1001 virtual hosts/],
+    [
+      {
+        queues: Array.from({ length: 10_000 }, (_, at) => ({ name: `${at}` })),
+        exchanges: [{ name: 'x', type: 'x-delayed-message', arguments: { 'x-delayed-type': 'topic' } }],
+      },
+      /10001 replicated queues/,
+    ],
   ]
   for (const [file, expected] of cases) {
     const said = parseDefinitions({ ...file }).problems.join()
@@ -145,6 +152,8 @@ test('a file is read as Windows saves it, and a wrong one is refused with its ca
   assert.throws(() => read('{ /*\n*/ # mine\n}'), /line 2: .*remove the comment/)
   for (const text of ['{} /* open', '{"a":[1,,]}', '{"a":1/**/2}', '{} //'.padEnd(2 << 20)])
     assert.throws(() => read(text), /not valid JSON/)
+  assert.throws(() => read('{"a":[{"b":"\\":","b" :2}]}'), /Duplicate key 'b'/)
+  assert.throws(() => read('{"a":[9007199254740993]}'), /9007199254740993 is beyond/)
   assert.throws(() => read('[]'), /must be a JSON object/)
   assert.throws(() => readDefinitionsFile(folder), /it is a folder/)
   truncateSync(path, 1 << 30)
@@ -175,4 +184,9 @@ test('doctor reports listeners with different definitions', () => {
     )
   assert.match(judged('a', undefined), /different users or definitions/)
   assert.doesNotMatch(judged('a', 'a'), /different/)
+})
+
+test('the check ends after 1,000 problems', () => {
+  const { problems } = parseDefinitions({ users: Array(1500).fill({}), queues: [{}] })
+  assert.deepEqual(problems.slice(1000), ['the check has stopped after 1000 problems'])
 })

@@ -31,10 +31,18 @@ export async function saveMissing(common: Common, hosts: readonly Host[]): Promi
   const reserve: Reserve = (kind) => {
     if (--room[kind] < 0) throw new Error(`Compasso allows at most ${LISTENER_LIMITS[`${kind}s`]} ${kind}s`)
   }
+  const missing = hosts.reduce((sum, host) => sum + countMissingQueues(host), 0)
+  if (missing > AT_ONCE)
+    common.options.complain('clients wait until the new queues of AMQP_DEFINITIONS exist', { queues: missing })
   for (const stepsOf of [exchangeSteps, queueSteps, bindingSteps]) {
     const runs = hosts.flatMap((host) => stepsOf(host, common, reserve).map((step) => () => run(host.vhost, step)))
     while (runs.length > 0) await Promise.all([turn(), ...runs.splice(0, AT_ONCE).map((start) => start())])
   }
+}
+
+function countMissingQueues({ vhost, queues }: Host): number {
+  const known = new Set(queues.map(({ name }) => name))
+  return [...vhost.defined.queues].filter(([name, settings]) => isReplicated(settings) && !known.has(name)).length
 }
 
 const run = ({ term, complain }: Vhost, [what, work]: Step): Promise<unknown> =>
@@ -69,7 +77,7 @@ function queueSteps({ vhost, routes, queues }: Host, { replicated }: Common): St
   if (routes.some((route) => route.kind === 'exchange' && route.settings.delayed))
     wanted.set(DELAY_QUEUE, DELAY_SETTINGS)
   return [...wanted].map(([name, settings]) => [
-    `queue '${name}'`,
+    name === DELAY_QUEUE ? 'the queue for delayed messages' : `queue '${name}'`,
     async () => {
       if (isDeepStrictEqual(known.get(name), allOf(settings))) return
       if (known.has(name)) throw new Error(DIFFERS)

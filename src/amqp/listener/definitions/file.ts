@@ -10,7 +10,6 @@ export class DefinitionsError extends Error {}
 
 const CAUSES: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file',
-  EACCES: 'this user may not read it',
   EISDIR: 'it is a folder; Docker mounts one in place of a file that is missing',
 }
 
@@ -20,25 +19,52 @@ const LENIENT_LENGTH = 1 << 20
 const COMMENT = /"[^"\\]*(?:\\.[^"\\]*)*"?|(\/\/[^\r\n]*|\/\*.*?\*\/)|\/\*.*/gs
 const TRAILING_COMMA = /"[^"\\]*(?:\\.[^"\\]*)*"?|(,)(?=\s*[\]}])/gs
 
+/** A string, with its colon if it is a key. */
+const STRING = /"[^"\\]*(?:\\.[^"\\]*)*"\s*(:)?/g
+
 /** @throws {DefinitionsError} */
 export function readDefinitionsFile(path: string): Data {
   let text = ''
   try {
     text = decodeText(readUpTo(path, LISTENER_LIMITS.definitionsBytes), path)
     if (text.trim() === '') throw new Error('it is empty')
-    const file = parseLeniently(text)
+    const file = parsePlainly(text) ?? parseLeniently(text)
     if (!isMap(file)) throw new Error('it must be a JSON object, as rabbitmqctl export_definitions writes it')
     if (isDeeper(file, LISTENER_LIMITS.tableDepth)) throw new RangeError()
     return file
   } catch (error) {
     const { code = '', message } = error as NodeJS.ErrnoException
     if (error instanceof TextError) throw new DefinitionsError(message)
+    if (code === 'EACCES')
+      throw new DefinitionsError(`${path}: the user with uid ${process.geteuid?.()} may not read it`)
     if (error instanceof RangeError) throw new DefinitionsError(`${path}: it is nested too deep`)
     const [, cause, position] = (error instanceof SyntaxError && /^(.*) at position (\d+)$/s.exec(message)) || []
     if (cause === undefined) throw new DefinitionsError(`${path}: ${CAUSES[code] ?? message}`)
     const line = text.slice(0, Number(position)).split('\n').length
     const why = text[Number(position)] === '#' ? 'remove the comment' : cause
     throw new DefinitionsError(`${path}, line ${line}: it is not valid JSON: ${why}`)
+  }
+}
+
+/**
+ * `lossless-json` takes 20 times a text's size in memory, so it gets only the texts that need it.
+ * @returns undefined if `JSON.parse` fails, or loses a repeated key or some digits
+ */
+function parsePlainly(text: string): unknown {
+  let keys = 0
+  const isExact = (value: unknown): boolean => {
+    if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER
+    if (Array.isArray(value)) return value.every(isExact)
+    const values = isMap(value) ? Object.values(value) : []
+    keys += values.length
+    return values.every(isExact)
+  }
+  try {
+    const value: unknown = JSON.parse(text)
+    for (const [, colon] of text.matchAll(STRING)) if (colon !== undefined) keys--
+    return isExact(value) && keys === 0 ? value : undefined
+  } catch {
+    return undefined
   }
 }
 

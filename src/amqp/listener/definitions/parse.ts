@@ -20,6 +20,9 @@ const SECTIONS = Object.keys(READERS) as Section[]
 /** These say what has written the file. */
 const ABOUT_THE_EXPORT = /^(rabbit(mq)?_(version|definition_format)|product_(name|version)|original_\w+|explanation)$/
 
+/** A file of 32 MiB can have millions, which would fill the memory. */
+const MOST_PROBLEMS = 1000
+
 export function parseDefinitions(file: Data, defaults: AmqpDefaults = {}): Definitions {
   const [all, refused] = [fromVariables(defaults), new Set<string>()]
   for (const name of Object.keys(file))
@@ -29,6 +32,7 @@ export function parseDefinitions(file: Data, defaults: AmqpDefaults = {}): Defin
     if (Array.isArray(list)) readSection(all, section, list, defaults.vhost ?? ROOT, refused)
     else all.problems.push(`"${section}" must be a list`)
   }
+  if (all.problems.length >= MOST_PROBLEMS) all.problems.push(`the check has stopped after ${MOST_PROBLEMS} problems`)
   for (const user of all.users.values()) {
     user.isUnlimited = isUnlimited(user, all)
     if (user.permissions.size === 0) all.notes.push(`the user ${quote(user.name)} may open no virtual host`)
@@ -63,6 +67,7 @@ function readSection(
 ): void {
   const [schema, seen] = [SCHEMAS[section], new Map<string, unknown>()]
   for (const [index, given] of list.entries()) {
+    if (all.problems.length >= MOST_PROBLEMS) return
     const fields = isMap(given) ? given : {}
     const names = IDENTITY.flatMap((name) => (typeof fields[name] === 'string' ? `${name} ${quote(fields[name])}` : []))
     const where = `${section}[${index}]${names.length === 0 ? '' : ` (${names.join(', ')})`}`
@@ -116,11 +121,13 @@ function isUnlimited({ tags, permissions }: User, { vhosts }: Definitions): bool
 function checkCounts({ vhosts, problems }: Definitions): void {
   const hosts = [...vhosts.values()]
   const queues = hosts.flatMap((host) => [...host.queues.values()])
+  const delaying = hosts.filter((host) => [...host.exchanges.values()].some(({ delayed }) => delayed))
+  const included = delaying.length === 0 ? '' : ` (${delaying.length} for delayed messages)`
   const counts: [what: string, all: readonly unknown[], most: number][] = [
     ['virtual hosts', hosts, LISTENER_LIMITS.vhosts],
     ['exchanges', hosts.flatMap((host) => [...host.exchanges]), LISTENER_LIMITS.exchanges],
     ['bindings', hosts.flatMap((host) => host.bindings), LISTENER_LIMITS.bindings],
-    ['replicated queues', queues.filter(isReplicated), LIMITS.queues],
+    [`replicated queues${included}`, [...queues.filter(isReplicated), ...delaying], LIMITS.queues],
     ['queues in memory', queues.filter((one) => !isReplicated(one)), LISTENER_LIMITS.memoryQueues],
   ]
   for (const [what, { length }, most] of counts)

@@ -59,7 +59,14 @@ export function deadLetterOf(message: Message, queue: string, settings: QueueArg
   const hiddenKeys = ownKey === undefined ? message.hiddenKeys : undefined
   const oldDeaths = history.length > sincePublished.length ? history.length - sincePublished.length : undefined
   return {
-    message: { ...dead, exchange, routingKey: ownKey ?? message.routingKey, hiddenKeys, oldDeaths },
+    message: {
+      ...dead,
+      exchange,
+      routingKey: ownKey ?? message.routingKey,
+      hiddenKeys,
+      oldDeaths,
+      delayedBy: undefined,
+    },
     keys: ownKey === undefined ? [...keys, ...(hiddenKeys ?? [])] : [ownKey],
     mayEnter(target) {
       const last = sincePublished.findIndex((one) => valueIn(one, 'queue') === target)

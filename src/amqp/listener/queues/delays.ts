@@ -5,7 +5,9 @@
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
+import { counts } from '../counts.ts'
 import { headersOf, type Message, withHeaders } from '../message.ts'
+import { refuse } from '../wire/refusal.ts'
 import { fieldIn, fieldOf, plainOf, without } from '../wire/tables.ts'
 import type { Consumer } from './consumers.ts'
 import { copiesOf, type DeadLetter } from './dead-letters.ts'
@@ -13,6 +15,8 @@ import type { QueueSettings } from './settings.ts'
 
 /** Line breaks are removed from the names that clients give. */
 export const DELAY_QUEUE = '\rdelayed'
+
+export const NO_DELAY_QUEUE = 'the native queue for delayed messages is missing'
 
 /** Nobody can declare this exchange. So an older listener, which takes the queue for a plain one, drops nothing. */
 export const DELAY_SETTINGS: QueueSettings = {
@@ -33,14 +37,24 @@ export const DELAY_CONSUMER: Consumer = {
 }
 
 /** @returns the ms; 0 if there is no delay, and NaN if the header is no number */
-export function delayOf(message: Message): number {
+export function askedDelayOf(message: Message): number {
   const field = message.properties.headers?.includes('x-delay') ? fieldIn(headersOf(message), 'x-delay') : undefined
   if (field === undefined) return 0
   return Math.max(0, Math.trunc(Number(field.type === 'x' ? `${field.bytes}` : plainOf(field))))
 }
 
-export const whyNoDelay = (message: Message): string | null =>
-  delayOf(message) <= LIMITS.delayMs ? null : `x-delay must be a number of ms up to ${LIMITS.delayMs}`
+/** For a message that a client publishes to a delayed exchange. @throws {Refusal} */
+export function checkDelay(message: Message): void {
+  if (askedDelayOf(message) === delayOf(message)) return
+  counts.dropped.refused++
+  refuse('PRECONDITION_FAILED', `x-delay must be a number of ms up to ${LIMITS.delayMs}`)
+}
+
+/** Nobody can be told of a dead letter's wrong delay. So, as in the plug-in, that letter is due at once. */
+function delayOf(message: Message): number {
+  const ms = askedDelayOf(message)
+  return ms <= LIMITS.delayMs ? ms : 0
+}
 
 export const withDelay = ({ meta, payload }: Data, message: Message): Data => ({
   delay_ms: delayOf(message),
@@ -52,7 +66,7 @@ export const withDelay = ({ meta, payload }: Data, message: Message): Data => ({
 export function dueLetterOf(message: Message): DeadLetter {
   const { routingKey, hiddenKeys = [], delayedBy = [] } = message
   return {
-    message: withHeaders(message, [
+    message: withHeaders({ ...message, delayedBy: undefined }, [
       ...without(headersOf(message), 'x-delay'),
       ['x-delay', fieldOf(-delayOf(message) || 0)],
     ]),

@@ -14,7 +14,7 @@ import { Pending } from '../pending.ts'
 import { Alarm } from './alarm.ts'
 import type { ClusterStore } from './cluster-store.ts'
 import { type DeadLetter, deadLetterOf, type Reason } from './dead-letters.ts'
-import { DELAY_QUEUE, dueLetterOf } from './delays.ts'
+import { DELAY_QUEUE, dueLetterOf, NO_DELAY_QUEUE } from './delays.ts'
 import { isInOtherQueues } from './memory-store.ts'
 import { isAtLeastOnce, type QueueSettings } from './settings.ts'
 import { type Entry, isJob, type Store } from './store.ts'
@@ -230,6 +230,8 @@ export class Forwarder {
   }
 
   #whyUnrouted({ entry, reason, reached }: Dead, letter: DeadLetter, routed: readonly Target[]): string | null {
+    if (letter.message.delayedBy && ![...routed, ...(reached ?? [])].some(({ name }) => name === DELAY_QUEUE))
+      return NO_DELAY_QUEUE
     const needsRoute = reason === 'due' ? this.#host.mayLackRoutes(entry) : this.#isAtLeastOnce
     if (needsRoute && routed.length === 0 && !reached?.length) return this.#whyNoRoute(letter)
     return isJob(entry) ? (routed.find(({ store }) => store.isShared)?.store.whyNot(letter.message) ?? null) : null

@@ -2,7 +2,7 @@
 
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
-import { DELAY_QUEUE, delayOf } from '../queues/delays.ts'
+import { askedDelayOf, DELAY_QUEUE } from '../queues/delays.ts'
 import { refuse } from '../wire/refusal.ts'
 import { Address, type Binding, EXCHANGE_TYPES, Exchange, type ExchangeSettings, idOf } from './exchange.ts'
 
@@ -164,7 +164,7 @@ export class Exchanges {
       if (name === '') for (const key of keys) if (key !== DELAY_QUEUE) queues.add(key)
       const exchange = this.#byName.get(name)
       if (exchange === undefined) continue
-      if (exchange.settings.delayed && (delayedBy !== undefined || delayOf(message) !== 0)) {
+      if (exchange.settings.delayed && (delayedBy !== undefined || askedDelayOf(message) !== 0)) {
         delayedBy ??= []
         delayedBy.push(name)
         message.delayedBy = delayedBy
