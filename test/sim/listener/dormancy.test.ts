@@ -63,3 +63,24 @@ virtualTest(
     await scene.declare({ more: {} })
   },
 )
+
+const queues = range(300).map((name) => ({ name }))
+const bindings = range(300).map((destination) => ({ source: 'amq.fanout', destination, destination_type: 'queue' }))
+
+virtualTest(
+  'a wide fan-out has a limited number of writes under way',
+  { definitions: { queues, bindings } },
+  async ({ cluster, channel, vhost }) => {
+    const stored = () => cluster.log.lines.filter(({ log }) => log === 'publications').length
+    const now = { writes: 0, most: 0 }
+    const { term } = vhost()
+    const write = term.write.bind(term)
+    term.write = (...given) => {
+      now.most = Math.max(now.most, ++now.writes)
+      return write(...given).finally(() => now.writes--)
+    }
+    channel.publish('amq.fanout', '', Buffer.of(1))
+    await channel.waitForConfirms()
+    assert.deepEqual([now.most, stored()], [256, 300])
+  },
+)
