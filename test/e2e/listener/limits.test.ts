@@ -180,12 +180,12 @@ test('connections that leave messages incomplete, or do not read, are closed so 
   assert.ok(peakBytes() < 1e9, `the listener took ${peakBytes()} bytes`)
 })
 
-/** What is built in, and what a case declares first, counts too. The exchanges stay, so they come last. */
+/** What a case declares first counts too. The exchanges stay, so they come last. */
 const COUNTED: [what: string, most: number, taken: number, frame: (index: number) => Buffer][] = [
   ['queues in memory', MOST.memoryQueues, 1, (i) => inMemory(`q${i}`)],
   ['bindings', MOST.bindings, 0, (i) => bindingOf(i)],
   ['consumers', MOST.consumers, 0, () => methodFrame(1, 'BasicConsume', { queue: 'own', nowait: true })],
-  ['exchanges', MOST.exchanges, 6, (i) => methodFrame(1, 'ExchangeDeclare', { exchange: `x${i}`, nowait: true })],
+  ['exchanges', MOST.exchanges, 0, (i) => methodFrame(1, 'ExchangeDeclare', { exchange: `x${i}`, nowait: true })],
 ]
 const bindingOf = (index: number) =>
   methodFrame(1, 'QueueBind', { queue: 'own', exchange: 'amq.direct', routingKey: `${index}`, nowait: true })
