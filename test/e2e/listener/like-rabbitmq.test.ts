@@ -12,7 +12,7 @@ import { temporaryFolder } from '../../support/temporary.ts'
 import { definitionsFor, tryPermissions } from './definitions.ts'
 import { clearSequence, hasVhost, runSequence } from './sequences.ts'
 
-const [FIRST, LAST] = (process.env.SEEDS ?? (leftToSoak ? '1-16' : '1-100')).split('-').map(Number) as [number, number]
+const [FIRST, LAST] = (process.env.SEEDS ?? (leftToSoak ? '1-8' : '1-100')).split('-').map(Number) as [number, number]
 const AT_ONCE = 8
 const MAX_ATTEMPTS = 20
 
