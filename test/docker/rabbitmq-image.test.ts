@@ -1,8 +1,12 @@
 /** The image in place of `image: rabbitmq`. */
+
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
+import { get } from 'node:http'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { before, describe, test } from 'node:test'
 import { leftToSoak } from '../support/soak.ts'
 import { waitFor } from '../support/wait.ts'
@@ -16,7 +20,11 @@ const team = (...words: string[]): Promise<string> => compose('--file', `${TEAM}
 async function flowerShows(row: string): Promise<void> {
   let page = ''
   const isShown = async (): Promise<boolean> => {
-    page = await fetch(`http://127.0.0.1:${env.HTTP_HOST_PORT}/broker`).then((response) => response.text(), String)
+    // Until Flower listens, Docker closes each connection at once, and Node 20's `fetch` may then never settle.
+    page = await once(get(`http://127.0.0.1:${env.HTTP_HOST_PORT}/broker`), 'response').then(
+      ([response]) => text(response),
+      String,
+    )
     return page.replace(/(<[^>]*>|\s)+/g, ' ').includes(` celery ${row} `)
   }
   await waitFor(isShown, () => `Flower to show ${row}; it shows ${page}`, MINUTE_MS, 500)
