@@ -53,6 +53,7 @@ export function createFileAccess(disk: Disk, { files }: Staging): FileAccess {
       const before = files.get(name)
       files.set(name, fileOf(before === undefined ? bytes : Buffer.concat([contents(before), bytes])))
     },
+    rename: (name, to) => files.set(to, files.get(name)!).delete(name),
     share(path, name, bytes) {
       const file = fileAt(disk, path)!
       sync(file, bytes)

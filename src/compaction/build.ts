@@ -5,7 +5,7 @@
 
 import { SKIPPED } from '../core/records/lines.ts'
 import { agesAt } from '../protocol/calendar.ts'
-import { levelOf } from '../protocol/levels.ts'
+import { LEVELS, levelOf } from '../protocol/levels.ts'
 import type { Application } from '../protocol/service.ts'
 import {
   type Erasure,
@@ -52,7 +52,7 @@ export function build(app: Application, access: FileAccess, options: BuildOption
   if (pending?.cut !== cut || pending.n !== position || pending.after !== (previous?.cut ?? 0))
     throw new Error(`position ${position} is not that of a cut ${cut} after this server's base`)
 
-  const { room, piece: segmentBytes, eager } = pending
+  const { room, piece, eager } = pending
   const holds = app.compactable!.holds(folded.state)
   const limits: RetentionLimits = {
     ...agesAt(level, storage, pending),
@@ -60,12 +60,13 @@ export function build(app: Application, access: FileAccess, options: BuildOption
     policies,
     holds,
     eager,
-    ownLogPolicy: ownLogPolicyOf(policies, segmentBytes),
+    ownLogPolicy: ownLogPolicyOf(policies, piece),
   }
   const erasures = storage.open.filter(({ upTo }) => upTo > 0)
   const filter = new LineFilter(access, { ...limits, level, previous, position, own, erasures, open: storage.open })
   const filtered = [...filter.logs.values()]
   const changeable = filtered.filter(({ log }) => own.includes(log))
+  const segmentBytes = level < LEVELS.manyQueues ? piece : piece * segmentFactor(filter)
   const plan = planRewrites({ ...limits, room, piece: segmentBytes }, changeable)
   const w: Rewriting = { access, filter, plan, cut, position, segmentBytes, hasChanged: false, hasErased: false }
   const files = new Map(filtered.map((file): [string, ArchivedLog] => [file.log, rewriteFile(w, file)]))
@@ -98,6 +99,19 @@ export function build(app: Application, access: FileAccess, options: BuildOption
     Object.assign(manifest, { uploads: filter.uploads.named, piecesDueAt: piecesDueAt(limits, files) })
   access.write(manifestName(cut), showManifest(manifest))
   return manifest
+}
+
+const CHANNELS_PER_SEGMENT = 500
+const MAX_SEGMENT_FACTOR = 32
+
+/**
+ * The manifest has a summary of each channel in each segment, and a server holds several copies of it. So segments grow
+ * with the number of channels that share one, and the summaries stay below a thousandth of the lines.
+ */
+function segmentFactor({ logs, catalog }: LineFilter): number {
+  const parts = logs.get(catalog.publications)?.parts ?? []
+  const channels = parts.reduce((most, { part }) => Math.max(most, part.owners.length), CHANNELS_PER_SEGMENT)
+  return Math.min(Math.floor(channels / CHANNELS_PER_SEGMENT), MAX_SEGMENT_FACTOR)
 }
 
 function piecesDueAt({ catalog }: RetentionLimits, files: ReadonlyMap<string, ArchivedLog>): number {

@@ -17,6 +17,8 @@ export type FileAccess = {
   read(path: string, from: number, to: number): Uint8Array
   /** Appends to a file of the staging folder. */
   write(name: string, bytes: Uint8Array): void
+  /** Renames the file that was written last. */
+  rename(name: string, to: string): void
   /** Makes a file of the staging folder from the first bytes of another one, if possible without copying them. */
   share(path: string, name: string, bytes: number): void
 }

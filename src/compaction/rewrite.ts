@@ -133,12 +133,13 @@ function shareBeginning(
   return { path, name, part: beginning, erased: filtered.erased - rest.erased }
 }
 
-/** A segment's name has its last position, so its lines wait in memory until it is full. */
+/** A segment's name has its last position, so the file has a provisional name until it is full. */
 class SegmentWriter {
   readonly #w: Rewriting
   readonly #log: string
   readonly #segments: Segment[]
-  #chunks: Buffer[] = []
+  #chunk = Buffer.alloc(0)
+  #sums = new BlockSums()
   #used = 0
   #tally: Tally
   #part = emptyPart()
@@ -152,11 +153,11 @@ class SegmentWriter {
 
   add(line: Line, owner: string, verdict: Verdict): void {
     const { blob, start, end, n } = line
-    if (this.#used + end - start > (this.#chunks.at(-1)?.length ?? 0)) {
-      this.#trim()
-      this.#chunks.push(Buffer.allocUnsafe(Math.max(end - start, Math.min(this.#w.segmentBytes, CHUNK_BYTES))))
+    if (this.#used + end - start > this.#chunk.length) {
+      this.#flush()
+      this.#chunk = Buffer.allocUnsafe(Math.max(end - start, Math.min(this.#w.segmentBytes, CHUNK_BYTES)))
     }
-    this.#chunks.at(-1)!.set(blob.subarray(start, end), this.#used)
+    this.#chunk.set(blob.subarray(start, end), this.#used)
     this.#used += end - start
     this.#tally.add(line, owner, verdict)
     this.#part.first ||= n
@@ -167,22 +168,26 @@ class SegmentWriter {
 
   end(): void {
     if (this.#part.bytes === 0) return
-    this.#trim()
+    this.#flush()
     const name = segmentName(this.#log, this.#part, this.#w.cut)
-    const sums = new BlockSums()
-    for (const chunk of this.#chunks) {
-      this.#w.access.write(name, chunk)
-      sums.update(chunk)
-    }
+    this.#w.access.rename(this.#provisionalName, name)
     const { owners, held } = this.#tally
-    this.#segments.push({ name, ...this.#part, ...sums.encode(), owners, held })
-    this.#chunks = []
+    this.#segments.push({ name, ...this.#part, ...this.#sums.encode(), owners, held })
+    this.#sums = new BlockSums()
     this.#tally = new Tally(this.#w.filter.uploads.bytesOf)
     this.#part = emptyPart()
   }
 
-  #trim(): void {
-    if (this.#chunks.length > 0) this.#chunks.push(this.#chunks.pop()!.subarray(0, this.#used))
+  get #provisionalName(): string {
+    return segmentName(this.#log, emptyPart(), this.#w.cut)
+  }
+
+  #flush(): void {
+    if (this.#used === 0) return
+    const lines = this.#chunk.subarray(0, this.#used)
+    this.#w.access.write(this.#provisionalName, lines)
+    this.#sums.update(lines)
+    this.#chunk = this.#chunk.subarray(this.#used)
     this.#used = 0
   }
 }

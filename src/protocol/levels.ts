@@ -38,7 +38,7 @@ export const LEVELS = {
   fewerCommits: 13,
   /** H1 to H7 of services/queues/uploads/README.md. */
   largeValues: 14,
-  /** More queues and retention policies, and `listener:queues`. */
+  /** More queues and retention policies, larger segments for them, and `listener:queues`. */
   manyQueues: 15,
 } as const
 

@@ -25,6 +25,7 @@ function paced(access: FileAccess, pace: Pace): FileAccess {
       return access.read(path, from, to)
     },
     write: (name, bytes) => access.write(name, bytes),
+    rename: (name, to) => access.rename(name, to),
     share: (path, name, bytes) => access.share(path, name, bytes),
   }
 }

@@ -4,7 +4,18 @@
  *     const plan = await snapshots.planBuild(cut)                     // on the main thread; it can be posted
  *     const manifest = withFileAccess(plan, (access) => build(app, access, { previous: plan.previous, … }))
  */
-import { closeSync, fdatasyncSync, linkSync, mkdirSync, openSync, readSync, rmSync, statSync, writeSync } from 'node:fs'
+import {
+  closeSync,
+  fdatasyncSync,
+  linkSync,
+  mkdirSync,
+  openSync,
+  readSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import type { FileAccess } from '../../compaction/file-access.ts'
 import { filesOf, isArchiveName, type Manifest } from '../../compaction/manifest.ts'
@@ -111,6 +122,12 @@ class DiskAccess implements FileAccess {
     if (file.unsynced < UNSYNCED_BYTES) return
     fdatasyncSync(file.descriptor)
     file.unsynced = 0
+  }
+
+  rename(name: string, to: string): void {
+    this.#endWriting()
+    renameSync(this.#pathOf(name), this.#pathOf(to))
+    this.#staged.set(to, false).delete(name)
   }
 
   share(path: string, name: string, bytes: number): void {

@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type CallError, type Client, connect, JobError } from '../../../src/client/client.ts'
-import { reportOf, until, useTool } from '../../support/clients/operator.ts'
-import { startCluster } from '../../support/cluster/cluster.ts'
+import { reportOf, until, untilErased, useTool } from '../../support/clients/operator.ts'
+import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 import { peakOf } from '../../support/memory.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const BOUND_MIB = 450
+const MANY_QUEUES_MIB = 480
 const MOST_JOBS = 2_100_000
 const PATIENT = { deadlineMs: 120_000 }
 
@@ -22,15 +23,16 @@ test('JOBS_IN_MEMORY sets the limit', async (t) => {
   await assert.rejects(add(), { code: 'full', message: /JOBS_IN_MEMORY/ })
 })
 
+function assertPeak(t: TestContext, cluster: Cluster, when: string, bound = BOUND_MIB): void {
+  const peak = peakOf(cluster.pid('server-1')!)
+  t.diagnostic(`${peak} MiB ${when}`)
+  assert.ok(peak <= bound, `${peak} MiB ${when}`)
+}
+
 async function fill(t: TestContext, fieldsOf: (i: number) => object, prepare?: (client: Client) => unknown) {
   const cluster = await startCluster({ servers: 1, asShipped: true })
   const client = connect({ broker: `tcp://127.0.0.1:${cluster.config.brokerPort}` })
   t.after(() => client.close(0).then(() => cluster.stop()))
-  const assertPeak = (when: string): void => {
-    const peak = peakOf(cluster.pid('server-1')!)
-    t.diagnostic(`${peak} MiB ${when}`)
-    assert.ok(peak <= BOUND_MIB, `${peak} MiB ${when}`)
-  }
   await cluster.ready
   for (const queue of ['jobs', 'other']) await client.call('queue.set', { queue })
   await prepare?.(client)
@@ -44,7 +46,7 @@ async function fill(t: TestContext, fieldsOf: (i: number) => object, prepare?: (
       })
   }
   await Promise.all(Array.from({ length: 2000 }, send))
-  assertPeak(`after ${sent} jobs`)
+  assertPeak(t, cluster, `after ${sent} jobs`)
   assert.match(String(refusal?.message), /^full: the servers have no memory/)
 
   // The second compaction begins with the snapshot of the first.
@@ -52,14 +54,14 @@ async function fill(t: TestContext, fieldsOf: (i: number) => object, prepare?: (
     const { position } = await reportOf(cluster)
     await useTool(cluster, 'keep', { default: true, bytes: 1_000_000 })
     await until(cluster, async () => ((await reportOf(cluster)).base?.position ?? 0) > position, cut)
-    assertPeak(`after ${cut}`)
+    assertPeak(t, cluster, `after ${cut}`)
   }
 
   cluster.kill('server-1')
   client.work('other', {}, () => 'still works')
   const { n } = await client.call('enqueue', { channel: 'other', payload: 1 }, PATIENT)
   assert.equal(await client.result('other', n), 'still works')
-  assertPeak('after a start')
+  assertPeak(t, cluster, 'after a start')
 }
 
 test('delayed jobs with keys and dedupes of their own', { skip: leftToSoak }, (t) =>
@@ -84,4 +86,32 @@ test('jobs in a thousand queues', { skip: leftToSoak }, (t) => {
     delay_ms: isDelayed ? 3_600_000 : 0,
   })
   return fill(t, (i) => fieldsOf(i, i >= 750_000), make)
+})
+
+test('1.5 GB of backlog in 10,000 queues, with an erasure and a restart', { skip: leftToSoak }, async (t) => {
+  const cluster = await startCluster({ servers: 1, asShipped: true })
+  const client = connect({ broker: `tcp://127.0.0.1:${cluster.config.brokerPort}` })
+  t.after(() => client.close(0).then(() => cluster.stop()))
+  const forEachQueue = async (call: (queue: string) => Promise<unknown>) => {
+    for (let first = 0; first < 10_000; first += 200)
+      await Promise.all(Array.from({ length: 200 }, (_, i) => call(`queue-${first + i}`)))
+  }
+  await cluster.ready
+  await forEachQueue((queue) => client.call('queue.set', { queue, keep_ms: 86_400_000, keep_bytes: 1e8 }, PATIENT))
+  const payload = 'x'.repeat(1500)
+  const jobs = Array(4).fill({ payload })
+  for (let round = 0; round < 23; round++)
+    await forEachQueue((channel) => client.call('enqueue', { channel, jobs }, PATIENT))
+  assert.ok((await reportOf(cluster)).base)
+  assertPeak(t, cluster, 'with the backlog', MANY_QUEUES_MIB)
+
+  // Every segment has lines of this channel.
+  const { erasure } = (await useTool(cluster, 'erase', { kind: 'channel', channel: 'queue-0' })) as { erasure: number }
+  await untilErased(cluster, erasure)
+  assertPeak(t, cluster, 'after an erasure', MANY_QUEUES_MIB)
+
+  cluster.kill('server-1')
+  const taken = await client.call('queue.take', { queue: 'queue-9999' }, PATIENT)
+  assert.equal(taken.jobs[0]!.payload, payload)
+  assertPeak(t, cluster, 'after a start')
 })

@@ -286,3 +286,13 @@ test('a compaction that a wrong clock has dated in the future makes no further c
     nextTask(scheduler, history.schedulerInputs(now, { time: history.time - 9 * HOUR + now }))?.type
   assert.deepEqual([0, HOUR / 2, HOUR].map(taskAt), [undefined, undefined, 'event'])
 })
+
+test('segments grow with the number of channels that share them, from level 15 on', () => {
+  const firstSegment = (level: number, channels: number): number => {
+    const history = new History(level)
+    for (let i = 0; i < 1500; i++) history.publish(`channel-${i % channels}`, 1)
+    history.event('keep', { default: true, ms: HOUR })
+    return Math.floor(history.cut({ piece: 20_000 }).files.publications!.pieces[0]!.bytes / 20_000)
+  }
+  assert.deepEqual([firstSegment(15, 999), firstSegment(15, 1500), firstSegment(14, 1500)], [1, 3, 1])
+})

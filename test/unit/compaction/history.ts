@@ -68,6 +68,7 @@ export class History {
         if (name.endsWith('.jsonl')) this.written += bytes.length
         staged.set(name, Buffer.concat([staged.get(name) ?? Buffer.alloc(0), bytes]))
       },
+      rename: (name, to) => staged.set(to, staged.get(name)!).delete(name),
       share: (path, name, bytes) => staged.set(name, this.files.get(path)!.subarray(0, bytes)),
     }
   }
