@@ -7,6 +7,7 @@ import type { LocalSnapshot } from '../../compaction/scheduler.ts'
 import { survey } from '../../compaction/survey.ts'
 import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
+import { freeBuffersIfTight } from '../../platform/process/v8.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { DamagedFile, withFileAccess } from '../../store/archive/file-access.ts'
@@ -22,6 +23,7 @@ function paced(access: FileAccess, pace: Pace): FileAccess {
     logs: access.logs,
     read(path, from, to) {
       rest()
+      freeBuffersIfTight()
       return access.read(path, from, to)
     },
     write: (name, bytes) => access.write(name, bytes),
