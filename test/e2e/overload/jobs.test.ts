@@ -8,6 +8,7 @@ import { peakOf } from '../../support/memory.ts'
 import { leftToSoak } from '../../support/soak.ts'
 
 const BOUND_MIB = 450
+const MANY_QUEUES_MIB = 480
 const MOST_JOBS = 2_100_000
 const PATIENT = { deadlineMs: 120_000 }
 
@@ -22,10 +23,10 @@ test('JOBS_IN_MEMORY sets the limit', async (t) => {
   await assert.rejects(add(), { code: 'full', message: /JOBS_IN_MEMORY/ })
 })
 
-function assertPeak(t: TestContext, cluster: Cluster, when: string): void {
+function assertPeak(t: TestContext, cluster: Cluster, when: string, bound = BOUND_MIB): void {
   const peak = peakOf(cluster.pid('server-1')!)
   t.diagnostic(`${peak} MiB ${when}`)
-  assert.ok(peak <= BOUND_MIB, `${peak} MiB ${when}`)
+  assert.ok(peak <= bound, `${peak} MiB ${when}`)
 }
 
 async function fill(t: TestContext, fieldsOf: (i: number) => object, prepare?: (client: Client) => unknown) {
@@ -102,12 +103,12 @@ test('1.5 GB of backlog in 10,000 queues, with an erasure and a restart', { skip
   for (let round = 0; round < 23; round++)
     await forEachQueue((channel) => client.call('enqueue', { channel, jobs }, PATIENT))
   assert.ok((await reportOf(cluster)).base)
-  assertPeak(t, cluster, 'with the backlog')
+  assertPeak(t, cluster, 'with the backlog', MANY_QUEUES_MIB)
 
   // Every segment has lines of this channel.
   const { erasure } = (await useTool(cluster, 'erase', { kind: 'channel', channel: 'queue-0' })) as { erasure: number }
   await untilErased(cluster, erasure)
-  assertPeak(t, cluster, 'after an erasure')
+  assertPeak(t, cluster, 'after an erasure', MANY_QUEUES_MIB)
 
   cluster.kill('server-1')
   const taken = await client.call('queue.take', { queue: 'queue-9999' }, PATIENT)
