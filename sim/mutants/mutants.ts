@@ -17,6 +17,7 @@ import { QUEUE_MUTANTS } from './queues.ts'
 import { RAW_MUTANTS } from './raw.ts'
 import { REFUSAL_MUTANTS } from './refusals.ts'
 import { RESULT_MUTANTS } from './results.ts'
+import { TENANT_MUTANTS } from './tenants.ts'
 import { TIME_MUTANTS } from './time.ts'
 import { UPLOAD_MUTANTS } from './uploads.ts'
 import { WORKFLOW_MUTANTS } from './workflows.ts'
@@ -340,6 +341,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LISTENER_MUTANTS,
   ...WORKFLOW_MUTANTS,
   ...RESULT_MUTANTS,
+  ...TENANT_MUTANTS,
   ...LARGE_VALUE_MUTANTS,
   ...DIRECT_MUTANTS,
 ]

@@ -40,6 +40,8 @@ export const LEVELS = {
   largeValues: 14,
   /** More queues and retention policies, larger segments for them, and `listener:queues`. */
   manyQueues: 15,
+  /** Q45 and the later ones: `dedupe_until`, `dead_to` and `per_key`. */
+  fairJobs: 16,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

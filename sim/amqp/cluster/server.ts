@@ -117,7 +117,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
   return { process, state, services, onRequests, leave }
 }
 
-/** @param leased gets the result of each take and purge, by its position */
+/** @param leased gets the result of each take, purge and report, by its position */
 function notingLeases(leased: Map<number, Leases>): Application<State>['folds'] {
   const service = APP.folds.get(QUEUES_LOG)!
   return new Map(APP.folds).set(QUEUES_LOG, {
@@ -126,7 +126,7 @@ function notingLeases(leased: Map<number, Leases>): Application<State>['folds'] 
       const code = service.apply!(event, state)
       const leases = state.queues.byName.get(event.body.queue as string)?.leases
       const jobs = leases?.get(event.n)?.jobs.map(({ n }) => n) ?? []
-      if (event.body.op === 'take' || event.body.op === 'purge')
+      if (['take', 'purge', 'report'].includes(event.body.op as string))
         leased.set(event.n, { leased: jobs, stillLeased: new Set(leases?.keys()) })
       return code
     },

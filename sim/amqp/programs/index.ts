@@ -10,6 +10,7 @@ import * as native from './native.ts'
 import * as overload from './overload.ts'
 import * as results from './results.ts'
 import * as schedules from './schedules.ts'
+import { tenants } from './tenants.ts'
 import * as timers from './timers.ts'
 import { topology } from './topology.ts'
 import * as workflows from './workflows.ts'
@@ -27,6 +28,7 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
   ...definitions,
   ...timers,
   monitoring,
+  tenants,
 }
 
 /** These restart the listeners, so they begin before the others. */

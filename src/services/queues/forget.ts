@@ -1,11 +1,13 @@
 /** What an erasure does to the queues. The state does not know a job's user; for those jobs, see erased.ts. */
 
 import { hashOf } from '../../protocol/hash.ts'
-import { forgetDedupes, recount, refill } from './feed.ts'
+import { recount, refill } from './feed.ts'
 import { closeJob } from './jobs.ts'
 import { applyDelete } from './manage.ts'
 import type { Message } from './message.ts'
+import { forgetDedupes } from './names.ts'
 import { forgetSchedules } from './schedules/state.ts'
+import { changeSettings, merged } from './settings.ts'
 import type { Channel, Job, Queue, QueueState } from './types.ts'
 import { forgetStepsIn, setState } from './workflows/links.ts'
 
@@ -34,6 +36,8 @@ export function forgetChannel({ queues: all, channels }: QueueState, name: strin
   const queues = [...(all.channels.get(name)?.queues ?? [])]
   if (queues.length > 0 || channels.has(name)) forgetDedupes(all, name)
   for (const queue of queues) applyDelete(queue, all)
+  for (const queue of all.byName.values())
+    if (queue.settings.dead_to === name) changeSettings(queue, merged(queue.settings, { dead_to: '' }), 0, 0)
   forgetStepsIn(all, name)
   forgetSchedules(all.schedules, name)
 }

@@ -12,7 +12,9 @@ export function holdsOf({ queues }: QueueState): Holds {
     entries,
     workflows: { steps },
   } = queues
-  const [messages, histories] = [new Float64Array(entries + steps.size), new Float64Array(2 * entries + steps.size)]
+  const deaths = [...queues.byName.values()].flatMap((queue) => queue.deaths?.unreported ?? [])
+  const others = steps.size + deaths.length
+  const [messages, histories] = [new Float64Array(entries + others), new Float64Array(2 * entries + others)]
   let [jobs, lines] = [0, 0]
   for (const queue of queues.byName.values()) {
     const { name } = queue.channel
@@ -27,6 +29,11 @@ export function holdsOf({ queues }: QueueState): Holds {
   for (const { n, line } of steps.values()) {
     messages[jobs++] = n
     if (line > 0) histories[lines++] = line
+  }
+  // Q46: a job may be dropped before its report.
+  for (const [n, failedAt] of deaths) {
+    messages[jobs++] = n
+    if (failedAt > 0) histories[lines++] = failedAt
   }
   return {
     loaded,

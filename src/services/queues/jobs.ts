@@ -2,6 +2,7 @@
 
 import { noteCreation } from './activity.ts'
 import { Heap } from './heap.ts'
+import { KeyPlaces } from './key-places.ts'
 import type { Message } from './message.ts'
 import { OpenJobs } from './open-jobs.ts'
 import {
@@ -27,6 +28,7 @@ const MAX_WORKERS = 32
 
 /** `-job.priority` would usually be -0, which V8 allocates for each comparison. */
 const byPriority = (job: Job): number => 0 - job.priority
+const byPriorityAndTurn = (job: Job): number => job.turn - job.priority * 2 ** 44
 const byDue = (job: Job): number => job.due
 const byEnd = (lease: Lease): number => lease.until
 
@@ -42,6 +44,8 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
     urgentTimers: 0,
     handed: [],
     lastOfKey: new Map(),
+    places: undefined,
+    deaths: settings.dead_to === undefined ? undefined : { n: counts.since, unreported: [] },
     leases: new Map(),
     deadlines: new Heap(byEnd),
     leased: 0,
@@ -55,6 +59,7 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
     cancelled: new Set(),
     ...counts,
   }
+  if (settings.per_key !== undefined) rearrange(queue, 0)
   all.byName.set(name, queue)
   all.channels.set(channel.name, channel)
   channel.queues.push(queue)
@@ -79,6 +84,7 @@ export function addJob(all: Queues, queue: Queue, { n, bytes, time, key, due, pr
     namedAt: 0,
     before,
     after: null,
+    turn: 0,
     at: 0,
   }
   if (before !== null) before.after = job
@@ -88,8 +94,24 @@ export function addJob(all: Queues, queue: Queue, { n, bytes, time, key, due, pr
   return job
 }
 
-/** Takes a job from where it is, and puts it somewhere else. To become LEASED, it must have its lease's number. */
+/**
+ * Takes a job from where it is, and puts it somewhere else. To become LEASED, it must have its lease's number, and to
+ * become DEAD, its `failedAt`.
+ */
 export function move(queue: Queue, job: Job, place: number): void {
+  if (place === DEAD && job.place !== DEAD) queue.deaths?.unreported.push([job.n, job.failedAt])
+  put(queue, job, place)
+  const next = queue.places?.hasFree(job.key) ? queue.places.nextOf(job.key) : undefined
+  if (next !== undefined) put(queue, next, READY)
+}
+
+/** Whether a job has one of its key's places, or waits for one. */
+const needsPlace = ({ key, place }: Job): boolean => key !== 0 && place !== TIMED && place <= LEASED
+
+/** As `move`, but it reports no death, and passes no place on. */
+export function put(queue: Queue, job: Job, place: number): void {
+  const { places } = queue
+  if (places !== undefined && needsPlace(job)) places.remove(job, job.place !== BLOCKED)
   if (job.priority > 0) queue.urgentTimers += Number(place === TIMED) - Number(job.place === TIMED)
   if (job.place === DEAD || place === DEAD) noteDeath(queue, job, place === DEAD)
   if (job.place === READY) queue.ready.remove(job)
@@ -97,6 +119,10 @@ export function move(queue: Queue, job: Job, place: number): void {
   else if (job.place === DEAD) queue.dead--
   else if (job.place === LEASED) leaveLease(queue, queue.leases.get(job.lease)!)
   job.place = place
+  if (places !== undefined) {
+    job.turn = place === READY ? ++places.turns : 0
+    if (needsPlace(job)) places.add(job, place !== BLOCKED)
+  }
   if (place === READY) queue.ready.add(job)
   else if (place === TIMED) queue.timers.add(job)
   else if (place === DEAD) queue.dead++
@@ -133,11 +159,27 @@ export const heldBy = ({ n, jobs }: Lease): Job[] => jobs.filter((job) => job.pl
 
 export const isWaiting = ({ place }: Job): boolean => place <= BLOCKED
 
-/** Lets a job wait until `due`, and for the earlier ones of its key. A serial queue needs no keys. */
+/** Lets a job wait until `due`, and for the others of its key. A serial queue needs no keys. */
 export function letWait(queue: Queue, job: Job, due: number, now: number): void {
-  move(queue, job, CLOSED)
+  put(queue, job, CLOSED)
   job.due = due
-  move(queue, job, job.before !== null && !queue.settings.serial ? BLOCKED : due > now ? TIMED : READY)
+  const isBehind = job.before !== null && !queue.settings.serial && queue.places === undefined
+  move(queue, job, isBehind ? BLOCKED : due > now ? TIMED : placeWhenDue(queue, job))
+}
+
+/** With `per_key`, `move` makes the oldest blocked job ready if there is a place for it. */
+export const placeWhenDue = ({ places }: Queue, { key }: Job): number =>
+  places !== undefined && key !== 0 ? BLOCKED : READY
+
+/** Call this when `per_key` has changed. Leased jobs keep their places, even if they are too many. */
+export function rearrange(queue: Queue, now: number): void {
+  const [{ per_key: most }, jobs] = [queue.settings, [...queue.jobs.values()]]
+  const waiting = jobs.filter(isWaiting)
+  for (const job of waiting) put(queue, job, CLOSED)
+  queue.places = most === undefined ? undefined : new KeyPlaces(most)
+  queue.ready = new Heap(most === undefined ? byPriority : byPriorityAndTurn)
+  for (const job of jobs) if (needsPlace(job)) queue.places?.add(job, true)
+  for (const job of waiting) letWait(queue, job, job.due, now)
 }
 
 /** Takes back a job that nobody has begun. Q43: a purge would have dropped it, had the listener not taken it. */
@@ -169,7 +211,7 @@ export function closeJob(all: Queues, queue: Queue, job: Job, now: number, doneA
   if (after !== null) after.before = before
   else if (before !== null) queue.lastOfKey.set(key, before)
   else queue.lastOfKey.delete(key)
-  if (after?.place === BLOCKED) letWait(queue, after, after.due, now)
+  if (after?.place === BLOCKED && queue.places === undefined) letWait(queue, after, after.due, now)
 }
 
 export const mostAttempts = ({ settings }: Queue): number => settings.attempts || Number.POSITIVE_INFINITY

@@ -50,6 +50,7 @@ export function loadOf({ name, since }: Queue, query: Query, items: readonly Dat
       FIELDS_BYTES +
       Buffer.byteLength(`${channel}${user}${key}${dedupe}${item.with}`) +
       (item.lineage === undefined ? 0 : FIELDS_BYTES + Buffer.byteLength(`${item.parent_queue}${item.lineage}`)) +
+      (item.dedupe_until === undefined ? 0 : ',"dedupe_until":"closed"'.length) +
       Buffer.byteLength(last) +
       (meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(meta)))
     const bytes = item.large === undefined ? lineBytes : LARGE_BYTES

@@ -14,7 +14,7 @@ import type { Payload } from '../../protocol/payload/payload.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { readTime } from '../../protocol/time.ts'
 import { untilLevel } from '../levels.ts'
-import { name, optional, optionalText, payloadField, shown } from '../schema.ts'
+import { name, oneOf, optional, optionalText, payloadField, shown } from '../schema.ts'
 import { metaField, metaInLine } from './meta.ts'
 
 export const delayField = (description: string) => optional(0, LIMITS.delayMs, description)
@@ -37,6 +37,11 @@ const dueField = z
 
 export const channelField = name('channel', 'the channel')
 
+export const untilField = oneOf(
+  ['taken', 'closed'] as const,
+  'when the name in dedupe is free again: once a worker has taken the job, or once it is done or dropped',
+)
+
 /** What a sender can say about a job. */
 export const job = {
   payload: payloadField('payload', 'any value'),
@@ -49,6 +54,7 @@ export const job = {
   ).refine((name) => name?.trim() !== '', 'must not be blank; leave it out for a job without a name'),
   priority: optional(0, LIMITS.priority, 'a job with a higher priority is handed out first; 0 by default'),
   meta: metaField,
+  dedupe_until: untilField,
 }
 
 /** The fields of a follow-up. */
@@ -62,18 +68,22 @@ export type LineFields = {
   key: string | undefined
   due: number | undefined
   dedupe: string | undefined
+  dedupe_until: string | undefined
   priority: number | undefined
   meta: Payload | undefined
 }
 
 /** The fields that a request adds to its line. @param path where the job is in its request */
 export function lineFieldsOf(sent: SentJob, state: LevelState, now: number, path = ''): LineFields | Refusal {
-  const { key, delay_ms: delay, due, dedupe, priority, meta } = sent
+  const { key, delay_ms: delay, due, dedupe, dedupe_until: until, priority, meta } = sent
   if (due != null && delay != null) return refuse('bad_request', `${path}due: give either delay_ms or due`)
   if (due != null && due - now > LIMITS.delayMs)
     return refuse('bad_request', `${path}due: must be at most ${LIMITS.delayMs / 86_400_000} days ahead`)
   if (priority && key != null)
     return refuse('bad_request', `${path}priority: a job with a key keeps its place, so it cannot have a priority`)
+  if (until != null && dedupe == null) return refuse('bad_request', `${path}dedupe_until: needs dedupe, the job's name`)
+  if (until != null && state.level < LEVELS.fairJobs)
+    return untilLevel(state, LEVELS.fairJobs, `${path}dedupe_until`)!.refusal
   const early =
     priority || meta != null ? untilLevel(state, LEVELS.fullJobs, path + (priority ? 'priority' : 'meta')) : null
   if (early !== null) return early.refusal
@@ -83,6 +93,7 @@ export function lineFieldsOf(sent: SentJob, state: LevelState, now: number, path
     key: key ?? undefined,
     due: due != null ? Math.max(0, due) : delay ? now + delay : undefined,
     dedupe: dedupe ?? undefined,
+    dedupe_until: until ?? undefined,
     priority: priority || undefined,
     meta: meta == null ? undefined : metaInLine(meta),
   }

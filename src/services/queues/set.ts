@@ -23,13 +23,10 @@ import { markOf } from '../look-alikes.ts'
 import { name, omissible, optional, shown, whole } from '../schema.ts'
 import { termField } from '../terms.ts'
 import { findQueue, flag, mapOf, queueField } from './fields.ts'
-import { addQueue, isWaiting, letWait } from './jobs.ts'
+import { addQueue } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
-import type { Queue, QueueEvent, QueueState, Settings } from './types.ts'
-
-const DEFAULTS: Settings = { lease_ms: 30_000, attempts: 15, backoff_ms: 1000, serial: false, limit: 0, paused: false }
-
-const OPTIONAL = ['timeout_ms', 'rate', 'concurrency'] as const
+import { changeSettings, checkSettings, DEFAULTS, merged, OPTIONAL, resetsAt, settingsOf } from './settings.ts'
+import type { Queue, QueueEvent, QueueState } from './types.ts'
 
 const schema = z.object({
   queue: queueField,
@@ -85,23 +82,27 @@ const schema = z.object({
   ),
   deletable: flag('with keep_ms: whether channel.delete may erase the channel once it has no queue'),
   term: termField,
+  per_key: optional(
+    0,
+    1_000_000,
+    'at most so many jobs of one key run at once, in any order, and the keys take turns; 0 for one at a time, in order',
+  ),
+  dead_to: omissible(
+    z
+      .union([z.literal(''), name('dead_to', 'a channel')], {
+        error: ({ input }) => `must be the name of a channel, or empty, got ${shown(input)}`,
+      })
+      .describe('the channel that gets a message for each job that dies; empty for none'),
+  ),
+  replace: flag('whether the settings that the request omits return to their defaults; a pause stays'),
 })
 
 type Request = z.output<typeof schema>
 
-/** The settings that a request names. Others stay as they are, so a program's start does not undo a pause. */
-function settingsOf(request: Data): Partial<Settings> {
-  const given = [...Object.keys(DEFAULTS), ...OPTIONAL].filter((setting) => request[setting] != null)
-  return Object.fromEntries(given.map((setting) => [setting, request[setting]]))
-}
-
-function merged(old: Settings, given: Partial<Settings>): Settings {
-  const settings = { ...old, ...given }
-  for (const name of OPTIONAL) if ((name === 'rate' ? settings.rate?.max : settings[name]) === 0) delete settings[name]
-  return settings
-}
-
-function describe(code: ErrorCode, { queue, channel, from, keep_ms }: Request): string {
+function describe(code: ErrorCode, { queue, channel, from, keep_ms, per_key, dead_to, serial }: Request): string {
+  if (code === 'unknown_channel') return `dead_to: there is no channel ${quote(dead_to)}`
+  if (code === 'bad_request' && (per_key || dead_to || serial) && keep_ms == null && !(Number(from) > 0))
+    return 'a serial queue cannot have per_key, and dead_to must not lead back to the queue'
   const rules = keep_ms == null ? '' : `, and programs may add up to ${describeCapacity('askedPolicies', 'rules')}`
   if (code === 'too_large') return `a cluster may have at most ${describeCapacity('queues', 'queues')}${rules}`
   if (code === 'bad_request') {
@@ -152,7 +153,8 @@ const channelOf = ({ queue, channel }: Request, state: QueueState): string =>
  * @contract queue.set
  * Only the settings in the request change; the defaults apply to a new queue. A queue cannot change its channel. If the
  * request has `keep_ms`, the reply's `keeps` describes the channel's current retention policy. A limited key needs its
- * right for the channel even if the request omits `channel`.
+ * right for the channel even if the request omits `channel`. For `dead_to`, it also needs `--send` for that channel,
+ * and `--read` for the queue.
  */
 export const setQueue = orderedService({
   // `warnOfDefault` in server/queues/replies.ts logs a warning if the operator's default overrides `keep_ms`.
@@ -161,15 +163,21 @@ export const setQueue = orderedService({
   schema,
   log: QUEUES_LOG,
   // Without a right for the channel, a key could read any channel through a queue of its own.
-  needs: (request, state: QueueState) => ({ manage: [request.queue, channelOf(request, state)] }),
+  needs: (request, state: QueueState) => ({
+    manage: [request.queue, channelOf(request, state)],
+    // A report shows a job's error to the readers of another channel.
+    ...(request.dead_to && { read: [request.queue], send: [state.channels.spelt(request.dead_to)] }),
+  }),
   implied: (request, state: QueueState) => ({ channel: channelOf(request, state) }),
   prepare(request, state: QueueState, { id, now }) {
-    const newer = request.attempts === 0 ? 'attempts: 0' : OPTIONAL.find((name) => request[name] != null)
+    const newer = request.attempts === 0 ? 'attempts: 0' : undefined
+    const missing = OPTIONAL.find(({ name, since }) => request[name] != null && state.level < since)
     const ofPolicy = request.keep_bytes != null ? 'keep_bytes' : request.deletable ? 'deletable' : undefined
     if (ofPolicy !== undefined && request.keep_ms == null)
       return { refusal: refuse('bad_request', `${ofPolicy}: needs keep_ms`) }
     const early =
       (newer && untilLevel(state, LEVELS.fullJobs, newer)) ??
+      (missing && untilLevel(state, missing.since, missing.name)) ??
       (ofPolicy && untilLevel(state, LEVELS.terms, ofPolicy)) ??
       null
     if (early !== null) return early
@@ -179,6 +187,10 @@ export const setQueue = orderedService({
     if (isClosed(state.storage, QUEUES_LOG, { channel })) return CLOSED
     const code = check(state, existing, channel) ?? checkKeep(state, channel, askedBy(request, state.level))
     if (code !== null) return { refusal: refuse(code, describe(code, request)) }
+    const settings = { ...(request.replace && resetsAt(state.level)), ...settingsOf(request) }
+    if (settings.dead_to) settings.dead_to = state.channels.spelt(settings.dead_to)
+    const refusal = checkSettings(state, channel, merged(existing?.settings ?? DEFAULTS, settings))
+    if (refusal !== null) return { refusal }
     const { from } = request
     if (existing === undefined && typeof from === 'number' && from > 0 && mayExpire(state.storage, channel, from))
       return { refusal: refuse('unavailable', 'old messages of this channel are being removed just now; try again') }
@@ -189,7 +201,7 @@ export const setQueue = orderedService({
       keep_bytes: keep_bytes ?? undefined,
       deletable: deletable || undefined,
     }
-    const given = { from: from ?? undefined, ...settingsOf(request), ...keeps }
+    const given = { from: from ?? undefined, ...settings, ...keeps }
     const body = { op: 'set', queue, now, ...named, ...given }
     if (state.channels.has(channel)) return { body }
     return { body, followUps: [{ log: 'channels', body: { channel, ...markOf(channel), with: id } }] }
@@ -233,7 +245,13 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   if (code !== null) return code
   // Its server did not know of the erasure yet, whose compaction would delete the queue again.
   if (state.level >= LEVELS.terms && isClosed(state.storage, QUEUES_LOG, { channel })) return 'unavailable'
-  if (existing !== undefined) return change(existing, settingsOf(request), now)
+  const settings = merged(existing?.settings ?? DEFAULTS, settingsOf(request))
+  const refusal = checkSettings(state, channel, settings)
+  if (refusal !== null) return refusal.code
+  if (existing !== undefined) {
+    changeSettings(existing, settings, n, now)
+    return existing
+  }
   const from = request.from === 'last' ? n : (request.from ?? 0)
   if (from > n) return 'bad_request'
   const { storage } = state
@@ -249,7 +267,7 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
     if (state.level >= LEVELS.safeDeletion) return 'unavailable'
     storage.pending = null
   }
-  return addQueue(state.queues, request.queue, watched, merged(DEFAULTS, settingsOf(request)), {
+  return addQueue(state.queues, request.queue, watched, settings, {
     since: n,
     loaded,
     unloaded: 0,
@@ -261,13 +279,4 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
     lastEventBy: rank,
     loadedBy: rank,
   })
-}
-
-function change(queue: Queue, settings: Partial<Settings>, now: number): Queue {
-  const { serial } = queue.settings
-  queue.settings = merged(queue.settings, settings)
-  if (queue.settings.rate === undefined) queue.handed = []
-  if (queue.settings.serial === serial) return queue
-  for (const job of queue.jobs.values()) if (job.key !== 0 && isWaiting(job)) letWait(queue, job, job.due, now)
-  return queue
 }

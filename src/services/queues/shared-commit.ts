@@ -28,16 +28,16 @@ export function freesJob(event: Occasion['previous'], queue: Queue, now: number)
 function addsJob({ channel, key, due = 0, dedupe }: Data, queue: Queue, now: number): boolean {
   // A job of a list is an event even if its `dedupe` is in use.
   if (channel !== queue.channel.name || (due as number) > now || dedupe !== undefined) return false
-  return isOpen(queue, now) && !queue.lastOfKey.has(keyOf(key))
+  return isOpen(queue, now) && (queue.places?.hasFree(keyOf(key)) ?? !queue.lastOfKey.has(keyOf(key)))
 }
 
 /** Whether a job waits only for those that are done, because of its key, a serial queue or the concurrency. */
 function makesWay(done: readonly { n: number }[], queue: Queue, now: number): boolean {
-  const { settings, jobs, leased, ready } = queue
+  const { settings, jobs, leased, ready, places } = queue
   if (done.length === 0 || settings.paused || allowance({ ...queue, leased: leased - done.length }, now) <= 0)
     return false
   if (!settings.serial) {
-    const nextOfKeys = done.map(({ n }) => jobs.get(n)?.after)
+    const nextOfKeys = done.map(({ n }) => (places ? places.nextOf(jobs.get(n)?.key ?? 0) : jobs.get(n)?.after))
     return ready.size > 0 || nextOfKeys.some((job) => job?.place === BLOCKED && job.due <= now)
   }
   let passed = 0

@@ -6,11 +6,20 @@
 import { LIMITS } from '../../protocol/limits.ts'
 import { createActivity } from './activity.ts'
 import { Dedupe } from './dedupe.ts'
-import { addJob, addLease, addQueue, move } from './jobs.ts'
+import { addJob, addLease, addQueue, put } from './jobs.ts'
 import { MESSAGE_NUMBERS, putMessage, readMessage } from './message.ts'
 import { createUptime } from './outages.ts'
 import { createSchedules, restoreSchedules, type StoredSchedules, storeSchedules } from './schedules/state.ts'
-import type { Channel, Counts, Job, Queue, Queues, Settings, Sizes } from './types.ts'
+import {
+  type Channel,
+  type Counts,
+  type Job,
+  type Queue,
+  type Queues,
+  READY,
+  type Settings,
+  type Sizes,
+} from './types.ts'
 import { restoreUploads, type StoredUploads, storeUploads } from './uploads/state.ts'
 import { createWorkflows } from './workflows/links.ts'
 import { restoreWorkflows, type StoredWorkflows, storeWorkflows } from './workflows/stored.ts'
@@ -35,6 +44,9 @@ type Head = {
     purged?: number[] | undefined
     lastTake?: Queue['lastTake']
     watch?: Queue['watch']
+    deaths?: Queue['deaths']
+    /** With `per_key`: the turns of the ready jobs, and then the last turn that was given. */
+    turns?: number[] | undefined
   }[]
   schedules?: StoredSchedules | undefined
   workflows?: StoredWorkflows | undefined
@@ -89,12 +101,17 @@ function headOf({ sizes, channels, byName, schedules, uploads }: Queues, workflo
       purged: leasesWith(queue, 'isPurged'),
       lastTake: queue.lastTake,
       watch: queue.watch,
+      deaths: queue.deaths,
+      turns: turnsOf(queue),
     })),
     schedules: storeSchedules(schedules),
     workflows,
     uploads: storeUploads(uploads),
   }
 }
+
+const turnsOf = ({ places, jobs }: Queue): number[] | undefined =>
+  places && [...Array.from(jobs.values(), ({ turn }) => turn).filter(Boolean), places.turns]
 
 function leasesWith({ leases }: Queue, flag: 'isOfTerm' | 'isPurged'): number[] | undefined {
   const numbers = [...leases.values()].flatMap((lease) => (lease[flag] ? lease.n : []))
@@ -172,10 +189,13 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     queue.handed = handed
     queue.lastTake = stored.lastTake
     queue.watch = stored.watch
+    queue.deaths = stored.deaths
     for (const lease of leases) addLease(queue, ...lease)
     for (const n of ofTerm) queue.leases.get(n)!.isOfTerm = true
     for (const n of stored.purged ?? []) queue.leases.get(n)!.isPurged = true
-    for (let left = jobs; left > 0; left--) readJob(all, queue, next)
+    const turns = stored.turns?.reverse() ?? []
+    for (let left = jobs; left > 0; left--) readJob(all, queue, next, turns)
+    if (queue.places !== undefined) queue.places.turns = turns.pop()!
   }
   if (head.workflows !== undefined) restoreWorkflows(all, head.workflows, next)
   if (hasMore()) all.dedupe = new Dedupe(head.sizes.dedupe)
@@ -183,11 +203,12 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
   return all
 }
 
-function readJob(all: Queues, queue: Queue, next: () => number): void {
+function readJob(all: Queues, queue: Queue, next: () => number, turns: number[]): void {
   const job: Job = addJob(all, queue, readMessage(next))
   const both = next()
   const place = both % PLACES
   job.priority = (both - place) / PLACES
   Object.assign(job, { attempt: next(), lease: next(), failedAt: next(), namedAt: next() })
-  move(queue, job, place)
+  if (queue.places !== undefined && place === READY) queue.places.turns = turns.pop()! - 1
+  put(queue, job, place)
 }

@@ -6,11 +6,12 @@ import type { StorageState } from '../../protocol/storage.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import type { Dedupe } from './dedupe.ts'
 import type { Heap } from './heap.ts'
+import type { KeyPlaces } from './key-places.ts'
 import type { Message } from './message.ts'
 import type { OpenJobs } from './open-jobs.ts'
 import type { Schedules } from './schedules/state.ts'
 
-/** Where an open job is: among the ready ones, waiting for its time, or behind an earlier one of its key. */
+/** Where an open job is: among the ready ones, waiting for its time, or behind others of its key. */
 export const READY = 0
 export const TIMED = 1
 export const BLOCKED = 2
@@ -35,6 +36,8 @@ export type Job = Message & {
   /** The open jobs of its key before and after it. */
   before: Job | null
   after: Job | null
+  /** Its rank among the ready jobs of a queue with `per_key`; otherwise 0. */
+  turn: number
   at: number
 }
 
@@ -67,7 +70,11 @@ export type Settings = {
   timeout_ms?: number
   rate?: { max: number; per_ms: number }
   concurrency?: number
+  per_key?: number
+  dead_to?: string
 }
+
+export type Death = [job: number, failedAt: number]
 
 /** The numbers of a queue that a snapshot stores as they are. */
 export type Counts = {
@@ -120,6 +127,10 @@ export type Queue = Counts & {
   handed: [time: number, jobs: number][]
   /** The last open job of each key. */
   lastOfKey: Map<number, Job>
+  /** @internal Only with `per_key`. */
+  places: KeyPlaces<Job> | undefined
+  /** Only with `dead_to`. `n` is the position of the last report, or of the last change of that setting. */
+  deaths: { n: number; unreported: Death[] } | undefined
   leases: Map<number, Lease>
   /** @internal */
   deadlines: Heap<Lease>

@@ -66,7 +66,7 @@ export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
   if (lease !== undefined && !isOver)
     return { ...seen, state: 'leased', until: lease.until, ...(lease.worker !== '' && { worker: lease.worker }) }
   if (isDead(queue, job, now)) return { ...seen, state: 'dead' }
-  if (place === BLOCKED) return { ...seen, behind: job.before!.n }
+  if (place === BLOCKED) return queue.places === undefined ? { ...seen, behind: job.before!.n } : seen
   const due = isOver ? lease.until + backoffOf(queue, job) : job.due
   if (due > now && (isOver || place === TIMED)) return { ...seen, state: 'delayed', due }
   const first = queue.settings.serial ? (queue.jobs.first ?? job) : job
@@ -87,7 +87,7 @@ function findHoldUp(queue: Queue, now: number): [dead: Job, next: Job] | null {
     const [first, second] = jobs.loaded.values()
     return second !== undefined && isDead(queue, first!, now) ? [first!, second] : null
   }
-  if (jobs.size === ready.size + timers.size + leased + dead) return null
+  if (queue.places !== undefined || jobs.size === ready.size + timers.size + leased + dead) return null
   let looks = 0
   for (const job of jobs.loaded.values()) {
     if (job.after !== null && isDead(queue, job, now)) return [job, job.after]

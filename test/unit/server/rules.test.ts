@@ -17,6 +17,7 @@ import { SIZES } from '../../../src/services/queues/snapshot.ts'
 import { stateBytes } from '../../../src/services/snapshot.ts'
 import { PLACED } from '../../support/occasion.ts'
 import { createAheadBench } from '../queues/ahead-state.ts'
+import { createFairBench } from '../queues/fair-state.ts'
 import { createBench } from '../queues/harness.ts'
 import { createLinkedBench } from '../queues/linked-state.ts'
 import { createFilledUploadBench } from '../queues/uploading.ts'
@@ -34,6 +35,7 @@ const KNOWN: Record<number, object> = {
   13: { effects: 'ca75e72cdeac9921', erasures: '9612fbebfd4765e8' },
   14: { effects: 'e15ce009d4c49e3d', erasures: 'f73fbc210e8e41a1' },
   15: { effects: 'c17b38dd3dc8c18e', erasures: '7ed4aa897b8326bc' },
+  16: { effects: '9c81f9bc7635536d', erasures: '44ff03e1e6f7873b' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
@@ -50,7 +52,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '9e3a730ed65de182',
+      requests: 'a5cffbdb14f9d8b9',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
@@ -124,6 +126,7 @@ function effects(level: number): unknown {
   if (level >= LEVELS.workflows) outcomes.push(links(level))
   if (level >= LEVELS.fewerCommits) outcomes.push(stateBytes(createAheadBench(level).state).toString('hex'))
   if (level >= LEVELS.largeValues) outcomes.push(stateBytes(createFilledUploadBench(level).state).toString('hex'))
+  if (level >= LEVELS.fairJobs) outcomes.push(stateBytes(createFairBench(level).state).toString('hex'))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!

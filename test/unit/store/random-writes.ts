@@ -82,12 +82,19 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
       from: random.pick([0, 'last']),
       lease_ms: 5000,
       attempts: random.between(1, 3),
-      serial: random.chance(0.2),
+      ...(random.chance(0.2) ? { serial: true, per_key: 0 } : { serial: false, per_key: random.between(0, 2) }),
+      dead_to: random.pick([null, 's']),
     }
   },
   enqueue(random) {
     const { channel, ...one } = { ...job(random), dedupe: random.pick([null, `d-${random.between(1, 12)}`]) } as Data
-    const urgent = { ...one, key: null, priority: 2, meta: { a: 1, payload: random.text() } }
+    const urgent = {
+      ...one,
+      key: null,
+      priority: 2,
+      dedupe_until: one.dedupe && 'closed',
+      meta: { a: 1, payload: random.text() },
+    }
     return { channel, ...random.pick([one, one, urgent, { jobs: [one, urgent] }]) }
   },
   'queue.take': (random, { term }) => ({
@@ -116,6 +123,10 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
     return { ...parent, to: 's', jobs: [{ dedupe, payload: 1 }] }
   },
   '(lose steps)': (random, { queues }) => ({ queue: queue(random), steps: [...queues.workflows.steps.keys()] }),
+  '(report deaths)'(_, { queues }) {
+    const { name, deaths } = [...queues.byName.values()].find((one) => one.deaths !== undefined) ?? {}
+    return { queue: name, follows: deaths?.n, readAt: 2 ** 40, reports: [{ n: 1, error: 'no', lineage: 'm1' }] }
+  },
   'queue.retry': someJobs,
   'queue.drop': someJobs,
   'schedule.set': (random) => ({

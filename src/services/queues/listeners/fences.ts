@@ -97,11 +97,12 @@ export function keepLeasesOfTerm(queue: Queue, now: number): void {
 }
 
 /** The due jobs that have had more than so many attempts, oldest first. */
-export function triedJobs({ ready, timers }: Queue, attempts: number, now: number): Job[] {
+export function triedJobs({ ready, timers, places }: Queue, attempts: number, now: number): Job[] {
   const jobs: Job[] = []
   const visit = (job: Job): unknown => job.attempt > attempts && job.due <= now && jobs.push(job)
   ready.upTo(Number.POSITIVE_INFINITY, visit)
-  timers.upTo(now, visit)
+  // Q47: a delayed job has no place of its key.
+  timers.upTo(now, (job) => (places === undefined || job.key === 0) && visit(job))
   return jobs.sort((a, b) => a.n - b.n)
 }
 
@@ -114,7 +115,7 @@ export function countWaiting({ jobs, unloaded, leased, dead, timers }: Queue, no
 
 /** @returns null if a job may become ready before the others without a request of the listener */
 export function backlogOf(queue: Queue): Pick<ListenerView, 'ready' | 'changed'> | null {
-  if (queue.timers.size > 0 || queue.lastOfKey.size > 0) return null
+  if (queue.timers.size > 0 || queue.lastOfKey.size > 0 || queue.places !== undefined) return null
   for (const { isOfTerm } of queue.leases.values()) if (!isOfTerm) return null
   return { ready: countWaiting(queue, 0), changed: queue.lastEventAt }
 }

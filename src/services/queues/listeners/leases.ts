@@ -21,9 +21,9 @@ export function endLeasesOfTerm(state: QueueState, { n, rank, now }: QueueEvent)
     for (const job of jobs) {
       // A job that was `held` keeps its attempt, so that the next listener knows that follow-ups may exist.
       if (peeks.has(job.lease) && job.namedAt < job.lease) job.attempt--
+      job.failedAt = EXPIRED
       if (hasAttempts(queue, job)) letWait(queue, job, 0, now)
       else move(queue, job, DEAD)
-      job.failedAt = EXPIRED
       job.lease = 0
     }
     queue.failed += jobs.length

@@ -1,4 +1,5 @@
 /** Adds steps to a running job, or finds those that an earlier attempt has added. */
+
 import { z } from 'zod'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
@@ -14,10 +15,11 @@ import { name, omissible, optionalText } from '../../schema.ts'
 import { checkChain, describeLongChain } from '../chain.ts'
 import { applyAdd, noQueueOn, prepareMany } from '../enqueue.ts'
 import { awaitsSweep, SWEEPING } from '../erased.ts'
-import { findDedupe, refill } from '../feed.ts'
+import { refill } from '../feed.ts'
 import { findQueue, jobField, lacksQueue, leaseField, listOf, mapOf } from '../fields.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { job } from '../message.ts'
+import { findDedupe } from '../names.ts'
 import { DEAD, type Queue, type QueueEvent, type QueueState, type Step } from '../types.ts'
 import { digestOf } from './digest.ts'
 import { holdsParent, queueOfSteps } from './line.ts'
@@ -32,10 +34,13 @@ export const PARENT_FIELDS = {
 export const describeLostParent = ({ queue, n, lease }: { queue: string; n: number; lease: number }): string =>
   `job ${n} of queue ${quote(queue)} is not in lease ${lease}: it was finished, taken again, dropped or retried`
 
+/** The name of a step lasts for as long as its parent may ask for it. */
+const { dedupe_until: _, ...stepFields } = job
+
 const schema = z.object({
   ...PARENT_FIELDS,
   to: name('to', 'the queue that runs the steps'),
-  jobs: listOf(mapOf(job), 'the steps; the dedupe of each names the parent and the step')
+  jobs: listOf(mapOf(stepFields), 'the steps; the dedupe of each names the parent and the step')
     .refine(({ length }) => length > 0, 'must not be empty')
     .refine((jobs) => new Set(jobs.map((one) => one.dedupe)).size === jobs.length, 'each step needs its own dedupe'),
   inherit: omissible(

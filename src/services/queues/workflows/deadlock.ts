@@ -19,7 +19,7 @@ type Node = { queue: Queue; n: number; from: Node | null; viaPlace?: boolean }
 type Wait = { needs: Deadlock['needs'] | 'steps'; nodes: Iterator<Node> }
 
 export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number): Deadlock | null {
-  const seen = new Set<Job | Queue>()
+  const seen = new Set<Job | string>()
   const root: Node = { queue: own, n: parent.n, from: null }
   const stack: Wait[] = [{ needs: 'steps', nodes: [root].values() }]
   let found: Omit<Deadlock, 'lease'> | null = null
@@ -29,17 +29,19 @@ export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number):
     for (const [name, steps] of from.queue.workflows.get(from.n)!.open)
       for (const { n } of steps) yield { queue: all.byName.get(name)!, n, from }
   }
-  function* leasedBeside(from: Node): Generator<Node> {
+  /** @param key with `per_key`, the key whose place the job lacks; or 0 */
+  function* leasedBeside(from: Node, key: number): Generator<Node> {
     const { queue } = from
-    if (seen.has(queue)) return
-    seen.add(queue)
-    for (const one of queue.leases.values())
-      if (one.until > now) for (const { n } of heldBy(one)) yield { queue, n, from }
+    if (seen.has(`${key} ${queue.name}`)) return
+    seen.add(`${key} ${queue.name}`)
+    const leased = [...queue.leases.values()].flatMap((one) => (one.until > now ? heldBy(one) : []))
+    const ofKey = leased.filter((job) => job.key === key)
+    for (const { n } of key !== 0 && ofKey.length >= queue.settings.per_key! ? ofKey : leased) yield { queue, n, from }
   }
   /** @param job missing if it is in the backlog  @returns null if the job can move without any other one */
   const waitOf = (node: Node, job: Job | undefined): Wait | null => {
     const { queue } = node
-    const first = queue.settings.serial ? queue.jobs.first : job?.place === BLOCKED ? job.before : null
+    const first = queue.settings.serial ? queue.jobs.first : job?.place === BLOCKED && !queue.places ? job.before : null
     if (first != null && first !== job)
       return { needs: queue.settings.serial ? 'order' : 'key', nodes: [{ queue, n: first.n, from: node }].values() }
     // Only a `take` ends a lease that has run out, and none comes while all places are in use.
@@ -50,7 +52,7 @@ export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number):
     const allowedAt = nextAllowed(queue, now)
     const waitsForTime = (job?.due ?? 0) > now || (allowedAt > now && Number.isFinite(allowedAt))
     if ((job && isDead(queue, job, now)) || waitsForTime || queue.settings.paused || queue.leased === 0) return null
-    return { needs: 'place', nodes: leasedBeside(node) }
+    return { needs: 'place', nodes: leasedBeside(node, job?.place === BLOCKED ? job.key : 0) }
   }
 
   while (stack.length > 0) {

@@ -1,0 +1,112 @@
+/** Customers share a queue with `per_key` and `dead_to`, and name their jobs with `dedupe_until`. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { CallError, type Client, JobError } from '../../../src/client/client.ts'
+import type { Data } from '../../../src/protocol/envelope.ts'
+import { SIZES } from '../../../src/services/queues/snapshot.ts'
+import { askServer } from '../cluster/compaction.ts'
+import { skipAnHour } from '../faults.ts'
+import { fail } from '../ledger/records.ts'
+import { TenantLedger } from '../ledger/tenants.ts'
+import type { Program, Stage } from '../stage.ts'
+
+const queue = 'builds'
+const ALARMS = 'alarms'
+const SETTLE_SECONDS = 60
+
+type Act = (stage: Stage, ledger: TenantLedger, client: Client) => Promise<unknown>
+
+const flood: Act = (stage, _, client) => {
+  const [key, length] = stage.random.chance(0.3) ? ['big', 15] : [`small ${stage.random.between(1, 5)}`, 1]
+  const jobs = Array.from({ length }, () => ({ payload: 0, key, delay_ms: stage.maybe(0.2, 300) }))
+  return client.call('enqueue', { channel: queue, jobs })
+}
+
+const debounce: Act = async (stage, ledger, client) => {
+  const { random } = stage
+  const dedupe = `name ${random.between(1, 2)}`
+  const job = { payload: 0, dedupe, dedupe_until: random.pick(['taken', 'closed'] as const) }
+  Object.assign(job, random.pick([{}, { delay_ms: 500 }, { priority: 1 }, { key: 'big' }]))
+  const [holder, wasInUse] = [ledger.named.get(dedupe), ledger.isInUse(dedupe)]
+  await client.call('enqueue', { channel: queue, ...(random.chance(0.5) ? job : { jobs: [job] }) }).catch((error) => {
+    if (error.code !== 'already_exists') throw error
+  })
+  if (!wasInUse && ledger.named.get(dedupe) === holder && !holder?.isErased)
+    fail('lost', `${dedupe} was free after job ${holder?.line.n}, but no job was added`)
+}
+
+/** This worker crashes with each job that it takes. */
+const crash: Act = (_, __, client) => client.call('queue.take', { queue, max: 2 })
+
+const operate: Act = async ({ random, cluster }, ledger, client) => {
+  const n = random.pick(ledger.where(({ state }) => state === 'dead' || (state !== 'closed' && random.chance(0.05))))
+  if (random.chance(0.1)) return client.call('queue.set', { queue, per_key: random.between(0, 3) })
+  if (random.chance(0.03)) return client.call('queue.purge', { queue })
+  if (n === undefined) return
+  if (random.chance(0.15)) return askServer(cluster.servers[0]!, '(erase)', { kind: 'message', message: n })
+  return client.call(random.pick(['queue.retry', 'queue.drop'] as const), { queue, jobs: [n] })
+}
+
+const unlessRefused = (error: unknown): void => {
+  if (!(error instanceof CallError && ['not_found', 'full'].includes(error.code))) throw error
+}
+
+async function waitForNone(find: () => Promise<number[]> | number[], what: string): Promise<void> {
+  for (let second = 0, [n] = await find(); n !== undefined; second++, await sleep(1000), [n] = await find())
+    if (second === SETTLE_SECONDS) fail('stuck', `job ${n} of ${queue} ${what}`)
+}
+
+/** All jobs end, and all deaths are reported, also that of a job whose crash has left the queue without workers. */
+async function settle(stage: Stage, ledger: TenantLedger, client: Client, workers: AbortController): Promise<void> {
+  if (stage.ledger.cases.has('clock is wrong')) skipAnHour(stage)
+  await client.call('queue.set', { queue, per_key: 2, dead_to: ALARMS })
+  await waitForNone(async () => {
+    const { entries, sizes } = stage.cluster.servers[0]!.state.queues
+    const dead = entries >= sizes.entries ? ledger.where(({ state }) => state === 'dead') : []
+    if (dead.length > 0) await client.call('queue.drop', { queue, jobs: dead }).catch(unlessRefused)
+    return ledger.where(({ state }) => state === 'waiting' || state === 'leased')
+  }, 'never ends')
+  workers.abort()
+  await client.call('queue.set', { queue, attempts: 1 })
+  await client.call('enqueue', { channel: queue, payload: 0 }).catch(unlessRefused)
+  await crash(stage, ledger, client)
+  const unreported = (): number[] =>
+    ledger.where((job) => job.state === 'leased' || (job.owed.length > 0 && !job.isErased))
+  await waitForNone(unreported, 'is never reported')
+}
+
+export const tenants: Program = async (stage) => {
+  const { cluster, random } = stage
+  const loadsAll = cluster.servers[0]!.state.queues.sizes.ready === SIZES.ready
+  const ledger = new TenantLedger(loadsAll, (what) => stage.ledger.count(what))
+  const [own, { onLine }, workers] = [cluster.connect(), cluster.log, new AbortController()]
+  cluster.log.onLine = (line) => {
+    if (line.log !== 'publications' || (line.channel !== queue && line.channel !== ALARMS)) onLine(line)
+    else if (line.channel === queue) ledger.add(line)
+    else ledger.report(line.payload as Data)
+    if (line.queue === queue) ledger.change(line)
+    if (line.op === 'erase') ledger.erase(line)
+  }
+  await own.call('channel', { channel: ALARMS })
+  await own.call('queue.set', { queue, attempts: random.between(1, 3), lease_ms: 1000, backoff_ms: 50 })
+  // In a mixed cluster, this is repeated until the level has risen.
+  stage.native('tenants: settings', (client) => client.call('queue.set', { queue, per_key: 2, dead_to: ALARMS }))
+  stage.native('tenants: worker', async (client) => {
+    const options = {
+      concurrency: random.pick([1, 4]),
+      ahead: random.chance(0.3),
+      signal: workers.signal,
+      onError() {},
+    }
+    client.work(queue, options, async ({ lease }) => {
+      if (stage.isBusy) await sleep(random.pick([1, 150]))
+      if (random.chance(0.15)) throw new JobError(`in lease ${lease}`, { final: random.chance(0.5) })
+    })
+  })
+  for (const act of [flood, debounce, crash, operate])
+    stage.native(`tenants: ${act.name}`, async (client) => {
+      for (; stage.isBusy; await sleep(random.between(1, act === crash ? 2000 : 600)))
+        await act(stage, ledger, client).catch(unlessRefused)
+    })
+  stage.favoured.push('server falls behind', 'server installs a snapshot')
+  stage.epilogues.push(() => settle(stage, ledger, own, workers))
+}

@@ -1,0 +1,16 @@
+/** Errors in `dedupe_until`, `dead_to` and `per_key`, which sim/amqp/ledger/tenants.ts must find. */
+import type { Mutant } from './mutant.ts'
+
+const mutant = (name: string, file: string, find: string, replace: string): Mutant => {
+  return { name, profile: 'amqp tenants', seeds: 100, file: `services/queues/${file}.js`, find, replace }
+}
+
+export const TENANT_MUTANTS: readonly Mutant[] = [
+  mutant('Q45: a running job keeps a name until taken', 'names', '(flags & TAKEN) !== 0', 'false'),
+  mutant('Q45: a take ends a name until closed', 'names', '(flags & TAKEN) !== 0', 'true'),
+  mutant("Q46: two servers' reports both count", 'deaths', 'deaths.n !== body.follows', 'false'),
+  mutant('Q46: only a take finds a crash', 'deaths', '?.filter(isFatal)', '?.filter(() => false)'),
+  mutant('Q47: a delayed job needs no place', 'take', 'placeWhenDue(queue, job)', 'READY'),
+  mutant('Q47: a dead job keeps its place', 'jobs', 'place <= LEASED', 'place <= DEAD'),
+  mutant('Q48: the oldest ready job comes first', 'jobs', 'job.turn - job.priority', '0 - job.priority'),
+]

@@ -1,0 +1,79 @@
+/**
+ * Q46: how a queue with `dead_to` reports its dead jobs. Several kinds of events can kill a job, and only their `apply`
+ * knows whether they do. So that notes the death in the state. A server then reads the error from its files, and orders
+ * `report` with the messages as follow-ups. A `report` names the one before it, so only one counts, whichever servers
+ * try.
+ */
+import { z } from 'zod'
+import type { Data } from '../../protocol/envelope.ts'
+import type { ErrorCode } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
+import { type Inherited, lineageBelow } from '../../protocol/lineage.ts'
+import { Payload } from '../../protocol/payload/payload.ts'
+import { isCount } from '../../protocol/replica.ts'
+import type { FollowUp } from '../../protocol/service.ts'
+import { orderedService } from '../define.ts'
+import { PUBLICATIONS } from '../publication.ts'
+import { checkChain } from './chain.ts'
+import { enqueue } from './enqueue.ts'
+import { heldBy } from './jobs.ts'
+import { QUEUES_LOG } from './logs.ts'
+import { keyOf } from './message.ts'
+import { endLeases, leasesToEnd } from './take.ts'
+import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
+import { isDead } from './view.ts'
+
+/** An error may quote its job. So a report has a lineage, by which the job's erasure finds it. */
+export type Report = { n: number; error: string; lineage: string }
+
+/** `reports` has the first deaths after the event `follows`, as the files had them at `readAt`; null if erased. */
+export type ReportRequest = { queue: string; follows: number; readAt: number; reports: (Report | null)[] }
+
+/** @param line that of the job */
+export function reportOf({ channel }: Queue, n: number, line: Data, error: string): Report {
+  const { user, schedule, lineage } = line as Inherited
+  const ancestor = { n, channel: channel.name, key: keyOf(line.key), user, schedule, lineage }
+  return { n, error, lineage: lineageBelow(ancestor) }
+}
+
+/** Usually a take ends a lease, but the last worker may have crashed. */
+export function fatalLeases(queue: Queue, now: number): number[] {
+  const isFatal = (n: number): boolean => heldBy(queue.leases.get(n)!).some((job) => isDead(queue, job, now))
+  return leasesToEnd(queue, now)?.filter(isFatal) ?? []
+}
+
+export const reportDeaths = orderedService({
+  name: '(report deaths)',
+  summary: "Adds a message to a queue's dead_to for each of its next dead jobs.",
+  since: LEVELS.fairJobs,
+  schema: z.custom<ReportRequest>(),
+  log: QUEUES_LOG,
+  prepare({ queue: name, follows, readAt, reports }, { queues, storage }: QueueState, { id, now }) {
+    const queue = queues.byName.get(name)
+    const isOutdated = [storage.open, storage.receipts].some((list) => list.some(({ n }) => n > readAt))
+    if (queue?.deaths === undefined || queue.deaths.n !== follows || isOutdated) return { data: {} }
+    const ends = fatalLeases(queue, now)
+    if (reports.length + ends.length === 0) return { data: {} }
+    const lineOf = ({ n, error, lineage }: Report): FollowUp => {
+      const payload = new Payload(JSON.stringify({ queue: name, n, error }))
+      const body = { channel: queue.settings.dead_to, lineage, with: id, payload }
+      return { log: PUBLICATIONS, body, service: enqueue }
+    }
+    for (let count = reports.length; ; count >>= 1) {
+      const body = { op: 'report', queue: name, now, follows, count, ends: ends.length > 0 ? ends : undefined }
+      const followUps = reports.slice(0, count).flatMap((report) => (report === null ? [] : lineOf(report)))
+      if (count <= 1 || checkChain('the reports', body, followUps) === null) return { body, followUps }
+    }
+  },
+})
+
+export function applyReport({ n, now, body }: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
+  const { deaths } = queue
+  if (deaths === undefined || !isCount(body.count)) return 'bad_request'
+  if (deaths.n !== body.follows) return 'already_exists'
+  deaths.n = n
+  deaths.unreported.splice(0, body.count)
+  all.workflows.firstStep ||= n
+  endLeases(queue, body.ends, now)
+  return null
+}
