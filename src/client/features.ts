@@ -23,6 +23,11 @@ const FEATURES = {
   jobLines: { level: LEVELS.fewerCommits },
   ahead: { level: LEVELS.fewerCommits, names: /^queue\.take ahead$/ },
   largeValues: { level: LEVELS.largeValues, names: /^upload:(begin|piece|end|read)$/ },
+  /** From this level on, a take also says whether its job is in its last attempt. */
+  fairJobs: {
+    level: LEVELS.fairJobs,
+    names: /^((enqueue|send|schedule\.set) dedupe_until|schedule\.set dedupe|queue\.set (per_key|dead_to|replace))$/,
+  },
 } satisfies Record<string, Row>
 
 export type Feature = keyof typeof FEATURES

@@ -5,7 +5,7 @@ import { levelNeededBy } from './features.ts'
 /** Adds the level to such a refusal. The code stays, because programs use it to do without what is new. */
 export function withNeededLevel(service: string, error: CallError): CallError {
   const { code, description, retriable, reason } = error
-  const [, send, field] = /^(?:data|(send)\.\d+): unknown field "(\w+)"/.exec(description) ?? []
+  const [, send, field] = /^(?:data|jobs\.\d+|(send)\.\d+): unknown field "(\w+)"/.exec(description) ?? []
   const name = code === 'unknown_service' ? service : `${send ?? service} ${field}`
   const level = levelNeededBy(name)
   if (level === undefined) return error

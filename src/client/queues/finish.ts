@@ -23,6 +23,8 @@ export type Finishing = {
   isSerial: boolean
   /** Called for each outcome that was refused. */
   onRefused(refusal: CallError, job: Attempt): void
+  /** Called for each result that was stored. */
+  onDone(returned: unknown, job: Attempt): void
 }
 
 /** How many of these outcomes go into the next request: at least one. */
@@ -81,9 +83,10 @@ async function failAlone(outcome: Outcome, refusal: CallError, finishing: Finish
   await attempt([outcome.job.failed(error)], finishing)
 }
 
-async function attempt(outcomes: readonly Outcome[], { finish }: Finishing): Promise<CallError | null> {
+async function attempt(outcomes: readonly Outcome[], { finish, onDone }: Finishing): Promise<CallError | null> {
   try {
     await finish(fieldsOf(outcomes))
+    for (const outcome of outcomes) if (outcome.kind === 'done') onDone(outcome.returned, outcome.job)
     return null
   } catch (error) {
     if (error instanceof CallError) return error

@@ -8,9 +8,11 @@ import type { Client } from '../types.ts'
 import type { Adding } from './adding.ts'
 import { checkOptions, JOB_OPTIONS } from './options.ts'
 import { type Added, addPart, type Packed, pack, partsOf } from './parts.ts'
+import { readCounts, readJob } from './reading.ts'
 import type {
   AddedJob,
   Handler,
+  JobStatus,
   NewJob,
   Queue,
   QueueSettings,
@@ -24,18 +26,28 @@ const SETTINGS: Readonly<Record<keyof QueueSettings, string>> = {
   attempts: 'attempts',
   backoffMs: 'backoff_ms',
   concurrency: 'concurrency',
+  deadTo: 'dead_to',
   from: 'from',
   keepMs: 'keep_ms',
   leaseMs: 'lease_ms',
   limit: 'limit',
   paused: 'paused',
+  perKey: 'per_key',
   rate: 'rate',
   serial: 'serial',
   timeoutMs: 'timeout_ms',
 }
 
 const NEW_JOB = ['payload', ...JOB_OPTIONS]
-const WORK_OPTIONS: readonly (keyof WorkOptions)[] = ['concurrency', 'ahead', 'name', 'signal', 'onError']
+const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
+  'concurrency',
+  'ahead',
+  'name',
+  'signal',
+  'onError',
+  'onDone',
+  'waitForQueue',
+]
 
 type Calls = Pick<Requests, 'call'> & Pick<Client, 'work' | 'result'> & { adding: Adding }
 
@@ -76,10 +88,17 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
     }
     return added
   }
+  const change = async (service: string, numbers: number | readonly number[]): Promise<void> => {
+    const jobs = [numbers].flat()
+    if (jobs.length > 0) await call(service, { queue: name, jobs })
+  }
   return {
     name,
     async set(settings = {}) {
       await call('queue.set', { queue: name, ...fieldsOfSettings(settings) })
+    },
+    async declare(settings = {}) {
+      await call('queue.set', { queue: name, ...fieldsOfSettings(settings), replace: true })
     },
     async add(payload, options = {}) {
       checkOptions(options, JOB_OPTIONS)
@@ -101,14 +120,16 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
     result,
     async schedule(schedule, times, payload, options = {}) {
       checkOptions(times, ['cron', 'timezone', 'everyMs'])
-      checkOptions(options, ['key', 'priority', 'overlap', 'paused'])
+      checkOptions(options, ['key', 'priority', 'overlap', 'paused', 'dedupe', 'dedupeUntil'])
+      const { dedupeUntil, ...others } = options
       const { everyMs, ...cron } = times as { everyMs?: number }
       const reply = await call('schedule.set', {
         schedule,
         channel: name,
         ...cron,
         every_ms: everyMs,
-        ...options,
+        ...others,
+        dedupe_until: dedupeUntil,
         payload: payload ?? null,
       })
       return { times: ((reply.times ?? []) as number[]).map((time) => new Date(time)) } as SetSchedule
@@ -116,6 +137,10 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
     async unschedule(schedule) {
       await call('schedule.delete', { schedule, channel: name })
     },
+    get: (job) => readJob(call, name, job) as Promise<JobStatus<Result> | undefined>,
+    counts: () => readCounts(call, name),
+    drop: (jobs) => change('queue.drop', jobs),
+    retry: (jobs) => change('queue.retry', jobs),
     async purge() {
       await call('queue.purge', { queue: name })
     },

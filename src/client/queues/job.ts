@@ -60,7 +60,7 @@ export const GIVE_BACK = new Error('the job is given back')
  * @internal
  */
 export type Outcome = { job: Attempt; bytes: number } & (
-  | { kind: 'done'; result: unknown; send: readonly Data[] }
+  | { kind: 'done'; returned: unknown; result: unknown; send: readonly Data[] }
   | { kind: 'failed'; error: string; final?: true | undefined; delayMs?: number | undefined }
   | { kind: 'released' }
 )
@@ -77,6 +77,9 @@ export type AttemptHost = {
   report(n: number, value: unknown): void
   /** Whether the cluster links steps to their parents. */
   isLinked: boolean
+  /** Undefined if the cluster does not say it. */
+  isLast: boolean | undefined
+  onLastUnknown(): void
   createSteps(parent: Attempt): Steps
   onLateStep(error: Error): void
 }
@@ -123,6 +126,15 @@ export class Attempt implements Job {
     this.payload = item.payload
     this.message = item.message as string
     this.user = item.user as string
+  }
+
+  get isLast(): boolean {
+    if (!this.knowsLast) this.#host.onLastUnknown()
+    return this.#host.isLast === true
+  }
+
+  get knowsLast(): boolean {
+    return this.#host.isLast !== undefined
   }
 
   /** Set while its payload has yet to be fetched. */
@@ -214,7 +226,7 @@ export class Attempt implements Job {
       let bytes = ENTRY_BYTES + (result?.length ?? 0)
       for (const { payload, ...fields } of send)
         bytes += LINE_BYTES + encodeExactly(fields).length + (payload?.length ?? 0)
-      return { job: this, bytes, kind: 'done', result, send }
+      return { job: this, bytes, kind: 'done', returned, result, send }
     } catch (error) {
       throw new Unstorable('its result', error as Error)
     }
@@ -251,14 +263,15 @@ function usable(options: SendOptions): SendOptions {
     /^(delay|due|dedupe)/i.test(name) && !(JOB_OPTIONS as string[]).includes(name)
   const unknown = Object.entries(options).find(([name, value]) => isMisspelt(name) && value != null)
   if (unknown !== undefined)
-    throw new TypeError(`there is no option ${quote(unknown[0])}; use dedupe, delayMs, due or key`)
-  const { key, delayMs, due, dedupe, priority = 0, meta } = options
+    throw new TypeError(`there is no option ${quote(unknown[0])}; use dedupe, dedupeUntil, delayMs, due or key`)
+  const { key, delayMs, due, dedupe, dedupeUntil, priority = 0, meta } = options
   const isPriority = key == null && Number.isInteger(priority) && priority >= 0 && priority <= LIMITS.priority
   return {
     key,
     delayMs,
     due,
     dedupe,
+    dedupeUntil,
     priority: isPriority ? priority : undefined,
     meta: isMap(meta) ? meta : undefined,
   }

@@ -10,6 +10,8 @@ export type Ask = (service: string, fields: Data) => Promise<Data>
 export type LevelCheck = {
   /** A level never falls. */
   readonly isReached: boolean
+  /** The level in the last answer, or 0. */
+  readonly stated: number
   /** Asks the cluster, unless it has answered lately. @returns the question that is under way, if one is */
   refresh(): Promise<void> | null
 }
@@ -20,11 +22,13 @@ export function createLevelCheck(ask: Ask, feature: Feature): LevelCheck {
   const askCluster = async (): Promise<void> => {
     askedAt = performance.now()
     const reply = await ask('queues', { details: true, limit: 1 }).catch(() => null)
-    check.isReached = reply !== null && supports(statedLevel(reply), feature)
+    check.stated = statedLevel(reply ?? {})
+    check.isReached = supports(check.stated, feature)
     asking = null
   }
   const check = {
     isReached: false,
+    stated: 0,
     refresh(): Promise<void> | null {
       if (!check.isReached && performance.now() - askedAt > ASK_AGAIN_MS) asking ??= askCluster()
       return asking

@@ -3,7 +3,15 @@ import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import type { SendOptions } from './types.ts'
 
-export const JOB_OPTIONS: readonly (keyof SendOptions)[] = ['key', 'delayMs', 'due', 'dedupe', 'priority', 'meta']
+export const JOB_OPTIONS: readonly (keyof SendOptions)[] = [
+  'key',
+  'delayMs',
+  'due',
+  'dedupe',
+  'dedupeUntil',
+  'priority',
+  'meta',
+]
 
 /** A misspelt option would silently change what happens to a job. @throws {TypeError} */
 export function checkOptions(options: unknown, known: readonly string[]): void {
@@ -13,11 +21,12 @@ export function checkOptions(options: unknown, known: readonly string[]): void {
   if (unknown !== undefined) throw new TypeError(`there is no option ${quote(unknown)}; there are ${known.join(', ')}`)
 }
 
-export function jobFieldsOf({ key, delayMs, due, dedupe, priority, meta }: SendOptions): Data {
+export function jobFieldsOf({ key, delayMs, due, dedupe, dedupeUntil, priority, meta }: SendOptions): Data {
   const delay = typeof delayMs === 'number' ? Math.max(0, Math.ceil(delayMs)) : delayMs
   const fields: Data = { key, delay_ms: delay, due }
   // An older server refuses a follow-up that has a field which it does not know, even if that is nil.
   if (dedupe != null) fields.dedupe = dedupe
+  if (dedupeUntil != null) fields.dedupe_until = dedupeUntil
   if (priority != null && priority !== 0) fields.priority = priority
   if (meta != null) fields.meta = meta
   return fields

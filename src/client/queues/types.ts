@@ -1,4 +1,5 @@
 /** The public types of queues and workers. */
+import type { JobHistory } from '../../services/queues/reads/job-history.ts'
 
 export type WorkOptions = {
   /** How many handlers may run at the same time. Default: 1. In a serial queue, how many jobs are taken at once. */
@@ -18,23 +19,32 @@ export type WorkOptions = {
    * `lease_lost`. Default: a warning in the client's `log`, or on standard error.
    */
   onError?: ((error: unknown, job: Job) => void) | undefined
+  /**
+   * Called when the cluster has stored a job's result. A crash may come between the two, so use a follow-up for
+   * anything that must happen.
+   */
+  onDone?: ((result: unknown, job: Job) => void) | undefined
+  /** Whether the worker waits while its queue does not exist. By default, it ends with `not_found`. */
+  waitForQueue?: boolean | undefined
 }
 
 export type SendOptions = {
-  /** Jobs with the same key run one at a time, in order. */
+  /** Jobs with the same key run one at a time, in order, unless the queue has `perKey`. */
   key?: string | undefined
   delayMs?: number | undefined
   /** The earliest time to run it; a number is in milliseconds since 1970. */
   due?: number | Date | undefined
   /** A name for the job. Its channel takes no second one with this name. */
   dedupe?: string | undefined
+  /** Frees the name when a worker first takes the job, or when the job is done or dropped. A dead job is not closed. */
+  dedupeUntil?: 'taken' | 'closed' | undefined
   /** 0 to 255; a job with a higher one is handed out first. It cannot be combined with `key`. */
   priority?: number | undefined
   /** Up to 16 KiB of JSON values beside the payload, such as a trace id. */
   meta?: Record<string, unknown> | undefined
 }
 
-export type StepOptions = Omit<SendOptions, 'dedupe'>
+export type StepOptions = Omit<SendOptions, 'dedupe' | 'dedupeUntil'>
 
 /** A message of the queue's channel, for one attempt. */
 export type Job<Payload = unknown> = {
@@ -46,6 +56,8 @@ export type Job<Payload = unknown> = {
   readonly timestamp: number
   /** 1, 2, 3 … */
   readonly attempt: number
+  /** Whether this is the last of the queue's `attempts`, so that a failure makes the job dead. */
+  readonly isLast: boolean
   /** The number of the lease. It only rises, so it can fence writes to your own database. */
   readonly lease: number
   readonly channel: string
@@ -117,7 +129,7 @@ export type ResultOptions = {
   signal?: AbortSignal | undefined
 }
 
-/** Settings that are left out stay as they are. For the limits, 0 means none. */
+/** `set` keeps the settings that are left out, and `declare` resets them. For the limits, 0 means none. */
 export type QueueSettings = {
   /** After how many attempts a job is dead. At first 15. */
   attempts?: number | undefined
@@ -125,6 +137,8 @@ export type QueueSettings = {
   backoffMs?: number | undefined
   /** How many jobs all workers together may have at once. */
   concurrency?: number | undefined
+  /** An existing channel that gets a job `{ queue, n, error }` whenever a job dies; '' for none. */
+  deadTo?: string | undefined
   /** For a new queue: the position after which it begins. */
   from?: number | 'last' | undefined
   /** For a new channel: how long it keeps its messages. */
@@ -134,6 +148,8 @@ export type QueueSettings = {
   /** With so many open jobs, further ones are refused with `full`. */
   limit?: number | undefined
   paused?: boolean | undefined
+  /** How many jobs with the same `key` may run at once. The keys then take turns, and their jobs keep no order. */
+  perKey?: number | undefined
   /** All workers together get at most `max` jobs in any `perMs`. */
   rate?: { max: number; perMs: number } | { max: 0; perMs?: undefined } | undefined
   /** Whether all jobs run one after the other, in order. */
@@ -147,7 +163,7 @@ export type NewJob<Payload> = SendOptions & { payload: Payload }
 /** A cron expression, in UTC or in an IANA time zone; or a period, whose times are its multiples since 1970. */
 export type ScheduleTimes = { cron: string; timezone?: string | undefined } | { everyMs: number }
 
-export type ScheduleOptions = Pick<SendOptions, 'key' | 'priority'> & {
+export type ScheduleOptions = Pick<SendOptions, 'key' | 'priority' | 'dedupe' | 'dedupeUntil'> & {
   /** With false, the schedule adds no job until its last one is finished or dead. */
   overlap?: boolean | undefined
   /** Without it, a pause stays as it is. */
@@ -166,11 +182,22 @@ export type AddedJob<Result> = {
   result(options?: ResultOptions): Promise<Result>
 }
 
+export type JobStatus<Result = unknown> = Omit<JobHistory, 'result' | 'steps'> & {
+  result?: Result
+  /** Set if the server that has answered may lack recent changes. */
+  stale?: boolean
+}
+
+/** `done` and `dropped` count jobs since the queue was made, and `failed` counts attempts. */
+export type JobCounts = Record<'waiting' | 'delayed' | 'leased' | 'dead' | 'done' | 'failed' | 'dropped', number>
+
 /** A queue, and the channel of the same name. Its methods reject with a `TypeError` for an unknown option. */
 export type Queue<Payload = unknown, Result = unknown> = {
   readonly name: string
   /** Makes the queue, or changes its settings. It is safe to call at every start. */
   set(settings?: QueueSettings): Promise<void>
+  /** Like `set`, but the settings that are left out return to their defaults. A pause stays. */
+  declare(settings?: QueueSettings): Promise<void>
   add(payload: Payload, options?: SendOptions): Promise<AddedJob<Result>>
   /**
    * Adds jobs in their order. A long or large list is sent in parts, and only each part is all or nothing. If a later
@@ -189,6 +216,16 @@ export type Queue<Payload = unknown, Result = unknown> = {
   schedule(name: string, times: ScheduleTimes, payload: Payload, options?: ScheduleOptions): Promise<SetSchedule>
   /** Deletes a schedule of this queue. @throws {CallError} `not_found` */
   unschedule(name: string): Promise<void>
+  /** The state of a job, or of the newest one with a name. It is undefined if the job is unknown, erased or expired. */
+  get(job: number | { dedupe: string }): Promise<JobStatus<Result> | undefined>
+  counts(): Promise<JobCounts>
+  /**
+   * Cancels up to 1,000 open jobs, with their steps. The signal of a running job is aborted within seconds.
+   * @throws {CallError} `not_found` if one of them is not open, or too far back in a backlog; nothing changes then
+   */
+  drop(jobs: number | readonly number[]): Promise<void>
+  /** Makes open jobs, such as dead ones, due at once with all their attempts. It is refused like `drop`. */
+  retry(jobs: number | readonly number[]): Promise<void>
   /** Drops all jobs that no worker has. */
   purge(): Promise<void>
 }

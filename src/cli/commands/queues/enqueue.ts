@@ -22,6 +22,7 @@ type Options = {
   delay?: number
   due?: Date
   dedupe?: string
+  dedupeUntil?: 'taken' | 'closed'
   priority?: number
   meta?: Data
   together?: true
@@ -42,6 +43,7 @@ Examples:
   ./compasso enqueue emails '{"to": "ana@example.com"}'
   ./compasso enqueue emails '"hello"' --wait
   ./compasso enqueue emails '{"to": "rui"}' --key customer-42 --delay 60 --dedupe receipt-1001
+  ./compasso enqueue index 17 --delay 5 --dedupe page-17 --dedupe-until taken
   ./compasso enqueue emails < jobs.jsonl
   ./compasso enqueue transfers --together < jobs.jsonl
 `
@@ -60,6 +62,12 @@ export function addEnqueue(program: Command): void {
     )
     .option('--due <time>', 'when the job becomes due, such as 2027-01-31T09:00 (local, unless it has a zone)', readDue)
     .option('--dedupe <name>', 'refuse the job if the channel has one with this name')
+    .addOption(
+      new Option('--dedupe-until <event>', 'free the name when the job is taken, or done or dropped').choices([
+        'taken',
+        'closed',
+      ]),
+    )
     .option('--priority <0-255>', 'a job with a higher priority is handed out first', wholeBetween(0, LIMITS.priority))
     .option('--meta <json>', 'a JSON object to store beside the payload', readMeta)
     .addOption(new Option('--together', `add all jobs or none; at most ${LIMITS.leaseJobs}`).conflicts('dedupe'))
@@ -87,6 +95,7 @@ function readMeta(text: string): Data {
 
 async function enqueue(channel: string, typed: string | undefined, options: Options): Promise<void> {
   const { key, delay, due, dedupe, priority, meta, together, wait, id = newId(), deadline, json } = options
+  if (options.dedupeUntil !== undefined && dedupe === undefined) throw misuse('--dedupe-until needs --dedupe')
   const isTyped = typed !== undefined && typed !== '-'
   const none = misuse('there is no payload — give one, or JSON on standard input')
   if (!isTyped && process.stdin.isTTY) throw none
@@ -105,7 +114,16 @@ async function enqueue(channel: string, typed: string | undefined, options: Opti
     try {
       const jobs: Data[] = []
       for await (const payload of payloads) {
-        const job = { payload, key, delay_ms: asMs(delay), due, dedupe, priority, meta }
+        const job = {
+          payload,
+          key,
+          delay_ms: asMs(delay),
+          due,
+          dedupe,
+          dedupe_until: options.dedupeUntil,
+          priority,
+          meta,
+        }
         if (!together) await send(job)
         else if (jobs.push(job) > LIMITS.leaseJobs)
           throw misuse(`--together takes at most ${LIMITS.leaseJobs} jobs, so none was added`)

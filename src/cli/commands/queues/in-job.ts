@@ -23,6 +23,7 @@ export const environmentOf = (queue: string, job: Job): Record<string, string> =
   COMPASSO_CHANNEL: job.channel,
   COMPASSO_JOB: String(job.n),
   COMPASSO_ATTEMPT: String(job.attempt),
+  COMPASSO_IS_LAST: (job as Attempt).knowsLast ? String(Number(job.isLast)) : '',
   COMPASSO_ID: job.id,
   COMPASSO_KEY: job.key ?? '',
   COMPASSO_LEASE: String(job.lease),

@@ -22,16 +22,20 @@ type Options = {
   timeout?: number
   rate?: Rate
   concurrency?: number
+  perKey?: number
+  deadTo?: string
+  replace?: true
   json?: true
 }
 
 const HELP = `
-It creates the channel too, and is safe to repeat. Settings that you leave out stay as they are.
+It creates the channel too, and is safe to repeat. Without --replace, settings that you leave out stay as they are.
 
 Examples:
   ./compasso queue set emails
   ./compasso queue set emails --attempts 5 --lease 120
   ./compasso queue set emails --timeout 5m --rate 10/1s --concurrency 4
+  ./compasso queue set exports --per-key 2 --dead-to failures
   ./compasso queue set emails --paused
   ./compasso queue set thumbnails --keep 7d
   ./compasso queue set archive --channel sensors --serial
@@ -74,20 +78,29 @@ export function addSet(queue: Command): void {
       readRate,
     )
     .option('--concurrency <jobs>', 'lease at most so many jobs at once; 0 for no limit', wholeBetween(0, 1e15 - 1))
+    .option(
+      '--per-key <jobs>',
+      'let keys take turns, each with up to so many jobs at once; 0 turns it off',
+      wholeBetween(0, 1_000_000),
+    )
+    .option('--dead-to <channel>', 'report each dead job as a job in this channel; "" turns it off')
     .option('--serial', 'run all jobs one after the other, in order')
     .option('--no-serial', 'run jobs with different keys at the same time')
     .option('--paused', 'give workers no jobs')
     .option('--no-paused', 'give workers jobs again')
     .option('--keep <age>', 'how long a channel that this command creates keeps its messages, such as 7d')
+    .option('--replace', 'reset the settings that you leave out, except for a pause')
     .option(...JSON_OPTION)
     .addHelpText('after', HELP)
-    .action(async (name: string, { lease, backoff, timeout, keep, json, ...settings }: Options) => {
+    .action(async (name: string, { lease, backoff, timeout, keep, perKey, deadTo, json, ...settings }: Options) => {
       const reply = await request('queue.set', {
         queue: name,
         ...settings,
         lease_ms: asMs(lease),
         backoff_ms: asMs(backoff),
         timeout_ms: asMs(timeout),
+        per_key: perKey,
+        dead_to: deadTo,
         keep_ms: keep === undefined ? undefined : readAge(keep),
       })
       if (json === true) printJson(reply)

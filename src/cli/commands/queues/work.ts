@@ -17,11 +17,12 @@ import { withClient } from '../../cluster/session.ts'
 import { say } from '../../terminal/output.ts'
 import { environmentOf, FINAL } from './in-job.ts'
 
-type Options = { concurrency: number; name?: string; send?: string }
+type Options = { concurrency: number; name?: string; send?: string; waitForQueue?: true }
 
 const HELP = `
 The command gets the job's payload as one line of JSON on its standard input, and COMPASSO_QUEUE, COMPASSO_CHANNEL,
 COMPASSO_JOB, COMPASSO_ATTEMPT, COMPASSO_ID, COMPASSO_KEY, COMPASSO_LEASE and COMPASSO_META in its environment.
+COMPASSO_IS_LAST is 1 in the job's last attempt and 0 before it, or empty if the cluster is too old to say.
 Its standard output is stored as the result, of up to 16 MiB. It may use the commands "progress" and "step".
 If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once.
 The command is killed at the queue's time limit, and if the worker dies or loses the job.
@@ -44,16 +45,32 @@ export function addWork(program: Command): void {
     .option('-c, --concurrency <number>', 'how many jobs run at the same time', wholeBetween(1, 1000), 1)
     .option('--name <name>', "the worker's name (default: the machine's name and the process id)")
     .option('--send <channel>', 'also publish the output there, exactly once for each job')
+    .option('--wait-for-queue', 'wait while the queue does not exist, instead of ending with an error')
     .addHelpText('after', HELP)
-    .action(work)
+    .action((queue: string, command: string[], options: Options) =>
+      work(queue, command, options).catch(rethrowWithFlag),
+    )
 }
 
-async function work(queue: string, command: string[], { concurrency, name, send }: Options): Promise<void> {
+/** The library's advice for a missing queue names its own option. */
+function rethrowWithFlag(error: unknown): never {
+  if (!isNoQueue(error)) throw error
+  const description = `${error.description.replace(/; to wait for it, .*$/, '')}; --wait-for-queue waits for it`
+  throw new CallError(error.code, description, false, error.reason)
+}
+
+const isNoQueue = (error: unknown): error is CallError => error instanceof CallError && error.reason === 'unknown_queue'
+
+async function work(
+  queue: string,
+  command: string[],
+  { concurrency, name, send, waitForQueue }: Options,
+): Promise<void> {
   const runner = new Runner(command, 'job')
   // A wrong name would otherwise show only later, or fail every job.
   await withClient(async (client) => {
     const rights = await ownRights(client)
-    if (mayRead(rights, queue)) await client.call('queue.jobs', { queue, limit: 1 })
+    if (!waitForQueue && mayRead(rights, queue)) await client.call('queue.jobs', { queue, limit: 1 })
     if (send === undefined) return
     if (mayRead(rights, send)) await client.call('history', { channel: send, limit: 1 })
     if (rights !== null) await checkRightToSend(client, queue, send)
@@ -70,7 +87,7 @@ async function work(queue: string, command: string[], { concurrency, name, send 
   }
   await withClient(
     async (client) => {
-      const worker = client.work(queue, { concurrency, name, onError }, handle)
+      const worker = client.work(queue, { concurrency, name, onError, waitForQueue }, handle)
       say(`waiting for jobs of queue ${quote(queue)}; ${commandName()} enqueue adds one`)
       await runner.attend(worker)
     },
@@ -82,7 +99,7 @@ async function work(queue: string, command: string[], { concurrency, name, send 
 async function checkRightToSend(client: Client, queue: string, channel: string): Promise<void> {
   const request = { queue, lease: Number.MAX_SAFE_INTEGER, released: [1], send: [{ channel, payload: null }] }
   await client.call('queue.finish', request).catch((error: unknown) => {
-    if (!(error instanceof CallError && error.code === 'lease_lost')) throw error
+    if (!(error instanceof CallError && error.code === 'lease_lost') && !isNoQueue(error)) throw error
   })
 }
 

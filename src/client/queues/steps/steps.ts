@@ -21,7 +21,7 @@ import { StepResults } from './results.ts'
 import { type SenderHost, StepSender } from './sender.ts'
 import { type Ask, FinalStepError, type Parent, Step } from './step.ts'
 
-const STEP_OPTIONS = JOB_OPTIONS.filter((option) => option !== 'dedupe')
+const STEP_OPTIONS = JOB_OPTIONS.filter((option) => !option.startsWith('dedupe'))
 /** How long a stopping worker tries to store the steps of a handler that has ended. */
 const STORING_MS = 15_000
 

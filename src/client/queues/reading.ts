@@ -1,0 +1,41 @@
+/** A handle's `get` and `counts`. */
+import type { Data } from '../../protocol/envelope.ts'
+import { CallError } from '../error.ts'
+import type { Ask } from './level.ts'
+import { checkOptions } from './options.ts'
+import type { JobCounts } from './types.ts'
+
+const isMissingJob = (error: unknown): boolean =>
+  error instanceof CallError && ['not_found', 'expired'].includes(error.code) && error.reason !== 'unknown_queue'
+
+export async function readJob(ask: Ask, queue: string, job: number | { dedupe: string }): Promise<Data | undefined> {
+  if (typeof job === 'object') checkOptions(job, ['dedupe'])
+  try {
+    const which = typeof job === 'object' ? { dedupe: job.dedupe } : { n: job }
+    const {
+      status: _status,
+      timestamp: _timestamp,
+      clock: _clock,
+      ...found
+    } = await ask('queue.job', { queue, ...which })
+    return found
+  } catch (error) {
+    if (isMissingJob(error)) return undefined
+    throw error
+  }
+}
+
+type Page = { queues: (JobCounts & { queue: string })[]; next: string | null }
+
+export async function readCounts(ask: Ask, queue: string, after: string | null = null): Promise<JobCounts> {
+  // Older servers ignore `queue`, and list all queues in pages.
+  const { queues, next } = (await ask('queues', { queue, after })) as Page
+  const found = queues.find((one) => one.queue.normalize() === queue.normalize())
+  if (found !== undefined) {
+    const { waiting, delayed, leased, dead, done, failed, dropped } = found
+    return { waiting, delayed, leased, dead, done, failed, dropped }
+  }
+  // The refusal of this request says whether the queue or the right is missing. Otherwise the queue has just been made.
+  if (next === null) await ask('queue.jobs', { queue, limit: 1 })
+  return readCounts(ask, queue, next)
+}
