@@ -6,6 +6,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { CallError } from '../error.ts'
 import { type Attempt, type Outcome, Unstorable } from './job.ts'
+import { hasAddedTrace, withoutTrace } from './tracing/carrier.ts'
 
 /** The limit is for JSON, which is longer than MessagePack. */
 const MAX_BYTES = 0.6 * LIMITS.chainBytes
@@ -59,8 +60,12 @@ export async function finishAll(outcomes: readonly Outcome[], finishing: Finishi
   if (refusal === null) return true
   if (concernsWholeRequest(refusal)) {
     for (const { kind, job } of outcomes) if (kind !== 'released') finishing.onRefused(refusal, job)
-  } else if (outcomes.length === 1) await failAlone(outcomes[0]!, refusal, finishing)
-  else {
+  } else if (outcomes.length === 1) {
+    const only = outcomes[0]!
+    if (refusal.code === 'too_large' && only.kind === 'done' && only.send.some(hasAddedTrace))
+      return finishAll([{ ...only, send: only.send.map(withoutTrace) }], finishing)
+    await failAlone(only, refusal, finishing)
+  } else {
     const first = outcomes.slice(0, outcomes.length >> 1)
     const second = outcomes.slice(first.length)
     if (!finishing.isSerial)

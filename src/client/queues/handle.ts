@@ -9,6 +9,8 @@ import type { Adding } from './adding.ts'
 import { checkOptions, JOB_OPTIONS } from './options.ts'
 import { type Added, addPart, type Packed, pack, partsOf } from './parts.ts'
 import { readCounts, readJob } from './reading.ts'
+import type { Carrier } from './tracing/carrier.ts'
+import { isTracing, traceSend } from './tracing/spans.ts'
 import type {
   AddedJob,
   Handler,
@@ -17,6 +19,7 @@ import type {
   Queue,
   QueueSettings,
   ResultOptions,
+  SendOptions,
   SetSchedule,
   WorkOptions,
 } from './types.ts'
@@ -63,6 +66,16 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
   const { adding } = client
   const call: Calls['call'] = (service, data, options) => client.call(service, data, { ...options, builtIn: true })
   const jobOf = ({ n, existed }: Added): AddedJob<Result> => ({ n, existed, result: (options) => result(n, options) })
+  const add = async (payload: Payload, options: SendOptions, trace: Carrier | null): Promise<AddedJob<Result>> => {
+    checkOptions(options, JOB_OPTIONS)
+    let job: Packed
+    try {
+      job = pack(payload, options, '', trace)
+    } catch (error) {
+      throw asRefusal(error)
+    }
+    return jobOf(await adding.add(name, job))
+  }
   /** A part that is too long as JSON is halved. */
   const addHalving = async (jobs: readonly Packed[], added: AddedJob<Result>[]): Promise<void> => {
     try {
@@ -73,12 +86,12 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
       await addHalving(jobs.slice(jobs.length >> 1), added)
     }
   }
-  const addMany = async (jobs: readonly NewJob<Payload>[]): Promise<AddedJob<Result>[]> => {
+  const addMany = async (jobs: readonly NewJob<Payload>[], trace: Carrier | null): Promise<AddedJob<Result>[]> => {
     const added: AddedJob<Result>[] = []
     // The adds of this turn come first.
     adding.flush()
     try {
-      for (const part of partsOf(jobs.map(packNew))) await addHalving(part, added)
+      for (const part of partsOf(jobs.map((job, index) => packNew(job, index, trace)))) await addHalving(part, added)
     } catch (error) {
       if (added.length === 0 || !(error instanceof CallError)) throw error
       // The servers count from the start of the part that they got.
@@ -100,17 +113,10 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
     async declare(settings = {}) {
       await call('queue.set', { queue: name, ...fieldsOfSettings(settings), replace: true })
     },
-    async add(payload, options = {}) {
-      checkOptions(options, JOB_OPTIONS)
-      let job: Packed
-      try {
-        job = pack(payload, options)
-      } catch (error) {
-        throw asRefusal(error)
-      }
-      return jobOf(await adding.add(name, job))
-    },
-    addMany,
+    add: (payload, options = {}) =>
+      isTracing() ? traceSend(name, undefined, (trace) => add(payload, options, trace)) : add(payload, options, null),
+    addMany: (jobs) =>
+      isTracing() ? traceSend(name, jobs?.length, (trace) => addMany(jobs, trace)) : addMany(jobs, null),
     work(options: WorkOptions | Handler<Payload, Result>, handler?: Handler<Payload, Result>) {
       if (typeof options === 'function' && handler === undefined) return client.work(name, options)
       if (typeof options === 'function') throw new TypeError('the options come first: work(options, handler)')
@@ -156,7 +162,7 @@ function fieldsOfSettings(settings: QueueSettings): Data {
 }
 
 /** It copies the job now, so that nothing is sent if any job has no form in MessagePack. */
-function packNew(job: NewJob<unknown>, index: number): Packed {
+function packNew(job: NewJob<unknown>, index: number, trace: Carrier | null): Packed {
   checkOptions(job, NEW_JOB)
-  return pack(job.payload, job, `jobs.${index}.`)
+  return pack(job.payload, job, `jobs.${index}.`, trace)
 }

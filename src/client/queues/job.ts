@@ -15,7 +15,10 @@ import { checkOptions, JOB_OPTIONS, jobFieldsOf } from './options.ts'
 import { withStack } from './stacks.ts'
 import { isFinalStepError } from './steps/step.ts'
 import type { Steps } from './steps/steps.ts'
-import type { Job, SendOptions } from './types.ts'
+import type { Span } from './tracing/api.ts'
+import { addTrace, type Carrier } from './tracing/carrier.ts'
+import { carrierWithin, endSpan, isTracing, runInSpan, startAttemptSpan } from './tracing/spans.ts'
+import type { Handler, Job, SendOptions } from './types.ts'
 
 export type JobErrorOptions = {
   /** The job is dead at once, however many attempts it has left. */
@@ -108,6 +111,8 @@ export class Attempt implements Job {
   #hasEnded = false
   readonly #host: AttemptHost
   #steps: Steps | null = null
+  /** Set from the start of its handler until its first outcome, if the application traces. */
+  #span: Span | null = null
   readonly #item: Data
 
   /** @param item one of the jobs in the reply to a take */
@@ -180,7 +185,9 @@ export class Attempt implements Job {
     if (this.#hasEnded) throw new TypeError(`job ${this.n} cannot send anything after its handler has ended`)
     this.#send ??= []
     try {
-      this.#send.push(makeFollowUp())
+      const [followUp, trace] = [makeFollowUp(), this.#trace]
+      if (trace !== null) addTrace(followUp, trace)
+      this.#send.push(followUp)
     } catch (error) {
       this.#unsendable ??= new Unstorable('a follow-up', error as Error)
     }
@@ -194,7 +201,7 @@ export class Attempt implements Job {
         this.#steps = this.#host.createSteps(this)
         if (signal?.aborted) this.#steps.abort(signal.reason)
       }
-      return this.#steps.begin(name, queue?.name, payload, options) as Promise<never>
+      return this.#steps.begin(name, queue?.name, payload, options, this.#trace) as Promise<never>
     }
   }
 
@@ -208,6 +215,21 @@ export class Attempt implements Job {
 
   get progress(): Job['progress'] {
     return (value) => void (this.#hasEnded || this.#host.report(this.n, value))
+  }
+
+  run(queue: string, handler: Handler): unknown {
+    if (isTracing()) this.#span = startAttemptSpan(queue, this)
+    return this.#span === null ? handler(this) : runInSpan(this.#span, () => handler(this))
+  }
+
+  /** The trace for its steps and follow-ups, if the cluster is known to accept a `meta`. */
+  get #trace(): Carrier | null {
+    return this.#span !== null && (this.#host.isLinked || this.meta !== undefined) ? carrierWithin(this.#span) : null
+  }
+
+  #endSpan(failure?: { error: unknown }): void {
+    if (this.#span !== null) endSpan(this.#span, failure)
+    this.#span = null
   }
 
   abort(reason: unknown): void {
@@ -226,6 +248,7 @@ export class Attempt implements Job {
       let bytes = ENTRY_BYTES + (result?.length ?? 0)
       for (const { payload, ...fields } of send)
         bytes += LINE_BYTES + encodeExactly(fields).length + (payload?.length ?? 0)
+      this.#endSpan()
       return { job: this, bytes, kind: 'done', returned, result, send }
     } catch (error) {
       throw new Unstorable('its result', error as Error)
@@ -234,6 +257,7 @@ export class Attempt implements Job {
 
   failed(thrown: unknown): Outcome {
     this.#hasEnded = true
+    this.#endSpan({ error: thrown })
     const text = thrown instanceof Unstorable ? textOf(thrown.description) : textOf(thrown)
     // A `JobError` is thrown on purpose, and the stack of a `CallError` shows only this library.
     const traced = thrown instanceof JobError ? thrown.cause : thrown
@@ -249,6 +273,7 @@ export class Attempt implements Job {
   }
 
   released(): Outcome {
+    this.#endSpan()
     return { job: this, bytes: ENTRY_BYTES, kind: 'released' }
   }
 }

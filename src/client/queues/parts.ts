@@ -7,6 +7,7 @@ import { PIECE_MIN } from '../calls/batches.ts'
 import type { Requests } from '../calls/requests.ts'
 import { captureValue } from '../large/value.ts'
 import { jobFieldsOf } from './options.ts'
+import { addTrace, type Carrier } from './tracing/carrier.ts'
 import type { SendOptions } from './types.ts'
 
 /** The limit is for JSON, which is longer than MessagePack. */
@@ -20,7 +21,7 @@ export type Packed = { fields: Data; bytes: number }
 export type Added = { n: number; existed: boolean }
 
 /** @param path what an error puts before the field's name  @throws {TypeError} if the job cannot arrive unchanged */
-export function pack(payload: unknown, options: SendOptions, path = ''): Packed {
+export function pack(payload: unknown, options: SendOptions, path = '', trace: Carrier | null = null): Packed {
   const fields = jobFieldsOf(options)
   const encoded = captureValue(payload, `${path}payload`) ?? NIL
   let bytes = LINE_BYTES + encoded.length
@@ -28,6 +29,10 @@ export function pack(payload: unknown, options: SendOptions, path = ''): Packed 
     if (fields[name] === undefined) continue
     fields[name] = capture(fields[name], path + name)
     bytes += name.length + encodeExactly(fields[name]).length
+  }
+  if (trace !== null) {
+    addTrace(fields, trace)
+    bytes += encodeExactly(trace).length
   }
   fields.payload = encoded
   return { fields, bytes }

@@ -36,7 +36,7 @@ export type SendOptions = {
   due?: number | Date | undefined
   /** A name for the job. Its channel takes no second one with this name. */
   dedupe?: string | undefined
-  /** Frees the name when a worker first takes the job, or when the job is done or dropped. A dead job is not closed. */
+  /** Frees the name when a worker first takes the job, or when it is done or dropped. A dead job is not closed. */
   dedupeUntil?: 'taken' | 'closed' | undefined
   /** 0 to 255; a job with a higher one is handed out first. It cannot be combined with `key`. */
   priority?: number | undefined

@@ -59,6 +59,39 @@ const shows = (pattern: RegExp, ...words: string[]) =>
 onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
   after(() => client.close(0))
 
+  test('names end with their jobs, keys take turns, and a dead job is reported, retried and cancelled', async (t) => {
+    const reports = await made<{ queue: string; n: number; error: string }>('export-reports')
+    const queue = await made<string>('fair-exports', { perKey: 2, deadTo: reports.name, attempts: 2, backoffMs: 0 })
+    const add = (dedupeUntil: 'taken' | 'closed') => queue.add(dedupeUntil, { dedupe: dedupeUntil, dedupeUntil })
+    const burst = await Promise.all([add('taken'), add('taken'), add('taken')])
+    assert.deepEqual([new Set(burst.map(({ n }) => n)).size, burst.filter(({ existed }) => existed).length], [1, 2])
+    await queue.addMany(['big', 'big', 'big', 'small'].map((key) => ({ payload: key, key })))
+    const { n } = await add('closed')
+    const [running, lasts, reported]: [Job<string>[], boolean[], unknown[]] = [[], [], []]
+    work(t, reports, ({ payload }) => reported.push(payload))
+    const handler = (job: Job<string>) => {
+      if (job.n === n && lasts.push(job.isLast) <= 2) throw new Error('no')
+      running.push(job)
+      return once(job.signal, 'abort')
+    }
+    work(t, queue, handler, 10)
+    await waitFor(() => reported.length > 0 && running.length >= 4, 'the report')
+    assert.deepEqual(running.map(({ payload }) => payload).sort(), ['big', 'big', 'small', 'taken'])
+    assert.deepEqual([lasts, reported], [[false, true], [{ queue: queue.name, n, error: 'no' }]])
+    assert.deepEqual([(await add('taken')).existed, (await add('closed')).n], [false, n])
+    await waitFor(async () => (await queue.counts()).dead === 1, 'the count')
+    await queue.retry(n)
+    const again = await waitFor(() => running.find((job) => job.n === n), 'the retry')
+    await queue.drop([n])
+    await waitFor(() => again.signal.aborted, 'the signal')
+    const next = await add('closed')
+    await waitFor(async () => (await queue.get({ dedupe: 'closed' }))?.n === next.n, 'the newest job with the name')
+    assert.deepEqual([next.existed, await queue.get({ dedupe: 'none' })], [false, undefined])
+    await queue.declare({ attempts: 3 })
+    const { per_key, dead_to, backoff_ms } = await view(queue.name)
+    assert.deepEqual([per_key, dead_to, backoff_ms], [undefined, undefined, 1000])
+  })
+
   test('one declaration types sender, worker, follow-up and result', async (t) => {
     const emails = await made<{ to: string }, string>('emails')
     const bills = await made<number>('bills')

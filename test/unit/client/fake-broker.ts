@@ -11,6 +11,18 @@ import { createRouter } from '../../support/router.ts'
 export type Answer = (envelope: Envelope) => Data | null
 export type Fake = { url: string; bodies: Envelope[][]; close(): void }
 
+export const leaseOf = (n: number, more: Data = {}): Data => ({
+  status: 'OK',
+  lease: n,
+  lease_ms: 60_000,
+  timestamp: 0,
+  until: 60_000,
+  jobs: [{ n, attempt: 1, payload: n }],
+  ...more,
+})
+
+export const refusal = (code: string, description: string): Data => ({ status: 'erro', code, description })
+
 /** What a broker and a server look like from outside; an answer of null is silence. */
 export async function fakeBroker(answer: Answer, at = 'tcp://127.0.0.1:*'): Promise<Fake> {
   const socket = createRouter()
@@ -33,11 +45,12 @@ export async function fakeBroker(answer: Answer, at = 'tcp://127.0.0.1:*'): Prom
 /** A client of such a broker. Both end with the test. */
 export async function connectToFake(t: TestContext, answer: Answer) {
   const fake = await fakeBroker(answer)
-  const client = connect({ broker: fake.url })
+  const warnings: string[] = []
+  const client = connect({ broker: fake.url, log: { warn: (_, text) => void warnings.push(text) } })
   t.after(async () => {
     await client.close(0)
     fake.close()
   })
   const sent = (service: string) => fake.bodies.flat().filter((one) => one.service === service)
-  return { client, sent, services: () => fake.bodies.flat().map(({ service }) => service) }
+  return { client, sent, warnings, services: () => fake.bodies.flat().map(({ service }) => service) }
 }

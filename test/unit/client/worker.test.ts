@@ -1,19 +1,8 @@
 /** When a worker makes its requests. The test plays the cluster, so it can hold an answer back. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Data } from '../../../src/protocol/envelope.ts'
 import { waitFor } from '../../support/wait.ts'
-import { connectToFake } from './fake-broker.ts'
-
-const leaseOf = (n: number, more: Data = {}): Data => ({
-  status: 'OK',
-  lease: n,
-  lease_ms: 60_000,
-  timestamp: 0,
-  until: 60_000,
-  jobs: [{ n, attempt: 1, payload: n }],
-  ...more,
-})
+import { connectToFake, leaseOf } from './fake-broker.ts'
 
 test('the next take follows the finish, and its job runs when that is answered', async (t) => {
   let takes = 0

@@ -16,6 +16,7 @@ import type { Warn } from '../../warnings.ts'
 import { checkOptions, JOB_OPTIONS } from '../options.ts'
 import { pack } from '../parts.ts'
 import { callUntilAnswered } from '../polling.ts'
+import type { Carrier } from '../tracing/carrier.ts'
 import type { StepOptions } from '../types.ts'
 import { StepResults } from './results.ts'
 import { type SenderHost, StepSender } from './sender.ts'
@@ -91,14 +92,20 @@ export class Steps {
     return false
   }
 
-  begin(name: string, queue: string, payload: unknown, options: StepOptions): Promise<unknown> {
+  begin(
+    name: string,
+    queue: string,
+    payload: unknown,
+    options: StepOptions,
+    trace: Carrier | null = null,
+  ): Promise<unknown> {
     const [step, { signal }] = [new Step(name, queue), this.#ended]
     if (this.#isSuspended) return step.promise
     this.#pending.add(step)
     if (signal.aborted) this.abort(signal.reason)
     else
       try {
-        this.#prepare(step, payload, options)
+        this.#prepare(step, payload, options, trace)
         if (!this.#senders.has(queue)) this.#senders.set(queue, new StepSender(queue, this.#senderHost))
         this.#senders.get(queue)!.add(step)
       } catch (error) {
@@ -161,7 +168,7 @@ export class Steps {
     this.abort(null)
   }
 
-  #prepare(step: Step, payload: unknown, options: StepOptions): void {
+  #prepare(step: Step, payload: unknown, options: StepOptions, trace: Carrier | null): void {
     const [{ name, queue }, { parent }] = [step, this.#senderHost]
     if (typeof name !== 'string' || typeof queue !== 'string' || queue === '')
       throw new TypeError("step needs a name and a queue, as in job.step('resize', client.queue('photos'), payload)")
@@ -174,7 +181,7 @@ export class Steps {
       )
     checkOptions(options, STEP_OPTIONS)
     try {
-      Object.assign(step, pack(payload, { ...options, dedupe: dedupeOf(parent, name) }))
+      Object.assign(step, pack(payload, { ...options, dedupe: dedupeOf(parent, name) }, '', trace))
     } catch (error) {
       throw asRefusal(error)
     }

@@ -1,0 +1,69 @@
+/** The spans of an add and of an attempt, with OpenTelemetry's names for messaging. */
+import { textOf } from '../../error-text.ts'
+import type { Job } from '../types.ts'
+import { type Context, contextOf, guarded, KINDS, registry, SPAN_KEY, type Span, STATUS_ERROR } from './api.ts'
+import { type Carrier, carrierOf, parentIn } from './carrier.ts'
+
+const MESSAGE_ID = 'messaging.message.id'
+
+export const isTracing = (): boolean => registry()?.trace !== undefined
+
+const activeContext = (): Context => registry()?.context?.active() ?? contextOf()
+
+function startSpan(operation: keyof typeof KINDS, queue: string, more: object, parent: Context): Span | null {
+  const attributes = {
+    'messaging.system': 'compasso',
+    'messaging.destination.name': queue,
+    'messaging.operation.name': operation,
+    'messaging.operation.type': operation,
+    ...more,
+  }
+  const options = { kind: KINDS[operation], attributes }
+  return guarded(() => registry()!.trace!.getTracer('compasso').startSpan(`${operation} ${queue}`, options, parent))
+}
+
+export function endSpan(span: Span, failure?: { error: unknown }): void {
+  if (failure !== undefined)
+    guarded(() => {
+      const message = textOf(failure.error)
+      span.setStatus({ code: STATUS_ERROR, message })
+      span.recordException(failure.error instanceof Error ? failure.error : message)
+    })
+  guarded(() => span.end())
+}
+
+/** Calls `send` at once, with the trace for its jobs. @param count the number of jobs, if they are a list */
+export async function traceSend<Added extends { n: number } | unknown[]>(
+  queue: string,
+  count: number | undefined,
+  send: (carrier: Carrier | null) => Promise<Added>,
+): Promise<Added> {
+  const more = count === undefined ? {} : { 'messaging.batch.message_count': count }
+  const span = startSpan('send', queue, more, activeContext())
+  if (span === null) return send(null)
+  try {
+    const added = await send(guarded(() => carrierOf(span.spanContext())))
+    if ('n' in added) guarded(() => span.setAttribute(MESSAGE_ID, String(added.n)))
+    endSpan(span)
+    return added
+  } catch (error) {
+    endSpan(span, { error })
+    throw error
+  }
+}
+
+/** The active context is not its parent: that belongs to whatever has started the worker, or to another job. */
+export function startAttemptSpan(queue: string, { n, attempt, meta }: Job): Span | null {
+  const parent = parentIn(meta ?? {})
+  const context = contextOf(parent ? { [SPAN_KEY]: { spanContext: () => parent, isRecording: () => false } } : {})
+  return startSpan('process', queue, { [MESSAGE_ID]: String(n), 'compasso.attempt': attempt }, context)
+}
+
+export function runInSpan(span: Span, run: () => unknown): unknown {
+  const manager = registry()?.context
+  return manager === undefined ? run() : manager.with(contextOf({ [SPAN_KEY]: span }), run)
+}
+
+/** The trace for a step or follow-up: the span that the handler has made active, or else that of its attempt. */
+export const carrierWithin = (attempt: Span): Carrier | null =>
+  guarded(() => carrierOf(((activeContext().getValue(SPAN_KEY) as Span | undefined) ?? attempt).spanContext()))

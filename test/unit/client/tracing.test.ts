@@ -1,0 +1,119 @@
+/** Tracing with the real SDK, which registers itself in `globalThis`. The test plays the cluster. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { context, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
+import { BasicTracerProvider, type ReadableSpan, type SpanProcessor } from '@opentelemetry/sdk-trace-base'
+import type { Handler } from '../../../src/client/client.ts'
+import type { Data } from '../../../src/protocol/envelope.ts'
+import { LIMITS } from '../../../src/protocol/limits.ts'
+import { waitFor } from '../../support/wait.ts'
+import { type Answer, connectToFake, leaseOf, refusal } from './fake-broker.ts'
+
+const ADDED = { n: 7, ns: [7], existed: [], after: 0 }
+const REMOTE = { traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`, tracestate: 'x=1,y=2' }
+
+function startSdk(t: TestContext, more: Partial<SpanProcessor> = {}): ReadableSpan[] {
+  const spans: ReadableSpan[] = []
+  const processor = { onStart() {}, onEnd: (span: ReadableSpan) => void spans.push(span), ...more } as SpanProcessor
+  trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [processor] }))
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
+  t.after(() => {
+    trace.disable()
+    context.disable()
+  })
+  return spans
+}
+
+const inSpan = <Value>(name: string, run: () => Value): Promise<Value> =>
+  trace.getTracer('test').startActiveSpan(name, (span) => Promise.resolve(run()).finally(() => span.end()))
+const headerOf = (span: ReadableSpan) => `00-${span.spanContext().traceId}-${span.spanContext().spanId}-01`
+const metasOf = (jobs: unknown) => (jobs as Data[]).map(({ meta }) => meta)
+
+/** Runs one job, in a worker that starts within another trace. */
+async function runJob(t: TestContext, { meta, level }: Data, handler: Handler, answer: Answer = () => ADDED) {
+  const takes = [leaseOf(1, { level, jobs: [{ n: 1, attempt: 1, channel: 'q', payload: 1, meta }] })]
+  const { client, sent } = await connectToFake(t, (request) => {
+    if (request.service === 'step:wait') return null
+    return request.service === 'queue.take' ? (takes.shift() ?? null) : answer(request)
+  })
+  trace.getTracer('test').startActiveSpan('start-up', () => client.work('q', handler))
+  await waitFor(() => sent('queue.finish').length > 0, 'the outcome')
+  return sent
+}
+
+test('without a provider, a job gets no meta', async (t) => {
+  const { client, sent } = await connectToFake(t, () => ADDED)
+  await inSpan('request', () => client.queue('q').add(1))
+  assert.equal('meta' in sent('enqueue')[0]!.data, false)
+})
+
+test("adds carry their span, unless the sender's meta has a trace or no room", async (t) => {
+  const { client, sent } = await connectToFake(t, () => ADDED)
+  const [spans, queue] = [startSdk(t), client.queue('q')]
+  const full = { a: 'x'.repeat(LIMITS.meta.bytes - 20) }
+  await inSpan('request', () => queue.add(1))
+  await queue.addMany([Object.freeze({ a: 1 }), REMOTE, full].map((meta) => ({ payload: 1, meta })))
+  const [[one, request, many], [first, second]] = [spans, sent('enqueue')]
+  assert.deepEqual(
+    [one!.name, one!.kind, one!.parentSpanContext],
+    ['send q', SpanKind.PRODUCER, request!.spanContext()],
+  )
+  assert.deepEqual(first!.data.meta, { traceparent: headerOf(one!) })
+  assert.deepEqual(metasOf(second!.data.jobs), [{ a: 1, traceparent: headerOf(many!) }, REMOTE, full])
+})
+
+test('a cluster that has no meta yet gets the add again, with the same id and without the trace', async (t) => {
+  startSdk(t)
+  const early = { ...refusal('unavailable', 'meta needs level 9 of the rules'), retriable: true }
+  for (const answer of [refusal('bad_request', 'data: unknown field "meta"'), early]) {
+    const { client, sent } = await connectToFake(t, ({ data }) => (data.meta ? answer : ADDED))
+    assert.equal((await client.queue('q').add(1)).n, 7)
+    assert.equal(new Set(sent('enqueue').map(({ id }) => id)).size, 1)
+  }
+})
+
+test("a handler continues its job's trace, and passes it to steps and follow-ups", async (t) => {
+  const spans = startSdk(t)
+  const sent = await runJob(t, { meta: REMOTE, level: 16 }, async (job) => {
+    await inSpan('own', () => void job.step('s', { name: 'other' } as never, 1))
+    job.send('next', 1)
+  })
+  const [own, attempt] = spans
+  assert.deepEqual(
+    [attempt!.name, attempt!.kind, attempt!.parentSpanContext?.spanId, own!.spanContext().traceId],
+    ['process q', SpanKind.CONSUMER, 'b'.repeat(16), 'a'.repeat(32)],
+  )
+  assert.deepEqual(metasOf(sent('step:add')[0]!.data.jobs), [{ ...REMOTE, traceparent: headerOf(own!) }])
+  assert.deepEqual(metasOf(sent('queue.finish')[0]!.data.send), [{ ...REMOTE, traceparent: headerOf(attempt!) }])
+})
+
+test('a job with an invalid trace begins a new one, which shows its failure', async (t) => {
+  const spans = startSdk(t)
+  await runJob(t, { meta: { traceparent: 5 } }, () => Promise.reject(new Error('no')))
+  assert.deepEqual(
+    spans.map(({ parentSpanContext, status, events }) => [parentSpanContext, status, events[0]?.name]),
+    [[undefined, { code: SpanStatusCode.ERROR, message: 'no' }, 'exception']],
+  )
+})
+
+test('follow-ups go without the trace if the cluster may be too old, or if they are too large with it', async (t) => {
+  startSdk(t)
+  const handler: Handler = (job) => job.send('next', 1)
+  const old = await runJob(t, {}, handler)
+  assert.deepEqual(metasOf(old('queue.finish')[0]!.data.send), [undefined])
+  const sent = await runJob(t, { level: 16 }, handler, ({ data }) =>
+    metasOf(data.send ?? [])[0] ? refusal('too_large', 'too long') : {},
+  )
+  const first = sent('queue.finish')[0]!
+  const { data } = await waitFor(() => sent('queue.finish').find(({ id }) => id !== first.id), 'the next finish')
+  assert.deepEqual(data.send, [{ channel: 'next', payload: 1 }])
+})
+
+for (const hook of ['onStart', 'onEnd'])
+  test(`a span processor whose ${hook} throws affects no job`, async (t) => {
+    startSdk(t, { [hook]: ({ name }: ReadableSpan) => assert.equal(name, 'start-up') })
+    assert.equal((await (await connectToFake(t, () => ADDED)).client.queue('q').add(1)).n, 7)
+    const sent = await runJob(t, {}, () => 5)
+    assert.deepEqual(sent('queue.finish')[0]!.data.done, [{ n: 1, result: 5 }])
+  })
