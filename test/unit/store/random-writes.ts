@@ -72,7 +72,7 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
   }),
   play: (random) => ({ user: name(random), track: track(random) }),
   serve: (random) => ({ name: random.pick(['resize', 'mail']), summary: random.text(), schema: { type: 'object' } }),
-  'queue.set'(random) {
+  'queue.set'(random, { level }) {
     if (random.chance(0.2)) return { queue: BRIEF, keep_ms: 3_600_000, deletable: true }
     const name = queue(random)
     return {
@@ -82,8 +82,8 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
       from: random.pick([0, 'last']),
       lease_ms: 5000,
       attempts: random.between(1, 3),
-      ...(random.chance(0.2) ? { serial: true, per_key: 0 } : { serial: false, per_key: random.between(0, 2) }),
-      dead_to: random.pick([null, 's']),
+      serial: random.chance(0.2),
+      ...(level === NEWEST_LEVEL && random.pick([{ per_key: 0 }, { per_key: 2 }, { dead_to: 's' }])),
     }
   },
   enqueue(random) {
