@@ -1,6 +1,6 @@
 /** Takes the opening programs from each page of docs/guide, and runs them on a real cluster. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
@@ -19,13 +19,18 @@ const pages = readdirSync(GUIDE).filter((page) => !TESTED_ELSEWHERE.includes(pag
 const run = promisify(execFile)
 const project = mkdtempSync(join(tmpdir(), 'compasso-guide-'))
 const noPython = packageIsMissing()
+const lacksSdk = (): string | false =>
+  !process.env.CI &&
+  spawnSync(PYTHON, ['-c', 'import opentelemetry.sdk']).status !== 0 &&
+  'opentelemetry-sdk is not installed'
 let cluster: Cluster
 
 before(async () => {
   const modules = join(project, 'node_modules')
   mkdirSync(join(modules, '.bin'), { recursive: true })
   for (const name of ['compasso-client', 'compasso-cluster']) symlinkSync(CHECKOUT, join(modules, name))
-  for (const name of ['amqplib', '@types']) symlinkSync(join(CHECKOUT, 'node_modules', name), join(modules, name))
+  for (const name of ['amqplib', '@types', '@opentelemetry'])
+    symlinkSync(join(CHECKOUT, 'node_modules', name), join(modules, name))
   symlinkSync(PROGRAM, join(modules, '.bin', 'compasso'))
   cluster = await startCluster({ env: { AMQP_PORT: '5672' } })
   await cluster.ready
@@ -68,7 +73,8 @@ for (const page of pages) {
     await assertOutput(page, process.execPath, 'example.mjs')
   })
 
-  test(`the Python program of ${page} prints what the page shows`, { skip: noPython }, () =>
+  const skip = noPython || (page === 'tracing.md' && lacksSdk())
+  test(`the Python program of ${page} prints what the page shows`, { skip }, () =>
     assertOutput(page, PYTHON, '-c', blockOf(page, 'python')),
   )
 }
