@@ -50,6 +50,19 @@ test('a job whose worker is killed is done by the next one, and its output is se
   assert.equal((await second.ended).code, 130)
 })
 
+test('a worker waits for its queue and knows a last attempt, and the flags for names and keys arrive', async (t) => {
+  const worker = startCommand(['work', 'late', '--wait-for-queue', '--', 'printenv', 'COMPASSO_IS_LAST'], env)
+  t.after(() => worker.child.kill('SIGKILL'))
+  await worker.printed('does not exist yet')
+  await done('channel late-reports')
+  await done('queue set late --attempts 1 --per-key 2 --dead-to late-reports')
+  await shows('queues --json', /"per_key": ?2,\s*"dead_to": ?"late-reports"/)
+  const add = 'enqueue late 1 --dedupe a --dedupe-until closed --wait'
+  assert.equal(await done(add), '1')
+  await done('queue set late --replace')
+  assert.equal(await done(add), '0')
+})
+
 test('dead jobs are listed with their errors as plain text, and can be retried and dropped', async (t) => {
   await done('queue set fragile')
   const [a, b] = (await done('enqueue fragile', '1\n2\n')).split('\n')
@@ -139,7 +152,7 @@ test("a command gets its job's meta, reports progress, and does not repeat a ste
 
 test('a mistake is explained', async () => {
   const cases: [string, number, RegExp][] = [
-    ['work nothing -- cat', 1, /no queue "nothing".* queue set NAME/],
+    ['work nothing -- cat', 1, /no queue "nothing"; --wait-for-queue .* queue set NAME/],
     ['work emails --send nowhere -- cat', 1, /no channel "nowhere"/],
     ['enqueue emails hello', 2, /the payload .*JSON/],
     ['enqueue emails 1 --due tomorrow', 2, /must be a time such as/],

@@ -55,7 +55,7 @@ export function addWork(program: Command): void {
 /** The library's advice for a missing queue names its own option. */
 function rethrowWithFlag(error: unknown): never {
   if (!isNoQueue(error)) throw error
-  const description = `${error.description.replace(/; to wait for it, .*$/, '')}; --wait-for-queue waits for it`
+  const description = `${error.description.replace(/; queue\.set makes one.*$/, '')}; --wait-for-queue waits for it`
   throw new CallError(error.code, description, false, error.reason)
 }
 
