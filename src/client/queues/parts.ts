@@ -30,10 +30,8 @@ export function pack(payload: unknown, options: SendOptions, path = '', trace: C
     fields[name] = capture(fields[name], path + name)
     bytes += name.length + encodeExactly(fields[name]).length
   }
-  if (trace !== null) {
-    addTrace(fields, trace)
-    bytes += encodeExactly(trace).length
-  }
+  // It is not counted, so that a list keeps its parts, which are all or nothing. A part that is too long is halved.
+  if (trace !== null) addTrace(fields, trace)
   fields.payload = encoded
   return { fields, bytes }
 }
