@@ -8,15 +8,18 @@ from ._job import Job
 from ._queue import AddedJob, Queue
 from ._serving import Serving
 from ._subscription import Subscription
+from ._views import Counts, JobStatus
 from ._worker import Worker
 
 __all__ = [
     "AddedJob",
     "CallError",
     "Client",
+    "Counts",
     "Data",
     "Job",
     "JobError",
+    "JobStatus",
     "NewJob",
     "Queue",
     "Serving",

@@ -25,6 +25,10 @@ FEATURES = {
     "linked_steps": Feature(12),
     "ahead": Feature(13, r"queue\.take ahead"),
     "large_values": Feature(14, r"upload:(begin|piece|end|read)"),
+    # From this level on, a take also says whether its job is in its last attempt.
+    "fair_jobs": Feature(
+        16, r"(enqueue|send) dedupe_until|schedule\.set dedupe(_until)?|queue\.set (per_key|dead_to|replace)"
+    ),
 }
 
 

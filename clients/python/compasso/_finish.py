@@ -53,7 +53,12 @@ def _is_of_all(refusal: CallError) -> bool:
 def finish(outcomes: list[Outcome], is_serial: bool, refusals: Refusals) -> Finishing:
     """Adds each outcome that does not count to `refusals`."""
     refusal = yield _fields(outcomes)
+    if refusal is not None and refusal.code == "too_large" and len(outcomes) == 1 and outcomes[0].job._given_metas:
+        [traced] = outcomes
+        refusal = yield _fields([traced._replace(send=list(map(traced.job._without_trace, traced.send)))])
     if refusal is None:
+        for outcome in outcomes:
+            outcome.job._is_done = outcome.kind == "done"
         return True
     is_of_all = _is_of_all(refusal)
     if len(outcomes) > 1 and not is_of_all:

@@ -1,17 +1,21 @@
 """What the handles of a queue for threads and for asyncio share. A handle only makes calls."""
 
 import re
+import unicodedata
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from ._calls import DEADLINE_MS, Brokers
 from ._codec import Data, Fields, encode, encode_fields, join_list
 from ._errors import CallError
 from ._generics import Payload, Result
 from ._large.call import WholeCall
+from ._level import has_feature
 from ._options import JobOptions, ScheduleOptions, Settings, job_fields, schedule_fields, setting_fields
 from ._plans import Ask, Plan
+from ._tracing import start_send
+from ._views import Counts, JobStatus
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -25,6 +29,7 @@ PART_BYTES = 300 * 1024
 LINE_BYTES = 200
 # An RPC worker may have one of these names.
 SHARED = ("queue.purge", "schedule.delete", "schedule.set")
+OF_ANY_REPLY = ("status", "timestamp", "clock")
 
 
 class NewJob(Generic[Payload]):
@@ -54,16 +59,38 @@ class BaseQueue(Generic[Payload, Result]):
     def _set(self, settings: Settings) -> Plan[Data]:
         return self._call("queue.set", {"queue": self.name, **setting_fields(settings)})
 
-    def _add(self, job: NewJob[Payload], make: Callable[[int, bool], Added]) -> Plan[Added]:
+    def _declare(self, settings: Settings) -> Plan[Data]:
+        return self._call("queue.set", {"queue": self.name, **setting_fields(settings), "replace": True})
+
+    def _add(self, job: Data) -> Plan[tuple[int, bool]]:
+        if (span := start_send(self.name)) is None:
+            return (yield from self._send(job))
+        with span:
+            takes_meta = yield from has_feature(self._brokers(), "job_fields")
+            n, existed = yield from self._send(span.carry(job) if takes_meta else job)
+            span.note("messaging.message.id", str(n))
+            return n, existed
+
+    def _send(self, job: Data) -> Plan[tuple[int, bool]]:
         # Only the form for many jobs says which job has the name.
-        if "dedupe" in job._fields:
-            return (yield from self._add_many([job], make))[0]
-        reply = yield from self._call("enqueue", {"channel": self.name, **job._fields})
-        return make(reply["n"], False)
+        if "dedupe" in job:
+            return (yield from self._send_many([job], lambda n, existed: (n, existed)))[0]
+        reply = yield from self._call("enqueue", {"channel": self.name, **job})
+        return reply["n"], False
 
     def _add_many(self, jobs: Iterable[NewJob[Payload]], make: Callable[[int, bool], Added]) -> Plan[list[Added]]:
+        fields = (_fields_of(job, index) for index, job in enumerate(jobs))
+        if (span := start_send(self.name)) is None:
+            return (yield from self._send_many(fields, make))
+        # Every cluster that takes a list of jobs takes `meta` too.
+        with span:
+            added = yield from self._send_many(map(span.carry, fields), make)
+            span.note("messaging.batch.message_count", len(added))
+            return added
+
+    def _send_many(self, jobs: Iterable[Data], make: Callable[[int, bool], Added]) -> Plan[list[Added]]:
         # Nothing is sent if any job cannot be encoded.
-        encoded = [_encode_job(job, index) for index, job in enumerate(jobs)]
+        encoded = [encode(job, f"the job at index {index}") for index, job in enumerate(jobs)]
         added: list[Added] = []
         try:
             for part in parts_of(encoded):
@@ -102,14 +129,47 @@ class BaseQueue(Generic[Payload, Result]):
     def _unschedule(self, name: str) -> Plan[Data]:
         return self._call("schedule.delete", {"schedule": name, "channel": self.name})
 
+    def _get(self, n: int | None, dedupe: str | None) -> Plan[JobStatus | None]:
+        if (n is None) == (dedupe is None):
+            raise TypeError('get needs either a number or a name, as in get(job.n) or get(dedupe="welcome ana")')
+        which: Data = {"n": n} if dedupe is None else {"dedupe": dedupe}
+        try:
+            reply = yield from self._call("queue.job", {"queue": self.name, **which})
+        except CallError as error:
+            if error.code in ("not_found", "expired") and error.reason != "unknown_queue":
+                return None
+            raise
+        return cast(JobStatus, {name: value for name, value in reply.items() if name not in OF_ANY_REPLY})
+
+    def _counts(self) -> Plan[Counts]:
+        request = {"queue": self.name}
+        # Older servers ignore `queue`, and list all.
+        while True:
+            page = yield from self._call("queues", request)
+            views = {view["queue"]: view for view in page["queues"]}
+            if view := views.get(self.name) or views.get(unicodedata.normalize("NFC", self.name)):
+                return cast(Counts, {name: view[name] for name in Counts.__annotations__})
+            if page["next"] is None:
+                break
+            request["after"] = page["next"]
+        # This refusal says whether the queue or the right is missing.
+        yield from self._call("queue.jobs", {"queue": self.name, "limit": 1})
+        raise CallError("not_found", f"there is no queue {self.name!r}", False, "unknown_queue")
+
+    def _manage(self, action: str, jobs: int | Iterable[int]) -> Plan[None]:
+        if isinstance(jobs, str | bytes) or not isinstance(jobs, int | Iterable):
+            raise TypeError(f"{action} needs the number of a job, or a list of numbers, got {jobs!r}")
+        if numbers := [jobs] if isinstance(jobs, int) else list(jobs):
+            yield from self._call(f"queue.{action}", {"queue": self.name, "jobs": numbers})
+
     def _purge(self) -> Plan[Data]:
         return self._call("queue.purge", {"queue": self.name})
 
 
-def _encode_job(job: NewJob[Any], index: int) -> bytes:
+def _fields_of(job: NewJob[Any], index: int) -> Data:
     if not isinstance(job, NewJob):
         raise TypeError(f"add_many needs jobs such as NewJob(payload), got a {type(job).__name__} at index {index}")
-    return encode(job._fields, f"the job at index {index}")
+    return job._fields
 
 
 def parts_of(jobs: list[bytes]) -> Iterator[list[bytes]]:

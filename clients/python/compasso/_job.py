@@ -6,10 +6,11 @@ import os
 import threading
 import unicodedata
 from collections.abc import Callable, Sequence
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, cast
 
 from ._calls import Brokers
-from ._codec import Data, encode
+from ._codec import Data, encode, join_map, split_map
 from ._errors import CallError, FinalStepError, JobError, forked, log, text_of, ungrouped
 from ._flag import Flag
 from ._generics import Next, NextResult, Payload, PayloadOf
@@ -21,6 +22,7 @@ from ._stacks import with_stack
 from ._steps.step import Parent, Step, dedupe_of
 from ._steps.steps import Steps
 from ._threads import Task
+from ._tracing import Span, start_attempt
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -37,12 +39,21 @@ class Origin(NamedTuple):
     progress: Progress
     is_linked: bool
     """Whether the cluster links steps to their parents."""
+    is_last: bool | None
+    """None if the cluster does not say whether this is the last attempt."""
+    warn_of_last: Task
     on_step_wait: Task
     on_step_failure: Callable[[CallError], None]
 
 
 class BaseJob(Generic[Payload]):
     """What the jobs for threads and for asyncio share."""
+
+    _has_own_task = False
+    _span: Span | None = None
+    """The span of the attempt, if its steps and follow-ups can carry a trace."""
+    _is_done = False
+    """Whether the cluster has accepted its result."""
 
     def __init__(self, item: Data, lease: int, origin: Origin | None = None) -> None:
         self.n: int = item["n"]
@@ -70,9 +81,18 @@ class BaseJob(Generic[Payload]):
         self._steps: Steps | None = None
         self._lock = threading.Lock()
         self._send: list[bytes] = []
+        self._given_metas: dict[bytes, bytes | None] = {}
+        """For each `meta` of a follow-up that has got a trace: what the handler has given."""
         self._unsendable: CallError | None = None
         self._has_ended = False
         self._pid = os.getpid()
+
+    @cached_property
+    def is_last(self) -> bool:
+        """Whether a failure of this attempt makes the job dead."""
+        if self._origin is not None and self._origin.is_last is None:
+            self._origin.warn_of_last()
+        return self._origin is not None and self._origin.is_last is True
 
     def send(self, channel: str, payload: Any, **options: "Unpack[JobOptions]") -> None:
         """Adds a follow-up, with the options of `Queue.add`.
@@ -82,7 +102,10 @@ class BaseJob(Generic[Payload]):
         self._check_running("send anything")
         follow_up = {"channel": channel, **job_fields(payload, options)}
         try:
-            self._send.append(encode(follow_up, "a follow-up"))
+            traced = self._with_trace(follow_up)
+            self._send.append(encode(traced, "a follow-up"))
+            if traced is not follow_up:
+                self._given_metas[encode(traced["meta"])] = encode(follow_up["meta"]) if "meta" in follow_up else None
         except CallError as error:
             self._unsendable = self._unsendable or error
 
@@ -104,6 +127,15 @@ class BaseJob(Generic[Payload]):
             if self._origin is not None:
                 self._origin.progress.report(self.n, plain)
 
+    def _with_trace(self, job: Data) -> Data:
+        return job if self._span is None else self._span.innermost().carry(job)
+
+    def _without_trace(self, follow_up: bytes) -> bytes:
+        fields = split_map(follow_up)
+        if fields.get("meta") in self._given_metas and (given := self._given_metas[fields.pop("meta")]):
+            fields["meta"] = given
+        return join_map(fields)
+
     def _origin_of_steps(self) -> Origin:
         if self._origin is None:
             raise RuntimeError(f"job {self.n} cannot begin a step, because no worker has taken it")
@@ -118,7 +150,8 @@ class BaseJob(Generic[Payload]):
             raise ValueError(f"step {name!r} needs another queue: parents that wait could take all places of their own")
         job = {"dedupe": dedupe_of(self.n, own_queue, name), **job_fields(payload, options, StepOptions)}
         encode(queue.name, f"the queue of step {name!r}")
-        step.queue, step.encoded = queue.name, encode(job, f"step {name!r}")
+        # A replay compares only queue and payload, so each attempt may have another trace.
+        step.queue, step.encoded = queue.name, encode(self._with_trace(job), f"step {name!r}")
 
     def _open_steps(self) -> Steps:
         origin = self._origin_of_steps()
@@ -189,13 +222,35 @@ class Outcome(NamedTuple):
     kind: Literal["done", "failed", "released"]
     entry: bytes
     send: Sequence[bytes] = ()
+    result: Any = None
 
 
-def attempt(handler: Callable[[Any], Any], job: BaseJob, following: int) -> Plan[tuple[Outcome, BaseException | None]]:
+Attempting = Plan[tuple[Outcome, BaseException | None]]
+
+
+def attempt(handler: Callable[[Any], Any], job: BaseJob, following: int) -> Attempting:
     """Runs the handler. Returns the outcome, and the error if that is a failure.
 
     Raises TypeError if the result is a coroutine, as behind a decorator. That is not the job's fault.
     """
+    if job._origin is None or (span := start_attempt(job._origin.queue, job._item)) is None:
+        return _attempt(handler, job, following)
+    # Either proves that the cluster knows `meta`.
+    if job._origin.is_linked or job.meta is not None:
+        job._span = span
+    return _within(span, _attempt(partial(span.run, handler, job._has_own_task), job, following))
+
+
+def _within(span: Span, attempting: Attempting) -> Attempting:
+    with span:
+        outcome, error = yield from attempting
+        # A job that a stop releases has not failed.
+        if error is not None and not (isinstance(error, CallError) and error.code == "closed"):
+            span.fail(error)
+        return outcome, error
+
+
+def _attempt(handler: Callable[[Any], Any], job: BaseJob, following: int) -> Attempting:
     try:
         result, error = yield Invoke(handler, job, job._over, following)
         error = yield from job._end_handler(error)
@@ -214,7 +269,7 @@ def attempt(handler: Callable[[Any], Any], job: BaseJob, following: int) -> Plan
         if job._unsendable is not None:
             raise job._unsendable
         entry = {"n": job.n} if result is None else {"n": job.n, "result": result}
-        return Outcome(job, "done", encode(entry, "the result"), job._send), None
+        return Outcome(job, "done", encode(entry, "the result"), job._send, result), None
     except CallError as refusal:
         return unstorable(job, refusal)
 

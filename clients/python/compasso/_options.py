@@ -13,7 +13,7 @@ Duration = float | timedelta
 
 class StepOptions(TypedDict, total=False):
     key: str | None
-    """Jobs with the same key run one at a time, in order."""
+    """Jobs with the same key run one at a time, in order, unless the queue has `per_key`."""
     delay_ms: Duration | None
     due: float | str | datetime | None
     """A number is in milliseconds since 1970, and a datetime without a zone is in this machine's."""
@@ -26,6 +26,8 @@ class StepOptions(TypedDict, total=False):
 class JobOptions(StepOptions, total=False):
     dedupe: str | None
     """A name for the job. Its channel takes no second one with this name."""
+    dedupe_until: Literal["taken", "closed"] | None
+    """The name is free again when a worker has taken the job, or when it is done or dropped."""
 
 
 class Rate(TypedDict, total=False):
@@ -34,12 +36,14 @@ class Rate(TypedDict, total=False):
 
 
 class Settings(TypedDict, total=False):
-    """Those that are left out stay as they are. For the limits, 0 means none."""
+    """For the limits, 0 means none."""
 
     attempts: int | None
     backoff_ms: Duration | None
     concurrency: int | None
     """How many jobs all workers together may have at once."""
+    dead_to: str | None
+    """A channel that gets a job `{queue, n, error}` for each dead job; "" means none."""
     from_: int | Literal["last"] | None
     """For a new queue: the position after which it begins."""
     keep_ms: Duration | None
@@ -48,6 +52,8 @@ class Settings(TypedDict, total=False):
     limit: int | None
     """With so many open jobs, further ones are refused with `full`."""
     paused: bool | None
+    per_key: int | None
+    """So many jobs of a key may run at once, and the keys take turns."""
     rate: Rate | None
     """All workers together get at most `max` jobs in any `per_ms`."""
     serial: bool | None
@@ -61,6 +67,10 @@ class ScheduleOptions(TypedDict, total=False):
     """An IANA name or a `ZoneInfo` for `cron`; UTC by default."""
     every_ms: Duration | None
     """Instead of `cron`: a period, whose times are its multiples since 1970."""
+    dedupe: str | None
+    """With `dedupe_until`: the name of its jobs; by default that of the schedule."""
+    dedupe_until: Literal["taken", "closed"] | None
+    """The schedule adds no job until a worker has taken its last one, or until that is done or dropped."""
     key: str | None
     overlap: bool | None
     """With False, the schedule adds no job until its last one is finished or dead."""

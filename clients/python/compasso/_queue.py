@@ -11,8 +11,9 @@ from ._calls import Brokers
 from ._generics import Payload, Result
 from ._handle import BaseQueue, NewJob
 from ._job import Job
-from ._options import JobOptions, ScheduleOptions, Settings
+from ._options import JobOptions, ScheduleOptions, Settings, job_fields
 from ._plans import follow
+from ._views import Counts, JobStatus
 from ._worker import Worker
 
 if TYPE_CHECKING:
@@ -35,6 +36,8 @@ class QueueClient(Protocol):
         ahead: bool,
         name: str | None,
         on_error: Callable[[BaseException, Job], None] | None,
+        on_done: Callable[[Any, Job], None] | None,
+        wait_for_queue: bool,
     ) -> Worker: ...
 
     def result(self, queue: str, n: int, *, deadline_ms: float | timedelta) -> Any: ...
@@ -51,9 +54,13 @@ class Queue(BaseQueue[Payload, Result]):
         """Makes the queue, or changes the settings that are given. It is safe to call at every start."""
         follow(self._set(settings))
 
+    def declare(self, **settings: "Unpack[Settings]") -> None:
+        """Like `set`, but the settings that are left out return to their defaults. A pause stays."""
+        follow(self._declare(settings))
+
     def add(self, payload: Payload, **options: "Unpack[JobOptions]") -> "AddedJob[Result]":
         """Adds a job. If its `dedupe` is in use, it adds nothing, and returns the job that has it."""
-        return follow(self._add(NewJob(payload, **options), partial(AddedJob, self)))
+        return AddedJob(self, *follow(self._add(job_fields(payload, options))))
 
     def add_many(self, jobs: Iterable[NewJob[Payload]]) -> "list[AddedJob[Result]]":
         """Adds jobs in their order. A long or large list is sent in parts, and only each part is all or nothing.
@@ -71,10 +78,20 @@ class Queue(BaseQueue[Payload, Result]):
         ahead: bool = False,
         name: str | None = None,
         on_error: Callable[[BaseException, Job[Payload]], None] | None = None,
+        on_done: Callable[[Result, Job[Payload]], None] | None = None,
+        wait_for_queue: bool = False,
     ) -> Worker:
         """See `Client.work`."""
         return self._client.work(
-            self.name, handler, concurrency=concurrency, batch=batch, ahead=ahead, name=name, on_error=on_error
+            self.name,
+            handler,
+            concurrency=concurrency,
+            batch=batch,
+            ahead=ahead,
+            name=name,
+            on_error=on_error,
+            on_done=on_done,
+            wait_for_queue=wait_for_queue,
         )
 
     def result(self, n: int, *, deadline_ms: float | timedelta = math.inf) -> Result:
@@ -92,6 +109,22 @@ class Queue(BaseQueue[Payload, Result]):
     def unschedule(self, name: str) -> None:
         """Deletes a schedule of this queue. Raises CallError `not_found` if there is none."""
         follow(self._unschedule(name))
+
+    def get(self, n: int | None = None, *, dedupe: str | None = None) -> JobStatus | None:
+        """The state of a job, or of the newest one with this `dedupe`. None if it is unknown, erased or expired."""
+        return follow(self._get(n, dedupe))
+
+    def counts(self) -> Counts:
+        """How many jobs are in each state."""
+        return follow(self._counts())
+
+    def drop(self, jobs: int | Iterable[int]) -> None:
+        """Cancels open jobs, also running ones. If one is not open, it raises `not_found`, and drops none."""
+        follow(self._manage("drop", jobs))
+
+    def retry(self, jobs: int | Iterable[int]) -> None:
+        """Makes open jobs, such as dead ones, due at once with all their attempts. It fails as `drop` does."""
+        follow(self._manage("retry", jobs))
 
     def purge(self) -> None:
         """Drops all jobs that no worker has."""

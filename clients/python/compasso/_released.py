@@ -22,7 +22,7 @@ SENTENCES = (
 
 def with_needed_level(service: str, error: CallError) -> CallError:
     """Adds the level to the refusal of a server that does not know a service or field yet."""
-    found = re.match(r'(?:data|(send)\.\d+): unknown field "(\w+)"', error.description)
+    found = re.match(r'(?:data|jobs\.\d+|(send)\.\d+): unknown field "(\w+)"', error.description)
     send, field = found.groups() if found else (None, None)
     name = service if error.code == "unknown_service" else f"{send or service} {field}"
     level = level_needed_by(name)

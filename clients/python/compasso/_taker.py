@@ -12,14 +12,14 @@ The servers give none to a take that says `busy`, and answer `alone` when one is
 import math
 import time
 from collections.abc import Callable
-from functools import partial
+from functools import cache, partial
 
 from ._ahead import plan_ahead
 from ._budget import MOST_HOLDERS
 from ._calls import Brokers, Call, Pace
 from ._codec import Data, Fields, encode, encode_fields
-from ._errors import CallError
-from ._features import stated_level, supports
+from ._errors import CallError, log
+from ._features import FEATURES, stated_level, supports
 from ._job import MakeJob
 from ._lease import Lease
 from ._loop import Loop, Timer
@@ -34,6 +34,9 @@ SUSPECT_PAUSE_SECONDS = 1
 SUSPECT_WAIT_SECONDS = 60
 # After an older server has refused `sequential`, takes go without it for so long.
 UPGRADE_SECONDS = 60
+NO_QUEUE_PAUSE_SECONDS = 1
+NO_QUEUE = "queue %r does not exist yet, and the worker waits for it"
+NO_LAST = "queue %r: job.is_last may be false in a last attempt, because it needs level %d of the rules"
 
 # The leases of the suspects that each process runs.
 _suspects: dict[Loop, set[Lease]] = {}
@@ -47,6 +50,7 @@ class Taker:
         concurrency: int,
         *,
         ahead: bool,
+        wait_for_queue: bool,
         on_lease: Callable[[Lease], None],
         make_job: MakeJob,
         on_settled: Callable[[Lease], None],
@@ -61,6 +65,10 @@ class Taker:
         self._batch: int = request["max"]
         self._brokers = brokers
         self._queue = request["queue"]
+        self._waits_for_queue = wait_for_queue
+        # A worker gives each of these warnings once.
+        self._warn_of_queue = cache(partial(brokers.loop.warn, NO_QUEUE, self._queue))
+        self._warn_of_last = cache(partial(log.warning, NO_LAST, self._queue, FEATURES["fair_jobs"].level))
         self._fields = encode_fields(request)
         self._concurrency = concurrency
         self._on_lease = on_lease
@@ -192,15 +200,28 @@ class Taker:
         elif "busy" in sent and reply.code == "bad_request":
             self._knows_busy = False
         elif self._last_seconds is None:
-            self._on_refusal(reply)
+            self._hear_refusal(reply)
         self.go_on()
+
+    def _hear_refusal(self, refusal: CallError) -> None:
+        if refusal.reason != "unknown_queue":
+            self._on_refusal(refusal)
+        elif self._waits_for_queue:
+            self._warn_of_queue()
+            self._width = 1
+            self._paused_until = time.monotonic() + NO_QUEUE_PAUSE_SECONDS
+        else:
+            description = f"{refusal.description}; to wait for it, give the worker the option wait_for_queue"
+            self._on_refusal(CallError(refusal.code, description, refusal.retriable, refusal.reason))
 
     def _begin(self, taken: Data) -> None:
         if taken.get("alone"):
             may_run = not (self.leases or self._suspects) or self._has_waited_enough()
         else:
             may_run = self._suspects.isdisjoint(self.leases)
-        lease = Lease(self._brokers, self._queue, taken, self._make_job, self._end_polls, self._on_settled)
+        lease = Lease(
+            self._brokers, self._queue, taken, self._make_job, self._warn_of_last, self._end_polls, self._on_settled
+        )
         if len(taken["jobs"]) > self._batch:
             lease.limit_waiting()
         self.leases.add(lease)

@@ -12,6 +12,7 @@ import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { watch } from '../processes/broker-harness.ts'
 import { crossLargeValues } from './python-large.ts'
+import { crossTrace } from './python-trace.ts'
 import { crossLanguages } from './python-workflow.ts'
 
 /** An erasure lets other requests wait, so this file runs last. */
@@ -59,5 +60,6 @@ test('the Python package passes its tests', { skip: packageIsMissing(), concurre
     ),
     t.test('Node and Python agree on large values and on their digests', (t) => crossLargeValues(t, files.KEY)),
   ])
+  await t.test('a trace goes from Node through Python and back', (t) => crossTrace(t, files.KEY))
   await run(ERASING)
 })

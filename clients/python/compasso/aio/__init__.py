@@ -3,6 +3,7 @@
 from .._codec import Data
 from .._errors import CallError, JobError
 from .._handle import NewJob
+from .._views import Counts, JobStatus
 from ._client import Client
 from ._job import Job
 from ._queue import AddedJob, Queue
@@ -13,9 +14,11 @@ __all__ = [
     "AddedJob",
     "CallError",
     "Client",
+    "Counts",
     "Data",
     "Job",
     "JobError",
+    "JobStatus",
     "NewJob",
     "Queue",
     "Serving",

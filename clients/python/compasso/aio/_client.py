@@ -79,12 +79,27 @@ class Client(BaseClient):
         ahead: bool = False,
         name: str | None = None,
         on_error: Callable[[BaseException, Job], Awaitable[None] | None] | None = None,
+        on_done: Callable[[Any, Job], Awaitable[None] | None] | None = None,
+        wait_for_queue: bool = False,
     ) -> Worker:
         """Runs `handler` for the jobs of a queue, in up to `concurrency` tasks of the running event loop.
 
         A task is cancelled at the queue's time limit, when its job has left its lease, or when a stop gives it back.
         """
-        worker = Worker(self._brokers, queue, handler, concurrency, batch, ahead, name, on_error, Tasks, Job)
+        worker = Worker(
+            self._brokers,
+            queue,
+            handler,
+            concurrency,
+            batch,
+            ahead,
+            name,
+            on_error,
+            on_done,
+            wait_for_queue,
+            Tasks,
+            Job,
+        )
         self._workers.append(worker)
         return worker
 

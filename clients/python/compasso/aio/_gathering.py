@@ -61,9 +61,13 @@ class Turn:
         self.ended = brokers.writes.begin()
         self._loop = asyncio.get_running_loop()
         self._adds: list[Add] = []
+        self._traced: list[tuple[Fields, bytes]] = []
         self._open = 0
 
-    async def add(self, fields: Fields) -> tuple[int, bool]:
+    async def add(self, fields: Fields, traced_meta: bytes | None) -> tuple[int, bool]:
+        """`traced_meta` replaces the job's `meta` if the cluster knows that field."""
+        if traced_meta is not None:
+            self._traced.append((fields, traced_meta))
         add = Add(fields, self._loop.create_future())
         self._adds.append(add)
         self._open += 1
@@ -86,7 +90,7 @@ class Turn:
         until = time.monotonic() + DEADLINE_MS / 1000
         if self._open == 0:
             self.ended.set()
-        elif len(adds) == 1 or known_feature(self._brokers, "many_jobs") is not None:
+        elif (len(adds) == 1 and not self._traced) or known_feature(self._brokers, "many_jobs") is not None:
             self._send_all(adds, until)
         else:
             spawn(self._ask_for_level()).add_done_callback(lambda _: self._send_all(adds, until))
@@ -95,8 +99,12 @@ class Turn:
         await follow(has_feature(self._brokers, "many_jobs"))
 
     def _send_all(self, adds: list[Add], until: float) -> None:
+        traced, self._traced = self._traced, []
+        if traced and known_feature(self._brokers, "job_fields"):
+            for fields, meta in traced:
+                fields["meta"] = meta
         if len(adds) > 1 and known_feature(self._brokers, "many_jobs"):
-            for is_alone, run in groupby(adds, _needs_own_request):
+            for is_alone, run in groupby(adds, self._needs_own_request):
                 (self._send_each if is_alone else self._send_in_parts)(list(run), until)
         else:
             self._send_each(adds, until)
@@ -140,10 +148,12 @@ class Turn:
         else:
             self._send_each(adds, time.monotonic() + DEADLINE_MS / 1000)
 
-
-def _needs_own_request(add: Add) -> bool:
-    # The erasure of a job's key would let all jobs of its request wait, and so would an upload.
-    return "key" in add.fields or len(add.fields["payload"]) > INLINE_BYTES
+    def _needs_own_request(self, add: Add) -> bool:
+        # A cluster below the level would refuse all jobs of the request, with a retriable error.
+        if "dedupe_until" in add.fields and not known_feature(self._brokers, "fair_jobs"):
+            return True
+        # The erasure of a job's key would let all jobs of its request wait, and so would an upload.
+        return "key" in add.fields or len(add.fields["payload"]) > INLINE_BYTES
 
 
 def _in_list(add: Add) -> bytes:
@@ -169,7 +179,9 @@ class Gathering:
         self._current: dict[tuple[asyncio.AbstractEventLoop, str], Turn] = {}
         self._unencoded: dict[asyncio.AbstractEventLoop, deque[asyncio.Future[None]]] = {}
 
-    async def add_long(self, queue: str, options: Fields, payload: bytes | str) -> tuple[int, bool]:
+    async def add_long(
+        self, queue: str, options: Fields, payload: bytes | str, traced_meta: bytes | None
+    ) -> tuple[int, bool]:
         """Such a payload cannot change, so it is encoded later: one in each turn, which keeps the turns short."""
         loop = asyncio.get_running_loop()
         if loop not in self._unencoded:
@@ -177,7 +189,7 @@ class Gathering:
         self._unencoded.setdefault(loop, deque()).append(allowed := loop.create_future())
         with self._brokers.writes.during():
             await allowed
-            return await self.turn(queue).add({**options, "payload": encode(payload)})
+            return await self.turn(queue).add({**options, "payload": encode(payload)}, traced_meta)
 
     def _let_one_encode(self, loop: asyncio.AbstractEventLoop) -> None:
         resolve(self._unencoded[loop].popleft())

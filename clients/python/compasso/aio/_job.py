@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 class Job(BaseJob[Payload]):
     """A message of the queue's channel, for one attempt. It has no `signal`: its handler's task is cancelled."""
 
+    _has_own_task = True
+
     def __init__(
         self, item: Data, lease: int, signal: threading.Event | None = None, origin: Origin | None = None
     ) -> None:
