@@ -200,6 +200,7 @@ const ROWS: readonly Row[] = [
   ['x-delay: a full queue drops the message', 'delayedExchange', DELAYS, "'at-least-once'", "'at-most-once'"],
   ['x-consumer-timeout: it ends early', 'forgottenAcks', `${CHANNELS}/ack-timer.js`, 'now() + ms', 'now()'],
   ['x-consumer-timeout: it never ends', 'forgottenAcks', `${CHANNELS}/ack-timer.js`, 'isStalled ? 0 : now', '0'],
+  ['an old id closes another connection', 'operator', 'amqp/listener/inspection/routes.js', 'one.id === id && ', ''],
 ]
 
 export const LISTENER_MUTANTS: readonly Mutant[] = ROWS.map(([name, program, file, find, replace]) => ({

@@ -29,6 +29,7 @@ import { followServed } from '../rpc/served.ts'
 import { createApplication, NO_HOST } from '../services/index.ts'
 import { announceCluster } from './announce.ts'
 import { addLabRoutes } from './lab/routes.ts'
+import { addAmqpRoutes } from './operate/amqp.ts'
 import { addOperatorRoutes } from './operate/routes.ts'
 import { addStorageRoute } from './operate/storage.ts'
 import { pageFiles } from './page-files.ts'
@@ -90,6 +91,7 @@ export async function startConsole(context: RoleContext): Promise<void> {
       (http) => addLiveRoute(http, watched),
       (http) => addLineRoute(http, watched),
       (http) => addOperatorRoutes(http, processes),
+      (http) => addAmqpRoutes(http, processes, context),
       (http) => addStorageRoute(http, roster),
       (http) => addPastRoute(http, app, roster),
       (app) => addLabRoutes(app, { config, logger, clusterKey, client, watched }),

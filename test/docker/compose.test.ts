@@ -324,6 +324,7 @@ test('two listeners serve AMQP on this machine, and the standby takes over from 
   await first.channel.assertQueue('orders')
   first.channel.sendToQueue('orders', Buffer.from('tea'))
   await first.channel.waitForConfirms()
+  assert.match(await compose('exec', '-T', 'ref', 'compasso', 'amqp', 'connections'), /guest/)
   await docker('kill', `${name}-${services[active]}-1`)
   const second = await waitFor(() => openAtStandby().catch(() => null), 'the standby to take over', MINUTE_MS)
   const message = await second.channel.get('orders', { noAck: true })

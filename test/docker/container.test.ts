@@ -74,6 +74,7 @@ test('a container is a node that is not root, warns that it is open, and keeps a
   assert.match(status.errors + status.out, new RegExp(`this runs in ${name}.*server-1`, 's'))
   assert.equal((await fetch(`${CONSOLE}/healthz`)).status, 200)
   await publish()
+  assert.match(await inside('compasso amqp exchanges'), /amq\.topic/)
   await stop()
   await start(VOLUME)
   await assertKept()

@@ -1,4 +1,5 @@
 /** A cluster in virtual time: real brokers, servers on one log, and real listeners. */
+import type { JsonRoute } from '../../../src/platform/process/health.ts'
 import '../../virtual/seam.ts'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -59,6 +60,8 @@ export type ListenerProcess = {
   port: number
   listener?: Listener
   counters?: Record<string, number>
+  /** Those of its health port. */
+  routes: Map<string, JsonRoute>
   /** Like SIGTERM. */
   stop(): void
 }
@@ -151,13 +154,18 @@ export class Cluster {
       const config = { ...this.#config, ...this.#forListeners, ...defined, name, amqpPort: port }
       if (this.#hasManagement) config.managementPort = port + MANAGEMENT_OFFSET
       started.counters = counts.dropped
-      started.listener = await startListener({ ...this.#role(), config, onStop: (one) => void stoppers.unshift(one) })
+      started.listener = await startListener({
+        ...this.#role(),
+        config,
+        addRoute: (_, path, route) => void started.routes.set(path, route),
+        onStop: (one) => void stoppers.unshift(one),
+      })
     })
     const stop = async (): Promise<void> => {
       for (const stopper of stoppers.splice(0)) await stopper()
       process.kill()
     }
-    const started: ListenerProcess = { process, port, stop: () => process.after(0, stop) }
+    const started: ListenerProcess = { process, port, routes: new Map(), stop: () => process.after(0, stop) }
     process.skewMs = this.listeners[index]?.process.skewMs ?? 0
     this.listeners[index] = started
   }
@@ -214,6 +222,7 @@ export class Cluster {
       onStop() {},
       setHealth() {},
       setWhereabouts() {},
+      addRoute() {},
       setClock() {},
       fatal(message) {
         throw new Error(message)

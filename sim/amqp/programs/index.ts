@@ -7,6 +7,7 @@ import * as frameworks from './frameworks.ts'
 import * as largeValues from './large-values.ts'
 import { monitoring } from './monitoring.ts'
 import * as native from './native.ts'
+import { operator } from './operator.ts'
 import * as overload from './overload.ts'
 import * as results from './results.ts'
 import * as schedules from './schedules.ts'
@@ -28,6 +29,7 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
   ...definitions,
   ...timers,
   monitoring,
+  operator,
   tenants,
 }
 

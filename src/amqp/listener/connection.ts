@@ -50,6 +50,11 @@ const CLOSING_MS = 3000
 const STEPS_PER_TURN = 20_000
 
 export class Connection implements Link, Holder {
+  /** D21. It has the term, a serial number and the time, because a restored cluster may repeat a term. */
+  readonly id: string
+  /** The other end of its socket, which may be a standby. */
+  readonly peer: string
+  readonly openedAt = performance.now()
   /** It is `/` until the handshake has chosen one. */
   vhost: Vhost
   readonly unconfirmed = new Budget(UNCONFIRMED_BYTES)
@@ -82,7 +87,9 @@ export class Connection implements Link, Holder {
   /** The steps of routing at the time when it last let others have their turn. */
   #yieldedAt = 0
 
-  constructor(socket: Duplex, vhosts: Vhosts, admit: Admit) {
+  constructor(socket: Duplex, vhosts: Vhosts, admit: Admit, peer = '') {
+    this.id = `${vhosts.common.term.n}-${++counts.total.opened}-${Date.now().toString(36).slice(-4)}`
+    this.peer = peer
     this.vhost = vhosts.root
     this.#common = vhosts.common
     this.#socket = socket
@@ -118,8 +125,16 @@ export class Connection implements Link, Holder {
     return this.#isReading && this.#handshake.isDone
   }
 
-  get channelCount(): number {
-    return this.#channels.size
+  get channels(): ReadonlyMap<number, Channel> {
+    return this.#channels
+  }
+
+  get consumerCount(): number {
+    return this.#consumers
+  }
+
+  get claims(): Handshake['claims'] {
+    return this.#handshake.claims
   }
 
   /** It exists only after the handshake. */

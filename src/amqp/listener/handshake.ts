@@ -10,6 +10,7 @@ import { fieldIn, readTable } from './wire/tables.ts'
 
 const HEARTBEAT_SECONDS = 60
 const LEAST_FRAME_BYTES = 4096
+const CLAIM_BYTES = 255
 const CAPABILITIES = [
   ...['publisher_confirms', 'exchange_exchange_bindings', 'basic.nack', 'consumer_cancel_notify'],
   ...['connection.blocked', 'authentication_failure_close', 'per_consumer_qos', 'direct_reply_to'],
@@ -19,6 +20,8 @@ const CAPABILITIES = [
 export class Handshake {
   /** The name that the client has given, for the log. */
   claimedUser: string | undefined
+  /** What the client calls this connection and its library. */
+  claims = { name: '', product: '' }
   /** Null until the client has logged in. */
   login: Login | null = null
   channels: number = LISTENER_LIMITS.channels
@@ -73,11 +76,12 @@ export class Handshake {
   }
 
   async #logIn({
-    clientProperties: { capabilities, product },
+    clientProperties: { capabilities, product, connection_name: name },
     mechanism,
     response,
   }: Methods['ConnectionStartOk']): Promise<void> {
     if (isMap(capabilities)) this.#capabilities = CAPABILITIES.filter((name) => capabilities[name] === true)
+    this.claims = { name: shortened(name), product: shortened(product) }
     this.mayOmitGlobal = product === 'py-amqp'
     const [user = '', password = ''] = credentialsIn(mechanism, response)
     this.claimedUser = user.slice(0, LIMITS.nameLength)
@@ -101,6 +105,10 @@ export class Handshake {
     this.#expected = 'ConnectionOpen'
   }
 }
+
+/** A slice of the text would keep all of it in memory. */
+const shortened = (claim: unknown): string =>
+  typeof claim === 'string' ? Buffer.from(claim).toString('utf8', 0, CLAIM_BYTES) : ''
 
 function credentialsIn(mechanism: string, response: Buffer): (string | undefined)[] {
   if (mechanism === 'PLAIN') return response.toString().split('\0').slice(1)

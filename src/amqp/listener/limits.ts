@@ -45,6 +45,8 @@ export const LISTENER_LIMITS = {
   memoryQueues: 10_000,
   /** Exchanges. Further ones get 406. */
   exchanges: 10_000,
+  /** Exchanges with their own count of unroutable messages. Further ones share the count `(others)`. */
+  countedExchanges: 200,
   /** Bindings. Further ones get 406. */
   bindings: 100_000,
   bindingArguments: {
@@ -89,6 +91,8 @@ export const LISTENER_LIMITS = {
     /** Time for a request to one of Compasso's own queues. */
     ms: 30_000,
   },
+  /** Rows of one list of `compasso amqp`. */
+  reportRows: 10_000,
   management: {
     /** Connections to the management API. Further ones are closed at once. */
     connections: 256,

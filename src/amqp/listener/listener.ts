@@ -12,6 +12,7 @@ import type { Admit } from './access/logins.ts'
 import type { TermOptions } from './common.ts'
 import { Connection } from './connection.ts'
 import { counts } from './counts.ts'
+import { addressOf, Origins } from './origins.ts'
 import { type Active, acceptStandby, follow, Relays } from './standby.ts'
 import { Term } from './term.ts'
 import { Vhosts } from './vhosts.ts'
@@ -36,6 +37,7 @@ export type ListenerOptions = TermOptions & {
   call: Requests['call']
   /** Where other listeners reach this one, as `host:port`. */
   address: string
+  healthPort: number
   /** By this, the listeners of a cluster know each other. */
   secret: Buffer
   /** Adds TLS to a client's socket, if the listener has a certificate. */
@@ -48,6 +50,7 @@ export class Listener {
   standing: Standing = { is: 'waiting', why: 'the cluster has not been asked yet' }
   readonly connections = new Set<Connection>()
   readonly relays = new Relays()
+  readonly origins = new Origins()
   readonly #options: ListenerOptions
   readonly #stopping = new AbortController()
   /** The clients that have come while no listener was known to be active, with their time limits. */
@@ -73,9 +76,9 @@ export class Listener {
     if (socket.destroyed || this.#stopping.signal.aborted) socket.destroy()
     else if (standing.is === 'standby') this.relays.add(socket, standing.active)
     else if (standing.is === 'active') {
-      const connection = new Connection(this.#options.open(socket), standing.vhosts, this.#options.admit)
+      const peer = addressOf(socket.remoteAddress, socket.remotePort)
+      const connection = new Connection(this.#options.open(socket), standing.vhosts, this.#options.admit, peer)
       this.connections.add(connection)
-      counts.total.opened++
       void connection.ended.then(() => {
         this.connections.delete(connection)
         counts.total.closed++
@@ -90,8 +93,9 @@ export class Listener {
   }
 
   acceptStandby(socket: Socket): void {
-    if (this.#term === null) socket.destroy()
-    else acceptStandby(socket, this.#term, this.#options.secret)
+    if (this.#term === null) return void socket.destroy()
+    this.origins.read(socket)
+    acceptStandby(socket, this.#term, this.#options.secret, this.#options.healthPort)
   }
 
   /** Closes all connections, and gives up the term. */
@@ -149,8 +153,9 @@ export class Listener {
   /** @returns whether the active listener has answered */
   async #standBy({ term, name, address }: Active): Promise<boolean> {
     const active = { term, name, address }
-    const wasReached = await follow(active, this.#options.secret, this.#stopping.signal, () => {
+    const wasReached = await follow(active, this.#options.secret, this.#stopping.signal, (socket) => {
       this.relays.keepOnly(term)
+      this.relays.tellOrigins(socket)
       this.#become({ is: 'standby', active })
     })
     if (wasReached && !this.#stopping.signal.aborted)

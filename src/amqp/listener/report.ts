@@ -1,4 +1,5 @@
 /** What the listener tells of itself, in its log, its health and its metrics. */
+
 import { everySecond } from '../../platform/base/every-second.ts'
 import { createComplaints } from '../../platform/logger/complaints.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
@@ -8,9 +9,11 @@ import type { RoleContext } from '../../platform/process/role.ts'
 import type { ListenerHealth } from '../../protocol/listener-health.ts'
 import type { AmqpCounts } from '../../protocol/log-messages.ts'
 import { counts } from './counts.ts'
+import { consumerRows } from './inspection/rows.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import type { Listener, Standing } from './listener.ts'
 import { isReplicated } from './queues/settings.ts'
+import { listUnroutable } from './unroutable.ts'
 
 /** How often the health looks at the files of the certificate. */
 const CERTIFICATE_MS = 10_000
@@ -29,6 +32,7 @@ export function createReport(
   showHealth()
   if (context.config.listenerTls !== undefined) setInterval(showHealth, CERTIFICATE_MS).unref()
   measure(() => readingsOf(listener))
+  measure((isScrape) => (isScrape ? detailsOf(listener) : {}))
   const logActivity = createActivityLog(context.logger, listener)
   let wasCutOff = false
   everySecond(() => {
@@ -105,6 +109,7 @@ function readingsOf({ standing, connections, relays }: Listener): Readings {
     listener_held_dead_letters: counts.now.heldDeadLetters,
     listener_blocked_publishers: counts.now.blocked,
     ...(vhosts !== null && {
+      listener_routes: { exchanges: vhosts.common.totals.exchanges, bindings: vhosts.common.totals.bindings },
       queue_length: {
         message_bytes: vhosts.common.memory.used,
         unacked_bytes: vhosts.common.unacked.used,
@@ -112,5 +117,25 @@ function readingsOf({ standing, connections, relays }: Listener): Readings {
       },
       queue_limit: { message_bytes: memoryBytes, unacked_bytes: unackedBytes, socket_bytes: bufferBytes },
     }),
+  }
+}
+
+/** These take a look at every unacked message, so only a scrape reads them. */
+function detailsOf(listener: Listener): Readings {
+  const unacked = { replicated: 0, memory: 0 }
+  const seconds = { ...unacked }
+  for (const row of consumerRows(listener)) {
+    const kind = row.native === null ? 'memory' : 'replicated'
+    unacked[kind] += row.unacked
+    seconds[kind] = Math.max(seconds[kind], (row.oldest?.ms ?? 0) / 1000)
+  }
+  const unroutable = new Map<string, Record<string, number>>()
+  // To Prometheus, an empty label is a missing one.
+  for (const { vhost, exchange, dropped } of listUnroutable())
+    unroutable.set(vhost, { ...unroutable.get(vhost), [exchange || 'amq.default']: dropped })
+  return {
+    listener_unacked: unacked,
+    listener_oldest_unacked_seconds: seconds,
+    listener_unroutable_total: Object.fromEntries(unroutable),
   }
 }

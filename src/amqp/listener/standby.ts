@@ -9,14 +9,15 @@ import { connect, type Socket } from 'node:net'
 import { onAbort } from '../../platform/base/waiting.ts'
 import { isSameSecret } from '../../platform/keys/tokens.ts'
 import { sharedLookup } from '../../platform/net/names.ts'
+import { addressOf } from './origins.ts'
 import type { Term } from './term.ts'
 
 const BEAT_MS = 150
 /** A standby challenges a listener that is silent for this long. If that one lives, the challenge costs two events. */
 const SILENCE_MS = 500
 
-/** `address` is `host:port`. */
-export type Active = { term: number; name: string; address: string }
+/** `address` is `host:port`. So is `health`, its health port, which `follow` adds if the listener tells it. */
+export type Active = { term: number; name: string; address: string; health?: string }
 
 const signed = (secret: Buffer, text: string): string => createHmac('sha256', secret).update(text).digest('base64url')
 
@@ -39,8 +40,9 @@ function connectTo(address: string): Socket {
 }
 
 /** The active listener's side of the connection. It ends with the term. */
-export function acceptStandby(socket: Socket, term: Term, secret: Buffer): void {
-  const proof = proofOf(secret, term.n)
+export function acceptStandby(socket: Socket, term: Term, secret: Buffer, healthPort: number): void {
+  // An older standby reads only the first line.
+  const proof = `${proofOf(secret, term.n)}health ${healthPort}\n`
   // A listener that is cut off falls silent, so that another may try.
   const beat = (): unknown => term.isCutOff || socket.writableNeedDrain || socket.write(proof)
   const timer = setInterval(beat, BEAT_MS)
@@ -57,7 +59,12 @@ export function acceptStandby(socket: Socket, term: Term, secret: Buffer): void 
  * @param onReached called when it first proves its term
  * @returns whether it has done so
  */
-export function follow(active: Active, secret: Buffer, signal: AbortSignal, onReached: () => void): Promise<boolean> {
+export function follow(
+  active: Active,
+  secret: Buffer,
+  signal: AbortSignal,
+  onReached: (socket: Socket) => void,
+): Promise<boolean> {
   const socket = connectTo(active.address)
   let [isReached, heardAt] = [false, 0]
   // After a pause of this process, the timer comes before the beats that have arrived meanwhile.
@@ -72,12 +79,14 @@ export function follow(active: Active, secret: Buffer, signal: AbortSignal, onRe
   socket.on('data', (chunk: Buffer) => {
     heardAt = performance.now()
     timer.refresh()
-    if (isReached) return
+    if (first.length >= 2 * proof.length) return
     first += chunk.toString('latin1')
-    if (first.length < proof.length) return
+    const port = /\nhealth (\d+)\n/.exec(first)?.[1]
+    if (port !== undefined) active.health = active.address.replace(/\d+$/, port)
+    if (isReached || first.length < proof.length) return
     if (!isSameSecret(first.slice(0, proof.length), proof)) return void socket.destroy()
     isReached = true
-    onReached()
+    onReached(socket)
   })
   return new Promise((resolve) =>
     socket.once('close', () => {
@@ -92,6 +101,9 @@ export function follow(active: Active, secret: Buffer, signal: AbortSignal, onRe
 export class Relays {
   /** Each with the term of the listener that it has reached. */
   readonly #all = new Map<Socket, number>()
+  /** The lines of origins.ts for the present clients, and the connection that takes them. */
+  readonly #origins = new Set<string>()
+  #following: Socket | null = null
 
   get size(): number {
     return this.#all.size
@@ -101,12 +113,29 @@ export class Relays {
     const upstream = connectTo(address)
     this.#all.set(upstream, term)
     if (prefix !== undefined) upstream.write(prefix)
+    else upstream.once('connect', () => this.#addOrigin(client, upstream))
     client.pipe(upstream).pipe(client)
     // What one side has sent before it closed still reaches the other.
     client.once('close', () => upstream.resume().destroySoon())
     upstream.once('close', () => {
       this.#all.delete(upstream)
       client.resume().destroySoon()
+    })
+  }
+
+  tellOrigins(following: Socket): void {
+    this.#following = following
+    for (const line of this.#origins) following.write(line)
+  }
+
+  #addOrigin(client: Socket, upstream: Socket): void {
+    const own = addressOf(upstream.localAddress, upstream.localPort)
+    const line = `${own} ${addressOf(client.remoteAddress, client.remotePort)}\n`
+    this.#origins.add(line)
+    this.#following?.write(line)
+    upstream.once('close', () => {
+      this.#origins.delete(line)
+      this.#following?.write(`${own}\n`)
     })
   }
 

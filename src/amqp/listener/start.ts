@@ -17,6 +17,7 @@ import { createApplication, NO_HOST } from '../../services/index.ts'
 import { createLogins, warnOfGuest } from './access/logins.ts'
 import { Owners } from './access/owners.ts'
 import { loadDefinitions } from './definitions/load.ts'
+import { addInspectionRoutes } from './inspection/routes.ts'
 import { Listener } from './listener.ts'
 import { Management } from './management/server.ts'
 import { createAnswers } from './own/requests.ts'
@@ -82,6 +83,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     // Two listeners on one machine differ in their ports.
     name: `${config.name.slice(0, LIMITS.nameLength - 6)}:${port}`,
     address,
+    healthPort: config.healthPort,
     secret,
     defined,
     consumerTimeoutMs: config.consumerTimeoutMs,
@@ -92,6 +94,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     complain,
     onChange: (standing) => report(standing),
   })
+  addInspectionRoutes(context, listener)
   const ports = new Map([
     [listenerTls ? 'amqp/ssl' : 'amqp', port],
     [listenerTls ? 'https' : 'http', managementPort],

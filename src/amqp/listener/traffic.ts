@@ -30,11 +30,12 @@ class Meter {
   }
 }
 
-/** Counts one message. */
-export function countTraffic(kind: keyof Traffic, vhost: Counted, queues: readonly Counted[]): void {
+/** Counts one message. @returns the time, so that the caller need not read the clock again */
+export function countTraffic(kind: keyof Traffic, vhost: Counted, queues: readonly Counted[]): number {
   const now = performance.now()
   add(vhost, kind, now)
   for (const queue of queues) add(queue, kind, now)
+  return now
 }
 
 function add({ traffic }: Counted, kind: keyof Traffic, now: number): void {

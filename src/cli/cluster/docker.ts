@@ -16,12 +16,14 @@ import { isLocal, probe } from './probe.ts'
 /** For each such command, the services in whose containers it can run, the best first. */
 const PLACES = new Map<string, readonly string[]>([
   ...['status', 'clocks', 'doctor', 'monitoring-token'].map((command) => [command, ['ref', 'server']] as const),
-  ...['storage', 'keep', 'erase'].map((command) => [command, ['ref', 'server']] as const),
+  ...['storage', 'keep', 'erase', 'amqp'].map((command) => [command, ['ref', 'server']] as const),
   ['forget', ['ref']],
 ])
 
 /** Runs a command in a container if that is needed, and sets `process.exitCode`. @returns whether it has */
 export async function runInDocker(words: readonly string[]): Promise<boolean> {
+  // This one reads a file of the host, and needs no cluster.
+  if (words[0] === 'amqp' && words[1] === 'check') return false
   const services = PLACES.get(words[0] ?? '')
   if (words.includes('--help') || words.includes('-h')) return false
   const search = services === undefined ? findHolderOfFiles(words) : findContainer(services)

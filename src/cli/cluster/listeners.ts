@@ -45,21 +45,21 @@ async function askForHolder(config: Config): Promise<{ name: string; address: st
   }
 }
 
-async function askHealthPorts(config: Config): Promise<FoundListener[]> {
+/** The listeners that answer, each with the URL of its health port. */
+export async function readListenerHealth(config: Config): Promise<(ListenerHealth & { url: string })[]> {
   const urls = await findHealthUrls(config, 'listener')
   const answers = await Promise.all(urls.map((url) => getJson(`${url}/healthz`, LIMIT_MS).catch(() => null)))
-  return answers.flatMap((answer): FoundListener[] => {
-    if (!isMap(answer) || answer.role !== 'listener' || typeof answer.listener !== 'string') return []
-    const {
-      listener: name,
-      address,
-      standing: state = 'waiting',
-      term,
-      why,
-      certificate,
-      definitions,
-    } = answer as ListenerHealth
-    return [{ name, address, state, term, why, certificate, definitions }]
+  return answers.flatMap((answer, at) =>
+    isMap(answer) && answer.role === 'listener' && typeof answer.listener === 'string'
+      ? { ...(answer as ListenerHealth), url: urls[at]! }
+      : [],
+  )
+}
+
+async function askHealthPorts(config: Config): Promise<FoundListener[]> {
+  return (await readListenerHealth(config)).map((health) => {
+    const { listener: name, address, standing: state = 'waiting', term, why, certificate, definitions } = health
+    return { name, address, state, term, why, certificate, definitions }
   })
 }
 

@@ -16,6 +16,7 @@ import { locale, t } from './words.ts'
 
 const Messages = later(async () => (await import('./messages/messages.tsx')).Messages)
 const Queues = later(async () => (await import('./queues/queues.tsx')).Queues)
+const Amqp = later(async () => (await import('./queues/amqp/amqp.tsx')).Amqp)
 const Storage = later(async () => (await import('./storage/storage.tsx')).Storage)
 const Servers = later(async () => (await import('./servers/servers.tsx')).Servers)
 const Clocks = later(async () => (await import('./clocks/clocks.tsx')).Clocks)
@@ -26,6 +27,7 @@ const PAGES = [
   { name: 'now', title: () => t('Now', 'Agora'), Page: Now },
   { name: 'messages', title: () => t('Messages', 'Mensagens'), Page: Messages },
   { name: 'queues', title: () => t('Queues', 'Filas'), Page: Queues },
+  { name: 'amqp', title: () => 'AMQP', Page: Amqp },
   { name: 'storage', title: () => t('Storage', 'Armazenamento'), Page: Storage },
   { name: 'servers', title: () => t('Servers', 'Servidores'), Page: Servers },
   { name: 'clocks', title: () => t('Clocks', 'Relógios'), Page: Clocks },

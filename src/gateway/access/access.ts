@@ -19,7 +19,7 @@ import { createThrottle, TOO_FAST } from './throttle.ts'
 
 /** Every other route needs a token, also one that is added later. */
 const OPEN_ROUTES = ['/', '/page/*', '/healthz', '/openrpc.json', '/session']
-const MONITORING_ROUTES = ['/metrics', '/summary', '/audit', '/logs']
+const MONITORING_ROUTES = ['/metrics', '/summary', '/audit', '/logs', '/amqp']
 const NO_TOKEN =
   'this cluster has ACCESS=keys: send a valid token as "Authorization: Bearer"; POST /session returns one, and so does keys add --http'
 const NO_MONITORING_TOKEN =

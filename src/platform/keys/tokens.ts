@@ -94,3 +94,7 @@ export const credentialsOfToken = (key: ClusterKey, token: string): Credentials 
 
 /** The bearer token for metrics, logs and traces. It belongs to no user, and lasts as long as the cluster's key. */
 export const monitoringToken = (key: ClusterKey): string => key.secretFor('monitoring').toString('hex')
+
+/** It closes one AMQP connection, and nothing else, because health ports have no encryption. */
+export const closingToken = (key: ClusterKey, id: string, by: string): string =>
+  key.secretFor(`close ${JSON.stringify([id, by])}`).toString('hex')

@@ -10,6 +10,7 @@ const LEVELS = {
   queue_deleted: 'info',
   channel_deleted: 'info',
   jobs_dropped: 'info',
+  connection_closed: 'info',
   login_failed: 'warn',
   password_changed: 'info',
   token_refused: 'warn',
@@ -28,11 +29,12 @@ export type Audit = (event: AuditEvent, text: string, fields?: Record<string, un
  * does. The next line says how many were left out.
  */
 const MAX_LINES = 5
-/** Each of these tells of something lost. Only the operator changes keys, so those lines need no limit. */
+/** Each of these tells of something lost. The lines that only an operator can cause need no limit. */
 const MORE_LINES: { readonly [Event in AuditEvent]?: number } = {
   queue_deleted: 100,
   channel_deleted: 100,
   jobs_dropped: 100,
+  connection_closed: Number.POSITIVE_INFINITY,
   key_changed: Number.POSITIVE_INFINITY,
 }
 const PERIOD_MS = 30_000

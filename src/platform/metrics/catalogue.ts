@@ -206,6 +206,26 @@ export const METRICS = {
     from: 'listener',
     help: 'Messages that left without an ack: refused, unroutable, rejected, expired, maxlen, delivery_limit, dead_letter, purged or deleted.',
   },
+  listener_unroutable_total: {
+    type: 'counter',
+    label: 'vhost',
+    inner: 'exchange',
+    from: 'listener',
+    help: 'Messages that reached no queue and were dropped. Exchanges beyond the first 200 count as (others).',
+  },
+  listener_unacked: {
+    type: 'gauge',
+    label: 'kind',
+    from: 'listener',
+    help: 'Unacked messages. The kind of their queue is replicated or memory.',
+  },
+  listener_oldest_unacked_seconds: {
+    type: 'gauge',
+    label: 'kind',
+    from: 'listener',
+    help: 'Time since the oldest unacked message was delivered, by the kind of its queue.',
+  },
+  listener_routes: { type: 'gauge', label: 'kind', from: 'listener', help: 'Declared exchanges and bindings.' },
   listener_held_dead_letters: {
     type: 'gauge',
     from: 'listener',

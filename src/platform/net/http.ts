@@ -1,5 +1,5 @@
 /** Asks the processes of the cluster over HTTP. It does not use `fetch`, which is slow to load. */
-import { Agent, get, type IncomingMessage } from 'node:http'
+import { Agent, get, type IncomingMessage, request } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { sharedLookup } from './names.ts'
 
@@ -16,6 +16,14 @@ export const httpGet = (url: string, signal: AbortSignal, token?: string): Promi
   new Promise(
     (resolve, reject) => void get(url, { agent, signal, headers: bearer(token) }, resolve).on('error', reject),
   )
+
+/** The same for a POST without a body. */
+export const httpPost: typeof httpGet = (url, signal, token) =>
+  new Promise((resolve, reject) => {
+    request(url, { method: 'POST', agent, signal, headers: bearer(token) }, resolve)
+      .on('error', reject)
+      .end()
+  })
 
 /** @throws an `AbortError` if no answer comes in time, a `SyntaxError` if it is not JSON, or the connection's error */
 export const getJson = (url: string, limitMs = LIMIT_MS, token?: string): Promise<unknown> =>

@@ -3,7 +3,7 @@
  * its state. It also shows the process's Lamport clock, like a log line does: the check is not a message of the system,
  * so it does not advance the clock. The same port serves `GET /trace` (trace.ts), `/logs` (recent-log.ts), and the
  * metrics: `/metrics` for Prometheus, `/metrics.json` for the console. A server also has `/peer`, where tools learn
- * its peer port while ref is away.
+ * its peer port while ref is away. A listener has `/amqp` and `/amqp/close`.
  */
 
 import { createServer, type Server, type ServerResponse } from 'node:http'
@@ -17,7 +17,7 @@ import { type Instruments, MAIN_INSTRUMENTS } from './instruments.ts'
 import { isLoopback } from './open-ports.ts'
 
 /** These paths are for operators. Web pages must not read them by DNS rebinding, so they need an address as Host. */
-const PRIVATE = ['/trace', '/logs', '/peer']
+const PRIVATE = ['/trace', '/logs', '/peer', '/amqp']
 /** Readers of the trace stay connected, and must leave connections for the health check. */
 const MAX_TRACE_READERS = 16
 
@@ -26,6 +26,13 @@ export type Health = { set(ready: boolean, detail?: Record<string, unknown>): vo
 /** Reads what `/metrics` shows. */
 export type Scrape = () => Promise<Parameters<typeof toPrometheus>[0]>
 
+export type JsonAnswer = [status: number, body: object]
+export type JsonRoute = (request: {
+  query: Record<string, string>
+  token: string
+  isAbandoned(): boolean
+}) => JsonAnswer | Promise<JsonAnswer>
+
 export type HealthServer = Health & {
   /** The port that it listens on. */
   port: number
@@ -33,6 +40,8 @@ export type HealthServer = Health & {
   setWhereabouts(whereabouts: Whereabouts): void
   /** Adds a route that only programs on this host may ask. */
   tellThisHost(path: string, answer: object): void
+  /** A route for POST must check the token itself. */
+  addRoute(method: 'GET' | 'POST', path: string, route: JsonRoute): void
   /** Replaces the role's own metrics. */
   setScrape(scrape: Scrape): void
   close(): Promise<void>
@@ -42,7 +51,7 @@ export type HealthServer = Health & {
  * Starts the health server. It reports "not ready" until `set` is called.
  * @param port 0 for any free port
  * @param clock reads the process's Lamport clock
- * @param token if given, `/trace`, `/logs` and `/peer` need it as a bearer token
+ * @param token if given, the private paths need it as a bearer token
  * @throws any error from listening: EADDRINUSE, EACCES, EADDRNOTAVAIL
  */
 export async function startHealth(
@@ -68,11 +77,12 @@ export async function startHealth(
     ['/metrics', (response) => sendMetrics(response, async () => [{ labels: {}, readings: readings(true) }])],
     ['/metrics.json', (response) => sendJson(response, 200, readings(response.req.url!.endsWith('?scrape')))],
   ])
+  const posts: typeof routes = new Map()
   const server = createServer(async (request, response) => {
     response.setHeader('cache-control', 'no-store').setHeader('x-content-type-options', 'nosniff')
     const path = request.url?.split('?')[0] ?? ''
-    const route = routes.get(path)
-    if (route === undefined || (request.method !== 'GET' && request.method !== 'HEAD'))
+    const route = (request.method === 'POST' ? posts : routes).get(path)
+    if (route === undefined || !['GET', 'HEAD', 'POST'].includes(request.method!))
       return sendJson(response, 404, { error: `this port answers only GET ${[...routes.keys()].join(', ')}` })
     if (PRIVATE.includes(path) && !isOwnHost(request.headers.host ?? host, []))
       return sendJson(response, 403, { error: `ask for ${path} with an IP address or localhost` })
@@ -103,6 +113,8 @@ export async function startHealth(
     },
     setWhereabouts: (whereabouts) => void routes.set('/peer', (response) => sendJson(response, 200, whereabouts)),
     setScrape: (scrape) => void routes.set('/metrics', (response) => sendMetrics(response, scrape)),
+    addRoute: (method, path, route) =>
+      void (method === 'POST' ? posts : routes).set(path, (response) => sendAnswer(response, route)),
     tellThisHost(path, answer) {
       routes.set(path, (response) => {
         const { remoteAddress = '', localAddress } = response.req.socket
@@ -123,6 +135,13 @@ function sendJson(response: ServerResponse, status: number, answer: unknown): vo
   const body = Buffer.from(`${JSON.stringify(answer)}\n`)
   response.writeHead(status, { 'content-type': 'application/json; charset=utf-8', 'content-length': body.length })
   response.end(body)
+}
+
+async function sendAnswer(response: ServerResponse, route: JsonRoute): Promise<void> {
+  const { url, headers, socket } = response.req
+  const query = Object.fromEntries(new URL(url!, 'http://localhost').searchParams)
+  const token = headers.authorization?.replace(/^Bearer /, '') ?? ''
+  sendJson(response, ...(await route({ query, token, isAbandoned: () => socket.destroyed })))
 }
 
 async function sendMetrics(response: ServerResponse, scrape: Scrape): Promise<void> {

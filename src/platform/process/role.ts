@@ -16,7 +16,7 @@ import { createLogger, type Logger, type LogStream } from '../logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../logger/message-log.ts'
 import { type Metrics, measure, processReadings } from '../metrics/measure.ts'
 import { endOnErrors, type Stopper, stopOnRequest, unwind } from './ending.ts'
-import { startHealth } from './health.ts'
+import { type HealthServer, startHealth } from './health.ts'
 import { type Instruments, MAIN_INSTRUMENTS } from './instruments.ts'
 import { type Role, requireAccess, warnIfOpen } from './open-ports.ts'
 import { pluginWarnings } from './plugin-sources.ts'
@@ -39,6 +39,8 @@ export type RoleContext = {
   setHealth(ready: boolean, detail?: Record<string, unknown>): void
   /** For a server: sets what its health port answers to `GET /peer`. */
   setWhereabouts(whereabouts: Whereabouts): void
+  /** Adds a route to its health port. */
+  addRoute: HealthServer['addRoute']
   /**
    * Sets the function that reads the process's Lamport clock, for log records and `/healthz`. Until then, they show 0.
    */
@@ -128,6 +130,7 @@ export async function openRole(log: RoleLog, config: Config, { onHealth, ...host
       wasReady = ready
     },
     setWhereabouts: health.setWhereabouts,
+    addRoute: health.addRoute,
     setClock(read) {
       log.readClock = read
     },

@@ -1,8 +1,9 @@
 /** What an operator sees of listeners: their log, metrics, `status`, `doctor`, `top` and the console. */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
+import { createServer, type Socket } from 'node:net'
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type Message } from 'amqplib'
@@ -10,6 +11,7 @@ import type { Clocks } from '../../../src/cli/commands/clocks/read.ts'
 import type { Finding } from '../../../src/cli/commands/doctor/finding.ts'
 import type { LogRecord } from '../../../src/platform/logger/phrases.ts'
 import { getJson } from '../../../src/platform/net/http.ts'
+import type { AmqpReport } from '../../../src/protocol/console/amqp.ts'
 import type { Summary } from '../../../src/protocol/console/summary.ts'
 import type { ListenerHealth } from '../../../src/protocol/listener-health.ts'
 import {
@@ -153,6 +155,34 @@ test('clocks finds the listener without AMQP_PORT, and names it as the launcher 
   await runAndCheck(hasItsRow, ['clocks', '--json'])
 })
 
+/** A client of the standby that holds one message. */
+async function hang(name: string): Promise<{ port: number; closed: Promise<{ code: number }[]> }> {
+  const connection = await connect(standby.url, { clientProperties: { connection_name: name } })
+  const channel = await connection.createConfirmChannel()
+  channel.publish('shop', '', Buffer.from('tea'))
+  channel.publish('amq.topic', 'odrers', Buffer.from('lost'))
+  await channel.waitForConfirms()
+  await channel.prefetch(1)
+  await new Promise((resolve) => channel.consume(QUEUE, resolve))
+  const { stream } = connection.connection as unknown as { stream: Socket }
+  return { port: stream.localPort!, closed: once(connection, 'close') }
+}
+
+test("a command finds a standby's client by way of that standby, with its own address, and closes it", async () => {
+  const { port, closed } = await hang('hung\x1b[2J')
+  await hasMetrics(cluster.healthUrl('listener'), [
+    'listener_unacked{kind="replicated"} 1',
+    'listener_unroutable_total{vhost="/",exchange="amq.topic"} 1',
+  ])
+  const env = { PORT_OFFSET: String(cluster.portOffset), HEALTH_ADDRESSES: new URL(standby.healthUrl).host }
+  const { consumers }: AmqpReport = JSON.parse((await compasso(['amqp', 'consumers', '--json'], env)).out)
+  const { id, address } = consumers!.items[0]!.connection
+  assert.equal(address, `127.0.0.1:${port}`)
+  assert.match((await compasso(['amqp', 'close', id], env)).out, /^closed the connection hung[ -~]+\n$/)
+  assert.equal((await closed)[0]!.code, 320)
+  await waitFor(() => cluster.records().some((one) => one.audit === 'connection_closed' && one.id === id), 'the log')
+})
+
 test('the console shows the listener, its routes and meta, in both languages', { skip: hasNoBrowser() }, async (t) => {
   const browser = await startBrowser()
   const page = await openConsole(t, browser, cluster, 'servers')
@@ -172,6 +202,16 @@ test('the console shows the listener, its routes and meta, in both languages', {
   await assertAccessible(page)
   await page.goto(`${consoleUrl(cluster)}/#messages/channel/${encodeURIComponent(QUEUE)}`)
   await shows(page, '.job-meta', '<i>7</i>')
+
+  const { closed } = await hang('<i>hung</i>')
+  await page.getByRole('link', { name: 'AMQP', exact: true }).click()
+  await shows(page, '.amqp-unroutable', /amq.topic.*odrers/)
+  await assertAccessible(page)
+  await page.locator('.amqp-consumers').getByRole('link', { name: QUEUE }).click()
+  await shows(page, '.queues .amqp', /<i>hung<\/i>.*job \d+.*shop/)
+  await page.getByRole('button', { name: 'Close connection <i>hung</i>' }).click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Close connection' }).click()
+  assert.equal((await closed)[0]!.code, 320)
 })
 
 test('doctor warns of a certificate that expires soon, and names an unusable one', {

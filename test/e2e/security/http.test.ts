@@ -160,6 +160,7 @@ suite('with ACCESS=keys', () => {
         '/storage',
         '/logs',
         '/summary',
+        '/amqp',
         '/metrics',
         ...health,
       ])
@@ -183,6 +184,8 @@ suite('with ACCESS=keys', () => {
     assert.match(JSON.stringify(await jsonOf('/metrics', {})), /compasso monitoring-token/)
     await waitFor(async () => (await jsonOf('/logs?process=server-1', monitor)).lines.length > 0, "the server's log")
     assert.equal(await statusOf('/rpc', monitor, {}), 401)
+    assert.deepEqual(await jsonOf('/amqp', monitor), { state: 'none' })
+    assert.equal(await statusOf('/amqp/close', monitor, { id: '1-1-a' }), 401)
     await run('top --once')
   })
 

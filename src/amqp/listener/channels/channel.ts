@@ -4,7 +4,7 @@ import { FRAME, type Frame } from '../wire/frames.ts'
 import type { Method, Methods } from '../wire/methods.ts'
 import { Refusal, refuse } from '../wire/refusal.ts'
 import { Confirms } from './confirms.ts'
-import { Consuming, type Delivery, type Verdict } from './consuming.ts'
+import { Consuming, type Delivery, type Holding, type Verdict } from './consuming.ts'
 import { Content } from './content.ts'
 import { ChannelContext, type Link } from './context.ts'
 import { bind, declareExchange, declareQueue, deleteExchange, deleteQueue, purgeQueue, unbind } from './declaring.ts'
@@ -28,6 +28,14 @@ export class Channel {
 
   get isClosed(): boolean {
     return this.#context.isClosed
+  }
+
+  get unackedCount(): number {
+    return this.#consuming.unackedCount
+  }
+
+  holdings(): Iterable<Holding> {
+    return this.#consuming.holdings(this.#transaction?.outcomes.flatMap(([deliveries]) => deliveries) ?? [])
   }
 
   /** Ends the deliveries, and resolves when the last confirms are sent. */

@@ -3,9 +3,9 @@ import { createContext, runInContext } from 'node:vm'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { readPattern } from '../access/patterns.ts'
+import { paced } from '../inspection/pace.ts'
 import { Refusal } from '../wire/refusal.ts'
 import { badRequest } from './errors.ts'
-import { paced } from './pace.ts'
 
 /** The pieces of a JSON text. Each is made when the client has read the earlier ones. */
 export type Body = Iterable<string> | AsyncIterable<string>
@@ -68,18 +68,14 @@ export const showOne = <Item>(item: Item, fields: Fields<Item>, query: URLSearch
 ]
 
 /** As in RabbitMQ, `name` and `page_size` count only with `page`. @throws {HttpError} before the first piece */
-export function showList<Item extends { name: string }>(
-  all: Item[],
-  fields: Fields<Item>,
-  query: URLSearchParams,
-): Body {
+export function showList<Item>(all: Item[], fields: Fields<Item>, query: URLSearchParams): Body {
   const write = writerOf(fields, query)
   if (all.length > 0) write(all[0]!)
   if (!query.has('page')) return inPieces('[', sorted(all, fields, query), write, ']')
   const [page, size] = [Number(query.get('page')), Number(query.get('page_size') ?? PAGE_SIZE.usual)]
   if (![page, size].every((number) => Number.isInteger(number) && number > 0) || size > PAGE_SIZE.most)
     throw badRequest(`page must be 1 or more, and page_size 1 to ${PAGE_SIZE.most}`, 'invalid_pagination_parameters')
-  const found = sorted(filtered(all, query), fields, query)
+  const found = sorted(filtered(all, fields, query), fields, query)
   const items = found.slice((page - 1) * size, page * size)
   if ((page - 1) * size > found.length) throw badRequest(`there are only ${found.length} items`, 'page_out_of_range')
   const counts = { total_count: all.length, filtered_count: found.length, item_count: items.length }
@@ -87,14 +83,16 @@ export function showList<Item extends { name: string }>(
   return inPieces(`${head.slice(0, -1)},"items":[`, items, write, ']}')
 }
 
-function filtered<Item extends { name: string }>(all: Item[], query: URLSearchParams): Item[] {
+function filtered<Item>(all: Item[], fields: Fields<Item>, query: URLSearchParams): Item[] {
   const wanted = query.get('name') ?? ''
+  if (wanted === '') return all
+  const nameOf = readerOf(fields, 'name') as (item: Item) => string
   const part = wanted.toLowerCase()
-  if (query.get('use_regex') !== 'true') return all.filter(({ name }) => name.toLowerCase().includes(part))
+  if (query.get('use_regex') !== 'true') return all.filter((item) => nameOf(item).toLowerCase().includes(part))
   try {
     const matches = readPattern(wanted, 'i')
     sandbox ??= createContext()
-    Object.assign(sandbox, { filter: () => all.filter(({ name }) => matches(name)) })
+    Object.assign(sandbox, { filter: () => all.filter((item) => matches(nameOf(item))) })
     return runInContext('filter()', sandbox, { timeout: MATCHING_MS })
   } catch (error) {
     throw badRequest(`name: ${error instanceof Refusal ? error.why : 'the regular expression takes too long'}`)
@@ -104,12 +102,12 @@ function filtered<Item extends { name: string }>(all: Item[], query: URLSearchPa
 }
 
 function sorted<Item>(items: Item[], fields: Fields<Item>, query: URLSearchParams): Item[] {
-  const paths = [query.get('sort'), 'vhost' in fields && 'vhost', 'name']
+  const paths = [query.get('sort'), 'vhost' in fields && 'vhost', 'name' in fields && 'name']
   const readers = paths.flatMap((path) => (path ? readerOf(fields, path) : []))
   const rows = items.map((item) => ({ item, keys: readers.map((read) => (read(item) ?? 0) as string | number) }))
   rows.sort(({ keys: a }, { keys: b }) => {
     const at = a.findIndex((key, index) => key !== b[index])
-    return a[at]! < b[at]! ? -1 : 1
+    return at === -1 ? 0 : a[at]! < b[at]! ? -1 : 1
   })
   if (query.get('sort_reverse') === 'true') rows.reverse()
   return rows.map(({ item }) => item)

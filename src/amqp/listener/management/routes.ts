@@ -3,13 +3,14 @@ import { version } from '../../../platform/base/version.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { mayOpen } from '../access/logins.ts'
 import type { Common } from '../common.ts'
-import type { Connection } from '../connection.ts'
+import { paced } from '../inspection/pace.ts'
+import { type Clients, connectionRows } from '../inspection/rows.ts'
 import type { Queue } from '../queues/queue.ts'
 import { TRAFFIC_KINDS, type Traffic } from '../traffic.ts'
 import type { Vhost } from '../vhost.ts'
 import { type DepthOf, readDepth, readDepths } from './depths.ts'
 import { notAuthorised, notFound, notImplemented, unavailable } from './errors.ts'
-import { paced } from './pace.ts'
+import { listBindings, listConnections, listConsumers, listExchanges } from './objects.ts'
 import { type Body, type Fields, showList, showOne } from './query.ts'
 import type { Viewer } from './viewer.ts'
 
@@ -17,7 +18,7 @@ export type Request = {
   viewer: Viewer
   query: URLSearchParams
   common: Common
-  connections: ReadonlySet<Connection>
+  clients: Clients
   /** The active listener's ports, by RabbitMQ's names for their protocols. */
   ports: ReadonlyMap<string, number | null>
 }
@@ -27,6 +28,13 @@ const ROUTES = Object.entries<Route>({
   queues: listQueues,
   'queues/*': listQueues,
   'queues/*/*': showQueue,
+  connections: listConnections,
+  consumers: listConsumers,
+  'consumers/*': listConsumers,
+  exchanges: listExchanges,
+  'exchanges/*': listExchanges,
+  bindings: listBindings,
+  'bindings/*': listBindings,
   vhosts: listVhosts,
   overview: showOverview,
   'aliveness-test/*': checkVhost,
@@ -79,8 +87,7 @@ const queueFields = (depthOf: DepthOf): Fields<Queue> => ({
 })
 
 async function listQueues({ viewer, query, common }: Request, name?: string): Promise<Body> {
-  const vhosts =
-    name === undefined ? viewer.listedVhosts.filter((one) => viewer.mayLookInto(one)) : [viewer.vhost(name)]
+  const vhosts = viewer.vhostsNamed(name)
   const fields = queueFields(await readDepths(common.term))
   return paced(() => showList(viewer.queuesOf(vhosts), fields, query))
 }
@@ -97,10 +104,10 @@ async function listVhosts({ viewer, query, common }: Request): Promise<Body> {
 }
 
 /** It has no `rabbitmq_version`, from which clients would conclude what they can use. */
-async function showOverview({ viewer, query, common, connections }: Request): Promise<Body> {
+async function showOverview({ viewer, query, common, clients }: Request): Promise<Body> {
   const depths = Object.entries(depthFields(await readDepths(common.term), (queues: Queue[]) => queues))
   const { listedVhosts: vhosts, login } = viewer
-  const open = [...connections].filter((one) => one.isOpen && (viewer.isMonitor || one.login.user === login.user))
+  const open = [...connectionRows(clients)].filter(({ user }) => viewer.seesUser(user))
   const exchangesOf = (vhost: Vhost): number =>
     sum([...vhost.exchanges.all], ({ name }) => Number(!vhost.isEvents(name) && login.guard?.allowsAny(name) !== false))
   const fields: Fields<Queue[]> = {
@@ -108,7 +115,7 @@ async function showOverview({ viewer, query, common, connections }: Request): Pr
     product_version: () => version(),
     object_totals: (queues) => ({
       connections: open.length,
-      channels: sum(open, ({ channelCount }) => channelCount),
+      channels: sum(open, ({ channels }) => channels),
       // Each virtual host also has the default exchange.
       exchanges: vhosts.length + sum(vhosts, exchangesOf),
       queues: queues.length,

@@ -80,7 +80,7 @@ export class Management {
 
   async #answer({ method, url = '', headers }: IncomingMessage): Promise<Body> {
     const { listener, ports, consolePort } = this.#options
-    const { standing, connections } = listener
+    const { standing } = listener
     if (method !== 'GET' && method !== 'HEAD') throw notImplemented(`${method}, because its management API only reads`)
     if (standing.is !== 'active') throw unavailable('no listener is active')
     if (standing.term.isCutOff) throw unavailable('the cluster does not answer')
@@ -91,7 +91,7 @@ export class Management {
     }
     const route = findRoute(partsOf(path))
     const viewer = new Viewer(await this.#logIn(headers.authorization), standing.vhosts)
-    return route({ viewer, query: readQuery(rest.join('?')), common: standing.vhosts.common, connections, ports })
+    return route({ viewer, query: readQuery(rest.join('?')), common: standing.vhosts.common, clients: listener, ports })
   }
 
   async #logIn(authorization = ''): Promise<Login> {

@@ -42,8 +42,18 @@ export class Viewer {
     return vhost
   }
 
+  /** Without a name, all that it may look into. @throws {HttpError} */
+  vhostsNamed(name: string | undefined): Vhost[] {
+    return name === undefined ? this.listedVhosts.filter((one) => this.mayLookInto(one)) : [this.vhost(name)]
+  }
+
+  /** Whether it sees the connections of this user. */
+  seesUser(user: string): boolean {
+    return this.isMonitor || user === this.login.user
+  }
+
   /** In RabbitMQ, direct replies and delays pass through no queue. */
-  sees({ name }: Queue): boolean {
+  sees({ name }: { name: string }): boolean {
     return name !== DELAY_QUEUE && !name.startsWith(REPLY_TO) && this.login.guard?.allowsAny(name) !== false
   }
 

@@ -11,6 +11,7 @@ import { counts } from '../counts.ts'
 import { isLargeBody, LISTENER_LIMITS } from '../limits.ts'
 import { type Message, sizeOf } from '../message.ts'
 import { Pending } from '../pending.ts'
+import { countUnroutable } from '../unroutable.ts'
 import { Alarm } from './alarm.ts'
 import type { ClusterStore } from './cluster-store.ts'
 import { type DeadLetter, deadLetterOf, type Reason } from './dead-letters.ts'
@@ -47,6 +48,7 @@ export type Source = Owned & {
 }
 
 export type ForwarderHost = {
+  readonly vhost: string
   readonly memory: Budget
   readonly unacked: Budget
   readonly complain: Complain
@@ -262,7 +264,7 @@ export class Forwarder {
     const hasLeft = await (isJob(dead.entry)
       ? this.#sendJob(dead, letter, targets)
       : this.#sendFromMemory(dead, letter, targets))
-    if (hasLeft && routed.length === 0 && !dead.reached?.length) this.#noteDropped(1, this.#whyNoRoute(letter))
+    if (hasLeft && routed.length === 0 && !dead.reached?.length) this.#noteNoRoute(letter)
     else if (hasLeft) this.#noteDropped(routed.length - targets.length, FULL_OR_DELETED)
     return hasLeft
   }
@@ -295,6 +297,11 @@ export class Forwarder {
     if (failed.length > 0) dead.reached = [...(dead.reached ?? []), ...targets.filter((one) => !failed.includes(one))]
     else await this.#source.store.finish(dead.entry, { how: 'done' })
     return failed.length === 0
+  }
+
+  #noteNoRoute(letter: DeadLetter): void {
+    if (this.#source.name === DELAY_QUEUE) countUnroutable(this.#host.vhost, letter.message, 'dropped')
+    this.#noteDropped(1, this.#whyNoRoute(letter))
   }
 
   #noteDropped(count: number, why: string): void {

@@ -1,4 +1,5 @@
 /** The checks of `doctor` that concern the AMQP listeners: their standing, their port and their certificates. */
+
 import { tryPort } from '../../../cluster/checks.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { readCompose } from '../../../platform/config/compose.ts'
@@ -9,6 +10,7 @@ import type { CertificateState } from '../../../protocol/listener-health.ts'
 import { type FoundListener, findListeners } from '../../cluster/listeners.ts'
 import { starterOf } from '../../cluster/starting.ts'
 import { describeListener } from '../status/listeners.ts'
+import { checkConsumers } from './consumers.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 import { busyPort } from './machine.ts'
 
@@ -20,7 +22,7 @@ const WARN_DAYS = 14
 export async function checkListeners(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   if (config.keyFile !== null) return []
   const found = present.size === 0 ? [] : await findListeners(config)
-  const findings = judgeListeners(found)
+  const findings = [...judgeListeners(found), ...(found.length === 0 ? [] : await checkConsumers(config))]
   const { amqpPort: port } = config
   const own = `${config.advertiseHost}:${port}`
   const isRunning = found.some(({ address, state }) => address === own && state !== 'unreachable')

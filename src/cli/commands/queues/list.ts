@@ -74,7 +74,7 @@ function rowOf(view: QueueView): (string | number)[] {
   return [queue, waiting, delayed, leased, dead, done, age, workers.length, notes.filter(Boolean).join(', ')]
 }
 
-function spanOf(ms: number): string {
+export function spanOf(ms: number): string {
   const minutes = Math.floor(ms / 60_000)
   if (minutes < 2) return `${Math.floor(ms / 1000)} s`
   return minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} h`

@@ -15,6 +15,7 @@ const WORDS: Readonly<Record<AuditEvent, string>> = {
   queue_deleted: 'deleted queues',
   channel_deleted: 'deleted channels',
   jobs_dropped: 'drops of jobs',
+  connection_closed: 'closed AMQP connections',
   login_failed: 'failed logins',
   password_changed: 'password changes',
   token_refused: 'refused tokens',

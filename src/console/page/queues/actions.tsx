@@ -91,7 +91,15 @@ export function Actions({ actions, children }: { actions: Action[]; children?: C
 }
 
 /** Cancel comes first, so it has the focus, and a second press of Enter destroys nothing. */
-function Question({ action, onYes, onClose }: { action: Action; onYes(): void; onClose(): void }) {
+export function Question({
+  action,
+  onYes,
+  onClose,
+}: {
+  action: Pick<Action, 'label' | 'question'>
+  onYes(): void
+  onClose(): void
+}) {
   const dialog = useRef<HTMLDialogElement>(null)
   const heading = useId()
   useLayoutEffect(() => dialog.current!.showModal(), [])

@@ -1,10 +1,12 @@
 /** One queue: what holds it up, its settings, its jobs by state, and the job that the address names. */
+
 import { useState } from 'preact/hooks'
 import { type Fact, Facts } from '../parts.tsx'
 import { linkTo } from '../route.ts'
 import { ageOf, list, number, t } from '../words.ts'
 import { type Action, Actions } from './actions.tsx'
 import { AddJob } from './add.tsx'
+import { AmqpOfQueue } from './amqp/of-queue.tsx'
 import { Job } from './job.tsx'
 import { Jobs, type Shown } from './jobs.tsx'
 import type { SeenQueue } from './list.ts'
@@ -30,6 +32,7 @@ export function Queue({ queue, job }: { queue: SeenQueue; job: number | null }) 
       </Actions>
       <HoldUps queue={queue} />
       <Facts look="queue-facts row" facts={factsOf(queue).filter(([, value]) => value !== null)} />
+      <AmqpOfQueue queue={queue.queue} />
       <Trends samples={samplesOf(queue.queue)} />
       <fieldset class="queue-states">
         <legend class="unseen">{t('Show only jobs in one state', 'Mostrar só as tarefas em um estado')}</legend>

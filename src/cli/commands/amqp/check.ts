@@ -1,10 +1,10 @@
 /** `compasso amqp check`: says what the listener would do with a definitions file. */
 import type { Command } from 'commander'
-import type { Definitions } from '../../amqp/listener/definitions/definitions.ts'
-import { loadConfig } from '../../platform/config/config.ts'
-import { escapeControls } from '../../platform/text/controls.ts'
-import { Failure, misuse } from '../failure.ts'
-import { print, printJson } from '../terminal/output.ts'
+import type { Definitions } from '../../../amqp/listener/definitions/definitions.ts'
+import { loadConfig } from '../../../platform/config/config.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
+import { Failure, misuse } from '../../failure.ts'
+import { print, printJson } from '../../terminal/output.ts'
 
 const HELP = `
 It needs no cluster. A problem keeps the listener from starting, and makes the exit code 1. A note names a part that has
@@ -15,11 +15,8 @@ Examples:
   ./compasso amqp check definitions.json
 `
 
-export function addAmqp(program: Command): void {
-  program
-    .command('amqp')
-    .description("Check RabbitMQ's definitions before you move.")
-    .addHelpText('after', '\nExamples:\n  ./compasso amqp check definitions.json\n')
+export function addCheck(amqp: Command): void {
+  amqp
     .command('check')
     .description('Say which parts of a definitions file would not be honoured.')
     .argument('<file>', 'the file for AMQP_DEFINITIONS')
@@ -41,10 +38,10 @@ export function addAmqp(program: Command): void {
 }
 
 async function read(path: string): Promise<Definitions> {
-  const { DefinitionsError, readDefinitionsFile } = await import('../../amqp/listener/definitions/file.ts')
+  const { DefinitionsError, readDefinitionsFile } = await import('../../../amqp/listener/definitions/file.ts')
   try {
     const file = readDefinitionsFile(path)
-    const { parseDefinitions } = await import('../../amqp/listener/definitions/parse.ts')
+    const { parseDefinitions } = await import('../../../amqp/listener/definitions/parse.ts')
     return parseDefinitions(file, loadConfig().amqpDefaults)
   } catch (error) {
     throw error instanceof DefinitionsError ? misuse(error.message) : error

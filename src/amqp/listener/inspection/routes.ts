@@ -1,0 +1,48 @@
+/** The listener's routes on its health port. platform/net/ask-listener.ts is their client. */
+import { closingToken, isSameSecret } from '../../../platform/keys/tokens.ts'
+import type { JsonAnswer } from '../../../platform/process/health.ts'
+import type { RoleContext } from '../../../platform/process/role.ts'
+import { quote } from '../../../protocol/errors.ts'
+import type { Listener } from '../listener.ts'
+import { Refusal } from '../wire/refusal.ts'
+import { REPORT_QUERY, reportOf } from './lists.ts'
+import { paced } from './pace.ts'
+import { clientOf } from './rows.ts'
+
+export function addInspectionRoutes({ addRoute, clusterKey, audit }: RoleContext, listener: Listener): void {
+  addRoute('GET', '/amqp', ({ query, isAbandoned }) =>
+    paced((): JsonAnswer => (isAbandoned() ? [503, {}] : report(listener, query))),
+  )
+  addRoute('POST', '/amqp/close', ({ query: { id = '', by = '' }, token }) => {
+    if (!isSameSecret(token, closingToken(clusterKey, id, by))) {
+      audit('token_refused', 'refused a token for closing an AMQP connection')
+      return [403, { error: "closing a connection needs this cluster's key" }]
+    }
+    const connection = [...listener.connections].find((one) => one.id === id && one.isOpen)
+    if (connection === undefined) return [404, { error: `no open connection has the id ${quote(id)}` }]
+    const client = clientOf(listener, connection)
+    const { name, user, address } = client
+    audit('connection_closed', 'an operator has closed an AMQP connection', { id, connection: name, user, address, by })
+    void connection.close(new Refusal('CONNECTION_FORCED', 'closed by an operator'))
+    return [200, { closed: client }]
+  })
+}
+
+function report(listener: Listener, given: Record<string, string>): JsonAnswer {
+  const [{ standing }, query] = [listener, REPORT_QUERY.safeParse(given)]
+  if (!query.success) {
+    const { path, message } = query.error.issues[0]!
+    return [400, { error: [...path.slice(0, 1), message].join(': ') }]
+  }
+  if (standing.is === 'waiting') return [200, { state: 'inactive' }]
+  if (standing.is === 'standby') {
+    const { health } = standing.active
+    if (health === undefined) return [200, { state: 'old' }]
+    // With HEALTH_PORT=0, the port is not known.
+    return [200, { state: 'inactive', ...(!health.endsWith(':0') && { active: health }) }]
+  }
+  const { vhost } = query.data
+  if (vhost !== undefined && !standing.vhosts.byName.has(vhost))
+    return [400, { error: `there is no virtual host ${quote(vhost)}` }]
+  return [200, reportOf(listener, standing.vhosts, query.data)]
+}

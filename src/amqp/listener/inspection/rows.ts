@@ -1,0 +1,117 @@
+/** The listener's state as rows, for console, commands, metrics and management API. It only reads (D20). */
+import type {
+  AmqpBinding,
+  AmqpClient,
+  AmqpConnection,
+  AmqpConsumer,
+  AmqpExchange,
+  AmqpQueue,
+} from '../../../protocol/console/amqp.ts'
+import { REPLY_TO } from '../channels/context.ts'
+import { Connection } from '../connection.ts'
+import type { Listener } from '../listener.ts'
+import { ClusterStore } from '../queues/cluster-store.ts'
+import { MemoryStore } from '../queues/memory-store.ts'
+import type { Queue } from '../queues/queue.ts'
+import { isJob } from '../queues/store.ts'
+import type { Vhost } from '../vhost.ts'
+
+const LASTING_MS = 60_000
+
+export type Clients = Pick<Listener, 'connections' | 'origins'>
+
+const nativeOf = (queue: Queue | undefined): string | null =>
+  queue?.store instanceof ClusterStore ? queue.store.native.queue : null
+
+export const clientOf = ({ origins }: Clients, { id, claims, login, peer }: Connection): AmqpClient => ({
+  id,
+  name: claims.name,
+  product: claims.product,
+  user: login.user,
+  address: origins.of(peer),
+})
+
+export function* connectionRows(clients: Clients): Iterable<AmqpConnection> {
+  for (const connection of clients.connections) {
+    if (!connection.isOpen) continue
+    let unacked = 0
+    for (const channel of connection.channels.values()) unacked += channel.unackedCount
+    yield {
+      ...clientOf(clients, connection),
+      vhost: connection.vhost.name,
+      age_ms: Math.round(performance.now() - connection.openedAt),
+      channels: connection.channels.size,
+      consumers: connection.consumerCount,
+      unacked,
+    }
+  }
+}
+
+export function* consumerRows(clients: Clients): Iterable<AmqpConsumer> {
+  const now = performance.now()
+  for (const connection of clients.connections) {
+    if (!connection.isOpen) continue
+    const client = clientOf(clients, connection)
+    for (const [id, channel] of connection.channels)
+      for (const { queue, kind, tag, prefetch, noAck, unacked, oldest } of channel.holdings()) {
+        if (queue.isGone) continue
+        yield {
+          vhost: queue.vhost,
+          // Whoever knows the suffix can send replies.
+          queue: queue.name.startsWith(REPLY_TO) ? REPLY_TO : queue.name,
+          native: nativeOf(queue),
+          connection: client,
+          channel: id,
+          kind,
+          tag,
+          prefetch,
+          no_ack: noAck,
+          unacked,
+          oldest: oldest && { ms: Math.round(now - oldest.at), job: isJob(oldest.entry) ? oldest.entry.n : null },
+          hung: oldest !== null && now - oldest.at > LASTING_MS,
+        }
+      }
+  }
+}
+
+export function* memoryQueueRows(vhosts: readonly Vhost[]): Iterable<AmqpQueue> {
+  for (const { queues } of vhosts)
+    for (const { vhost, name, store, consumers, owner } of queues.values())
+      if (store instanceof MemoryStore && !name.startsWith(REPLY_TO))
+        yield {
+          vhost,
+          name,
+          ...store.depth,
+          consumers: consumers.size,
+          owner: owner instanceof Connection ? owner.id : null,
+        }
+}
+
+/** The default exchange is not among them. */
+export function* exchangeRows(vhosts: readonly Vhost[]): Iterable<AmqpExchange> {
+  for (const { name: vhost, exchanges } of vhosts)
+    for (const { name, settings, alternate, bindings } of exchanges.all) {
+      const { durable, auto_delete, internal } = settings
+      const type = settings.delayed ? 'x-delayed-message' : settings.type
+      yield { vhost, name, type, durable, auto_delete, internal, alternate, bindings: bindings.size }
+    }
+}
+
+export function* bindingRows(vhosts: readonly Vhost[]): Iterable<AmqpBinding> {
+  for (const { name: vhost, exchanges, queues } of vhosts)
+    for (const exchange of exchanges.all)
+      for (const binding of exchange.bindings.values()) {
+        const { source, key, to, destination } = binding
+        const native = to === 'queue' ? nativeOf(queues.get(destination)) : null
+        yield {
+          vhost,
+          source,
+          key,
+          to,
+          destination,
+          native,
+          arguments: binding.arguments,
+          stopped: exchange.isStopped(binding),
+        }
+      }
+}

@@ -1,0 +1,104 @@
+/** The lists of connections, consumers, exchanges and bindings, with RabbitMQ's names for their fields. */
+
+import type {
+  AmqpBinding,
+  AmqpClient,
+  AmqpConnection,
+  AmqpConsumer,
+  AmqpExchange,
+} from '../../../protocol/console/amqp.ts'
+import { paced } from '../inspection/pace.ts'
+import { bindingRows, type Clients, connectionRows, consumerRows, exchangeRows } from '../inspection/rows.ts'
+import type { Queue } from '../queues/queue.ts'
+import { BUILT_IN } from '../routing/exchanges.ts'
+import type { Vhost } from '../vhost.ts'
+import { type Body, type Fields, showList } from './query.ts'
+import type { Viewer } from './viewer.ts'
+
+type Request = { viewer: Viewer; query: URLSearchParams; clients: Clients }
+
+const asTheyAre = <Row>(...names: (keyof Row & string)[]): Fields<Row> =>
+  Object.fromEntries(names.map((name) => [name, (row: Row) => row[name]]))
+
+const hostOf = ({ address }: AmqpClient): string => address.replace(/^\[|\]?:\d+$/g, '')
+const portOf = ({ address }: AmqpClient): number => Number(address.split(':').at(-1))
+
+const CONNECTION: Fields<AmqpConnection> = {
+  name: ({ id }) => id,
+  ...asTheyAre<AmqpConnection>('vhost', 'user', 'channels'),
+  peer_host: hostOf,
+  peer_port: portOf,
+  client_properties: ({ name, product }) => ({ connection_name: name || undefined, product: product || undefined }),
+}
+
+const CONSUMER: Fields<AmqpConsumer> = {
+  consumer_tag: ({ tag }) => tag,
+  queue: ({ queue, vhost }) => ({ name: queue, vhost }),
+  ack_required: (row) => !row.no_ack,
+  prefetch_count: ({ prefetch }) => prefetch,
+  channel_details: ({ connection, channel }) => ({
+    connection_name: connection.id,
+    number: channel,
+    user: connection.user,
+    peer_host: hostOf(connection),
+    peer_port: portOf(connection),
+  }),
+}
+
+const EXCHANGE = asTheyAre<Omit<AmqpExchange, 'bindings'>>(
+  'name',
+  'vhost',
+  'type',
+  'durable',
+  'auto_delete',
+  'internal',
+)
+
+type Bound = Omit<AmqpBinding, 'native' | 'stopped'>
+const BINDING: Fields<Bound> = {
+  ...asTheyAre<Bound>('source', 'vhost', 'destination'),
+  destination_type: ({ to }) => to,
+  routing_key: ({ key }) => key,
+  arguments: (row) => JSON.parse(row.arguments),
+}
+
+export const listConnections = ({ viewer, query, clients }: Request): Promise<Body> =>
+  paced(() =>
+    showList(
+      [...connectionRows(clients)].filter(({ user }) => viewer.seesUser(user)),
+      CONNECTION,
+      query,
+    ),
+  )
+
+export function listConsumers({ viewer, query, clients }: Request, name?: string): Promise<Body> {
+  const vhosts = new Set(viewer.vhostsNamed(name).map((vhost) => vhost.name))
+  const isShown = ({ kind, vhost, queue, connection }: AmqpConsumer): boolean =>
+    kind === 'consumer' && vhosts.has(vhost) && viewer.sees({ name: queue }) && viewer.seesUser(connection.user)
+  return paced(() => showList([...consumerRows(clients)].filter(isShown), CONSUMER, query))
+}
+
+export function listExchanges({ viewer, query }: Request, name?: string): Promise<Body> {
+  const rowsOf = (vhost: Vhost): Omit<AmqpExchange, 'bindings'>[] => [
+    { vhost: vhost.name, name: '', type: 'direct', ...BUILT_IN },
+    ...[...exchangeRows([vhost])].filter((row) => !vhost.isEvents(row.name) && viewer.sees(row)),
+  ]
+  return paced(() => showList(viewer.vhostsNamed(name).flatMap(rowsOf), EXCHANGE, query))
+}
+
+/** As in RabbitMQ, each queue is bound to the default exchange. */
+export function listBindings({ viewer, query }: Request, name?: string): Promise<Body> {
+  const vhosts = viewer.vhostsNamed(name)
+  const byDefault = ({ vhost, name: key }: Queue): Bound => ({
+    vhost,
+    source: '',
+    key,
+    to: 'queue',
+    destination: key,
+    arguments: '{}',
+  })
+  const isShown = (row: Bound): boolean => viewer.sees({ name: row.source }) && viewer.sees({ name: row.destination })
+  return paced(() =>
+    showList([...viewer.queuesOf(vhosts).map(byDefault), ...[...bindingRows(vhosts)].filter(isShown)], BINDING, query),
+  )
+}

@@ -1,0 +1,42 @@
+/** Asks the active AMQP listener for a command. */
+import { hostname } from 'node:os'
+import { commandName } from '../../platform/base/installation.ts'
+import type { Config } from '../../platform/config/config.ts'
+import { monitoringToken } from '../../platform/keys/tokens.ts'
+import { closeAmqp, ListenerError, readAmqp, WHY_ABSENT } from '../../platform/net/ask-listener.ts'
+import type { AmqpClient, AmqpReport } from '../../protocol/console/amqp.ts'
+import { quote } from '../../protocol/errors.ts'
+import { EXIT, Failure, misuse } from '../failure.ts'
+import { findClusterKey } from './keys.ts'
+import { readListenerHealth } from './listeners.ts'
+
+async function findUrls(config: Config): Promise<string[]> {
+  if (config.keyFile !== null)
+    throw misuse("this command is for the cluster's operator — run it on a host of the cluster, without KEY_FILE")
+  const urls = (await readListenerHealth(config)).map(({ url }) => url)
+  if (urls.length === 0) throw new Failure(WHY_ABSENT.none, EXIT.unreachable)
+  return urls
+}
+
+function asFailure(error: unknown): never {
+  if (!(error instanceof ListenerError)) throw error
+  if (error.status === 401)
+    throw new Failure("the listener asks for its cluster's key — set ACCESS=keys, and the cluster's DATA_DIR")
+  throw new Failure(error.message, error.status === 503 ? EXIT.unreachable : EXIT.failed)
+}
+
+export async function readReport(config: Config, query: Record<string, string>): Promise<AmqpReport> {
+  const urls = await findUrls(config)
+  const token = config.access === 'keys' ? monitoringToken(await findClusterKey(config)) : undefined
+  const report = await readAmqp(urls, query, token).catch(asFailure)
+  if (report.state === 'active') return report
+  throw new Failure(WHY_ABSENT[report.state], report.state === 'old' ? EXIT.failed : EXIT.unreachable)
+}
+
+export async function closeConnection(config: Config, id: string): Promise<{ closed: AmqpClient }> {
+  if (!/^\d{1,16}-\d{1,16}-\w{1,4}$/.test(id))
+    throw misuse(`${quote(id)} is not the id of a connection — ${commandName()} amqp connections lists them`)
+  return closeAmqp(await findUrls(config), await findClusterKey(config), id, `a command on ${hostname()}`).catch(
+    asFailure,
+  )
+}

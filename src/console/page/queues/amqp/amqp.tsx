@@ -1,0 +1,98 @@
+/** The page AMQP. `#amqp/consumers` shows more of one list, and `#amqp/consumers/emails` only that of a queue. */
+import { Fragment, type VNode } from 'preact'
+import type { AmqpAbsence, AmqpReport } from '../../../../protocol/console/amqp.ts'
+import { Facts, Search } from '../../parts.tsx'
+import { Status } from '../../reading.tsx'
+import { linkWithin, param, route, setParams } from '../../route.ts'
+import { ageOf, number, t } from '../../words.ts'
+import { nameOf, useClosing } from './closing.tsx'
+import { LIST_NAMES, List } from './lists.tsx'
+import { useReport } from './report.ts'
+
+export function Amqp(): VNode {
+  const [, chosen, native] = route.value
+  const only = LIST_NAMES.find((name) => name === chosen)
+  const [names, filter] = [only ? [only] : LIST_NAMES, param('filter')]
+  const reading = useReport({ lists: names.join(), limit: only ? '500' : '10', filter, ...(native && { native }) })
+  const [close, dialogue] = useClosing()
+  const { value } = reading
+  const report = value?.state === 'active' ? value : null
+  const first = report?.consumers?.items[0]
+  return (
+    <div class="amqp">
+      {only && <a href={linkWithin('amqp')}>‹ {t('All lists', 'Todas as listas')}</a>}
+      <h1>{native ? `AMQP: ${native}` : 'AMQP'}</h1>
+      {value !== null && value.state !== 'active' ? (
+        <p class="lead">{whyAbsent(value)}</p>
+      ) : (
+        <Search
+          label={t('Filter by name, key or address', 'Filtrar por nome, chave ou endereço')}
+          value={filter}
+          onInput={(text) => setParams({ filter: text })}
+        />
+      )}
+      <Status of={reading} />
+      {first?.hung && (
+        <p class="notice bad">
+          {t(
+            `${nameOf(first.connection)} has held a message of ${first.queue} for ${ageOf(first.oldest!.ms)} without an ack.`,
+            `${nameOf(first.connection)} segura uma mensagem de ${first.queue} há ${ageOf(first.oldest!.ms)} sem ack.`,
+          )}
+        </p>
+      )}
+      {dialogue}
+      {report !== null &&
+        names.map((name) => (
+          <Fragment key={name}>
+            <List name={name} report={report} close={close} more={only ? null : linkWithin('amqp', name)} />
+            {name === 'unroutable' && <Dropped report={report} />}
+          </Fragment>
+        ))}
+    </div>
+  )
+}
+
+const whyAbsent = ({ state }: AmqpAbsence): string =>
+  ({
+    none: t(
+      'No AMQP listener was found. With AMQP_PORT=5672, the cluster serves programs for RabbitMQ; see docs/reference/amqp.md.',
+      'Nenhum listener AMQP foi encontrado. Com AMQP_PORT=5672, o cluster atende programas para RabbitMQ; veja docs/reference/amqp.md.',
+    ),
+    inactive: t(
+      'No active listener answers. The page Servers shows their state.',
+      'Nenhum listener em serviço responde. A página Servidores mostra o estado deles.',
+    ),
+    old: t(
+      'A listener is of an older release, which does not report its clients. Upgrade the listeners.',
+      'Um listener é de uma versão antiga, que não informa seus clientes. Atualize os listeners.',
+    ),
+  })[state]
+
+function Dropped({ report: { dropped, listener } }: { report: AmqpReport }): VNode {
+  const reasons: Record<string, string> = {
+    refused: t('refused', 'recusadas'),
+    unroutable: t('unroutable', 'sem rota'),
+    rejected: t('rejected', 'rejeitadas'),
+    expired: t('expired', 'expiradas'),
+    maxlen: 'x-max-length',
+    delivery_limit: 'x-delivery-limit',
+    dead_letter: t('lost dead letters', 'dead letters perdidas'),
+    purged: t('purged', 'esvaziadas'),
+    deleted: t('deleted with a queue', 'apagadas com a fila'),
+  }
+  return (
+    <section>
+      <h2>{t('Dropped messages', 'Mensagens descartadas')}</h2>
+      <p class="lead">
+        {t(
+          `All counts begin with the start of the listener ${listener}.`,
+          `As contagens começam no início do listener ${listener}.`,
+        )}
+      </p>
+      <Facts
+        look="queue-facts row"
+        facts={Object.entries(dropped).map(([reason, count]) => [reasons[reason] ?? reason, number(count)])}
+      />
+    </section>
+  )
+}

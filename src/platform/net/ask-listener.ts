@@ -1,0 +1,83 @@
+/** Asks the active AMQP listener at its health port, for the console and the commands. */
+import { json } from 'node:stream/consumers'
+import type { AmqpAbsence, AmqpClient, AmqpReport } from '../../protocol/console/amqp.ts'
+import { type Data, isMap } from '../../protocol/envelope.ts'
+import type { ClusterKey } from '../keys/cluster-key.ts'
+import { closingToken, monitoringToken } from '../keys/tokens.ts'
+import { httpGet, httpPost } from './http.ts'
+import { healthUrlsOf } from './roster.ts'
+
+const LIMIT_MS = 5000
+
+export const WHY_ABSENT: Readonly<Record<AmqpAbsence['state'], string>> = {
+  none: 'no AMQP listener answers — start the cluster with AMQP_PORT, or add its health port to HEALTH_ADDRESSES',
+  inactive: 'no active AMQP listener answers — during a takeover, try again in a moment',
+  old: 'a listener is of an older release, which does not report its clients — upgrade the listeners',
+}
+
+/** `status` is that of HTTP. */
+export class ListenerError extends Error {
+  readonly status: number
+
+  constructor(status: number, message: string) {
+    super(message)
+    this.status = status
+  }
+}
+
+type Answer = { url: string; status: number; body: Data }
+type Found = { url: string; report: AmqpReport | AmqpAbsence }
+
+/** The status is 0 if there is no answer. */
+async function ask(send: typeof httpGet, url: string, path: string, token?: string): Promise<Answer> {
+  try {
+    const response = await send(url + path, AbortSignal.timeout(LIMIT_MS), token)
+    const body = await json(response)
+    return { url, status: response.statusCode!, body: isMap(body) ? body : {} }
+  } catch {
+    return { url, status: 0, body: {} }
+  }
+}
+
+async function find(urls: readonly string[], query: Record<string, string>, token?: string): Promise<Found> {
+  const askAll = (all: readonly string[]): Promise<Answer[]> =>
+    Promise.all(all.map((url) => ask(httpGet, url, `/amqp?${new URLSearchParams(query)}`, token)))
+  const isActive = ({ body }: Answer): boolean => body.state === 'active'
+  const answers = await askAll(urls)
+  // A standby says where the active listener is, which may not be among those that were asked.
+  const [told] = answers.flatMap(({ body }) => (typeof body.active === 'string' ? body.active : []))
+  if (told !== undefined && !answers.some(isActive))
+    answers.push(...(await askAll((await healthUrlsOf(told)).filter((url) => !urls.includes(url)))))
+  // A listener that is cut off does not know that it is replaced.
+  const [active] = answers.filter(isActive).sort((a, b) => Number(b.body.term) - Number(a.body.term))
+  if (active !== undefined) return { url: active.url, report: active.body as AmqpReport }
+  const refused = answers.find(({ status }) => status >= 400 && status !== 404)
+  if (refused !== undefined) throw new ListenerError(refused.status, String(refused.body.error))
+  const isOld = answers.some(({ status, body }) => status === 404 || body.state === 'old')
+  return { url: '', report: { state: urls.length === 0 ? 'none' : isOld ? 'old' : 'inactive' } }
+}
+
+/** @param urls the health ports of listeners  @param token the one for monitoring  @throws {ListenerError} */
+export async function readAmqp(
+  urls: readonly string[],
+  query: Record<string, string>,
+  token?: string,
+): Promise<Found['report']> {
+  return (await find(urls, query, token)).report
+}
+
+/** @param by who asks, for the log  @throws {ListenerError} */
+export async function closeAmqp(
+  urls: readonly string[],
+  key: ClusterKey,
+  id: string,
+  by: string,
+): Promise<{ closed: AmqpClient }> {
+  const { url, report } = await find(urls, { lists: '' }, monitoringToken(key))
+  if (report.state !== 'active') throw new ListenerError(503, WHY_ABSENT[report.state])
+  const path = `/amqp/close?${new URLSearchParams({ id, by })}`
+  const { status, body } = await ask(httpPost, url, path, closingToken(key, id, by))
+  if (status === 0) throw new ListenerError(503, 'the listener has not answered — it is safe to try again')
+  if (status !== 200) throw new ListenerError(status, String(body.error))
+  return body as { closed: AmqpClient }
+}
