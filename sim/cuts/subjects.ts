@@ -11,7 +11,7 @@ export function names(subject: Subject, { line: { n, log, body }, channel, paren
     return n >= first && (body.user === subject.user || body.src === subject.user)
   }
   if (subject.kind === 'user') return [body.user, body.src, body.dst].includes(subject.user)
-  if (subject.kind === 'schedule') return body.schedule === subject.schedule
+  if (subject.kind === 'schedule') return body.schedule === subject.schedule && channel === (subject.channel ?? channel)
   return channel === subject.channel && (subject.kind === 'channel' || body.key === subject.key)
 }
 

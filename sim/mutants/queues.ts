@@ -314,6 +314,27 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     ...URGENT,
   },
   {
+    name: 'queues: a schedule replaces its namesake on another channel',
+    file: 'services/queues/schedules/state.js',
+    find: 'removeSchedule(all, name, channel);',
+    replace: 'forgetSchedule(all, name);',
+    ...URGENT,
+  },
+  {
+    name: 'queues: a schedule does not wait for its name',
+    file: 'services/queues/schedules/fire.js',
+    find: '|| awaitsName(state, schedule)',
+    replace: '',
+    ...URGENT,
+  },
+  {
+    name: 'queues: a schedule forgets the times of a job that its name has refused',
+    file: 'services/queues/schedules/fire.js',
+    find: 'owed === undefined ?',
+    replace: 'true ?',
+    ...URGENT,
+  },
+  {
     name: 'queues: a schedule outlives its key',
     file: 'services/queues/schedules/fire.js',
     find: "standingOf(all.schedules, schedule) !== 'allowed'",

@@ -5,7 +5,7 @@ import { DEAD, type Job, LEASED, type Queue, type Queues } from '../../src/servi
 import { CLOCKS_PROFILE } from '../cluster/timekeeping.ts'
 import type { Cluster } from '../cluster/types.ts'
 import type { Caller } from './callers.ts'
-import { CHAT, FIRST, PACED, REMOVED_KEY, SCHEDULE, SECOND, SENDERS, SERIAL } from './plan.ts'
+import { CHAT, FIRST, PACED, REMOVED_KEY, SCHEDULE, SCHEDULED, SECOND, SENDERS, SERIAL } from './plan.ts'
 
 const LOOK_MS = 200
 /** No delay, back-off or lease of the workload is so long. Only a wrong clock can have set such a time, ms. */
@@ -50,8 +50,11 @@ export function startOperator(
   const changeSchedule = (): Order => {
     if (level() < LEVELS.workflows) return ['schedule.set', SCHEDULE]
     const user = random.pick([null, ...SENDERS, REMOVED_KEY])
-    if (random.chance(0.1)) return ['schedule.delete', { schedule: SCHEDULE.schedule, user }]
-    return ['schedule.set', { ...SCHEDULE, overlap: random.chance(0.5), user }]
+    const channel = level() < LEVELS.fairJobs ? undefined : random.pick(SCHEDULED)
+    if (random.chance(0.1)) return ['schedule.delete', { schedule: SCHEDULE.schedule, channel, user }]
+    const until = channel && random.pick([null, 'taken', 'closed'])
+    const naming = until && { dedupe: `tick of ${channel}`, dedupe_until: until }
+    return ['schedule.set', { ...SCHEDULE, ...(channel && { channel }), ...naming, overlap: random.chance(0.5), user }]
   }
   const decide = (): Order | null => {
     const [{ byName, schedules }, position] = seen()
@@ -63,9 +66,11 @@ export function startOperator(
       !(Object.keys(settings)[0]! in byName.get(queue as string)!.settings)
     const paced = world.raging && hasPriorities() ? PACED.find(isUnset) : undefined
     if (paced !== undefined) return ['queue.set', paced]
-    const hasSchedule = schedules.byName.size > 0
-    if (world.raging && hasPriorities() && (!hasSchedule || random.chance(0.05))) return changeSchedule()
-    if (!world.raging && hasSchedule) return ['schedule.delete', { schedule: SCHEDULE.schedule }]
+    const [first] = schedules.byId.values()
+    const lacksSchedule = schedules.byId.size < (level() < LEVELS.fairJobs ? 1 : SCHEDULED.length)
+    if (world.raging && hasPriorities() && (lacksSchedule || random.chance(0.05))) return changeSchedule()
+    if (!world.raging && first !== undefined)
+      return ['schedule.delete', { schedule: first.name, channel: first.channel }]
     const queues = [...byName.values()]
     return world.raging ? meddle(random.pick(queues)) : (queues.map(repair).find((order) => order !== null) ?? null)
   }

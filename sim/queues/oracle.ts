@@ -13,6 +13,7 @@ import type { Cluster } from '../cluster/types.ts'
 import { countFault } from '../world.ts'
 import type { Call } from './callers.ts'
 import { type Handed, type Judge, Ledger } from './ledger.ts'
+import { SCHEDULED } from './plan.ts'
 import { findUnreleased } from './released.ts'
 import { ScheduleLedger } from './schedules.ts'
 import { TermLedger } from './terms.ts'
@@ -30,12 +31,14 @@ export class Oracle {
   readonly messages: ParsedLine[] = []
   /** For each `finish` or `enqueue` of many jobs that had an effect, the follow-ups that have not come yet. */
   readonly owed = new Map<string, Data[]>()
-  readonly schedule: ScheduleLedger
+  readonly #schedules: ScheduleLedger[]
   readonly terms: TermLedger
   readonly #leastQuorum: number
   readonly #hasNewEvents: boolean
   readonly #hasUploads: boolean
   readonly #dedupes: string[] = []
+  /** A job that an operator has retried counts as taken. */
+  readonly #retried = new Set<number>()
   /** The large publications, whose lines are follow-ups. uploads.ts checks those. */
   readonly #claims = new Set<unknown>()
   readonly #witness: Witness
@@ -56,7 +59,8 @@ export class Oracle {
       fail: (what) => check.fail(`${what} (at ${this.position})`),
       count: (kind) => countFault(world, kind),
     }
-    this.schedule = new ScheduleLedger(this.#judge, this.ledgers, calls)
+    const facts = { judge: this.#judge, queues: this.ledgers, calls, isTaken: (name: unknown) => this.#isHeld(name) }
+    this.#schedules = SCHEDULED.map((channel) => new ScheduleLedger(channel, facts))
     this.terms = new TermLedger(this.#judge)
     // Servers may be taken away, down to one.
     this.#leastQuorum = world.weather.scaling > 0 ? 1 : 2
@@ -122,14 +126,26 @@ export class Oracle {
     return this.#dedupes.slice(-this.queues.sizes.dedupe).includes(dedupe as string)
   }
 
+  /** Whether a name is certainly in use. An erasure may end the name of a job in a backlog early. */
+  #isHeld(dedupe: unknown): boolean {
+    if (!this.#isTaken(dedupe)) return false
+    const { n, body } = this.messages.findLast((line) => line.body.dedupe === dedupe)!
+    if (body.dedupe_until === undefined) return true
+    if (hasErased(this.#witness.state.storage)) return false
+    const jobs = this.#ledgersOf(body.channel).map(({ open }) => open.get(n))
+    return body.dedupe_until === 'taken'
+      ? !this.#retried.has(n) && jobs.every((job) => job?.isNew)
+      : jobs.some((job) => job !== undefined)
+  }
+
   #published(line: ParsedLine): void {
     const { fail, count } = this.#judge
     const { channel, dedupe, limited, payload, large } = line.body
     if (limited === true && this.#isFull(channel)) fail(`${line.id} exceeds the limit of a queue`)
-    if (this.#isTaken(dedupe)) fail(`${line.id} has the dedupe of a recent job`)
+    if (this.#isHeld(dedupe)) fail(`${line.id} has the dedupe of a recent job`)
     if (typeof dedupe === 'string') this.#dedupes.push(dedupe)
     this.messages.push(line)
-    if (line.body.schedule !== undefined && this.level >= LEVELS.workflows) this.schedule.lastJob = line.n
+    for (const schedule of this.#schedules) schedule.published(line, this.level)
     for (const ledger of this.#ledgersOf(channel)) ledger.add(line)
     this.#checkMemory()
     if (line.body.with === undefined || this.#claims.delete(line.body.with)) return
@@ -186,8 +202,11 @@ export class Oracle {
   #changed(line: ParsedLine): void {
     const { id, n, body } = line
     const { op } = body
-    if (op !== 'add' && body.queue === undefined)
-      return void this.owed.set(id, this.schedule.follow(line, this.#leastQuorum))
+    if (op !== 'add' && body.queue === undefined) {
+      const owed = this.#schedules.flatMap((schedule) => schedule.follow(line, this.#leastQuorum))
+      for (const schedule of this.#schedules) schedule.compare(this.queues.schedules)
+      return void this.owed.set(id, owed)
+    }
     if (op === 'add') {
       const more = body.count as number
       if (more > 0 && this.#isFull(body.channel, more)) this.#judge.fail(`${id} exceeds the limit of a queue`)
@@ -217,6 +236,7 @@ export class Oracle {
       this.#checkLarge(id, handed)
       ledger.take(line, handed, this.level)
     } else ledger.manage(body)
+    if (op === 'retry') for (const job of body.jobs as number[]) this.#retried.add(job)
     this.#compare(ledger, queue)
     this.#checkMemory()
   }

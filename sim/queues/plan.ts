@@ -44,6 +44,8 @@ export const PACED = [
 ]
 
 export const SCHEDULE = { schedule: 'tick', channel: SECOND.channel, every_ms: 1000, payload: { of: 'the schedule' } }
+/** From level 16 on, each of these channels has such a schedule. */
+export const SCHEDULED = [SECOND.channel, FIRST.channel]
 
 /** Keys that may only send. A request names one as its `user`. The servers have heard that the last is removed. */
 export const [SENDERS, REMOVED_KEY] = [['web', 'shop'], 'leaked']
@@ -53,7 +55,12 @@ export const PRIORITY_CASES: readonly string[] = [
   ...['jobs added together', 'job of a batch existed', 'job ahead of the backlog', 'job overtaken', 'queue purged'],
   ...['rate reached', 'concurrency reached', 'time limit reached', 'progress'],
   ...['schedule set again', 'schedule fired', 'schedule missed times', 'fire outrun'],
-  ...['schedule fired without overlap', 'schedule taken over'],
+  ...[
+    'schedule fired without overlap',
+    'schedule taken over',
+    'schedule named its job',
+    'schedule lost a job to its name',
+  ],
 ]
 
 /** What must happen in a thousand seeds with terms. */

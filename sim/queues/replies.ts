@@ -17,6 +17,7 @@ import { PROBE_MS, watchForOutages } from '../../src/services/queues/outages.ts'
 import { addToHistory, completeHistory, type JobHistory } from '../../src/services/queues/reads/job-history.ts'
 import { isGuess, readJob } from '../../src/services/queues/reads/reads.ts'
 import { createFiring } from '../../src/services/queues/schedules/firing.ts'
+import { findSchedule } from '../../src/services/queues/schedules/state.ts'
 import { freesJob } from '../../src/services/queues/shared-commit.ts'
 import { nextChange, type Taken, take, unusedId } from '../../src/services/queues/take.ts'
 import type { Queue, QueueState } from '../../src/services/queues/types.ts'
@@ -71,6 +72,17 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
     },
   })
   let asked = 0
+  /** Q52: another server adds a job with a schedule's name just when this one fires it. */
+  const addRival = (id: string, fired: Data): void => {
+    const { channel, dedupe } = findSchedule(state.queues.schedules, fired) ?? {}
+    if (dedupe === undefined || !world.raging) return
+    const other = world.random.pick(cluster.servers)
+    if (other === server || !other.replica?.active) return
+    check.asked(id)
+    const data = { channel, payload: { of: id }, dedupe, dedupe_until: 'taken' }
+    const requests = [{ replyTo() {}, service: 'enqueue', id, data, clock: 0, stamp: 0 }]
+    cluster.feed(other, { type: 'requests', requests, time: times.now(other), agreed: times.agreed(other) })
+  }
   const lookAtSchedules = createFiring({
     rank: server.rank,
     state,
@@ -80,7 +92,10 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
       const id = `firing-${replica.instance}-${++asked}`
       for (const one of [id, `${followUpPrefix(id)}0`]) check.asked(one)
       const requests = [{ replyTo: () => later(then), service, id, data, clock: 0, stamp: 0 }]
-      later(() => cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: agreed() }))
+      later(() => {
+        cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: agreed() })
+        addRival(`rival-${id}`, data)
+      })
     },
   })
   const tick = (): void => {

@@ -4,7 +4,7 @@
  */
 
 import type { Data } from './envelope.ts'
-import { rootIn, wordOfSubject, wordsIn } from './lineage.ts'
+import { isRootOn, rootIn, wordOfSubject, wordsIn } from './lineage.ts'
 import { type LogCatalog, type Named, namedIn } from './logs.ts'
 import type { Erasure, Own, Storage, Subject } from './storage.ts'
 
@@ -16,7 +16,8 @@ export const reaches = ({ upTo }: Erasure, n: number): boolean => upTo === 0 || 
 function nameOf(subject: Subject): unknown {
   if (subject.kind === 'message') return subject.message
   if (subject.kind === 'user') return subject.user
-  if (subject.kind === 'schedule') return subject.schedule
+  if (subject.kind === 'schedule')
+    return subject.channel === undefined ? subject.schedule : `${subject.channel}\n${subject.schedule}`
   return subject.kind === 'key' ? `${subject.channel}\n${subject.key}` : subject.channel
 }
 
@@ -38,7 +39,9 @@ function createAncestorMatcher(erasures: readonly Erasure[]): (n: number, lineag
   }
   return (n, lineage) => {
     const words = wordsIn(lineage)
-    const found = words.flatMap((word) => byWord.get(word) ?? []).filter((erasure) => reaches(erasure, n))
+    const isOfNamesake = ({ subject }: Erasure): boolean =>
+      subject?.kind === 'schedule' && subject.channel !== undefined && !isRootOn(words, subject.channel)
+    const found = words.flatMap((word) => byWord.get(word) ?? []).filter((one) => reaches(one, n) && !isOfNamesake(one))
     return found.find((one) => !ownOf(one)) ?? found.find((one) => rootIn(words) > ownOf(one)!.since)
   }
 }
@@ -65,6 +68,7 @@ export function createMatcher({ messageLogs }: LogCatalog, erasures: readonly Er
     (typeof named.key === 'string' ? find('key', `${named.channel}\n${named.key}`, n) : undefined) ??
     find('channel', named.channel, n) ??
     find('schedule', named.schedule, n) ??
+    (typeof named.schedule === 'string' ? find('schedule', `${named.channel}\n${named.schedule}`, n) : undefined) ??
     named.users.map((user) => find('user', user, n)).find((erasure) => erasure !== undefined) ??
     (named.lineage === undefined ? undefined : ofAncestor(n, named.lineage)) ??
     byKind.own.get(named.author)?.find((erasure) => isOwn(erasure, named, n))

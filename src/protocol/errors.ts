@@ -12,7 +12,7 @@ export const ERROR_CODES = [
   /** A channel that the request names does not exist. */
   'unknown_channel',
   /**
-   * The name, a name that looks like it, or the `dedupe` is in use. Also: the queue or schedule exists on another
+   * The name, a name that looks like it, or the `dedupe` is in use. Also: the queue exists on another
    * channel, a channel to delete has a queue, or the playlist has the track.
    */
   'already_exists',
@@ -149,4 +149,11 @@ function describeValue(value: unknown): string {
   if (value instanceof Date) return 'a timestamp'
   if (typeof value === 'object') return 'a map'
   return String(value)
+}
+
+/** @internal For a request that gives only the name of a schedule, which these channels share. */
+export function describeNamesakes(schedule: string, channels: readonly string[]): string {
+  const shown = channels.slice(0, 3).map((channel) => quote(channel))
+  const list = [...shown, ...(channels.length > shown.length ? ['…'] : [])].join(', ')
+  return `schedule ${quote(schedule)} exists for ${channels.length} channels (${list}); name the channel too`
 }

@@ -34,6 +34,9 @@ export const wordsIn = (lineage: unknown): string[] => (typeof lineage === 'stri
 /** The position of the oldest ancestor, which is the only one that can have a user. */
 export const rootIn = (words: readonly string[]): number => Number(words[0]!.slice(1))
 
+/** Only the oldest ancestor can be a schedule's job, so its channel is that of the schedule. */
+export const isRootOn = (words: readonly string[], channel: string): boolean => words[1] === wordOf('c', channel)
+
 export const userHashesIn = (lineage: unknown): number[] =>
   wordsIn(lineage).flatMap((word) => (/^u[0-9a-z]{1,11}$/.test(word) ? Number.parseInt(word.slice(1), 36) : []))
 

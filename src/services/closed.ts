@@ -23,7 +23,7 @@ export function isClosed({ open }: Storage, log: string, fields: Data): boolean 
   return open.some(({ subject, upTo }) => {
     if (subject === null || upTo !== 0 || subject.kind === 'message') return false
     if (subject.kind === 'user') return users.includes(subject.user)
-    if (subject.kind === 'schedule') return schedule === subject.schedule
+    if (subject.kind === 'schedule') return schedule === subject.schedule && channel === (subject.channel ?? channel)
     return channel === subject.channel && (subject.kind === 'channel' || key === subject.key)
   })
 }

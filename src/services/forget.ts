@@ -8,7 +8,7 @@ import type { MusicState } from './music/state.ts'
 import { trimTail } from './queues/feed.ts'
 import { forgetChannel, forgetKey, forgetMessage } from './queues/forget.ts'
 import { forgetRoutes } from './queues/listeners/state.ts'
-import { removeSchedule } from './queues/schedules/state.ts'
+import { forgetSchedule } from './queues/schedules/state.ts'
 import type { QueueState, RouteState } from './queues/types.ts'
 import { dropOrphans } from './queues/workflows/cascade.ts'
 
@@ -23,7 +23,7 @@ export type ErasableState = ChatState & MusicState & QueueState & RouteState
 export function forget(state: ErasableState, subject: Subject, now: number): void {
   if (subject.kind === 'message') forgetMessage(state, subject.message, now)
   else if (subject.kind === 'key') forgetKey(state, subject.channel, subject.key, now)
-  else if (subject.kind === 'schedule') removeSchedule(state.queues.schedules, subject.schedule)
+  else if (subject.kind === 'schedule') forgetSchedule(state.queues.schedules, subject.schedule, subject.channel)
   else if (subject.kind === 'user') {
     const { user, own } = subject
     // K13: what others have made under the name stays.

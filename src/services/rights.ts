@@ -29,8 +29,9 @@ export function checkRights(app: Application, caller: Caller, asked: Asked, stat
   const checked = checkRequest(service.schema, data)
   if ('refusal' in checked) return checked.refusal
   try {
-    const needs = service.needs(checked.request, state)
-    if ('log' in service && service.implied !== undefined) Object.assign(data, service.implied(checked.request, state))
+    const needs = service.needs(checked.request, state, caller.rights)
+    if ('log' in service && service.implied !== undefined)
+      Object.assign(data, service.implied(checked.request, state, caller.rights))
     else if (!isOfPlugin(service)) asked.checked = checked.request
     return needs === null ? notForLimited() : refuseLacking(caller, withLaterSpellings(needs, state))
   } catch (error) {

@@ -37,8 +37,8 @@ export function startFiring(options: FiringOptions): Firing {
     rank,
     ranks,
     state,
-    warn: (schedule, { reason, description }) =>
-      logger.warn({ schedule, reason }, `a schedule has a problem: ${description}`),
+    warn: ({ name, channel }, { reason, description }) =>
+      logger.warn({ schedule: name, channel, reason }, `a schedule has a problem: ${description}`),
     ask(service, data, then) {
       ask(service, data).then(then, (error: Error) => {
         if (!(error instanceof Refused)) onError(error)
@@ -47,8 +47,8 @@ export function startFiring(options: FiringOptions): Firing {
     },
   })
   const plan = (whenDueMs: number): void => {
-    const { byName, coming } = state.queues.schedules
-    if (byName.size === 0 || isStopped) return
+    const { byId, coming } = state.queues.schedules
+    if (byId.size === 0 || isStopped) return
     const next = coming.first?.next ?? Number.POSITIVE_INFINITY
     const ms = next > now() ? Math.min(next - now(), LATEST_MS) : Math.max(whenDueMs, pauseMs)
     if (performance.now() + ms >= timerAt) return

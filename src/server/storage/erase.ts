@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { findId, NO_OUTCOME } from '../../core/writes/window.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Data } from '../../protocol/envelope.ts'
-import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { describeNamesakes, quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { STOCK_VALID_MS } from '../../protocol/stock.ts'
 import { STORAGE_LIMITS, type Subject } from '../../protocol/storage.ts'
@@ -14,6 +14,7 @@ import { streamKeeps } from '../../protocol/storage-tools.ts'
 import { findUser } from '../../services/actors.ts'
 import type { State } from '../../services/index.ts'
 import { CATALOG } from '../../services/logs.ts'
+import { channelsWith } from '../../services/queues/schedules/state.ts'
 import { erase, untilErasable } from '../../services/storage/erase.ts'
 import { offsetAfter, type Readable } from '../../store/files/lines.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
@@ -114,7 +115,11 @@ async function known(host: StorageHost, subject: Subject): Promise<Subject | nul
     return message === null ? null : { ...subject, request: message.id }
   }
   if (subject.kind === 'user') return users.has(subject.user) ? subject : null
-  if (subject.kind === 'schedule') return queues.schedules.byName.has(subject.schedule) ? subject : null
+  if (subject.kind === 'schedule') {
+    const found = channelsWith(queues.schedules, subject.schedule).filter((one) => one === (subject.channel ?? one))
+    if (found.length > 1) throw new Refused(refuse('bad_request', describeNamesakes(subject.schedule, found)))
+    return found.length === 1 ? subject : null
+  }
   return subject.kind === 'channel' && channels.has(subject.channel) ? subject : null
 }
 
@@ -156,7 +161,10 @@ async function search(host: StorageHost, sent: Subject, signal: AbortSignal): Pr
 
 function respelt(state: State, subject: Subject): Subject {
   if (subject.kind === 'message') return subject
-  if (subject.kind === 'schedule') return { ...subject, schedule: subject.schedule.normalize() }
+  if (subject.kind === 'schedule') {
+    const channel = subject.channel && state.channels.find(subject.channel)
+    return { ...subject, schedule: subject.schedule.normalize(), ...(channel && { channel }) }
+  }
   if (subject.kind === 'user')
     return { ...subject, user: state.users.find(subject.user) ?? findUser(subject.user, state) }
   return { ...subject, channel: state.channels.find(subject.channel) ?? subject.channel }
@@ -166,8 +174,10 @@ function whyMissing({ channels }: State, subject: Subject): Refusal {
   if (subject.kind === 'message') return refuse('not_found', `there is no message at position ${subject.message}`)
   if (subject.kind === 'user')
     return refuse('not_found', `there is no user ${quote(subject.user)}, and no line has that name`, 'unknown_user')
-  if (subject.kind === 'schedule')
-    return refuse('not_found', `there is no schedule ${quote(subject.schedule)}, and no line has that name`)
+  if (subject.kind === 'schedule') {
+    const where = subject.channel === undefined ? '' : `in channel ${quote(subject.channel)}, `
+    return refuse('not_found', `${where}there is no schedule ${quote(subject.schedule)}, and no line has that name`)
+  }
   if (subject.kind === 'channel' || !channels.has(subject.channel))
     return refuse('not_found', `there is no channel ${quote(subject.channel)}`, 'unknown_channel')
   return refuse('not_found', `no message of the channel ${quote(subject.channel)} has the key ${quote(subject.key)}`)

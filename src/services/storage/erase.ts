@@ -31,7 +31,7 @@ const message = z.object({ kind: z.literal('message'), message: position("the me
 const others = [
   z.object({ kind: z.literal('key'), channel: text, key: text }),
   z.object({ kind: z.literal('channel'), channel: text }),
-  z.object({ kind: z.literal('schedule'), schedule: text }),
+  z.object({ kind: z.literal('schedule'), schedule: text, channel: text.exactOptional() }),
 ] as const
 const user = z.object({ kind: z.literal('user'), user: text })
 const own = z.object({ from: z.int().min(0), since: z.int().min(0) })
@@ -55,8 +55,12 @@ export const describeErase = (code: ErrorCode): string =>
 
 export const eraseEvent = (what: Subject, now: number): Data => ({ op: 'erase', now, ...what })
 
-export const untilErasable = (state: StorageState, { kind }: Subject): Refused | null =>
-  kind === 'schedule' ? untilLevel(state, LEVELS.workflows, 'erasing a schedule') : null
+export function untilErasable(state: StorageState, what: Subject): Refused | null {
+  if (what.kind !== 'schedule') return null
+  return what.channel === undefined
+    ? untilLevel(state, LEVELS.workflows, 'erasing a schedule')
+    : untilLevel(state, LEVELS.fairJobs, 'erasing the schedule of one channel')
+}
 
 export const erase = orderedService({
   name: '(erase)',

@@ -510,6 +510,33 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     await waitFor(async () => String(await open()) === String(other.n), 'only the other job to be open')
   })
 
+  test('two queues have a schedule with one name, and the commands ask which one is meant', {
+    skip: leftToSoak,
+  }, async () => {
+    for (const name of ['east', 'west']) {
+      await made(name)
+      await command('schedule', 'set', 'sync', name, `"to the ${name}"`, '--every', '1', '--dedupe-until', 'closed')
+    }
+    const views = async () => (await client.call('schedules', { search: 'sync' })).schedules
+    await waitFor(
+      async () => (await views()).filter(({ problem }) => problem?.reason === 'dedupe').length === 2,
+      'both to wait',
+    )
+    await shows(/! sync \(west\): it waits, because job \d+ holds the name "sync"/, 'schedules')
+    const erase = ['erase', '--schedule', 'sync', '--files-only', '--yes', '--json']
+    for (const words of [['schedule', 'pause', 'sync'], erase])
+      assert.match((await command(...words)).errors, /exists for 2 channels \("east", "west"\)/)
+    await command('schedule', 'pause', 'sync', '--channel', 'west')
+    await untilErased(cluster, JSON.parse((await command(...erase, '--channel', 'east')).out).erasure)
+    assert.deepEqual(tracesIn(cluster.dataDir, ['to the east']), [])
+    assert.deepEqual(
+      (await views()).map((one) => [one.channel, one.paused, one.dedupe_until]),
+      [['west', true, 'closed']],
+    )
+    assert.equal((await client.call('history', { channel: 'west' })).items.length, 1)
+    await client.call('schedule.delete', { schedule: 'sync' })
+  })
+
   test('the commands set, list and delete a schedule, and say what is wrong with one', async () => {
     await made('digests')
     const set = (...words: string[]) => command('schedule', 'set', 'digest', 'digests', '{"size": 21.0}', ...words)

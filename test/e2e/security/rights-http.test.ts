@@ -182,7 +182,7 @@ test('keys set names the schedules that it stops', async () => {
     await callOverHttp(gateway, token, 'schedule.set', { schedule: channel, channel, payload: 1, every_ms: 86_400_000 })
   assert.equal(
     (await asOperator('keys', 'set', 'cron', '--send', 'orders')).errors,
-    'compasso: stopped until it has a key with the rights: the schedule "payroll"\n',
+    'compasso: stopped until it has a key with the rights: the schedule "payroll" of channel "payroll"\n',
   )
 })
 

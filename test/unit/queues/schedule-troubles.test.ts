@@ -4,13 +4,17 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { hiddenBy } from '../../../src/protocol/erasure.ts'
 import { LEVELS, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
+import { lineageBelow } from '../../../src/protocol/lineage.ts'
 import { type Caller, NO_RIGHTS } from '../../../src/protocol/rights.ts'
+import { CATALOG } from '../../../src/services/logs.ts'
 import { createFiring } from '../../../src/services/queues/schedules/firing.ts'
 import type { Standing } from '../../../src/services/queues/schedules/state.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
-import { createBench, START } from './harness.ts'
+import { checkRights } from '../../../src/services/rights.ts'
+import { app, createBench, START } from './harness.ts'
 
 const FIXTURE = join(import.meta.dirname, '../../../../test/vectors/schedules-level-12.bin')
 const [HOUR, DAY] = [3_600_000, 86_400_000]
@@ -118,7 +122,15 @@ for (const [cron, local, next] of [
   test(`"${cron}" goes on rightly from a time that other time zone data placed an hour earlier`, () => {
     const { store, apply, lines, at, view } = setUp()
     store({ cron, timezone: 'Asia/Tokyo' })
-    apply('queues', { op: 'fire', now: START, schedule: 's', follows: lines.length, next: START + HOUR, local })
+    apply('queues', {
+      op: 'fire',
+      now: START,
+      schedule: 's',
+      channel: 'q',
+      follows: lines.length,
+      next: START + HOUR,
+      local,
+    })
     assert.deepEqual([at(HOUR), view().next - START], [[[HOUR, 0]], next])
   })
 
@@ -304,5 +316,120 @@ test('a stored schedule with an owner, a last job and a place that it has left i
   const bytes = Buffer.concat(showQueues(state.queues))
   if (process.env.UPDATE === '1') writeFileSync(FIXTURE, bytes, { flag: 'wx' })
   assert.deepEqual(bytes, readFileSync(FIXTURE))
-  assert.deepEqual(readQueues([readFileSync(FIXTURE)]).schedules.byName, state.queues.schedules.byName)
+  assert.deepEqual(readQueues([readFileSync(FIXTURE)]).schedules.byId, state.queues.schedules.byId)
+})
+
+/** The queues `q` and `r` each have a schedule `s`. */
+function withNamesakes(level: number = NEWEST_LEVEL) {
+  const bench = setUp(level)
+  bench.call('queue.set', { queue: 'r' })
+  bench.set({ channel: 'r', every_ms: 2000 }, keyOf('bb'))
+  const listed = (): string[] => bench.call('schedules', {}).schedules.map(({ channel }: Data) => channel)
+  return { ...bench, listed, second: bench.set({}, keyOf('aa')) }
+}
+
+test('from level 16 on, schedules with one name have their own times, jobs and owners', () => {
+  const { at, call, lines } = withNamesakes()
+  assert.equal(at(0, 1000, 2000).length, 3)
+  const seen = call('schedules', {}).schedules.map(
+    ({ job, owner }: { job: number; owner: Data }) => `${JSON.parse(lines[job - 1]!).channel} ${owner.key}`,
+  )
+  assert.deepEqual(seen, ['q aa', 'r bb'])
+  const old = withNamesakes(LEVELS.manyQueues)
+  old.apply('publications', { channel: 'q', schedule: 's', payload: 1 })
+  assert.deepEqual([old.second.code, old.view().job], ['already_exists', old.lines.length])
+})
+
+test('a name alone deletes a schedule only if the key may send to no other with that name', () => {
+  const { call, state, listed } = withNamesakes()
+  const remove = (...send: string[]) => {
+    const caller = { ...keyOf('aa'), rights: { ...NO_RIGHTS, send } }
+    const asked = { service: 'schedule.delete', data: { schedule: 's' } }
+    return checkRights(app, caller, asked, state) ?? call(asked.service, asked.data, caller)
+  }
+  for (const { description } of [call('schedule.delete', { schedule: 's' }), remove('*')])
+    assert.equal(description, 'schedule "s" exists for 2 channels ("q", "r"); name the channel too')
+  assert.deepEqual(
+    [remove().reason, remove('q').status, remove('q').reason, listed()],
+    ['no_right', 'OK', 'no_right', ['r']],
+  )
+  assert.deepEqual([call('schedule.delete', { schedule: 's' }).status, listed()], ['OK', []])
+})
+
+test('a page may end between schedules with one name, and a name still works as a cursor', () => {
+  const { call, set } = withNamesakes()
+  for (const schedule of ['a', 's ']) set({ schedule })
+  let after: string | null = null
+  const pages = [1, 2, 3, 4].map(() => {
+    const { schedules, next } = call('schedules', { limit: 1, after })
+    after = next
+    return [schedules[0].schedule + schedules[0].channel, next]
+  })
+  assert.deepEqual(pages.flat(), ['aq', 'a', 'sq', 's\nq', 'sr', 's', 's q', null])
+  for (const after of [1, '', 's\n', 's\nq\nr']) assert.match(call('schedules', { after }).description, /^after/)
+})
+
+test("the erasure of one channel's schedule leaves its namesake, and that one's steps on the same channel", () => {
+  const { call, set, state, listed } = withNamesakes()
+  const subject = { kind: 'schedule', schedule: 's', channel: 'q' }
+  const hidden = (channel: string): boolean[] => {
+    const first = lineageBelow({ n: 1, channel, key: 0, schedule: 's' })
+    const step = { channel: 'q', lineage: lineageBelow({ n: 2, channel: 'q', key: 0, lineage: first }) }
+    return [{ channel, schedule: 's' }, step].map((line) => hiddenBy(CATALOG, state.storage)!('publications', 3, line))
+  }
+  call('(erase)', subject)
+  assert.deepEqual([listed(), set().code, set({ channel: 'r' }).status], [['r'], 'unavailable', 'OK'])
+  assert.deepEqual([...hidden('q'), ...hidden('r')], [true, true, false, false])
+  call('(erase)', { kind: 'schedule', schedule: 's' })
+  assert.deepEqual([listed(), hidden('r')], [[], [true, true]])
+  assert.match(setUp(LEVELS.manyQueues).call('(erase)', subject).description, /needs level 16/)
+})
+
+for (const until of ['taken', 'closed'])
+  test(`a schedule waits without events until its job is ${until}, says why, and loses no time`, () => {
+    const { set, at, work, view, lines, call } = setUp()
+    set()
+    set({ dedupe_until: until })
+    at(0, 1000)
+    const [{ length }, { next, last, job, ...settings }] = [lines, view()]
+    assert.deepEqual([at(2000, 3000), lines.length], [[], length])
+    call('schedule.set', settings)
+    assert.deepEqual(view().problem, {
+      reason: 'dedupe',
+      description: `it waits, because job ${job} holds the name "s"`,
+    })
+    work('failed')
+    if (until === 'closed') {
+      assert.deepEqual([at(4000), view().problem.reason], [[], 'dead_job'])
+      call('queue.drop', { queue: 'q', jobs: [job] })
+    }
+    assert.deepEqual([at(4000), view().problem], [[[2000, 2]], undefined])
+    call('queue.delete', { queue: 'q' })
+    assert.deepEqual([at(5000), view().problem.reason], [[], 'no_queue'])
+    assert.match(setUp(LEVELS.manyQueues).set({ dedupe_until: until }).description, /dedupe_until needs level 16/)
+  })
+
+test('if another job takes the name just after a fire, the next job counts its times, also from a stored state', () => {
+  const { set, at, apply, call, work, state } = withNamesakes(LEVELS.fairJobs)
+  const naming = { dedupe: 'd', dedupe_until: 'closed' }
+  const fire = (missed: number, next: number) => {
+    const follows = state.queues.schedules.byId.get('s\nq')!.n
+    return apply('queues', { op: 'fire', now: START, schedule: 's', channel: 'q', follows, missed, next: START + next })
+  }
+  set({ channel: 'r', paused: true })
+  set(naming)
+  at(0)
+  fire(1, 3000)
+  call('enqueue', { channel: 'q', payload: 0, ...naming })
+  assert.equal(apply('publications', { channel: 'q', ...naming, schedule: 's', payload: 1 }), 'already_exists')
+  assert.equal(fire(0, 4000), 'full')
+  work('done')
+  const [bytes, file] = [Buffer.concat(showQueues(state.queues)), FIXTURE.replace('12.bin', '16.bin')]
+  if (process.env.UPDATE === '1') writeFileSync(file, bytes, { flag: 'wx' })
+  assert.deepEqual(bytes, readFileSync(file))
+  state.queues.schedules = readQueues([readFileSync(file)]).schedules
+  set({ ...naming, payload: 2 })
+  assert.deepEqual(at(4000), [[1000, 3]])
+  work('done')
+  assert.deepEqual(at(5000), [[5000, 0]])
 })

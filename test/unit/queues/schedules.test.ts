@@ -102,7 +102,7 @@ function withSchedule(level = NEWEST_LEVEL) {
       bench.apply('publications', {})
       applyClock({ n: bench.lines.length, rank: index + 1, now: START + ms, body: {} }, bench.state)
     }
-    bench.call('(fire)', { schedule: 's', ranks: [1, 2, 3] })
+    bench.call('(fire)', { schedule: 's', channel: 'q', ranks: [1, 2, 3] })
     return JSON.parse(bench.lines.at(-1)!).meta
   }
   const next = () => bench.call('schedules', {}).schedules[0].next
@@ -116,7 +116,7 @@ test('a clock that is far ahead uses up no times, also when another one is far a
   assert.deepEqual([fire(9e6), fire(9e6, 999), next()], [undefined, undefined, START + 1000])
   assert.deepEqual([fire(9e6, 3500), next()], [{ schedule: 's', due: START + 1000, missed: 2 }, START + 4000])
   applyClock({ n: bench.lines.length + 1, rank: 3, now: START + 9e6, body: {} }, bench.state)
-  assert.deepEqual(bench.call('(fire)', { schedule: 's', ranks: [1, 2, 3] }), {})
+  assert.deepEqual(bench.call('(fire)', { schedule: 's', channel: 'q', ranks: [1, 2, 3] }), {})
   bench.now += 9e6
   set({ every_ms: 5000 })
   fire(9e6, 4000)
@@ -177,7 +177,7 @@ test('a fire that was made before a change, or before another fire, has no effec
   const { op, now, schedule, channel, follows, due, next } = JSON.parse(bench.lines.at(-2)!)
   const again = (more = {}) => bench.apply('queues', { op, now, schedule, channel, follows, due, next, ...more })
   assert.equal(again(), 'already_exists')
-  const current = { follows: bench.state.queues.schedules.byName.get('s')!.n, next: next + 1000 }
+  const current = { follows: bench.state.queues.schedules.byId.get('s\nq')!.n, next: next + 1000 }
   set({ payload: 2 })
   assert.equal(again(current), 'already_exists')
 })
@@ -191,7 +191,8 @@ test('wrong schedules, and one too many, are refused', () => {
     [{ timezone: 'UTC' }, /a timezone needs cron/],
     [{ every: 5 }, /unknown field "every"/],
     [{ key: 'k', priority: 1 }, /cannot have a priority/],
-    [{ channel: 'other' }, /exists for another channel/],
+    [{ dedupe: 'd' }, /dedupe needs dedupe_until/],
+    [{ dedupe_until: 'done' }, /must be one of taken, closed/],
     [{ schedule: 'new', channel: 'none' }, /has no queue/],
   ]
   for (const [more, why] of cases) assert.match(set(more).description, why)

@@ -52,7 +52,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: 'a5cffbdb14f9d8b9',
+      requests: '4eeb39cf192669c4',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
@@ -241,7 +241,7 @@ function schedules(level: number): unknown {
     const changes = { payload: i >> 2, every_ms: i < 20 ? 1000 : 3000, paused: i % 9 === 4 }
     if (i % 2 === 0) bench.call('schedule.set', { schedule: 's', channel: 'a', ...changes })
     bench.call('(read clock)', { channel: 'a' })
-    bench.call('(fire)', { schedule: 's', ranks: [1] })
+    bench.call('(fire)', { schedule: 's', channel: 'a', ranks: [1] })
     bench.now += 400 * (i % 7)
     const list = bench.call('schedules', {})
     // What a view says of a problem is no rule.
@@ -260,7 +260,7 @@ function ownedSchedules(level: number): unknown {
     const settings = { schedule: 's', channel: 'a', payload: 1, every_ms: 1000, overlap: i % 20 < 12 }
     const { code } = call('schedule.set', settings, { key: `k${i % 3}`, rights: NO_RIGHTS })
     call('(read clock)', { channel: 'a' })
-    for (const service of ['(rewind)', '(fire)']) call(service, { schedule: 's', ranks: [1] })
+    for (const service of ['(rewind)', '(fire)']) call(service, { schedule: 's', channel: 'a', ranks: [1] })
     if (i % 6 === 0) call('queue.purge', { queue: 'a' })
     bench.now += i % 9 ? 1000 : i % 2 ? -1e6 : 1e6
     return [code, stateBytes(state).toString('hex')]

@@ -80,7 +80,10 @@ function aboutSchedules(schedules: readonly Schedule[], changed: readonly Entry[
   const unowned = schedules.filter(({ owner, channel }) => owner === undefined && !may(changed[0]!, 'send', channel))
   const lines = schedules
     .filter((one) => changed.some((entry) => stops(one, entry)))
-    .map(({ schedule }) => `stopped until it has a key with the rights: the schedule ${JSON.stringify(schedule)}`)
+    .map(
+      ({ schedule, channel }) =>
+        `stopped until it has a key with the rights: the schedule ${JSON.stringify(schedule)} of channel ${JSON.stringify(channel)}`,
+    )
   return [...lines, ...aboutUnowned(unowned.length, 'schedules')]
 }
 

@@ -1,10 +1,10 @@
 /** `compasso schedule …` and `compasso schedules`. */
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
-import { quote } from '../../../protocol/errors.ts'
+import { describeNamesakes, quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { ScheduleView } from '../../../services/queues/schedules/list.ts'
 import { secondsBetween, wholeBetween } from '../../arguments/numbers.ts'
@@ -17,6 +17,7 @@ import { timeOf } from '../../terminal/reply.ts'
 import { asMs } from './set.ts'
 
 type Options = { json?: true }
+type NamingOptions = Options & { channel?: string }
 type SetOptions = Options & {
   cron?: string
   every?: number
@@ -24,8 +25,12 @@ type SetOptions = Options & {
   key?: string
   priority?: number
   overlap: boolean
+  dedupe?: string
+  dedupeUntil?: 'taken' | 'closed'
   paused?: boolean
 }
+
+const CHANNEL_OPTION = ['--channel <channel>', 'its channel; needed if several have a schedule with this name'] as const
 
 const EXAMPLES = `
 Examples:
@@ -58,6 +63,13 @@ export function addSchedules(program: Command): void {
       secondsBetween(least / 1000, most / 1000),
     )
     .option('--no-overlap', 'add no job until the last one is finished or dead')
+    .addOption(
+      new Option('--dedupe-until <end>', 'name its jobs until then, and add none while the name is in use').choices([
+        'taken',
+        'closed',
+      ]),
+    )
+    .option('--dedupe <name>', "with --dedupe-until: its jobs' name (default: the schedule's name)")
     .option('--key <key>', "its jobs' key: they run in order, and a dead one holds back the rest")
     .option('--priority <0-255>', "its jobs' priority", wholeBetween(0, LIMITS.priority))
     .option('--paused', 'add no jobs')
@@ -75,17 +87,21 @@ export function addSchedules(program: Command): void {
         paused ? 'Pause a schedule. Runs that fall due meanwhile are skipped.' : 'Resume a schedule from its next run.',
       )
       .argument('<schedule>')
+      .option(...CHANNEL_OPTION)
       .option(...JSON_OPTION)
       .addHelpText('after', `\nExamples:\n  ./compasso schedule ${verb} digest\n`)
-      .action((name: string, options: Options) => withClient((client) => setPaused(client, name, paused, options)))
+      .action((name: string, options: NamingOptions) =>
+        withClient((client) => setPaused(client, name, paused, options)),
+      )
   schedule
     .command('delete')
     .description('Delete a schedule. Its jobs stay.')
     .argument('<schedule>')
+    .option(...CHANNEL_OPTION)
     .option(...JSON_OPTION)
     .addHelpText('after', '\nExamples:\n  ./compasso schedule delete digest\n')
-    .action(async (name: string, { json }: Options) => {
-      const reply = await request('schedule.delete', { schedule: name })
+    .action(async (name: string, { json, channel }: NamingOptions) => {
+      const reply = await request('schedule.delete', { schedule: name, channel })
       if (json === true) printJson(reply)
       else print(`schedule ${escapeControls(name)} has been deleted`)
     })
@@ -101,10 +117,11 @@ async function set(
   schedule: string,
   channel: string,
   typed: string | undefined,
-  { every, json, overlap, ...options }: SetOptions,
+  { every, json, overlap, dedupeUntil, ...options }: SetOptions,
 ): Promise<void> {
   if ((every === undefined) === (options.cron === undefined))
     throw misuse('give either --cron or --every; schedule pause and schedule resume need neither')
+  if (options.dedupe !== undefined && dedupeUntil === undefined) throw misuse('--dedupe needs --dedupe-until')
   const payload = readPayload(typed ?? 'null')
   const reply = await request('schedule.set', {
     schedule,
@@ -112,6 +129,7 @@ async function set(
     payload,
     every_ms: asMs(every),
     ...options,
+    ...(dedupeUntil && { dedupe_until: dedupeUntil }),
     ...(!overlap && { overlap }),
   })
   if (json === true) return printJson(reply)
@@ -134,8 +152,16 @@ function showTime(time: number, timeZone: string): string {
   }
 }
 
-async function setPaused(client: Client, name: string, paused: boolean, { json }: Options): Promise<void> {
-  const found = (await readSchedules(client)).find(({ schedule }) => schedule === name.normalize())
+async function setPaused(
+  client: Client,
+  name: string,
+  paused: boolean,
+  { json, channel }: NamingOptions,
+): Promise<void> {
+  const named = (await readSchedules(client, channel)).filter(({ schedule }) => schedule === name.normalize())
+  const channels = named.map((one) => one.channel)
+  if (named.length > 1) throw new Failure(`${describeNamesakes(name, channels)}, with --channel`)
+  const [found] = named
   if (found === undefined)
     throw new Failure(`there is no schedule ${quote(name)} — ${commandName()} schedules lists them`)
   const { next, last, job, owner, problem, ...settings } = found
@@ -144,14 +170,21 @@ async function setPaused(client: Client, name: string, paused: boolean, { json }
   else print(`schedule ${escapeControls(name)} is ${paused ? 'paused' : 'running'}`)
 }
 
-export async function readSchedules(client: Client): Promise<ScheduleView[]> {
+export async function readSchedules(client: Client, channel?: string): Promise<ScheduleView[]> {
   const schedules: ScheduleView[] = []
   for (let after: string | null = null; ; ) {
-    const page: { schedules: ScheduleView[]; next: string | null } = await client.call('schedules', { after })
+    const page: { schedules: ScheduleView[]; next: string | null } = await client.call('schedules', { after, channel })
     schedules.push(...page.schedules)
     after = page.next
     if (after == null) return schedules
   }
+}
+
+/** @returns a function that names one of these schedules, with its channel if another has the same name */
+export function labelsAmong(all: readonly ScheduleView[]): (one: ScheduleView) => string {
+  const counts = new Map<string, number>()
+  for (const { schedule } of all) counts.set(schedule, (counts.get(schedule) ?? 0) + 1)
+  return ({ schedule, channel }) => (counts.get(schedule) === 1 ? schedule : `${schedule} (${channel})`)
 }
 
 async function list(client: Client, { json }: Options): Promise<void> {
@@ -164,8 +197,9 @@ async function list(client: Client, { json }: Options): Promise<void> {
     ['schedule', 'channel', 'times', 'next', 'last', 'job', ...(hasOwners ? ['owner'] : [])],
     schedules.map((one) => [...rowOf(one), ...(hasOwners ? [one.owner?.name ?? ''] : [])]),
   )
-  for (const { schedule, problem } of schedules)
-    if (problem !== undefined) print(escapeControls(`! ${schedule}: ${problem.description}`))
+  const labelOf = labelsAmong(schedules)
+  for (const one of schedules)
+    if (one.problem !== undefined) print(escapeControls(`! ${labelOf(one)}: ${one.problem.description}`))
 }
 
 function rowOf({

@@ -43,6 +43,7 @@ Examples:
   ./compasso erase --channel samba
   ./compasso erase --channel emails --key customer-42
   ./compasso erase --schedule reminder-42
+  ./compasso erase --channel emails --schedule nightly
   ./compasso erase --user maria --yes
   ./compasso erase --status 90412
 `
@@ -55,7 +56,11 @@ export function addErase(program: Command): void {
     .option('--message <position>', 'a message in a channel, or a direct message', position)
     .option('--channel <channel>', 'a channel, with its messages and its queues', once(String))
     .option('--key <key>', 'with --channel: only the messages with this key', once(String))
-    .option('--schedule <name>', 'a schedule, also a deleted one, with its payloads and its jobs', once(String))
+    .option(
+      '--schedule <name>',
+      'a schedule, also a deleted one, with its payloads and its jobs; --channel says whose',
+      once(String),
+    )
     .option('--user <name>', 'a user, with all that was sent by or to that user', once(String))
     .option('--status <erasure>', 'erase nothing, and print the receipt of an earlier erasure', position)
     .option(
@@ -79,13 +84,14 @@ export function addErase(program: Command): void {
 /** @returns null for `--status` @throws {Failure} */
 export function readSubject({ message, channel, key, schedule, user, status }: EraseOptions): Subject | null {
   if (key !== undefined && channel === undefined) throw misuse('--key needs --channel')
-  const given = [message, channel, schedule, user, status].filter((one) => one !== undefined).length
+  if (key !== undefined && schedule !== undefined) throw misuse('give only one of --key and --schedule')
+  const given = [message, schedule ?? channel, user, status].filter((one) => one !== undefined).length
   if (given !== 1)
     throw misuse(
       `give ${given === 0 ? '' : 'only '}one of --message, --channel, --schedule, --user and --status — ${commandName()} erase --help`,
     )
   if (message !== undefined) return { kind: 'message', message }
-  if (schedule !== undefined) return { kind: 'schedule', schedule }
+  if (schedule !== undefined) return { kind: 'schedule', schedule, ...(channel !== undefined && { channel }) }
   if (user !== undefined) return { kind: 'user', user }
   if (channel === undefined) return null
   return key === undefined ? { kind: 'channel', channel } : { kind: 'key', channel, key }
@@ -113,7 +119,10 @@ function nameOf(subject: Subject): string {
   if (subject.kind === 'message') return `message #${subject.message}`
   if (subject.kind === 'key') return `the messages with the key ${subject.key} in channel ${subject.channel}`
   if (subject.kind === 'channel') return `channel ${subject.channel}, with all its messages`
-  if (subject.kind === 'schedule') return `schedule ${subject.schedule}, with its payloads and all its jobs`
+  if (subject.kind === 'schedule') {
+    const where = subject.channel === undefined ? 'every channel that has had it' : `channel ${subject.channel}`
+    return `schedule ${subject.schedule}, with its payloads and all its jobs, in ${where}`
+  }
   return `user ${subject.user}, with password, profile, playlists and all messages from or to that user`
 }
 

@@ -24,12 +24,15 @@ const IN_PORTUGUESE: Record<Problem['reason'], string> = {
   no_queue: 'o seu canal não tem fila, então nenhuma tarefa é executada',
   dead_job: 'uma tarefa morta retém as suas tarefas',
   overlap: 'espera o fim da sua última tarefa',
+  dedupe: 'espera, porque uma tarefa ainda usa o nome (dedupe) das suas tarefas',
   backlog: 'as suas tarefas se acumulam na fila',
   late: 'o seu horário passou, e a maioria dos servidores ainda não o disparou',
   ambiguous: 'a sua expressão ou o seu fuso horário é ambíguo',
 }
 
 type Schedule = ScheduleView & { payload: string }
+
+const idOf = ({ schedule, channel }: Schedule): string => `${schedule}\n${channel}`
 
 /** @param queues those to which the schedules may link */
 export function Schedules({ queues, channel }: { queues: SeenQueue[]; channel?: string }) {
@@ -59,13 +62,17 @@ export function Schedules({ queues, channel }: { queues: SeenQueue[]; channel?: 
     const [queue, time] = [queueOf(one), one.last === null ? '–' : timeOf(one.last)]
     return queue === undefined || one.job === null ? time : <a href={linkTo('queues', queue, one.job)}>{time}</a>
   }
+  const labelOf = (one: Schedule): string =>
+    schedules.some((other) => other !== one && other.schedule === one.schedule)
+      ? `${one.schedule} (${queueOf(one) ?? one.channel})`
+      : one.schedule
   const title = t('Schedules', 'Agendamentos')
   return (
     <section class="queue-schedules" aria-label={title}>
       <div class="row">
         <h2>{title}</h2>
         <Search
-          label={t('Find a schedule', 'Buscar um agendamento')}
+          label={t('Find a schedule', 'Buscar agendamento')}
           value={search}
           onInput={(typed) => setPlace({ search: typed, trail: [] })}
         />
@@ -75,7 +82,7 @@ export function Schedules({ queues, channel }: { queues: SeenQueue[]; channel?: 
         <Table
           look="queue-table"
           items={schedules}
-          keyOf={({ schedule }) => schedule}
+          keyOf={idOf}
           name={{ title: t('schedule', 'agendamento'), show: ({ schedule }) => schedule }}
           numbers={[]}
           texts={[
@@ -88,10 +95,10 @@ export function Schedules({ queues, channel }: { queues: SeenQueue[]; channel?: 
         />
       )}
       {schedules.map(
-        ({ schedule, problem }) =>
-          problem && (
-            <p key={schedule} class="warn">
-              {schedule}: {t(problem.description, IN_PORTUGUESE[problem.reason] ?? problem.description)}
+        (one) =>
+          one.problem && (
+            <p key={idOf(one)} class="warn">
+              {labelOf(one)}: {t(one.problem.description, IN_PORTUGUESE[one.problem.reason] ?? one.problem.description)}
             </p>
           ),
       )}

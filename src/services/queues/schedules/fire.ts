@@ -14,12 +14,23 @@ import { orderedService } from '../../define.ts'
 import { PUBLICATIONS } from '../../publication.ts'
 import { enqueue } from '../enqueue.ts'
 import { QUEUES_LOG } from '../logs.ts'
+import { holderOfName } from '../names.ts'
 import { hasRoomAhead } from '../room.ts'
-import type { QueueEvent, QueueState, Queues } from '../types.ts'
+import type { QueueEvent, QueueState } from '../types.ts'
 import { standingOf } from './owners.ts'
 import { JUMP_MS, placeAt, placeToReturnTo } from './rewind.ts'
-import { awaitedQueue } from './runs.ts'
-import { namesOf, type Place, putSchedule, type Reading, type Schedule, type Schedules, UNPLACED } from './state.ts'
+import { awaitedQueue, dedupeOf, queuesOf } from './runs.ts'
+import {
+  findSchedule,
+  namesOf,
+  type Place,
+  putSchedule,
+  type Reading,
+  type Schedule,
+  type Schedules,
+  type Span,
+  UNPLACED,
+} from './state.ts'
 import { nextTime, type Time, timesAfter } from './times.ts'
 
 export const isFor = ({ n, next }: Schedule, reading: Reading | undefined): reading is Reading =>
@@ -56,23 +67,39 @@ export function applyClock({ n, rank, now }: QueueEvent, { queues }: QueueState)
   return null
 }
 
+/** Q51. A channel without a queue keeps no names, so its messages would pile up. */
+function awaitsName(state: QueueState, schedule: Schedule): boolean {
+  const dedupe = dedupeOf(schedule)
+  if (dedupe === undefined) return false
+  return queuesOf(state.queues, schedule).length === 0 || holderOfName(state, schedule.channel, dedupe) !== 0
+}
+
+const awaitsJobs = (state: QueueState, schedule: Schedule): boolean =>
+  awaitedQueue(state.queues, schedule) !== undefined || awaitsName(state, schedule)
+
 /** Whether a schedule may add no job now, whatever the time. */
-export const isHeld = (all: Queues, schedule: Schedule): boolean =>
-  schedule.next !== UNPLACED &&
-  (standingOf(all.schedules, schedule) !== 'allowed' || awaitedQueue(all, schedule) !== undefined)
+export function isHeld(state: QueueState, schedule: Schedule): boolean {
+  if (schedule.next === UNPLACED) return false
+  const all = state.queues
+  return standingOf(all.schedules, schedule) !== 'allowed' || awaitsJobs(state, schedule)
+}
+
+/** Q52: another job may take the name between a `fire` and its follow-up, which then has no effect. */
+const spanOf = ({ owed }: Schedule, due: number, missed: number): Span =>
+  owed === undefined ? { due, missed } : { due: owed.due, missed: owed.missed + 1 + missed }
 
 export const fire = orderedService({
   name: '(fire)',
   summary: "Adds a schedule's job, and says its next time.",
   since: LEVELS.fullJobs,
-  schema: z.object({ schedule: z.string(), ranks: z.array(z.int()) }),
+  schema: z.object({ schedule: z.string(), channel: z.string(), ranks: z.array(z.int()) }),
   log: QUEUES_LOG,
-  prepare({ schedule: name, ranks }, state: QueueState, { id, now }) {
+  prepare({ ranks, ...named }, state: QueueState, { id, now }) {
     const { schedules } = state.queues
-    const schedule = schedules.byName.get(name)
+    const schedule = findSchedule(schedules, named)
     const majority = schedule?.next == null || schedule.paused ? null : majorityFor(schedules, schedule, ranks)
-    if (schedule === undefined || majority === null || isHeld(state.queues, schedule)) return { data: {} }
-    const { channel, key, timing, json, n: follows, local } = schedule
+    if (schedule === undefined || majority === null || isHeld(state, schedule)) return { data: {} }
+    const { name, channel, key, until, timing, json, n: follows, local } = schedule
     const [due, { time }] = [schedule.next!, majority]
     const head = { op: 'fire', now, ...namesOf(schedule, state.level), follows }
     const placed = (next: Time | null, since: number): Place =>
@@ -85,8 +112,9 @@ export const fire = orderedService({
     const { missed, next } = timesAfter(timing, { time: due, local }, time)
     const since = missed > 0 && time - due > JUMP_MS ? time : (schedule.since ?? due)
     const priority = schedule.priority && hasRoomAhead(state) ? schedule.priority : undefined
-    const meta = { schedule: name, due, missed }
-    const job = { channel, key, priority, with: id, schedule: name, meta, payload: new Payload(json) }
+    const meta = { schedule: name, ...spanOf(schedule, due, missed) }
+    const naming = until && { dedupe: dedupeOf(schedule), dedupe_until: until }
+    const job = { channel, key, ...naming, priority, with: id, schedule: name, meta, payload: new Payload(json) }
     return {
       body: { ...head, due, missed, ...placed(next, since) },
       followUps: [{ log: PUBLICATIONS, body: job, service: enqueue }],
@@ -94,18 +122,20 @@ export const fire = orderedService({
   },
 })
 
-export function applyFire({ n, rank, body }: QueueEvent, { queues, level }: QueueState): ErrorCode | null {
+export function applyFire({ n, rank, body }: QueueEvent, state: QueueState): ErrorCode | null {
+  const { queues, level } = state
   const { schedules } = queues
-  const schedule = schedules.byName.get(body.schedule as string)
+  const schedule = findSchedule(schedules, body)
   if (schedule === undefined || schedule.n !== body.follows) return 'already_exists'
   const { next: due } = schedule
-  const { next } = body
+  const { next, missed } = body
   if (due === null || !(next === null || (isCount(next) && next > due))) return 'bad_request'
-  if (due !== UNPLACED && awaitedQueue(queues, schedule) !== undefined) return 'full'
+  if (due !== UNPLACED && awaitsJobs(state, schedule)) return 'full'
   const [local, since] = [body.local, body.since].map((time) =>
     level >= LEVELS.workflows && isCount(time) ? time : undefined,
   )
   const left = due < (schedule.left?.since ?? 0) ? schedule.left : undefined
+  const owed = schedule.until && isCount(missed) ? spanOf(schedule, due, missed) : undefined
   putSchedule(schedules, {
     ...schedule,
     n,
@@ -113,7 +143,7 @@ export function applyFire({ n, rank, body }: QueueEvent, { queues, level }: Queu
     local,
     since,
     left,
-    ...(due !== UNPLACED && { last: due, job: null }),
+    ...(due !== UNPLACED && { last: due, job: null, owed }),
   })
   schedules.fired.set(rank, (schedules.fired.get(rank) ?? 0) + 1)
   return null

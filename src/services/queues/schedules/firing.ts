@@ -5,7 +5,7 @@ import type { QueueState } from '../types.ts'
 import { fire, isFor, isHeld, majorityFor, readClock } from './fire.ts'
 import { type Problem, problemOf } from './problems.ts'
 import { confirms, isAhead, mayRewind, rewind } from './rewind.ts'
-import { type Schedule, UNPLACED } from './state.ts'
+import { idOf, type Schedule, UNPLACED } from './state.ts'
 import { whyUnreadable } from './times.ts'
 
 /** Each server leaves a `fire` to those before it, until they have fired nothing for this long each, ms. */
@@ -28,7 +28,7 @@ export type FiringHost = {
   ranks(): readonly number[]
   /** Makes a request to this server's engine. It calls `then` later, whatever the outcome. */
   ask(service: string, data: Data, then: () => void): void
-  warn(schedule: string, problem: Problem): void
+  warn(schedule: Schedule, problem: Problem): void
 }
 
 /**
@@ -61,33 +61,34 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
       isReading = false
     })
   }
-  const order = (service: string, { name, timing, next }: Schedule, counted: readonly number[], now: number): void => {
+  const order = (service: string, schedule: Schedule, counted: readonly number[], now: number): void => {
+    const { name, channel, timing, next } = schedule
     const own = 'cron' in timing && next !== UNPLACED && now - next! > LATE.ms ? LATE.weight : 1
-    firing.add(name)
+    firing.add(idOf(schedule))
     weight += own
-    ask(service, { schedule: name, ranks: counted }, () => {
-      firing.delete(name)
+    ask(service, { schedule: name, channel, ranks: counted }, () => {
+      firing.delete(idOf(schedule))
       weight -= own
     })
   }
   const review = (now: number, monotonic: number): void => {
-    const { byName } = state.queues.schedules
+    const { byId } = state.queues.schedules
     settledAt ??= monotonic + SETTLING_MS
     reviewAt = monotonic + REVIEW.ms
     if (monotonic >= warned.until) warned = { of: new Set(), until: monotonic + WARN_AGAIN_MS }
-    if (unreviewed.length === 0) unreviewed = [...byName.keys()]
-    for (const schedule of unreviewed.splice(-REVIEW.schedules).flatMap((name) => byName.get(name) ?? [])) {
+    if (unreviewed.length === 0) unreviewed = [...byId.keys()]
+    for (const schedule of unreviewed.splice(-REVIEW.schedules).flatMap((id) => byId.get(id) ?? [])) {
       if (state.level >= LEVELS.workflows && isAhead(schedule, now)) ahead.add(schedule)
-      const problem = problemOf(state.queues, schedule, now)
-      if (problem === undefined || warned.of.has(`${problem.reason} ${schedule.name}`)) continue
+      const problem = problemOf(state, schedule, now)
+      if (problem === undefined || warned.of.has(`${problem.reason} ${idOf(schedule)}`)) continue
       if (monotonic < settledAt && problem.reason !== 'clock') continue
-      warned.of.add(`${problem.reason} ${schedule.name}`)
-      warn(schedule.name, problem)
+      warned.of.add(`${problem.reason} ${idOf(schedule)}`)
+      warn(schedule, problem)
     }
   }
   /** A server that cannot compute the times still reads its clock, so that the others have a majority. */
-  const mayOrder = ({ name, timing }: Schedule): boolean =>
-    weight < AT_ONCE && !firing.has(name) && whyUnreadable(timing) === null
+  const mayOrder = (schedule: Schedule): boolean =>
+    weight < AT_ONCE && !firing.has(idOf(schedule)) && whyUnreadable(schedule.timing) === null
 
   return (now, monotonic) => {
     if (monotonic >= reviewAt) review(now, monotonic)
@@ -97,13 +98,13 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
       if (activity.get(other)?.count !== count) activity.set(other, { count, at: monotonic })
     const counted = ranks()
     for (const schedule of ahead) {
-      if (all.byName.get(schedule.name) !== schedule || !isAhead(schedule, now)) ahead.delete(schedule)
+      if (all.byId.get(idOf(schedule)) !== schedule || !isAhead(schedule, now)) ahead.delete(schedule)
       else if (!mayRewind(all, schedule, counted, now)) {
         if (!isReading && !confirms(schedule, all.readings.get(rank), now)) readOwnClock(schedule)
       } else if (mayOrder(schedule)) order(rewind.name, schedule, counted, now)
     }
     all.coming.upTo(now, (schedule) => {
-      if (weight >= AT_ONCE || firing.has(schedule.name) || isHeld(state.queues, schedule)) return
+      if (weight >= AT_ONCE || firing.has(idOf(schedule)) || isHeld(state, schedule)) return
       const majority = majorityFor(all, schedule, counted)
       if (majority === null) {
         if (!isReading && !isFor(schedule, all.readings.get(rank))) readOwnClock(schedule)

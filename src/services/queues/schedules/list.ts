@@ -2,14 +2,15 @@
 import { z } from 'zod'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
+import { checkName } from '../../../protocol/names.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
 import { allows } from '../../../protocol/rights.ts'
 import { NOTHING, readService } from '../../define.ts'
-import { name, omissible, optional, optionalText } from '../../schema.ts'
+import { checked, name, omissible, optional, optionalText } from '../../schema.ts'
 import type { QueueState } from '../types.ts'
 import { type Problem, problemOf } from './problems.ts'
 import { channelOf } from './set.ts'
-import { type Schedule, UNPLACED } from './state.ts'
+import { idOf, type Schedule, UNPLACED } from './state.ts'
 
 /** It names no type of the state, whose declarations the package would then need. */
 export type ScheduleView = {
@@ -18,6 +19,8 @@ export type ScheduleView = {
   key?: string
   priority?: number
   overlap?: false
+  dedupe?: string
+  dedupe_until?: 'taken' | 'closed'
   paused: boolean
   next: number | null
   last: number | null
@@ -31,7 +34,8 @@ export type ScheduleView = {
 }
 
 function viewOf(schedule: Schedule, problem: Problem | undefined): ScheduleView {
-  const { name, timing, channel, key, priority, overlap, paused, last, job, next, owner, json } = schedule
+  const { name, timing, channel, key, priority, overlap, dedupe, until, paused, last, job, next, owner, json } =
+    schedule
   return {
     schedule: name,
     ...timing,
@@ -39,6 +43,8 @@ function viewOf(schedule: Schedule, problem: Problem | undefined): ScheduleView 
     ...(key !== undefined && { key }),
     ...(priority !== undefined && { priority }),
     ...(overlap !== undefined && { overlap }),
+    ...(dedupe !== undefined && { dedupe }),
+    ...(until !== undefined && { dedupe_until: until }),
     paused,
     last,
     job,
@@ -51,6 +57,15 @@ function viewOf(schedule: Schedule, problem: Problem | undefined): ScheduleView 
 
 /** A page ends when it has so many schedules, or so much of their payloads. */
 const PAGE = { items: 100, length: 32 * 1024 }
+
+/** A cursor is a name, or an id if the page ends among the schedules with one name. */
+const cursorBetween = (last: Schedule, next: Schedule): string => (last.name === next.name ? idOf(last) : last.name)
+const isAfter = (one: Schedule, cursor: string): boolean => (cursor.includes('\n') ? idOf(one) : one.name) > cursor
+
+const cursorField = checked((value) => {
+  const [, first = value, channel] = (typeof value === 'string' && /^(.+)\n(.+)$/.exec(value)) || []
+  return checkName(first, 'after') ?? (channel === undefined ? null : checkName(channel, 'after'))
+}).meta({ description: 'the value of `next` in the previous page', minLength: 1, maxLength: 2 * LIMITS.nameLength + 1 })
 
 /**
  * @contract schedules
@@ -65,7 +80,7 @@ export const listSchedules = readService({
   largeReplies: true,
   schema: z.object({
     limit: optional(1, LIMITS.historyItems, `the maximum number of schedules; a page has at most ${PAGE.items}`),
-    after: omissible(name('after', 'the value of `next` in the previous page')),
+    after: omissible(cursorField),
     channel: omissible(name('channel', 'only the schedules for this channel')),
     search: optionalText(LIMITS.nameLength, 'only the schedules that have this in their names, in any case'),
   }),
@@ -73,18 +88,20 @@ export const listSchedules = readService({
   read({ limit, after, channel, search }, state: QueueState, now, rights) {
     const [wanted, part] = [channel && channelOf(state, channel), search?.normalize().toLowerCase()]
     const isShown = (one: Schedule): boolean =>
-      one.name > (after ?? '') &&
+      isAfter(one, after ?? '') &&
       (!wanted || one.channel === wanted) &&
       (!part || one.name.toLowerCase().includes(part)) &&
       (rights === undefined || allows(rights, 'read', one.channel))
-    const rest = [...state.queues.schedules.byName.values()].filter(isShown).sort((a, b) => (a.name < b.name ? -1 : 1))
+    const rest = [...state.queues.schedules.byId.values()].filter(isShown)
+    rest.sort((a, b) => ((a.name === b.name ? a.channel < b.channel : a.name < b.name) ? -1 : 1))
     const schedules: ScheduleView[] = []
     let length = 0
     for (const one of rest) {
       if (schedules.length === Math.min(limit ?? PAGE.items, PAGE.items) || length >= PAGE.length) break
-      schedules.push(viewOf(one, problemOf(state.queues, one, now)))
+      schedules.push(viewOf(one, problemOf(state, one, now)))
       length += one.json.length
     }
-    return { data: { schedules, next: schedules.length < rest.length ? schedules.at(-1)!.schedule : null } }
+    const [last, next] = rest.slice(schedules.length - 1)
+    return { data: { schedules, next: next === undefined ? null : cursorBetween(last!, next) } }
   },
 })

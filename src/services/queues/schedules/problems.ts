@@ -1,16 +1,27 @@
 /** Why a schedule adds no jobs, or its jobs do not run, as far as this server can tell. */
 import { quote } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
-import { DEAD, type Job, type Queue, type Queues } from '../types.ts'
+import { holderOfName } from '../names.ts'
+import { DEAD, type Job, type Queue, type QueueState } from '../types.ts'
 import { whyAmbiguous } from './dialects.ts'
 import { standingOf } from './owners.ts'
 import { isAhead, JUMP_MS } from './rewind.ts'
-import { awaitedQueue, backlogIn, queuesOf } from './runs.ts'
+import { awaitedQueue, backlogIn, dedupeOf, queuesOf } from './runs.ts'
 import { type Schedule, UNPLACED } from './state.ts'
 import { whyUnreadable } from './times.ts'
 
 export type Problem = {
-  reason: 'no_right' | 'unreadable' | 'clock' | 'no_queue' | 'dead_job' | 'overlap' | 'backlog' | 'late' | 'ambiguous'
+  reason:
+    | 'no_right'
+    | 'unreadable'
+    | 'clock'
+    | 'no_queue'
+    | 'dead_job'
+    | 'overlap'
+    | 'dedupe'
+    | 'backlog'
+    | 'late'
+    | 'ambiguous'
   description: string
 }
 
@@ -24,10 +35,10 @@ const LAPSES = {
 }
 
 /** @internal */
-export function problemOf(all: Queues, schedule: Schedule, now: number): Problem | undefined {
+export function problemOf(state: QueueState, schedule: Schedule, now: number): Problem | undefined {
   const { paused, owner, timing, next, last, setAt } = schedule
   if (paused) return undefined
-  const standing = standingOf(all.schedules, schedule)
+  const standing = standingOf(state.queues.schedules, schedule)
   if (standing !== 'allowed')
     return { reason: 'no_right', description: `it is stopped, because its key ${owner!.name} ${LAPSES[standing]}` }
   const unreadable = whyUnreadable(timing)
@@ -41,7 +52,7 @@ export function problemOf(all: Queues, schedule: Schedule, now: number): Problem
       reason: 'clock',
       description: 'the clocks have gone back, and it has used up times that are still to come',
     }
-  const ofJobs = problemOfJobs(all, schedule, now)
+  const ofJobs = problemOfJobs(state, schedule, now)
   if (ofJobs !== undefined) return ofJobs
   if (next !== null && now - (next === UNPLACED ? setAt : next) > LATE_MS)
     return { reason: 'late', description: 'its time has passed, and a majority of the servers has not fired it yet' }
@@ -49,15 +60,17 @@ export function problemOf(all: Queues, schedule: Schedule, now: number): Problem
   return description === null ? undefined : { reason: 'ambiguous', description }
 }
 
-function problemOfJobs(all: Queues, schedule: Schedule, now: number): Problem | undefined {
-  const queues = queuesOf(all, schedule)
+function problemOfJobs(state: QueueState, schedule: Schedule, now: number): Problem | undefined {
+  const queues = queuesOf(state.queues, schedule)
   if (queues.length === 0) return { reason: 'no_queue', description: 'its channel has no queue, so no job runs' }
   for (const queue of queues) {
     const dead = deadJobBefore(queue, schedule)
     if (dead !== undefined)
       return { reason: 'dead_job', description: `dead job ${dead.n} of queue ${quote(queue.name)} holds back its jobs` }
   }
-  const awaited = schedule.next && schedule.next <= now ? awaitedQueue(all, schedule) : undefined
+  const ofName = problemOfName(state, schedule, now)
+  if (ofName !== undefined) return ofName
+  const awaited = schedule.next && schedule.next <= now ? awaitedQueue(state.queues, schedule) : undefined
   if (awaited !== undefined && schedule.overlap === false)
     return {
       reason: 'overlap',
@@ -67,6 +80,22 @@ function problemOfJobs(all: Queues, schedule: Schedule, now: number): Problem | 
   if (queue === undefined) return undefined
   const waiting = `no worker of queue ${quote(queue.name)} has begun ${backlogIn(queue, schedule)} of its jobs`
   return { reason: 'backlog', description: awaited === undefined ? waiting : `${waiting}, so it adds no more` }
+}
+
+/** A dead job is reported before the schedule is due, because it keeps its name until somebody acts. */
+function problemOfName(state: QueueState, schedule: Schedule, now: number): Problem | undefined {
+  const dedupe = dedupeOf(schedule)
+  const n = dedupe === undefined ? 0 : holderOfName(state, schedule.channel, dedupe)
+  if (n === 0) return undefined
+  const holds = `holds the name ${quote(dedupe)}`
+  const queue = queuesOf(state.queues, schedule).find(({ jobs }) => jobs.get(n)?.place === DEAD)
+  if (queue !== undefined)
+    return {
+      reason: 'dead_job',
+      description: `it adds no job while dead job ${n} of queue ${quote(queue.name)} ${holds}`,
+    }
+  if (!schedule.next || schedule.next > now) return undefined
+  return { reason: 'dedupe', description: `it waits, because job ${n} ${holds}` }
 }
 
 function deadJobBefore({ dead, settings, jobs, lastOfKey }: Queue, { key }: Schedule): Job | undefined {

@@ -12,7 +12,16 @@ import { LEVELS } from '../../../protocol/levels.ts'
 import { orderedService } from '../../define.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import type { QueueEvent, QueueState } from '../types.ts'
-import { namesOf, type Place, putSchedule, type Reading, type Schedule, type Schedules, UNPLACED } from './state.ts'
+import {
+  findSchedule,
+  namesOf,
+  type Place,
+  putSchedule,
+  type Reading,
+  type Schedule,
+  type Schedules,
+  UNPLACED,
+} from './state.ts'
 import { nextTime, type Time, whyUnreadable, ZONE_CHANGE_MS } from './times.ts'
 
 /** Times that differ by more than this are taken for a jump of the clocks, ms. */
@@ -71,10 +80,10 @@ export const rewind = orderedService({
   name: '(rewind)',
   summary: 'Takes a schedule back to the time that a majority has read.',
   since: LEVELS.workflows,
-  schema: z.object({ schedule: z.string(), ranks: z.array(z.int()) }),
+  schema: z.object({ schedule: z.string(), channel: z.string(), ranks: z.array(z.int()) }),
   log: QUEUES_LOG,
-  prepare({ schedule: name, ranks }, { queues: { schedules }, level }: QueueState, { now }) {
-    const schedule = schedules.byName.get(name)
+  prepare({ ranks, ...named }, { queues: { schedules }, level }: QueueState, { now }) {
+    const schedule = findSchedule(schedules, named)
     if (schedule === undefined || !mayRewind(schedules, schedule, ranks, now)) return { data: {} }
     const { timing, last, next, local, since = guessSince(schedule) } = schedule
     const first = nextTime(timing, now)
@@ -90,7 +99,7 @@ const moveSchema = placeSchema.extend({ left: placeSchema.optional() })
 export function applyMove({ n, body }: QueueEvent, { queues: { schedules }, level }: QueueState): ErrorCode | null {
   const { data } = moveSchema.safeParse(body)
   if (data === undefined || level < LEVELS.workflows) return 'bad_request'
-  const schedule = schedules.byName.get(body.schedule as string)
+  const schedule = findSchedule(schedules, body)
   if (schedule === undefined || schedule.n !== body.follows) return 'already_exists'
   const { next, local, since, left } = data
   putSchedule(schedules, { ...schedule, n, next, local, since, left })

@@ -1,12 +1,17 @@
 /** Q37: when a schedule waits for the jobs that it has added. Its next job counts the times in between as missed. */
+
+import type { Data } from '../../../protocol/envelope.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { DEAD, type Queue, type QueueState, type Queues } from '../types.ts'
-import type { Run, Schedule } from './state.ts'
+import { channelsWith, findSchedule, type Run, type Schedule } from './state.ts'
 
 /** Jobs behind another of their key stay in memory, where they take the room of all queues. */
 export const MOST_WAITING_WITH_KEY = 1000
 
 export const queuesOf = ({ channels }: Queues, { channel }: Schedule): Queue[] => channels.get(channel)?.queues ?? []
+
+/** The name that a schedule gives its jobs, if any. */
+export const dedupeOf = ({ until, dedupe, name }: Schedule): string | undefined => until && (dedupe ?? name)
 
 function stageOf({ jobs, loaded, since, unloaded }: Queue, { n, isUrgent }: Run): 'waiting' | 'begun' | 'over' {
   const job = jobs.get(n)
@@ -19,8 +24,21 @@ function stageOf({ jobs, loaded, since, unloaded }: Queue, { n, isUrgent }: Run)
 export const backlogIn = (queue: Queue, { runs }: Schedule): number =>
   runs !== undefined && stageOf(queue, runs.first) === 'waiting' ? runs.count : 0
 
+/** Q17: lower levels go by the name alone, even if that has moved to another channel since the job's `fire`. */
+export function scheduleOfJob({ queues: { schedules }, level }: QueueState, fields: Data): Schedule | undefined {
+  const { schedule } = fields
+  if (typeof schedule !== 'string') return undefined
+  const channel = level < LEVELS.fairJobs ? channelsWith(schedules, schedule)[0] : fields.channel
+  return findSchedule(schedules, { schedule, channel })
+}
+
 export function noteRun({ queues, level }: Pick<QueueState, 'queues' | 'level'>, schedule: Schedule, last: Run): void {
   schedule.job = last.n
+  if (schedule.owed !== undefined) {
+    delete schedule.owed
+    // A `fire` that was made before this job would count its times again.
+    schedule.n = last.n
+  }
   if (level < LEVELS.workflows) return
   const backlog = Math.max(0, ...queuesOf(queues, schedule).map((queue) => backlogIn(queue, schedule)))
   schedule.runs = { first: backlog > 0 ? schedule.runs!.first : last, last, count: backlog + 1 }

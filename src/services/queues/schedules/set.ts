@@ -2,21 +2,30 @@
 
 import { z } from 'zod'
 import { type Data, parseJson } from '../../../protocol/envelope.ts'
-import { type ErrorCode, quote, type Reason, refuse } from '../../../protocol/errors.ts'
+import { describeNamesakes, type ErrorCode, quote, type Reason, refuse } from '../../../protocol/errors.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { noRight } from '../../../protocol/rights.ts'
+import { allows, noRight, type Rights } from '../../../protocol/rights.ts'
 import { orderedService } from '../../define.ts'
 import { untilLevel } from '../../levels.ts'
 import { name, omissible, optional, optionalText } from '../../schema.ts'
 import { checkChain } from '../chain.ts'
 import { flag } from '../fields.ts'
 import { QUEUES_LOG } from '../logs.ts'
-import { channelField, job } from '../message.ts'
+import { channelField, job, untilField } from '../message.ts'
 import type { QueueEvent, QueueState } from '../types.ts'
 import { authorOf, authorSchema, mayChange, notYours, ownerAfter } from './owners.ts'
 import { JUMP_MS } from './rewind.ts'
-import { namesOf, type Plan, putSchedule, removeSchedule, type Schedule, UNPLACED } from './state.ts'
+import {
+  channelsWith,
+  findSchedule,
+  namesOf,
+  type Plan,
+  putSchedule,
+  removeSchedule,
+  type Schedule,
+  UNPLACED,
+} from './state.ts'
 import { nextTime, type Time, timesAfter, whyNoTimes, whyUnreadable } from './times.ts'
 
 const { schedules: MOST, scheduleBytes, everyMs } = LIMITS
@@ -37,6 +46,10 @@ const settings = {
 }
 
 const overlap = flag('with false, it adds no job until its last one is finished or dead')
+const naming = {
+  dedupe: job.dedupe.describe("with dedupe_until: its jobs' name; the schedule's name by default"),
+  dedupe_until: untilField.describe('its jobs hold a name until they are taken or closed, and it adds none meanwhile'),
+}
 const ignored = z
   .unknown()
   .optional()
@@ -47,11 +60,13 @@ const ignored = z
 
 /** JSON-RPC also takes the fields by position, so new ones go last. */
 const schema = z
-  .object({ ...settings, payload: job.payload, overlap, owner: ignored, problem: ignored })
+  .object({ ...settings, payload: job.payload, overlap, owner: ignored, problem: ignored, ...naming })
   .check(({ value, issues }) => {
     const wrong = (message: string): void => void issues.push({ code: 'custom', input: value, message })
     if ((value.cron == null) === (value.every_ms == null)) wrong('give either cron or every_ms')
     else if (value.cron == null && value.timezone != null) wrong('a timezone needs cron')
+    else if (value.dedupe != null && value.dedupe_until == null)
+      wrong('dedupe needs dedupe_until, or the schedule would add only one job')
     else if (value.priority && value.key != null)
       wrong('a job with a key keeps its place, so it cannot have a priority')
   })
@@ -60,6 +75,7 @@ const schema = z
 const lineSchema = z.object({
   ...settings,
   overlap,
+  ...naming,
   ...authorSchema.shape,
   json: z.string().refine((text) => parseJson(text) !== undefined),
 })
@@ -67,7 +83,7 @@ const lineSchema = z.object({
 type Line = z.output<typeof lineSchema>
 
 function planOf(line: Line, old: Schedule | undefined): Plan {
-  const { channel, cron, every_ms, timezone, json, key, priority, overlap, paused } = line
+  const { channel, cron, every_ms, timezone, json, key, priority, overlap, dedupe, dedupe_until: until, paused } = line
   const timing = cron == null ? { every_ms: every_ms ?? everyMs.most } : { cron, timezone: timezone ?? 'UTC' }
   return {
     channel,
@@ -76,6 +92,8 @@ function planOf(line: Line, old: Schedule | undefined): Plan {
     ...(key != null && { key }),
     ...(priority ? { priority } : {}),
     ...(overlap === false && { overlap }),
+    ...(dedupe != null && { dedupe }),
+    ...(until != null && { until }),
     paused: paused ?? old?.paused ?? false,
   }
 }
@@ -88,13 +106,16 @@ const isSameWork = (a: Plan, b: Plan): boolean =>
   a.json === b.json &&
   a.key === b.key &&
   a.priority === b.priority &&
-  a.overlap === b.overlap
+  a.overlap === b.overlap &&
+  a.dedupe === b.dedupe &&
+  a.until === b.until
 
 function check({ queues: { channels, schedules }, level }: QueueState, line: Line, plan: Plan): ErrorCode | null {
-  const old = schedules.byName.get(line.schedule)
+  const old = findSchedule(schedules, line)
+  if (old === undefined && level < LEVELS.fairJobs && schedules.channelsByName.has(line.schedule))
+    return 'already_exists'
   if (old === undefined && !channels.has(plan.channel)) return 'not_found'
-  if (old === undefined && schedules.byName.size >= MOST) return 'too_large'
-  if (old !== undefined && old.channel !== plan.channel) return 'already_exists'
+  if (old === undefined && schedules.byId.size >= MOST) return 'too_large'
   // Programs with different keys may set the same schedule at their starts.
   if (old !== undefined && !mayChange(line, old) && !(isSameWork(old, plan) && old.paused === plan.paused))
     return 'unauthorised'
@@ -108,7 +129,7 @@ function check({ queues: { channels, schedules }, level }: QueueState, line: Lin
 function describe(code: ErrorCode, { schedule, channel }: { schedule: string; channel: string }): string {
   if (code === 'unauthorised') return notYours(schedule)
   if (code === 'already_exists')
-    return `schedule ${quote(schedule)} exists for another channel; schedule.delete removes it`
+    return `schedule ${quote(schedule)} exists for another channel; schedule.delete removes it, and channels can share a name from level ${LEVELS.fairJobs} of the rules on`
   if (code === 'not_found') return `channel ${quote(channel)} has no queue; queue.set makes one`
   if (code === 'too_large')
     return `a cluster may have at most ${MOST} schedules, with ${scheduleBytes >> 20} MiB of payloads together`
@@ -145,10 +166,12 @@ export const setSchedule = orderedService({
   needs: ({ channel }, state: QueueState) => ({ send: [channelOf(state, channel)] }),
   prepare(request, state: QueueState, { now, caller }) {
     const { payload, owner: _, problem: __, ...given } = request
-    const early = given.overlap === false ? untilLevel(state, LEVELS.workflows, 'overlap') : null
+    const early =
+      (given.dedupe_until == null ? null : untilLevel(state, LEVELS.fairJobs, 'dedupe_until')) ??
+      (given.overlap === false ? untilLevel(state, LEVELS.workflows, 'overlap') : null)
     if (early !== null) return early
     const [schedule, channel] = [request.schedule.normalize(), channelOf(state, request.channel)]
-    const old = findSchedule(state, schedule)
+    const old = findRequested(state, schedule, channel)
     const own = { schedule, channel, ...authorOf(state, caller, channel, old), json: payload.text }
     const line = { ...given, ...own }
     const plan = planOf(line, old)
@@ -164,8 +187,8 @@ export const setSchedule = orderedService({
     return refusal === null ? { body } : { refusal }
   },
   successAt(_, { schedule, channel }, state: QueueState) {
-    const found = findSchedule(state, schedule)
-    return { status: 'OK' as const, times: found?.channel === channelOf(state, channel) ? comingTimes(found) : [] }
+    const found = findRequested(state, schedule, channelOf(state, channel))
+    return { status: 'OK' as const, times: found === undefined ? [] : comingTimes(found) }
   },
   reasons: REASONS,
   describe,
@@ -179,7 +202,7 @@ export function applySchedule({ n, now, body }: QueueEvent, state: QueueState): 
   const { data: line } = lineSchema.safeParse(body)
   if (line === undefined) return 'bad_request'
   const { schedules } = state.queues
-  const old = schedules.byName.get(line.schedule)
+  const old = findSchedule(schedules, line)
   const plan = planOf(line, old)
   const code = check(state, line, plan)
   if (code !== null) return code
@@ -188,7 +211,7 @@ export function applySchedule({ n, now, body }: QueueEvent, state: QueueState): 
   const owner = old === undefined ? line.by : ownerAfter(line, old, keepsWork ? line.paused : null)
   if (goesOn && keepsWork && isSame(owner, old.owner)) return null
   const times = goesOn
-    ? { setAt: old.setAt, next: old.next, local: old.local, since: old.since, left: old.left }
+    ? { setAt: old.setAt, next: old.next, local: old.local, since: old.since, left: old.left, owed: old.owed }
     : { setAt: now, next: UNPLACED }
   putSchedule(schedules, {
     name: line.schedule,
@@ -204,22 +227,29 @@ export function applySchedule({ n, now, body }: QueueEvent, state: QueueState): 
   return null
 }
 
-const findSchedule = ({ queues }: QueueState, name: string): Schedule | undefined =>
-  queues.schedules.byName.get(name.normalize())
+const findRequested = ({ queues }: QueueState, name: string, channel: string | undefined): Schedule | undefined =>
+  findSchedule(queues.schedules, { schedule: name.normalize(), channel })
 const noSchedule = (name: string): string => `there is no schedule ${quote(name)}`
 
 export const deleteSchedule = orderedService({
   name: 'schedule.delete',
   summary: 'Deletes a schedule. The jobs that it has added stay.',
   since: LEVELS.fullJobs,
-  schema: z.object({ schedule: scheduleField, channel: omissible(name('channel', 'only if it is for this channel')) }),
+  schema: z.object({
+    schedule: scheduleField,
+    channel: omissible(name('channel', 'its channel; needed if several have a schedule with this name')),
+  }),
   log: QUEUES_LOG,
-  needs: (request, state: QueueState) => ({ send: [channelToDelete(request, state)] }),
-  implied: (request, state: QueueState) => ({ channel: channelToDelete(request, state) }),
+  needs: (request, state: QueueState, rights) => ({ send: channelsToCheck(request, state, rights) }),
+  implied(request, state: QueueState, rights) {
+    const [channel, other] = channelsToCheck(request, state, rights)
+    return other === undefined ? { channel } : {}
+  },
   prepare(request, state: QueueState, { now, caller }) {
-    const found = findSchedule(state, request.schedule)
-    if (found?.channel !== channelToDelete(request, state))
-      return { refusal: refuse('not_found', noSchedule(request.schedule)) }
+    const channels = channelsMeant(request, state, caller?.rights)
+    if (channels.length > 1) return { refusal: refuse('bad_request', describeNamesakes(request.schedule, channels)) }
+    const found = findRequested(state, request.schedule, channels[0])
+    if (found === undefined) return { refusal: refuse('not_found', noSchedule(request.schedule)) }
     const author = authorOf(state, caller, found.channel, found)
     if (!mayChange(author, found)) return { refusal: noRight(notYours(request.schedule)) }
     return { body: { op: 'unschedule', now, ...namesOf(found, state.level), ...author } }
@@ -228,19 +258,27 @@ export const deleteSchedule = orderedService({
   describe: (code, { schedule }) => (code === 'unauthorised' ? notYours(schedule) : noSchedule(schedule)),
 })
 
-function channelToDelete(
-  { schedule, channel }: { schedule: string; channel?: string | null | undefined },
-  state: QueueState,
-): string {
-  return channel == null ? (findSchedule(state, schedule)?.channel ?? schedule) : channelOf(state, channel)
+type Deletion = { schedule: string; channel?: string | null | undefined }
+
+/** A name alone stands for the schedules of the channels to which the key may send. */
+function channelsMeant({ schedule, channel }: Deletion, state: QueueState, rights?: Rights | null): string[] {
+  if (channel != null) return [channelOf(state, channel)]
+  const channels = channelsWith(state.queues.schedules, schedule.normalize())
+  return channels.filter((one) => rights == null || allows(rights, 'send', one))
+}
+
+/** The list is never empty, so a key without rights is refused. */
+function channelsToCheck(request: Deletion, state: QueueState, rights?: Rights): string[] {
+  const own = channelsMeant(request, state, rights)
+  return own.length > 0 ? own : [channelsMeant(request, state)[0] ?? request.schedule]
 }
 
 /** @internal */
 export function applyUnschedule({ body }: QueueEvent, { queues: { schedules } }: QueueState): ErrorCode | null {
-  const found = schedules.byName.get(body.schedule as string)
-  if (found === undefined || found.channel !== body.channel) return 'not_found'
+  const found = findSchedule(schedules, body)
+  if (found === undefined) return 'not_found'
   const { data: author } = authorSchema.safeParse(body)
   if (author === undefined || !mayChange(author, found)) return 'unauthorised'
-  removeSchedule(schedules, found.name)
+  removeSchedule(schedules, found.name, found.channel)
   return null
 }

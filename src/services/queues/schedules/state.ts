@@ -15,6 +15,9 @@ export type Plan = {
   key?: string
   priority?: number
   overlap?: false
+  /** With `until`, its jobs have a name: `dedupe`, or else that of the schedule. */
+  dedupe?: string
+  until?: 'taken' | 'closed'
   paused: boolean
 }
 
@@ -26,6 +29,9 @@ export type Standing = 'allowed' | 'denied' | 'removed' | 'unknown'
 
 /** A job of a schedule. */
 export type Run = { n: number; isUrgent: boolean }
+
+/** The times that a job stands for: the first, and how many more. */
+export type Span = { due: number; missed: number }
 
 /** Where a schedule is among its times. Lower levels of rules store only `next`. */
 export type Place = {
@@ -49,6 +55,8 @@ export type Schedule = Plan &
     owner?: Owner | null | undefined
     /** It has added `count` jobs from `first` to `last`, and no worker had begun `first` meanwhile. */
     runs?: { first: Run; last: Run; count: number } | undefined
+    /** Q52: the times that have fired, and whose job has not been stored. */
+    owed?: Span | undefined
     /** The last time that has fired, and its job. */
     last: number | null
     job: number | null
@@ -59,7 +67,10 @@ export type Schedule = Plan &
 export type Reading = { n: number; time: number }
 
 export type Schedules = {
-  byName: Map<string, Schedule>
+  /** By `idOf`, in the order of their last changes. */
+  byId: Map<string, Schedule>
+  /** The channels that have a schedule with each name. */
+  channelsByName: Map<string, Set<string>>
   /** @internal Those that are not paused, and have a next time. */
   coming: Heap<Schedule>
   /** The length of all payloads in bytes, and in UTF-16 units, which lower levels of rules limit. */
@@ -78,7 +89,8 @@ const nextOf = (schedule: Schedule): number => schedule.next!
 const unknownStanding = (): Standing => 'unknown'
 
 export const createSchedules = (): Schedules => ({
-  byName: new Map(),
+  byId: new Map(),
+  channelsByName: new Map(),
   coming: new Heap(nextOf),
   bytes: 0,
   size: 0,
@@ -96,37 +108,57 @@ export const namesOf = ({ name, channel, key }: Schedule, level: number): Data =
 
 const isComing = ({ paused, next }: Schedule): boolean => !paused && next !== null
 
-export function removeSchedule(all: Schedules, name: string): void {
-  const old = all.byName.get(name)
+/** Q50. No name has a control character, so ids sort by name, and then by channel. */
+export const idOf = ({ name, channel }: { name: string; channel: string }): string => `${name}\n${channel}`
+
+/** Takes the fields of a line, which may be anything. */
+export const findSchedule = ({ byId }: Schedules, { schedule: name, channel }: Data): Schedule | undefined =>
+  typeof name === 'string' && typeof channel === 'string' ? byId.get(idOf({ name, channel })) : undefined
+
+export const channelsWith = ({ channelsByName }: Schedules, name: string): string[] =>
+  [...(channelsByName.get(name) ?? [])].sort()
+
+export function removeSchedule(all: Schedules, name: string, channel: string): void {
+  const old = all.byId.get(idOf({ name, channel }))
   if (old === undefined) return
   if (isComing(old)) all.coming.remove(old)
   all.bytes -= Buffer.byteLength(old.json)
   all.size -= old.json.length
-  all.byName.delete(name)
+  all.byId.delete(idOf(old))
+  const channels = all.channelsByName.get(name)!
+  channels.delete(channel)
+  if (channels.size === 0) all.channelsByName.delete(name)
 }
 
 export function putSchedule(all: Schedules, given: Schedule): void {
   // A snapshot drops undefined fields, which would change the order of the fields in later ones.
   const schedule = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)) as Schedule
-  removeSchedule(all, schedule.name)
+  const { name, channel } = schedule
+  removeSchedule(all, name, channel)
   if (isComing(schedule)) all.coming.add(schedule)
   all.bytes += Buffer.byteLength(schedule.json)
   all.size += schedule.json.length
-  all.byName.set(schedule.name, schedule)
+  all.byId.set(idOf(schedule), schedule)
+  all.channelsByName.set(name, (all.channelsByName.get(name) ?? new Set<string>()).add(channel))
 }
 
 /** For an erasure. @param key without it, all schedules of the channel go */
 export function forgetSchedules(all: Schedules, channel: string, key?: string): void {
-  for (const one of all.byName.values())
-    if (one.channel === channel && (key === undefined || one.key === key)) removeSchedule(all, one.name)
+  for (const one of all.byId.values())
+    if (one.channel === channel && (key === undefined || one.key === key)) removeSchedule(all, one.name, channel)
+}
+
+/** For an erasure. @param channel without it, all schedules with the name go */
+export function forgetSchedule(all: Schedules, name: string, channel?: string): void {
+  for (const one of channel === undefined ? channelsWith(all, name) : [channel]) removeSchedule(all, name, one)
 }
 
 export type StoredSchedules = { all: Omit<Schedule, 'at'>[]; readings: [number, Reading][] }
 
 /** @returns undefined if there have never been any */
-export function storeSchedules({ byName, readings }: Schedules): StoredSchedules | undefined {
-  if (byName.size + readings.size === 0) return undefined
-  return { all: [...byName.values()].map(({ at: _, ...stored }) => stored), readings: [...readings] }
+export function storeSchedules({ byId, readings }: Schedules): StoredSchedules | undefined {
+  if (byId.size + readings.size === 0) return undefined
+  return { all: [...byId.values()].map(({ at: _, ...stored }) => stored), readings: [...readings] }
 }
 
 export function restoreSchedules({ all, readings }: StoredSchedules): Schedules {
