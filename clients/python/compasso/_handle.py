@@ -2,7 +2,7 @@
 
 import re
 import unicodedata
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
@@ -14,7 +14,7 @@ from ._large.call import WholeCall
 from ._level import has_feature
 from ._options import JobOptions, ScheduleOptions, Settings, job_fields, schedule_fields, setting_fields
 from ._plans import Ask, Plan
-from ._tracing import start_send
+from ._tracing import Span, start_send
 from ._views import Counts, JobStatus
 
 if TYPE_CHECKING:
@@ -84,17 +84,24 @@ class BaseQueue(Generic[Payload, Result]):
             return (yield from self._send_many(fields, make))
         # Every cluster that takes a list of jobs takes `meta` too.
         with span:
-            added = yield from self._send_many(map(span.carry, fields), make)
+            added = yield from self._send_many(fields, make, span)
             span.note("messaging.batch.message_count", len(added))
             return added
 
-    def _send_many(self, jobs: Iterable[Data], make: Callable[[int, bool], Added]) -> Plan[list[Added]]:
+    def _send_many(
+        self, jobs: Iterable[Data], make: Callable[[int, bool], Added], span: Span | None = None
+    ) -> Plan[list[Added]]:
         # Nothing is sent if any job cannot be encoded.
-        encoded = [encode(job, f"the job at index {index}") for index, job in enumerate(jobs)]
+        encoded, traced = [], []
+        for index, job in enumerate(jobs):
+            encoded.append(encode(job, f"the job at index {index}"))
+            if span is not None:
+                traced.append(encode(span.carry(job)))
         added: list[Added] = []
         try:
             for part in parts_of(encoded):
-                yield from self._add_part(part, lambda n, existed: added.append(make(n, existed)))
+                with_traces = traced[len(added) : len(added) + len(part)]
+                yield from self._add_part(part, lambda n, existed: added.append(make(n, existed)), with_traces)
         except CallError as error:
             if not added:
                 raise
@@ -106,10 +113,15 @@ class BaseQueue(Generic[Payload, Result]):
             raise partly from None
         return added
 
-    def _add_part(self, jobs: list[bytes], on_added: Callable[[int, bool], None]) -> Plan[None]:
+    def _add_part(
+        self, jobs: list[bytes], on_added: Callable[[int, bool], None], traced: Sequence[bytes] = ()
+    ) -> Plan[None]:
         try:
-            reply = yield from self._call("enqueue", {"channel": self.name}, {"jobs": join_list(jobs)})
+            reply = yield from self._call("enqueue", {"channel": self.name}, {"jobs": join_list(traced or jobs)})
         except CallError as error:
+            # A part is all or nothing, so traces must not divide it.
+            if traced and error.code == "too_large":
+                return (yield from self._add_part(jobs, on_added))
             if error.reason != "lines_too_large" or len(jobs) == 1:
                 raise
         else:

@@ -102,7 +102,7 @@ class Queue(BaseQueue[Payload, Result]):
     def schedule(self, name: str, payload: Payload, **options: "Unpack[ScheduleOptions]") -> list[datetime]:
         """Adds a job at each time of `cron` or `every_ms`, exactly once. It is safe to call at every start.
 
-        The name is one for the whole cluster. Returns the next three times, or none while it is paused.
+        The name belongs to this queue. Returns the next three times, or none while it is paused.
         """
         return follow(self._schedule(name, payload, options))
 

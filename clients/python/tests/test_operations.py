@@ -149,6 +149,9 @@ class FairJobs(Case, unittest.IsolatedAsyncioTestCase):
             if payload == 1:
                 later.purge()
         self.assertEqual(self.payloads(later.name), [0, 2])
+        later.schedule(self.name, 0, every_ms=1000, dedupe="b", dedupe_until="taken")
+        self.addCleanup(later.unschedule, self.name)
+        self.until(lambda: later.get(dedupe="b"), 0.2)
 
     def test_a_dead_job_knows_its_last_attempt_and_is_reported(self) -> None:
         def handle(job: Job) -> None:

@@ -108,6 +108,14 @@ class Tracing(Case, unittest.IsolatedAsyncioTestCase):
         self.result(*self.fill(0))
         self.assertEqual(self.metas(other.name)[:2], [None, {"a": 1}])
 
+    def test_traces_do_not_divide_a_list(self) -> None:
+        queue = self.queue(limit=999)
+        for entries in (0, 2, 6):
+            state = trace.TraceState([(f"k{n}", "x" * 250) for n in range(entries)])
+            parent = trace.NonRecordingSpan(trace.SpanContext(1, 2, True, trace_state=state))
+            with trace.use_span(parent), self.refused("full", "1000 more"):
+                queue.add_many([NewJob("x" * 90)] * 1000)
+
     def test_a_provider_that_raises_fails_no_job(self) -> None:
         queue = self.queue(attempts=1)
         queue.work(lambda job: job.payload)
