@@ -1,4 +1,4 @@
-/** Errors in `dedupe_until`, `dead_to` and `per_key`, which sim/amqp/ledger/tenants.ts must find. */
+/** Errors in `dedupe_until`, `dead_to`, `per_key` and `dead_since`, which sim/amqp/ledger/tenants.ts must find. */
 import type { Mutant } from './mutant.ts'
 
 const mutant = (name: string, file: string, find: string, replace: string): Mutant => {
@@ -13,4 +13,5 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
   mutant('Q47: a delayed job needs no place', 'take', 'placeWhenDue(queue, job)', 'READY'),
   mutant('Q47: a dead job keeps its place', 'jobs', 'place <= LEASED', 'place <= DEAD'),
   mutant('Q48: the oldest ready job comes first', 'jobs', 'job.turn - job.priority', '0 - job.priority'),
+  mutant('Q49: only the request of a group is checked', 'manage', '!isCount(since)', 'true'),
 ]

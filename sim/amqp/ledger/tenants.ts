@@ -1,4 +1,4 @@
-/** Q45 to Q48: follows the jobs of one queue, their names and their reports, by the lines of the log alone. */
+/** Q45 to Q49: follows the jobs of one queue, their names and their reports, by the lines of the log alone. */
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Line } from '../cluster/log.ts'
 import { fail } from './records.ts'
@@ -10,6 +10,7 @@ type Job = {
   lease: number
   isTouched: boolean
   isErased: boolean
+  retriedAt?: number
   /** The beginnings of the errors of its deaths that are not reported yet. */
   owed: string[]
   /** While it is certainly ready: how many jobs of each key have been handed out before it. */
@@ -81,8 +82,18 @@ export class TenantLedger {
     for (const { n } of done) jobOf(n).state = 'closed'
     for (const { n, error, final } of failed) this.#fail(jobOf(n), String(error).split('\n')[0]!, final === true)
     for (const job of released.map(jobOf)) Object.assign(job, { state: 'waiting', attempt: job.attempt - 1 })
+    if (line.dead_since !== undefined) for (const n of jobs) this.#checkDead(jobOf(n), line)
     if (op === 'drop') for (const n of jobs) jobOf(n).state = 'closed'
-    if (op === 'retry') for (const n of jobs) Object.assign(jobOf(n), { state: 'waiting', attempt: 0, isTouched: true })
+    if (op === 'retry')
+      for (const n of jobs)
+        Object.assign(jobOf(n), { state: 'waiting', attempt: 0, isTouched: true, retriedAt: line.n })
+  }
+
+  /** A job in its last lease may be dead, although no line says so. */
+  #checkDead({ line, state, attempt, retriedAt = 0 }: Job, { op, dead_since: since }: Line): void {
+    const mayBeDead = state === 'dead' || (state === 'leased' && attempt >= this.#settings.attempts)
+    if (!mayBeDead || retriedAt > Number(since)) fail('wrong', `a group's ${op} takes job ${line.n}, which has lived`)
+    this.#count('job of a group changed')
   }
 
   #fail(job: Job, error: string, isFinal: boolean): void {

@@ -46,6 +46,28 @@ const operate: Act = async ({ random, cluster }, ledger, client) => {
   return client.call(random.pick(['queue.retry', 'queue.drop'] as const), { queue, jobs: [n] })
 }
 
+/** Sometimes a colleague retries a job of the group first. */
+const treatGroup: Act = async ({ random }, _, client) => {
+  const { groups, dead_since } = await client.call('queue:dead', { queue })
+  if (groups.length === 0 || random.chance(0.6)) return
+  const { jobs } = random.pick(groups)
+  if (random.chance(0.5)) void client.call('queue.retry', { queue, jobs: [jobs[0]!] }).catch(unlessRefused)
+  if (random.chance(0.5)) await sleep(500)
+  return client.call(random.pick(['queue.retry', 'queue.drop'] as const), { queue, jobs, dead_since })
+}
+
+/** All jobs have this payload. */
+const search: Act = async ({ random }, ledger, client) => {
+  if (random.chance(0.96)) return
+  const [missed, erased] = [new Set(ledger.jobs.keys()), ledger.where(({ isErased }) => isErased)]
+  for (let before: string | null | undefined; before !== null; ) {
+    const { jobs, next } = await client.call('queue:search', { queue, text: '0', before })
+    for (const { n } of jobs) if (missed.delete(n) && erased.includes(n)) fail('wrong', `the erased job ${n} is found`)
+    before = next
+  }
+  for (const n of missed) if (ledger.jobs.get(n)!.state !== 'closed') fail('lost', `a search misses job ${n}`)
+}
+
 const unlessRefused = (error: unknown): void => {
   if (!(error instanceof CallError && ['not_found', 'full'].includes(error.code))) throw error
 }
@@ -102,7 +124,7 @@ export const tenants: Program = async (stage) => {
       if (random.chance(0.15)) throw new JobError(`in lease ${lease}`, { final: random.chance(0.5) })
     })
   })
-  for (const act of [flood, debounce, crash, operate])
+  for (const act of [flood, debounce, crash, operate, treatGroup, search])
     stage.native(`tenants: ${act.name}`, async (client) => {
       for (; stage.isBusy; await sleep(random.between(1, act === crash ? 2000 : 600)))
         await act(stage, ledger, client).catch(unlessRefused)

@@ -3,8 +3,7 @@
 import type { Data } from '../../client/client.ts'
 import { COLOURS, coloured, isColorSupported } from '../../platform/text/colours.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
-import type { Large } from '../../protocol/large.ts'
-import { showLarge } from '../../protocol/payload/large-json.ts'
+import { showPayload } from '../../protocol/payload/shown.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { readTimestamp } from '../../protocol/time.ts'
 
@@ -19,18 +18,13 @@ export function describeEvent(event: Data, colours: boolean = isColorSupported):
   const who = (name: unknown): string => paint(escapeControls(String(name)), colourOf(String(name)))
   const parts = [paint(timeOf(event), GRAY)]
   if (typeof event.n === 'number') parts.push(paint(`#${event.n}`, GRAY))
-  const text = escapeControls(contentOf(event))
+  const text = escapeControls(showPayload(event) ?? String(event.message))
   const sender = event.user === '' ? '' : `${who(event.user)}: `
   const key = typeof event.key === 'string' ? `${paint(`[${escapeControls(event.key)}]`, GRAY)} ` : ''
   if (event.channel !== undefined) parts.push(paint(escapeControls(String(event.channel)), GRAY), sender + key + text)
   else parts.push(`${who(event.src)} → ${who(event.dst)}: ${text}`)
   if (event.meta !== undefined) parts.push(paint(`meta ${escapeControls(stringify(event.meta))}`, GRAY))
   return parts.join('  ')
-}
-
-function contentOf({ large, payload, message }: Data): string {
-  if (large != null) return showLarge(large as Large)
-  return payload === undefined ? String(message) : stringify(payload)
 }
 
 /** The local time, with the date if it is not today. */

@@ -9,6 +9,35 @@ const KEYS = ['"payload":', '"result":', '"meta":', '"progress":']
 export const shownValue = (json: string | undefined, large: Large | undefined): string | undefined =>
   large === undefined ? json : `(${large.bytes} bytes) ${large.preview}…`
 
+/** A JSON string up to its last whole character. */
+const BEGUN_TEXT = /^"(?:[^"\\]|\\u.{4}|\\[^u])*/
+
+/** The same for a message. A JSON body from AMQP is shown as JSON, as by protocol/payload/shown.ts. */
+export function shownPayload({
+  payload,
+  large,
+  meta,
+}: {
+  payload?: string
+  large?: Large
+  meta?: string
+}): string | undefined {
+  const fields = JSON.parse(meta ?? 'null')
+  if (fields?.exchange === undefined || fields.routing_key === undefined) return shownValue(payload, large)
+  return shownValue(payload && unquoted(payload, true), large && { ...large, preview: unquoted(large.preview, false) })
+}
+
+function unquoted(json: string, isWhole: boolean): string {
+  try {
+    const body: unknown = JSON.parse(isWhole ? json : `${BEGUN_TEXT.exec(json)}"`)
+    if (typeof body !== 'string' || !/^\s*[[{]/.test(body)) return json
+    if (isWhole) JSON.parse(body)
+    return body
+  } catch {
+    return json
+  }
+}
+
 /** Parses a response of the gateway. Within its result, each value of these keys becomes a string with its JSON. */
 export function parseKeepingPayloads(json: string): unknown {
   let quoted = ''

@@ -3,9 +3,9 @@
 import { spans, textOf } from '../../core/records/lines.ts'
 import type { PastLine } from '../../protocol/console/past.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
-import { type Large, PIECES_LOG } from '../../protocol/large.ts'
-import { showLarge } from '../../protocol/payload/large-json.ts'
+import { PIECES_LOG } from '../../protocol/large.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
+import { showPayload } from '../../protocol/payload/shown.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { describeTrack } from '../../services/music/tracks.ts'
 import { ROUTES_LOG } from '../../services/queues/listeners/logs.ts'
@@ -53,11 +53,16 @@ function toLine(log: string, item: Data): PastLine {
   const fields: Data = log === ROUTES_LOG ? { ...item, ...describeRoutes(item.routes) } : item
   for (const field of [...SHOWN, ...(ALSO_SHOWN.get(log) ?? [])]) {
     const value = fields[field]
-    const text = value instanceof Payload ? value.text : field === 'meta' ? JSON.stringify(value) : value
+    const text =
+      value instanceof Payload
+        ? showPayload({ payload: value, meta: item.meta })
+        : field === 'meta'
+          ? JSON.stringify(value)
+          : value
     if (typeof text === 'string') line[field] = text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}…` : text
   }
   if (log === 'publications' && item.large !== undefined)
-    Object.assign(line, { message: '', payload: showLarge(item.large as Large) })
+    Object.assign(line, { message: '', payload: showPayload(item) })
   if (line.track !== undefined) line.title = describeTrack(line.track).title ?? line.track
   return line
 }

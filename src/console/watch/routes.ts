@@ -9,9 +9,7 @@ import { HttpError } from '../../gateway/http-error.ts'
 import { HTTP_LIMITS } from '../../gateway/limits.ts'
 import { AskError, ask } from '../../platform/net/ask.ts'
 import type { PublicLine } from '../../protocol/console/live.ts'
-import type { Large } from '../../protocol/large.ts'
-import { showLarge } from '../../protocol/payload/large-json.ts'
-import type { Payload } from '../../protocol/payload/payload.ts'
+import { showPayload } from '../../protocol/payload/shown.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { readItem } from '../../store/files/item.ts'
 import { at } from './servers.ts'
@@ -100,7 +98,7 @@ function publicPartOf(log: string, line: string): PublicLine {
   const { n, clock, origin, seq, id, user, channel, message } = item as Required<PublicLine>
   const head = { log, n, clock, origin, seq, id }
   if (log !== 'publications') return head
-  if (item.large !== undefined) return { ...head, user, channel, message: '', payload: showLarge(item.large as Large) }
-  const payload = (item.payload as Payload | undefined)?.text.slice(0, SHOWN_PAYLOAD)
+  if (item.large !== undefined) return { ...head, user, channel, message: '', payload: showPayload(item)! }
+  const payload = showPayload(item)?.slice(0, SHOWN_PAYLOAD)
   return { ...head, user, channel, message, ...(payload !== undefined && { payload }) }
 }

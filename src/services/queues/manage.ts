@@ -2,7 +2,10 @@
 
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
+import { isCount } from '../../protocol/replica.ts'
 import { orderedService } from '../define.ts'
+import { optional } from '../schema.ts'
 import { termField } from '../terms.ts'
 import { noteDeletion } from './activity.ts'
 import { findQueue, jobField, lacksQueue, listOf, noQueue, queueField } from './fields.ts'
@@ -10,13 +13,25 @@ import { closeJob, restartJob } from './jobs.ts'
 import { DELETE_FENCES } from './listeners/fences.ts'
 import { QUEUES_LOG } from './logs.ts'
 import type { Job, Queue, QueueEvent, QueueState, Queues } from './types.ts'
-import { retrySteps } from './workflows/cascade.ts'
+import { isDead } from './view.ts'
+import { hasDied, retrySteps } from './workflows/cascade.ts'
 import { noteDeleted } from './workflows/links.ts'
 
 const schema = z.object({
   queue: queueField,
   jobs: listOf(jobField, "the jobs' numbers").refine((jobs) => jobs.length > 0, 'must name at least one job'),
+  dead_since: optional(
+    0,
+    Number.MAX_SAFE_INTEGER,
+    'from `queue:dead`: the answer is `not_found` unless all jobs have stayed dead since that page',
+  ),
 })
+
+/** A dead job comes to life only by a line that names it, or in a new queue. Both raise this position. @internal */
+export const changedAt = (queue: Queue, job: Job): number => Math.max(queue.since, job.namedAt, job.lease)
+
+const notDead = (queue: string): string =>
+  `one of these jobs of queue ${quote(queue)} has not stayed dead since it was counted; nothing was changed`
 
 function notOpen(queue: Queue, n: number): string {
   const job = `job ${n} of queue ${quote(queue.name)}`
@@ -36,9 +51,16 @@ const forJobs = <const Op extends 'retry' | 'drop'>(op: Op, summary: string) =>
       if (queue === undefined) return lacksQueue(request.queue)
       const missing = request.jobs.find((n) => !queue.jobs.has(n))
       if (missing !== undefined) return { refusal: refuse('not_found', notOpen(queue, missing)) }
-      return { body: { op, queue: queue.name, now, jobs: [...new Set(request.jobs)] } }
+      const body = { op, queue: queue.name, now, jobs: [...new Set(request.jobs)] }
+      const since = request.dead_since
+      if (since == null) return { body }
+      const jobs = body.jobs.map((n) => queue.jobs.get(n)!)
+      if (!jobs.every((job) => isDead(queue, job, now) && changedAt(queue, job) <= since))
+        return { refusal: refuse('not_found', notDead(queue.name)) }
+      return { body: state.level < LEVELS.fairJobs ? body : { ...body, dead_since: since } }
     },
-    describe: (_, { queue }) => `one of these jobs is not open in queue ${quote(queue)}; nothing was changed`,
+    describe: (_, { queue, dead_since: since }) =>
+      since != null ? notDead(queue) : `one of these jobs is not open in queue ${quote(queue)}; nothing was changed`,
   })
 
 /**
@@ -54,15 +76,21 @@ export const retry = forJobs('retry', 'Makes open jobs due at once, with all the
  */
 export const drop = forJobs('drop', 'Closes open jobs without running them.')
 
-/** @returns null unless all are open, and each is named once */
-function jobsOf({ body: { jobs: numbers } }: QueueEvent, queue: Queue): Job[] | null {
+/** @returns null unless all are open, each is named once, and the condition holds */
+function jobsOf(
+  { now, body: { jobs: numbers, dead_since: since } }: QueueEvent,
+  queue: Queue,
+  level: number,
+): Job[] | null {
   if (!Array.isArray(numbers) || new Set(numbers).size < numbers.length) return null
   const jobs = numbers.map((n) => queue.jobs.get(n))
-  return jobs.every((job) => job !== undefined) ? jobs : null
+  if (!jobs.every((job) => job !== undefined)) return null
+  if (level < LEVELS.fairJobs || !isCount(since)) return jobs
+  return jobs.every((job) => hasDied(queue, job, now) && changedAt(queue, job) <= since) ? jobs : null
 }
 
-export function applyRetry(event: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
-  const jobs = jobsOf(event, queue)
+export function applyRetry(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+  const jobs = jobsOf(event, queue, level)
   if (jobs === null) return 'not_found'
   for (const job of jobs) {
     restartJob(queue, job, event)
@@ -71,8 +99,8 @@ export function applyRetry(event: QueueEvent, queue: Queue, all: Queues): ErrorC
   return null
 }
 
-export function applyDrop(event: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
-  const jobs = jobsOf(event, queue)
+export function applyDrop(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+  const jobs = jobsOf(event, queue, level)
   if (jobs === null) return 'not_found'
   for (const job of jobs) closeJob(all, queue, job, event.now)
   queue.dropped += jobs.length

@@ -20,6 +20,15 @@ export type FinishedJob = {
   preview?: string
 }
 
+export type FoundJob = Pick<OpenJob, 'n' | 'attempt' | 'timestamp' | 'error'> & {
+  state: OpenState | FinishedJob['state']
+  preview: string
+}
+export type FoundPage = { jobs: FoundJob[]; next: string | null; searched: number }
+
+export type DeadGroup = { group: string; pattern: string; error: string; jobs: number[] }
+export type DeadPage = { groups: DeadGroup[]; dead_since: number; next: number | null }
+
 /** What `queues` adds with `details`. */
 export type QueueDetails = {
   /** The setting that keeps workers from the waiting jobs. */

@@ -102,7 +102,7 @@ const isComplete = (page: readonly Match[], bytes: number, query: Query): boolea
   page.length > 0 && (page.length >= query.limit || bytes > PAGE_BYTES)
 
 /** The last lines of a range: about `size` bytes, but at least one line. */
-async function chunkBefore(file: Readable, { start, end }: Range, size: number): Promise<Buffer> {
+export async function chunkBefore(file: Readable, { start, end }: Range, size: number): Promise<Buffer> {
   for (; ; size *= 2) {
     if (start + size >= end) return file.read(start, end)
     // Read one byte more, to see whether the first line is whole.

@@ -246,6 +246,34 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       assert.deepEqual([jobs[0]!.error, story.error, story.history[0]!.error], [ERROR, ERROR, ERROR])
     })
 
+    test('a group of dead jobs is dropped, and a search survives a reload', async (t) => {
+      const [queue, body] = ['grouped', '{"to": "Jo\\u00e3o", "id": 9007199254740993}']
+      t.after(() => client.call('queue.delete', { queue }))
+      const meta = { exchange: '', routing_key: queue }
+      await client.call('queue.set', { queue, lease_ms: 3_600_000 })
+      const { ns } = await client.call('enqueue', {
+        channel: queue,
+        jobs: [body, 1, 2].map((payload) => ({ payload, meta })),
+      })
+      const lease = await waitFor(async () => (await client.call('queue.take', { queue, max: 3 })).lease, 'the jobs')
+      const failed = ns!.map((n, at) => ({ n, error: at === 0 ? 'refused' : `${ERROR} ${n}`, final: true }))
+      await client.call('queue.finish', { queue, lease, failed })
+      const page = await openConsole(t, browser, cluster, `queues/${queue}`)
+      await press(page, '3 dead')
+      await shows(page, '.queue-dead li', `2${ERROR} #`)
+      await assertAccessible(page)
+      await press(page, 'Drop 2 jobs')
+      await answer(page, 'Drop 2 jobs')
+      await shows(page, 'output', 'Dropped: 2 jobs.')
+      await page.getByRole('searchbox').fill('JOAO')
+      await page.keyboard.press('Enter')
+      await page.reload()
+      await shows(page, 'output', '1 found, 100 % searched.')
+      await page.getByRole('link', { name: String(ns![0]), exact: true }).click()
+      await shows(page, '[aria-label=Payload]', body)
+      await shows(page, '[aria-label*=JOAO] tr', `dead refused${body}`)
+    })
+
     test('jobs are added and dropped, and a queue is paused and purged, with a question before a loss', async (t) => {
       const queue = 'actions'
       await client.call('queue.set', { queue })

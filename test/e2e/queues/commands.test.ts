@@ -216,3 +216,26 @@ test('programs get a large value whole, and people its size and its beginning', 
   const exported = await done(['logs', 'export', '--data', cluster.dataDir])
   assert.ok(exported.includes(`"payload":${payload}`) && !/"_pieces"|must be upgraded/.test(exported))
 })
+
+test('a job is found by a word, and a group of dead jobs is retried', async (t) => {
+  const client = connect({ broker: cluster.config.brokerUrls })
+  t.after(() => client.close(0))
+  const [queue, body] = ['grouped', '{"to": "Jo\\u00e3o", "id": 9007199254740993}']
+  const meta = { exchange: '', routing_key: queue }
+  await client.call('queue.set', { queue, lease_ms: 3_600_000 })
+  const { ns } = await client.call('enqueue', {
+    channel: queue,
+    jobs: [body, 1, 2].map((payload) => ({ payload, meta })),
+  })
+  const lease = await waitFor(async () => (await client.call('queue.take', { queue, max: 3 })).lease, 'the jobs')
+  const failed = ns!.map((n, at) => ({ n, error: at === 0 ? 'refused' : `no order ${n}`, final: true }))
+  await client.call('queue.finish', { queue, lease, failed })
+  const found = await done('queue search grouped joao')
+  assert.ok(found.startsWith(`job ${ns![0]}  dead`) && found.endsWith(`${body}\n  error: refused`), found)
+  const [, group] = await waitFor(
+    async () => /^(\w+) +2 +no order #/m.exec(await done('queue dead grouped')),
+    'a group',
+  )
+  assert.match((await compasso(['queue', 'drop', queue, '--group', group!], env)).errors, /2 dead jobs.*add --yes/s)
+  assert.deepEqual(JSON.parse(await done(`queue retry grouped --group ${group} --yes --json`)), { jobs: ns!.slice(1) })
+})

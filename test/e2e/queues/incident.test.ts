@@ -36,7 +36,12 @@ async function startWorkflow(queue: string) {
     const page = await client.call('queue.jobs', { queue, finished: true, previews: true, older })
     return [...(page.older ? await finished(page.older) : []), ...page.finished!.map(({ n }) => n).reverse()]
   }
+  const found = async (before?: string): Promise<number[]> => {
+    const { jobs, next } = await client.call('queue:search', { queue, text: 'XX', before })
+    return [...(next ? await found(next) : []), ...jobs.map(({ n }) => n).reverse()]
+  }
   return {
+    found,
     /** Adds steps and finishes them in one line. Each call needs another count. */
     async finish(count: number): Promise<number[]> {
       await client.call('queue.set', { queue, from: 'last', lease_ms: HOUR_MS })
@@ -87,7 +92,7 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
 
   test('the lists of finished jobs and of steps leave out an erased job, and are otherwise complete', async () => {
     const queue = 'erased'
-    const { finish, lists } = await startWorkflow(queue)
+    const { finish, found, lists } = await startWorkflow(queue)
     const earlier = await finish(3)
     await client.call('queue.delete', { queue })
     const ns = [...(await finish(60)), ...(await finish(1)), ...(await finish(2))]
@@ -98,21 +103,24 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     await client.call('queue.set', { queue })
     const kept = ns.toSpliced(60, 1)
     assert.deepEqual(await lists(), { finished: kept, steps: [...earlier, ...kept] })
+    assert.deepEqual(await found(), kept)
     // So far the lines were only hidden. It takes some seconds until they are gone.
     if (leftToSoak) return
     await untilErased(cluster, erasure)
+    assert.deepEqual(await found(), kept)
     assert.deepEqual(await lists(), { finished: kept, steps: [...earlier, ...kept] })
   })
 
   test('these lists leave out the jobs that have expired', { skip: leftToSoak }, async () => {
     const queue = 'expired'
-    const { finish, lists } = await startWorkflow(queue)
+    const { finish, found, lists } = await startWorkflow(queue)
     const ns = [...(await finish(60)), ...(await finish(2))]
     await keepAndCut(cluster, { channel: queue, bytes: 20_000 })
     const kept = (await client.call('history', { channel: queue, limit: 100 })).items.map(({ n }) => n)
     const { finished, steps } = await lists()
     assert.ok(kept.length < ns.length)
     assert.deepEqual(steps, kept)
+    assert.ok((await found()).every((n) => kept.includes(n)))
     // The line that has closed a job may expire before its message.
     assert.deepEqual(finished, kept.slice(kept.length - finished.length))
   })

@@ -32,6 +32,8 @@ const REQUESTS: Record<string, Data> = {
   get_history: { name: 'mine', limit: 1 },
   'queue.jobs': { queue: 'mine', limit: 1 },
   'queue.job': { queue: 'mine', n: 1 },
+  'queue:search': { queue: 'mine', text: 'a' },
+  'queue:dead': { queue: 'mine' },
   'queue:results': { queue: 'mine', jobs: [1] },
   channel: { name: 'mine' },
   'queue.set': { queue: 'mine' },
@@ -182,5 +184,6 @@ onEachEngine({ prepare, env: { ACCESS: 'keys' }, skipsLogs: leftToSoak }, () => 
     assert.deepEqual(await stepsFor(reader), ['open'])
     assert.equal((await reader.call('queue.jobs', { queue })).jobs[0]!.preview, undefined)
     await assert.rejects(reader.call('queue.jobs', { queue, previews: true }), /lacks the right --read for "secret"/)
+    await assert.rejects(reader.call('queue:search', { queue, text: '1' }), /lacks the right --read for "secret"/)
   })
 })

@@ -3,8 +3,8 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Data } from '../../../client/client.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
-import type { Large } from '../../../protocol/large.ts'
 import { showLarge } from '../../../protocol/payload/large-json.ts'
+import { showPayload } from '../../../protocol/payload/shown.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import type { JobHistory } from '../../../services/queues/reads/job-history.ts'
 import { mayRead, ownRights } from '../../cluster/rights.ts'
@@ -67,8 +67,7 @@ function printHistory(
   const from = since === undefined ? '' : `, since ${timeOf(since)}`
   const detail = state === 'leased' ? `${by} until ${timeOf(until)}, in attempt ${attempt}${from}` : waits
   print(`job ${n} is ${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`)
-  if (item?.large !== undefined) print(`payload: ${escapeControls(showLarge(item.large as Large))}`)
-  else if (item !== undefined) print(`payload: ${stringify('payload' in item ? item.payload : item.message)}`)
+  if (item !== undefined) print(`payload: ${escapeControls(showPayload(item) ?? stringify(item.message))}`)
   else print('payload: it has left the history by a rule; a worker still gets it while the job is open')
   if (item?.key !== undefined) print(`key: ${escapeControls(item.key as string)}`)
   if (item?.parent !== undefined) print(`parent: job ${item.parent} of ${escapeControls(item.parent_queue as string)}`)

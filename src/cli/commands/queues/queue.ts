@@ -13,9 +13,11 @@ import { misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, printTable, say } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
 import { timeOf } from '../../terminal/reply.ts'
+import { addDead, confirmGroup, type Part } from './dead.ts'
 import { countOpen, dropAll } from './empty.ts'
 import { readJobNumber } from './job.ts'
 import { readQueue } from './list.ts'
+import { addSearch } from './search.ts'
 import { addSet } from './set.ts'
 
 const examples = (...lines: string[]): string =>
@@ -24,10 +26,12 @@ const examples = (...lines: string[]): string =>
 export function addQueue(program: Command): void {
   const queue = program
     .command('queue')
-    .description('Create, change, empty, purge or delete a queue; list, retry or drop its jobs.')
+    .description('Create, change, empty, purge or delete a queue; list, search, retry or drop its jobs.')
     .addHelpText('after', examples('set emails', 'jobs emails --state dead', 'retry emails --dead', 'delete emails'))
   addSet(queue)
   addJobs(queue)
+  addSearch(queue)
+  addDead(queue)
   addForJobs(queue, 'retry', 'Run open jobs now, and reset their count of attempts.', 'will run again')
   addForJobs(queue, 'drop', 'Close open jobs and their steps without running them.', 'will not run')
   addEmpty(queue)
@@ -88,6 +92,11 @@ function addJobs(queue: Command): void {
     })
 }
 
+type ForJobs = { dead?: true; group?: string; yes?: true; json?: true }
+
+const inParts = (jobs: number[], size = LIMITS.leaseJobs): Part[] =>
+  Array.from({ length: Math.ceil(jobs.length / size) }, (_, at) => ({ jobs: jobs.slice(at * size, (at + 1) * size) }))
+
 function addForJobs(queue: Command, verb: 'retry' | 'drop', description: string, outcome: string): void {
   queue
     .command(verb)
@@ -95,20 +104,27 @@ function addForJobs(queue: Command, verb: 'retry' | 'drop', description: string,
     .argument('<queue>')
     .argument('[job...]', "the jobs' numbers", (text, all: number[] = []) => [...all, readJobNumber(text)])
     .option('--dead', 'all dead jobs')
+    .option('--group <group>', 'the dead jobs of a group that "queue dead" lists; counts them, and asks')
+    .option('-y, --yes', 'with --group: do not ask; required without a terminal')
     .option('--json', 'print JSON: {"jobs": […]}')
-    .addHelpText('after', examples(`${verb} emails 813 820`, `${verb} emails --dead`))
-    .action((name: string, named: number[], { dead, json }: { dead?: true; json?: true }) => {
-      if (named.length > 0 === (dead === true)) throw misuse('give either the numbers of jobs or --dead')
+    .addHelpText(
+      'after',
+      examples(`${verb} emails 813 820`, `${verb} emails --dead`, `${verb} emails --group 5f0c1a9e42`),
+    )
+    .action((name: string, named: number[], { dead, group, yes, json }: ForJobs) => {
+      if ([named[0], dead, group].filter((one) => one !== undefined).length !== 1)
+        throw misuse('give either the numbers of jobs or --dead or --group')
       return withClient(async (client) => {
         const all = { queue: name, state: 'dead', limit: Number.POSITIVE_INFINITY } as const
-        const jobs = dead === true ? (await readJobs(client, all)).jobs.map(({ n }) => n) : [...new Set(named)]
-        for (let at = 0; at < jobs.length; at += LIMITS.leaseJobs) {
-          await client
-            .call(`queue.${verb}`, { queue: name, jobs: jobs.slice(at, at + LIMITS.leaseJobs) })
-            .catch((error) => {
-              if (at > 0) say(`the first ${at} jobs ${outcome}; the error concerns the others`)
-              throw error
-            })
+        const listed = dead === true ? (await readJobs(client, all)).jobs.map(({ n }) => n) : [...new Set(named)]
+        const parts = group === undefined ? inParts(listed) : await confirmGroup(client, name, group, verb, yes)
+        const jobs: number[] = []
+        for (const part of parts) {
+          await client.call(`queue.${verb}`, { queue: name, ...part }).catch((error) => {
+            if (jobs.length > 0) say(`the first ${jobs.length} jobs ${outcome}; the error concerns the others`)
+            throw error
+          })
+          jobs.push(...part.jobs)
         }
         if (json === true) printJson({ jobs })
         else if (jobs.length === 0) say(`queue ${quote(name)} has no dead jobs`)

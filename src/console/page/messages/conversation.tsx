@@ -3,7 +3,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { type ApiError, call } from '../api.ts'
 import { connection } from '../live.ts'
 import { Meta, Search } from '../parts.tsx'
-import { shownValue } from '../payloads.ts'
+import { shownPayload } from '../payloads.ts'
 import { usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { number, t, timeOf } from '../words.ts'
@@ -21,7 +21,6 @@ const SEARCH_PIECE = 1000
 const SHOWN_PAYLOAD = 2000
 
 const authorOf = (message: Message): string => message.user ?? message.src ?? ''
-const payloadOf = ({ payload, large }: Message): string | undefined => shownValue(payload, large)
 const shortened = (json: string): string => (json.length > SHOWN_PAYLOAD ? `${json.slice(0, SHOWN_PAYLOAD)}…` : json)
 const lastOf = ({ items }: MessagePage): number => items.at(-1)?.n ?? 0
 const plain = (text: string): string => text.normalize('NFD').replace(/\p{M}/gu, '').toLowerCase()
@@ -42,7 +41,7 @@ async function readPage(
     const page = await call<MessagePage>('history', { ...place, before: next, limit: SEARCH_PIECE })
     stale ||= page.stale === true
     items = [
-      ...page.items.filter((item) => plain(`${authorOf(item)} ${payloadOf(item) ?? item.message}`).includes(wanted)),
+      ...page.items.filter((item) => plain(`${authorOf(item)} ${shownPayload(item) ?? item.message}`).includes(wanted)),
       ...items,
     ]
     if (items.length > PAGE) return { items: items.slice(-PAGE), next: items.at(-PAGE)!.n, stale }
@@ -147,7 +146,7 @@ export function Conversation({ place }: { place: MessageTarget }) {
               <time>{timeOf(item.timestamp)}</time>
               <b>{authorOf(item)}</b>
               <p>
-                {payloadOf(item) === undefined ? item.message : <code>{shortened(payloadOf(item)!)}</code>}
+                {shownPayload(item) === undefined ? item.message : <code>{shortened(shownPayload(item)!)}</code>}
                 {item.meta !== undefined && <Meta json={shortened(item.meta)} />}
               </p>
               <a href={linkTo('now', isDirect ? 'messages' : 'publications', item.n)}>

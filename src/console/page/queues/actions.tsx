@@ -3,13 +3,15 @@ import type { ComponentChildren } from 'preact'
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { ApiError } from '../api.ts'
 import { POLL_MS } from '../reading.tsx'
-import { list, t } from '../words.ts'
+import { list, number, t } from '../words.ts'
 import { problemOf, useWriting } from './writing.ts'
 
 export type Action = {
   label: string
   service: string
   params: object
+  /** For more jobs than one request takes: what each request adds to `params`. */
+  parts?: { jobs: number[] }[]
   success: string
   isPrimary?: boolean
   /** For an action that cannot be undone. */
@@ -44,6 +46,18 @@ export const dropOf = (queue: string, jobs: number[], label: string): Action => 
 })
 
 export function Actions({ actions, children }: { actions: Action[]; children?: ComponentChildren }) {
+  const { buttonOf, report } = useActions()
+  return (
+    <div class="row queue-actions">
+      {children}
+      {actions.map(buttonOf)}
+      {report}
+    </div>
+  )
+}
+
+/** `report` has the question and the outcome. It may be apart from the buttons, and outlive them. */
+export function useActions(): { buttonOf(action: Action): ComponentChildren; report: ComponentChildren } {
   const write = useWriting()
   const [outcome, setOutcome] = useState<{ tone: string; text: string } | null>(null)
   /** The lists change while the question is open, so this keeps what it has asked about. */
@@ -54,40 +68,51 @@ export function Actions({ actions, children }: { actions: Action[]; children?: C
   const run = async (action: Action): Promise<void> => {
     // The button may go away, and would take the focus with it.
     output.current!.focus()
-    setOutcome({ tone: 'faint', text: t('Waiting for the servers…', 'Esperando os servidores…') })
     setSending(true)
+    let count = 0
+    const soFar = (): string =>
+      count === 0
+        ? ''
+        : t(
+            `Done for ${number(count)} of the jobs. The others: `,
+            `Feito para ${number(count)} das tarefas. As outras: `,
+          )
     try {
-      await write(action.service, action.params)
+      for (const part of action.parts ?? [null]) {
+        setOutcome({ tone: 'faint', text: soFar() + t('Waiting for the servers…', 'Esperando os servidores…') })
+        await write(action.service, { ...action.params, ...part })
+        count += part?.jobs.length ?? 0
+      }
       setOutcome({ tone: 'good', text: action.success })
       // The page still shows the jobs as they were, and a second retry could take them from a worker.
       setSettling(action)
       setTimeout(() => setSettling((last) => (last === action ? null : last)), 2 * POLL_MS)
     } catch (error) {
-      setOutcome({ tone: 'bad', text: problemOf(error as ApiError) })
+      setOutcome({ tone: 'bad', text: soFar() + problemOf(error as ApiError) })
     }
     setSending(false)
   }
-  return (
-    <div class="row queue-actions">
-      {children}
-      {actions.map((action) => (
-        <button
-          key={action.service}
-          type="button"
-          class={action.isPrimary ? 'primary' : undefined}
-          aria-haspopup={action.question && 'dialog'}
-          disabled={isSending || action.label === settling?.label}
-          onClick={() => (action.question ? setAsked(action) : run(action))}
-        >
-          {action.label}
-        </button>
-      ))}
+  const buttonOf = (action: Action) => (
+    <button
+      key={action.service}
+      type="button"
+      class={action.isPrimary ? 'primary' : undefined}
+      aria-haspopup={action.question && 'dialog'}
+      disabled={isSending || action.label === settling?.label}
+      onClick={() => (action.question ? setAsked(action) : run(action))}
+    >
+      {action.label}
+    </button>
+  )
+  const report = (
+    <>
       <output ref={output} tabIndex={-1} class={outcome?.tone}>
         {outcome?.text}
       </output>
       {asked !== null && <Question action={asked} onYes={() => run(asked)} onClose={() => setAsked(null)} />}
-    </div>
+    </>
   )
+  return { buttonOf, report }
 }
 
 /** Cancel comes first, so it has the focus, and a second press of Enter destroys nothing. */

@@ -4,7 +4,7 @@ import type { Steps as FoundSteps, JobEvent, JobHistory } from '../../../service
 import type { QueueView } from '../../../services/queues/view.ts'
 import { call } from '../api.ts'
 import type { Message } from '../messages/composer.tsx'
-import { shownValue } from '../payloads.ts'
+import { shownPayload, shownValue } from '../payloads.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
 import { number, t, timeOf } from '../words.ts'
@@ -118,7 +118,7 @@ function Parent({ dedupe }: { dedupe: string }) {
 
 /** A job is a message of the queue's channel. One from `publish` may have a text in place of a payload. */
 function Sent({ item }: { item: Item }) {
-  const payload = shownValue(item.payload, item.large)
+  const payload = shownPayload(item)
   return (
     <>
       {payload === undefined ? (

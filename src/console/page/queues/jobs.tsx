@@ -1,16 +1,17 @@
-/** A page of a queue's open or finished jobs. */
+/** A page of a queue's open or finished jobs, or those that a search has found. */
 import { useRef, useState } from 'preact/hooks'
 import type { JobPage } from '../../../services/queues/reads/reads.ts'
-import type { FinishedJob, OpenJob, OpenState } from '../../../services/queues/view.ts'
-import { ApiError, call } from '../api.ts'
+import type { OpenState } from '../../../services/queues/view.ts'
+import { call, olderServer } from '../api.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
-import { linkTo } from '../route.ts'
-import { Table } from '../table.tsx'
-import { number, t, timeOf } from '../words.ts'
+import { linkWithin, param } from '../route.ts'
+import { t } from '../words.ts'
 import { Actions, dropOf, retryOf } from './actions.tsx'
+import { DeadGroups } from './dead.tsx'
+import { JobTable, type Row } from './job-table.tsx'
 import type { SeenQueue } from './list.ts'
 import { Pager } from './pager.tsx'
-import { State } from './state.tsx'
+import { Found, SearchBox } from './search.tsx'
 import { statesNamed } from './words.ts'
 
 const PAGE = 25
@@ -18,7 +19,6 @@ const PAGE = 25
 /** Null stands for all open jobs. */
 export type Shown = OpenState | 'finished' | null
 
-type Row = OpenJob | FinishedJob
 type Cursor = number | string
 type Rows = Answer & { rows: Row[]; next: Cursor | null }
 
@@ -29,13 +29,15 @@ function useRows(queue: SeenQueue, shown: Shown, cursor: Cursor | undefined): Re
   const last = useRef<{ cursor: Cursor | undefined; closed: number; page: Rows } | null>(null)
   const ask = async (previews: boolean): Promise<Rows> => {
     const which = shown === 'finished' ? { finished: true, older: cursor } : { state: shown, after: cursor }
-    const page = await call<Answer & JobPage>('queue.jobs', { queue: queue.queue, ...which, limit: PAGE, previews })
+    const page = await call<Answer & JobPage>('queue.jobs', {
+      queue: queue.queue,
+      ...which,
+      limit: PAGE,
+      previews,
+      bodies: true,
+    })
     // Such a server ignores the option, and lists the open jobs.
-    if (shown === 'finished' && page.finished === undefined)
-      throw new ApiError(
-        'unavailable',
-        t('a server of an earlier version has answered', 'um servidor de uma versão anterior respondeu'),
-      )
+    if (shown === 'finished' && page.finished === undefined) throw olderServer()
     return { stale: page.stale === true, rows: page.finished ?? page.jobs, next: page.older ?? page.next }
   }
   const refresh = async (known: Rows): Promise<Rows> => {
@@ -54,7 +56,25 @@ function useRows(queue: SeenQueue, shown: Shown, cursor: Cursor | undefined): Re
   }, [cursor])
 }
 
-export function Jobs({ queue, shown, chosen }: { queue: SeenQueue; shown: Shown; chosen: number | null }) {
+type Props = { queue: SeenQueue; shown: Shown; chosen: number | null }
+
+export function Jobs({ queue, shown, chosen }: Props) {
+  const [round, setRound] = useState(0)
+  const text = shown === null ? param('search') : ''
+  return (
+    <div>
+      <SearchBox onSearch={() => setRound(round + 1)} />
+      {shown === 'dead' && <DeadGroups queue={queue} />}
+      {text === '' ? (
+        <Listed key={shown} queue={queue} shown={shown} chosen={chosen} />
+      ) : (
+        <Found key={`${round} ${text}`} queue={queue.queue} text={text} chosen={chosen} />
+      )}
+    </div>
+  )
+}
+
+function Listed({ queue, shown, chosen }: Props) {
   const [trail, setTrail] = useState<Cursor[]>([])
   const reading = useRows(queue, shown, trail.at(-1))
   const { rows = [], next = null } = reading.value ?? {}
@@ -114,7 +134,7 @@ export function Jobs({ queue, shown, chosen }: { queue: SeenQueue; shown: Shown;
 function OpenByNumber({ queue }: { queue: string }) {
   const open = (event: SubmitEvent): void => {
     event.preventDefault()
-    location.assign(linkTo('queues', queue, Number(new FormData(event.target as HTMLFormElement).get('n'))))
+    location.assign(linkWithin('queues', queue, Number(new FormData(event.target as HTMLFormElement).get('n'))))
   }
   const label = t('Job number', 'Nº da tarefa')
   return (
@@ -122,32 +142,5 @@ function OpenByNumber({ queue }: { queue: string }) {
       <input name="n" type="number" min={1} max={1e15 - 1} required aria-label={label} placeholder={label} />
       <button type="submit">{t('Open', 'Abrir')}</button>
     </form>
-  )
-}
-
-function JobTable({ queue, rows, chosen }: { queue: string; rows: Row[]; chosen: number | null }) {
-  const linkOf = ({ n, priority }: Row) => (
-    <>
-      <a href={linkTo('queues', queue, n)} aria-current={n === chosen}>
-        {n}
-      </a>
-      {priority !== undefined && <small class="copy">{` ${t('priority', 'prioridade')} ${priority}`}</small>}
-    </>
-  )
-  return (
-    <Table
-      look="queue-table"
-      items={rows}
-      keyOf={({ n }) => n}
-      name={{ title: t('job', 'tarefa'), show: linkOf }}
-      numbers={[
-        { title: t('attempts', 'tentativas'), show: ({ attempt }) => (attempt === undefined ? '–' : number(attempt)) },
-      ]}
-      texts={[
-        { title: t('added', 'criada'), show: ({ timestamp }) => timeOf(timestamp) },
-        { title: t('state', 'estado'), show: (row) => <State job={row} /> },
-        { title: 'payload', show: ({ preview }) => <code>{preview}</code> },
-      ]}
-    />
   )
 }

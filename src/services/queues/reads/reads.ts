@@ -4,21 +4,22 @@ import { z } from 'zod'
 import { quote, refuse } from '../../../protocol/errors.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { allows, noRight } from '../../../protocol/rights.ts'
+import { allows, noRight, type Rights } from '../../../protocol/rights.ts'
 import type { Refused } from '../../../protocol/service.ts'
 import { NOTHING, readService } from '../../define.ts'
-import { name, omissible, oneOf, optional, optionalText } from '../../schema.ts'
+import { checked, name, omissible, oneOf, optional, optionalText } from '../../schema.ts'
 import { sortedNames } from '../activity.ts'
 import { isBehind } from '../feed.ts'
 import { findQueue, flag, jobField, lacksQueue, largeField, queueField, waitField } from '../fields.ts'
 import { headOf, viewForListener } from '../listeners/fences.ts'
 import { findDedupe } from '../names.ts'
 import type { Queue, QueueState } from '../types.ts'
-import type { FinishedJob, ListenerView, QueueDetails } from '../view.ts'
+import type { DeadPage, FinishedJob, FoundPage, ListenerView, QueueDetails } from '../view.ts'
 import { OPEN_STATES, type OpenJob, type QueueView, viewJob, viewQueue } from '../view.ts'
 import { detailsOf, untakenLarge } from './details.ts'
 import { OLDER } from './finished.ts'
 import type { JobHistory } from './job-history.ts'
+import { fold } from './matching.ts'
 
 /** So many queues with all their workers fit into a frame, and so many jobs with their errors. */
 const MOST_IN_PAGE = 100
@@ -135,6 +136,7 @@ export const listJobs = readService({
       ),
       meta: flag(`whether each open job has its meta; a page then has at most ${MOST_READ}`),
       head: flag('whether to list only the job that is handed out next; `next` is 0 while that is being loaded'),
+      bodies: flag('with previews: whether a JSON body from AMQP is shown as JSON, not as a quoted text'),
     })
     .refine(({ finished, state, after }) => !finished || (state ?? after) == null, 'finished takes no state or after')
     .refine(({ finished, older }) => finished || older == null, 'older needs finished'),
@@ -145,9 +147,8 @@ export const listJobs = readService({
   read(request, state: QueueState, now, rights): { data: JobPage } | Refused {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
-    // `needs` may have seen an earlier state, in which the queue was missing or had another channel.
-    if ((request.previews || request.meta) && rights !== undefined && !allows(rights, 'read', queue.channel.name))
-      return { refusal: noRight(`the key lacks the right --read for ${JSON.stringify(queue.channel.name)}`) }
+    const refused = request.previews || request.meta ? checkReadsPayloads(queue, rights) : null
+    if (refused !== null) return refused
     if (request.finished) return { data: { jobs: [], next: null } }
     if (request.head) {
       const head = headOf(queue, now)
@@ -166,6 +167,71 @@ export const listJobs = readService({
     }
     return { data: { jobs, next: null } }
   },
+})
+
+/** `needs` may have seen an earlier state, in which the queue was missing or had another channel. @internal */
+export function checkReadsPayloads({ channel }: Queue, rights: Rights | undefined): Refused | null {
+  if (rights === undefined || allows(rights, 'read', channel.name)) return null
+  return { refusal: noRight(`the key lacks the right --read for ${JSON.stringify(channel.name)}`) }
+}
+
+const SEARCH_LENGTH = 200
+
+const searchField = checked((text) =>
+  typeof text === 'string' && text.length <= SEARCH_LENGTH && fold(text).trim() !== ''
+    ? null
+    : refuse('bad_request', `text: must be a word or phrase of up to ${SEARCH_LENGTH} characters`),
+).describe(`what to find; up to ${SEARCH_LENGTH} characters`)
+
+/**
+ * @contract queue:search
+ * The search covers open jobs, the whole backlog, and the finished jobs that are neither erased nor expired. It ignores
+ * case, accents and JSON escapes, and reads bytes as UTF-8. Of a payload above 256 KiB, it sees the first 200
+ * characters. It sees the errors of all attempts, but no stacks, results or `meta`.
+ *
+ * A page reads about 4 MiB and has up to 25 jobs, so it may be empty although another follows. `searched` rises from 0
+ * to 1. A job that matches several times may be in several pages. Its `error` is the one that matches, or its last.
+ * A limited key also needs `--read` for the queue's channel.
+ */
+export const searchJobs = readService({
+  // server/queues/search.ts fills the page.
+  name: 'queue:search',
+  summary: 'The jobs with a text in their payload or in an error, newest match first, in pages.',
+  largeReplies: true,
+  schema: z.object({
+    queue: queueField,
+    text: searchField,
+    before: optionalText(31, 'the value of `next` in the previous page').refine(
+      (before) => before == null || /^\d{1,15}\.\d{1,15}$/.test(before),
+      'must be the value of `next` in the previous page',
+    ),
+  }),
+  needs: ({ queue }, state: QueueState) => ({ read: [queue, findQueue(state, queue)?.channel.name ?? queue] }),
+  read(request, state: QueueState, _, rights): { data: FoundPage } | Refused {
+    const queue = findQueue(state, request.queue)
+    if (queue === undefined) return lacksQueue(request.queue)
+    return checkReadsPayloads(queue, rights) ?? { data: { jobs: [], next: null, searched: 1 } }
+  },
+})
+
+/**
+ * @contract queue:dead
+ * Errors that differ only in numbers, ids and mail addresses share a `pattern`, and have the same `group` in all pages.
+ * `error` is that of the group's first job. A page has up to 1,000 jobs, and may be empty although another follows. To
+ * act on a group, send its `jobs` and the page's `dead_since` to `queue.retry` or `queue.drop`.
+ */
+export const groupDead = readService({
+  // server/queues/dead-groups.ts fills the page.
+  name: 'queue:dead',
+  summary: 'The dead jobs of a queue, grouped by their errors, in pages.',
+  largeReplies: true,
+  schema: z.object({
+    queue: queueField,
+    after: optional(0, Number.MAX_SAFE_INTEGER, 'the value of `next` in the previous page'),
+  }),
+  needs: ({ queue }) => ({ read: [queue] }),
+  read: ({ queue }, state: QueueState): { data: DeadPage } | Refused =>
+    findQueue(state, queue) === undefined ? lacksQueue(queue) : { data: { groups: [], dead_since: 0, next: null } },
 })
 
 export const noJob = (queue: string, n: number): string => `queue ${quote(queue)} has no job ${n}`

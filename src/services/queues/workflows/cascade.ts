@@ -25,7 +25,7 @@ export function dropOrphans(state: MemoryState, now: number): void {
 }
 
 /** Reads show a job as dead when its last lease has run out, although no `take` has ended that yet. */
-const hasDied = (queue: Queue, job: Job, now: number): boolean =>
+export const hasDied = (queue: Queue, job: Job, now: number): boolean =>
   job.place === DEAD || (job.place === LEASED && !hasAttempts(queue, job) && queue.leases.get(job.lease)!.until <= now)
 
 /** Gives the dead steps of a job new attempts, and lets the job add its dropped and erased ones again. */

@@ -1,0 +1,81 @@
+/** `compasso queue dead`: the dead jobs, grouped by their errors. */
+import type { Command } from 'commander'
+import type { Client } from '../../../client/client.ts'
+import { commandName } from '../../../platform/base/installation.ts'
+import { shellWord } from '../../../platform/text/shell.ts'
+import { quote } from '../../../protocol/errors.ts'
+import type { DeadGroup, DeadPage } from '../../../services/queues/view.ts'
+import { withClient } from '../../cluster/session.ts'
+import { Failure } from '../../failure.ts'
+import { printJson, printTable, say } from '../../terminal/output.ts'
+import { confirm } from '../../terminal/question.ts'
+import { explainOlderServer } from './search.ts'
+
+/** The jobs of one `queue.retry` or `queue.drop`. */
+export type Part = { jobs: number[]; dead_since?: number }
+type Group = DeadGroup & { parts: Part[] }
+
+const HELP = `
+Errors that differ only in numbers, ids and mail addresses are in one group, and # stands for those parts.
+
+Examples:
+  ./compasso queue dead emails
+  ./compasso queue retry emails --group 5f0c1a9e42
+`
+
+export function addDead(queue: Command): void {
+  queue
+    .command('dead')
+    .description('Count the dead jobs of a queue by their errors, largest group first.')
+    .argument('<queue>')
+    .option('--json', 'print JSON: {"groups": […]}')
+    .addHelpText('after', HELP)
+    .action(async (name: string, { json }: { json?: true }) => {
+      const groups = await withClient((client) => readGroups(client, name))
+      if (json === true) return printJson({ groups: groups.map(({ parts: _, ...group }) => group) })
+      if (groups.length === 0) return say(`queue ${quote(name)} has no dead jobs`)
+      printTable(
+        ['group', 'jobs', 'error', 'example'],
+        groups.map(({ group, jobs, pattern, error }) => [
+          group,
+          jobs.length,
+          pattern,
+          `job ${jobs[0]}${error === pattern ? '' : `: ${error}`}`,
+        ]),
+      )
+      say(`to run a group again — ${commandName()} queue retry ${shellWord(name)} --group ${groups[0]!.group}`)
+    })
+}
+
+async function readGroups(client: Client, queue: string): Promise<Group[]> {
+  const groups = new Map<string, Group>()
+  for (let after: number | null = 0; after !== null; ) {
+    const page: DeadPage = await client.call('queue:dead', { queue, after }).catch(explainOlderServer)
+    for (const { jobs, ...named } of page.groups) {
+      const group = groups.get(named.group) ?? { ...named, jobs: [], parts: [] }
+      group.jobs.push(...jobs)
+      group.parts.push({ jobs, dead_since: page.dead_since })
+      groups.set(named.group, group)
+    }
+    after = page.next
+  }
+  return [...groups.values()].sort((a, b) => b.jobs.length - a.jobs.length)
+}
+
+/** @returns exactly the jobs that the question has counted */
+export async function confirmGroup(
+  client: Client,
+  queue: string,
+  id: string,
+  verb: 'retry' | 'drop',
+  yes = false,
+): Promise<Part[]> {
+  const group = (await readGroups(client, queue)).find((one) => one.group === id)
+  const hint = `${commandName()} queue dead ${shellWord(queue)} lists the groups`
+  if (group === undefined) throw new Failure(`queue ${quote(queue)} has no dead jobs in a group ${quote(id)} — ${hint}`)
+  if (yes) return group.parts
+  const count = `${group.jobs.length} dead job${group.jobs.length === 1 ? '' : 's'}`
+  say(`the group has ${count}, with the error: ${group.pattern}`)
+  await confirm(`${verb === 'retry' ? 'Retry' : 'Drop'} ${count}?`, 'nothing was changed')
+  return group.parts
+}

@@ -1,0 +1,74 @@
+/** `compasso queue search`: finds jobs by a text. It prints each as it is found, so Ctrl-C loses none. */
+import type { Command } from 'commander'
+import type { CallError, Client } from '../../../client/client.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
+import { quote } from '../../../protocol/errors.ts'
+import type { FoundJob, FoundPage } from '../../../services/queues/view.ts'
+import { wholeBetween } from '../../arguments/numbers.ts'
+import { withClient } from '../../cluster/session.ts'
+import { Failure } from '../../failure.ts'
+import { print, printJsonLine, say, untilPrinted } from '../../terminal/output.ts'
+import { createProgress } from '../../terminal/progress.ts'
+import { timeOf } from '../../terminal/reply.ts'
+
+const LARGE = 'of a payload above 256 KiB, only the first 200 characters are searched'
+
+const HELP = `
+The search covers open and finished jobs, and ignores case, accents and JSON escapes. Ctrl-C stops it. Of a payload
+above 256 KiB, only the first 200 characters are searched.
+
+Examples:
+  ./compasso queue search emails ana@example.com
+  ./compasso queue search emails "timed out" --json
+`
+
+type Options = { limit: number; json?: true }
+
+export function addSearch(queue: Command): void {
+  queue
+    .command('search')
+    .description('Find jobs by a text in their payload or in an error, newest first.')
+    .argument('<queue>')
+    .argument('<text>')
+    .option('-n, --limit <number>', 'the maximum number of jobs', wholeBetween(1, 1_000_000), 50)
+    .option('--json', 'print one line of JSON for each job')
+    .addHelpText('after', HELP)
+    .action((name: string, text: string, options: Options) => withClient((client) => run(client, name, text, options)))
+}
+
+export function explainOlderServer(error: CallError): never {
+  if (error.code !== 'unknown_service') throw error
+  throw new Failure('a server of an earlier version has answered — this command works once all servers are upgraded')
+}
+
+async function run(client: Client, queue: string, text: string, { limit, json }: Options): Promise<void> {
+  const progress = createProgress('searching', 1)
+  const printed = new Set<number>()
+  let page: FoundPage = { jobs: [], next: null, searched: 0 }
+  let isCut = false
+  try {
+    do {
+      const { next: before, searched } = page
+      page = await client.call('queue:search', { queue, text, before }).catch(explainOlderServer)
+      const jobs = page.jobs.filter(({ n }) => !printed.has(n))
+      isCut = printed.size + jobs.length > limit
+      for (const job of jobs.slice(0, limit - printed.size)) {
+        progress.end()
+        printed.add(job.n)
+        if (json === true) printJsonLine(job)
+        else printJob(job)
+      }
+      progress.add(page.searched - searched)
+      await untilPrinted()
+    } while (page.next !== null && printed.size < limit)
+  } finally {
+    progress.end()
+  }
+  if (isCut || page.next !== null) say('there may be more — raise --limit')
+  else if (printed.size === 0) say(`no job of queue ${quote(queue)} has ${quote(text)} — ${LARGE}`)
+}
+
+function printJob({ n, state, timestamp, preview, error }: FoundJob): void {
+  print(`job ${n}  ${state.padEnd('waiting'.length)}  ${timeOf(timestamp)}  ${escapeControls(preview)}`)
+  if (error !== undefined) print(`  error: ${escapeControls(error)}`)
+}

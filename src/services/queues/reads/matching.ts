@@ -1,0 +1,45 @@
+/** When a text has what an operator searches for, and when two errors are of one kind. All of it takes linear time. */
+
+const MARKS = /\p{M}/gu
+const ESCAPES = /(?:\\u[\da-fA-F]{4}|\\["\\/bfnrt]){1,1000}/g
+const BYTES = /"\$bin":"([\w+/=]*)/g
+
+/** Ignores case and accents. Normalising a long run of marks takes quadratic time, so they go first. */
+export function fold(text: string): string {
+  if (!/[^\n -~]/.test(text)) return text.toUpperCase()
+  return text.replace(MARKS, '').normalize('NFD').replace(MARKS, '').toLowerCase().toUpperCase()
+}
+
+const unescaped = (json: string): string =>
+  json.replace(ESCAPES, (escapes) => (escapes === '\\"' ? '"' : JSON.parse(`"${escapes}"`)))
+
+/** Reads the bytes in a payload's JSON as UTF-8, so that the words in a binary body are found. */
+export const withBytesAsText = (json: string): string =>
+  json.replace(BYTES, (_, base64: string) => Buffer.from(base64, 'base64').toString())
+
+/** A body of AMQP is JSON within a JSON string, so its escapes are two deep. @param folded a result of `fold` */
+export function contains(text: string, folded: string, depth = 2): boolean {
+  if (fold(text).includes(folded)) return true
+  // Most escapes are those of quotes, which matter only if the search has one.
+  const escapes = folded.includes('"') ? /\\/ : /\\[^"]/
+  return depth > 0 && escapes.test(text) && contains(unescaped(text), folded, depth - 1)
+}
+
+/** A quick test of many lines at once. A line escapes an error or a preview once more. */
+export const mayContain = (lines: string, folded: string): boolean =>
+  lines.includes('$bin') || contains(lines, folded, 3)
+
+const UUID = /\b[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}\b/gi
+const MAIL_ADDRESS = /[\p{L}\d._+-]{1,64}@[\p{L}\d-]+(?:\.[\p{L}\d-]+)*/gu
+/** Such as the end of `cus_NffrFeUfNV`. */
+const AFTER_PREFIX = /(?<=[a-z]_)(?=[a-z]*[A-Z])[A-Za-z]{10,}\b/g
+
+const isId = (word: string): boolean => /\d|^[a-f]{6,}$/i.test(word) && !/(Error|Exception)$/.test(word)
+
+/** An error with `#` in place of its numbers, ids and mail addresses. */
+export const patternOf = (error: string): string =>
+  (error.includes('@') ? error.replace(MAIL_ADDRESS, '#') : error)
+    .replace(UUID, '#')
+    .replace(AFTER_PREFIX, '#')
+    .replace(/[A-Za-z\d]+/g, (word) => (isId(word) ? '#' : word))
+    .replace(/(?:\B-)?#(?:(?:[-.,:_+]|, )?#)*/g, '#')
