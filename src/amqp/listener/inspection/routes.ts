@@ -22,7 +22,8 @@ export function addInspectionRoutes({ addRoute, clusterKey, audit }: RoleContext
     if (connection === undefined) return [404, { error: `no open connection has the id ${quote(id)}` }]
     const client = clientOf(listener, connection)
     const { name, user, address } = client
-    audit('connection_closed', 'an operator has closed an AMQP connection', { id, connection: name, user, address, by })
+    const text = `an operator (${by}) has closed the AMQP connection ${quote(name || id)} of ${user} at ${address}`
+    audit('connection_closed', text, { id, connection: name, user, address, by })
     void connection.close(new Refusal('CONNECTION_FORCED', 'closed by an operator'))
     return [200, { closed: client }]
   })
