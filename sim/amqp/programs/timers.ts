@@ -14,7 +14,8 @@ export const delayedExchange: Program = async (stage) => {
   )
   const [reminders, , slots, screen] = targets
   await stage.own([screen], (channel) => channel.work(screen, 0))
-  stage.serve({}, async (channel) => {
+  // The drain does not wait for unconfirmed messages, which may still need room in `slots`.
+  stage.serve({ stays: true }, async (channel) => {
     await channel.amqp.prefetch(1)
     await channel.work(reminders, 0)
     await channel.work(slots, random.pick([5, 100]))
