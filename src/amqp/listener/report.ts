@@ -132,7 +132,7 @@ function detailsOf(listener: Listener): Readings {
   const unroutable = new Map<string, Record<string, number>>()
   // To Prometheus, an empty label is a missing one.
   for (const { vhost, exchange, dropped } of listUnroutable())
-    unroutable.set(vhost, { ...unroutable.get(vhost), [exchange || 'amq.default']: dropped })
+    if (dropped > 0) unroutable.set(vhost, { ...unroutable.get(vhost), [exchange || 'amq.default']: dropped })
   return {
     listener_unacked: unacked,
     listener_oldest_unacked_seconds: seconds,
