@@ -25,8 +25,8 @@ RUN printf '#!/bin/sh\nexec node /app/scripts/container.mjs compasso "$@"\n' >/u
   && chmod 755 /usr/local/bin/compasso
 # For the volume of the same name, which gets this mode: the data's owner can be any user.
 RUN mkdir -m 1777 /locks
-# For the Lab's volume, which only the console can write to.
-RUN mkdir -m 777 /lab
+# For the volumes of the Lab and of the queues' graphs, which only the console can write to.
+RUN mkdir -m 777 /lab /graphs
 # A node's volumes get this owner and mode, so they also work with --user.
 RUN install -d -o 1000 -g 1000 -m 1777 /data /backup
 # A Compose file for RabbitMQ may have `user: rabbitmq`, and a volume at one of these folders.

@@ -215,9 +215,11 @@ services:
   console:
     <<: *process
     command: [console]
-    volumes: [*keys, *plugins, *lab]
+    volumes: [*keys, *plugins, *lab, 'graphs:/graphs']
     environment:
       <<: *environment
+      # The console stores only the history of the queues, and has no access to the servers' data.
+      DATA_DIR: /graphs
       HEALTH_ADDRESSES: ref:9100,broker:9100,proxy:9100,gateways:9100,server:9100,client_auto:9100
       HTTP_CORS_ORIGIN: ${HTTP_CORS_ORIGIN:-}
       # Other containers may ask the gateway under this name.
@@ -304,6 +306,7 @@ services:
       start_period: 5m
 
 volumes:
+  graphs:
   keys:
   lab:
   locks:

@@ -53,6 +53,33 @@ groups:
         expr: quantile by (job, queue, state) (0.5, compasso_jobs)
       - record: queue:compasso_job_oldest_seconds:median
         expr: quantile by (job, queue) (0.5, compasso_job_oldest_seconds unless compasso_jobs_paused == 1)
+      # The servers decide what is a trouble, so the alerts agree with the console and with compasso doctor.
+      - record: queue_kind:compasso_jobs_trouble:majority
+        expr: >
+          count by (job, queue, kind) (compasso_jobs_trouble)
+          >= on (job) group_left count by (job) (compasso_jobs_watched) / 2
+      # Older servers report no troubles.
+      - record: queue:compasso_jobs_untaken:older_servers
+        expr: >
+          queue:compasso_job_oldest_seconds:median > 60
+          and on (job, queue) queue_state:compasso_jobs:median{state="leased"} == 0
+          unless on (job, queue) rate(compasso_jobs_total[2m]) > 0
+          unless on (job) compasso_jobs_watched
+      - alert: CompassoBacklogGrows
+        expr: queue_kind:compasso_jobs_trouble:majority{kind="growing_backlog"}
+        for: 1m
+        annotations:
+          summary: Jobs arrive faster than the workers finish them.
+      - alert: CompassoNoProgress
+        expr: queue_kind:compasso_jobs_trouble:majority{kind="no_progress"}
+        for: 1m
+        annotations:
+          summary: Workers take jobs, but finish none.
+      - alert: CompassoOldLease
+        expr: queue_kind:compasso_jobs_trouble:majority{kind="old_lease"}
+        for: 1m
+        annotations:
+          summary: A worker or AMQP consumer has held a job for unusually long, and may hang.
       - alert: CompassoDeadJobs
         expr: queue_state:compasso_jobs:median{state="dead"} > 0
         for: 1m
@@ -65,9 +92,8 @@ groups:
           summary: A job has waited for a quarter of an hour. The queue needs more workers.
       - alert: CompassoJobsWithoutWorker
         expr: >
-          queue:compasso_job_oldest_seconds:median > 60
-          and on (job, queue) queue_state:compasso_jobs:median{state="leased"} == 0
-          unless on (job, queue) rate(compasso_jobs_total[2m]) > 0
+          max by (job, queue) (queue_kind:compasso_jobs_trouble:majority{kind="no_worker"})
+          or queue:compasso_jobs_untaken:older_servers
         for: 2m
         annotations:
           summary: Jobs wait, and no worker takes any.

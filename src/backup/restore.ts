@@ -53,7 +53,8 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions): Pr
 async function requireEmpty({ dataDir, keysDir }: RestoreOptions): Promise<void> {
   const staging = restoringPath(dataDir)
   const own = (await isLeftByRestore(staging)) ? [keysDir, staging] : [keysDir]
-  const allowed = own.map((path) => relative(dataDir, path).split(sep)[0])
+  // The console's graphs are no data of the cluster.
+  const allowed = ['console', ...own.map((path) => relative(dataDir, path).split(sep)[0])]
   const names = (await contentOf(dataDir)).filter((name) => !allowed.includes(name))
   if (names.length === 0) return
   const advice = `set DATA_DIR to an empty folder, or move those away; ${resetCommand()} deletes a stopped cluster`

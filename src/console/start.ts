@@ -34,6 +34,7 @@ import { addOperatorRoutes } from './operate/routes.ts'
 import { addStorageRoute } from './operate/storage.ts'
 import { pageFiles } from './page-files.ts'
 import { addPastRoute } from './past/route.ts'
+import { addQueueRoutes } from './queues/routes.ts'
 import { createOutageLog } from './watch/outage.ts'
 import { findProcesses } from './watch/processes.ts'
 import { keepRoster } from './watch/roster.ts'
@@ -93,6 +94,8 @@ export async function startConsole(context: RoleContext): Promise<void> {
       (http) => addOperatorRoutes(http, processes),
       (http) => addAmqpRoutes(http, processes, context),
       (http) => addStorageRoute(http, roster),
+      (http) =>
+        addQueueRoutes(http, { config, logger, client, hasQueues: app.watch !== undefined, signal: stopping.signal }),
       (http) => addPastRoute(http, app, roster),
       (app) => addLabRoutes(app, { config, logger, clusterKey, client, watched }),
     ],

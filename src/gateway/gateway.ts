@@ -108,6 +108,7 @@ const ROUTES: Readonly<Record<string, string>> = {
   '/summary': 'GET',
   '/audit': 'GET',
   '/logs': 'GET',
+  '/queues': 'GET',
   '/past': 'GET',
   '/storage': 'GET',
   '/': 'GET, HEAD',

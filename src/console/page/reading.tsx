@@ -12,11 +12,13 @@ export type Reading<Value> = { value: Value | null; problem: ApiError | null }
 /**
  * Keeps the last value while reading fails, and forgets it when `inputs` change.
  * @param isFinal whether a value can no longer change
+ * @param options further inputs; when these change, the last value stays until the next one comes
  */
 export function useReading<Value extends Answer>(
   read: () => Promise<Value>,
   inputs: unknown[],
   isFinal?: (value: Value) => boolean,
+  options: unknown[] = [],
 ): Reading<Value> {
   const key = JSON.stringify(inputs)
   const nothing = { key, value: null, problem: null }
@@ -33,7 +35,7 @@ export function useReading<Value extends Answer>(
       setReading({ key, value: found, problem: null })
       return !found.stale && isFinal?.(found) ? 'done' : undefined
     },
-    [key],
+    [key, ...options],
   )
   return reading.key === key ? reading : nothing
 }

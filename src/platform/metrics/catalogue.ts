@@ -179,6 +179,20 @@ export const METRICS = {
     from: 'server',
     help: 'How long the oldest job that is due has waited.',
   },
+  job_oldest_lease_seconds: {
+    type: 'gauge',
+    label: 'queue',
+    from: 'server',
+    help: 'The age of the oldest lease, while a job queue has one.',
+  },
+  jobs_trouble: {
+    type: 'gauge',
+    label: 'queue',
+    inner: 'kind',
+    from: 'server',
+    help: '1 while a job queue has this kind of trouble, and otherwise absent.',
+  },
+  jobs_watched: { type: 'gauge', from: 'server', help: '1 if this server reports troubles; older ones do not.' },
   job_entries: { type: 'gauge', from: 'server', help: 'Jobs of all queues that are in memory.' },
   job_entries_limit: {
     type: 'gauge',

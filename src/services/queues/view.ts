@@ -29,8 +29,19 @@ export type FoundPage = { jobs: FoundJob[]; next: string | null; searched: numbe
 export type DeadGroup = { group: string; pattern: string; error: string; jobs: number[] }
 export type DeadPage = { groups: DeadGroup[]; dead_since: number; next: number | null }
 
+/** A reason why a queue needs attention. troubles/watch.ts defines them. */
+export type Trouble = {
+  kind: 'no_worker' | 'no_progress' | 'old_lease' | 'growing_backlog' | 'dead_jobs'
+  /** When it began, as far as the server has seen, in Unix ms. */
+  since?: number
+  /** The first job of an old lease. */
+  job?: number
+}
+
 /** What `queues` adds with `details`. */
 export type QueueDetails = {
+  /** Servers of older releases leave it out. */
+  troubles?: Trouble[]
   /** The setting that keeps workers from the waiting jobs. */
   limited_by?: 'rate' | 'concurrency'
   /** How long a worker could have taken a job, while none has a lease and none with a name was heard, ms. */

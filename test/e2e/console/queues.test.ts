@@ -110,10 +110,13 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     await Promise.all(Array.from({ length: 30 }, (_, payload) => client.call('enqueue', { channel: QUEUE, payload })))
     await client.call('enqueue', { channel: QUEUE, payload: 'later', delay_ms: HOUR_MS })
     await take('w2', 2)
-    await shows(page, 'h1', 'A job is dead')
+    await shows(page, 'h1', `Trouble in ${QUEUE}`)
     await waitFor(async () => {
       const cells = await page.locator('.queue-list tbody tr > *').allTextContents()
-      return cells.join('|').replace(/\d+ (s|min)/g, 'age') === `${QUEUE}|28|2|1|1|age|age|<u>w1</u> and w2`
+      return (
+        cells.join('|').replace(/\d+ (s|min)/g, 'age') ===
+        `${QUEUE} dead jobs for\u00a0age|28|2|1|1|age|age|<u>w1</u> and w2`
+      )
     }, 'the counts')
     await assertAccessible(page)
 
@@ -161,6 +164,10 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     await shows(page, '.lead', 'These are 100 of 111 queues')
     await page.getByRole('searchbox').fill('Q209')
     await shows(page, '.queue-list th', 'q209 paused')
+    await press(page, '24 h')
+    await page.reload()
+    await shows(page, '.queue-list tbody', /^q209 paused/)
+    await shows(page, '[aria-pressed=true]', '24 h')
   })
 
   test('Now, Messages and History show the events of queues and of RPC workers', async (t) => {
@@ -190,11 +197,11 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     // The warning needs jobs that have waited for some seconds, so they are added before the other tests.
     before(async () => {
       const settings = {
-        'w-alone': { timeout_ms: 90_000, concurrency: 8, rate: { max: 50, per_ms: 1000 } },
+        'w-alone': { timeout_ms: 90_000, concurrency: 8, per_key: 2, rate: { max: 50, per_ms: 1000 } },
         'w-paused': { paused: true },
         'w-rate': { rate: { max: 1, per_ms: HOUR_MS } },
-        'w-full': { concurrency: 1 },
-        'w-busy': {},
+        'w-full': { concurrency: 1, timeout_ms: HOUR_MS },
+        'w-busy': { timeout_ms: HOUR_MS },
         'w-idle': {},
       }
       for (const [queue, own] of Object.entries(settings).reverse()) {
@@ -326,7 +333,6 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await client.call('queue.set', { queue, lease_ms: HOUR_MS, backoff_ms: HOUR_MS })
       const { n } = await client.call('enqueue', { channel: queue, payload: 1 })
       await leaseOf(queue)
-      // The page compares the failures with those of its first reading.
       const page = await openConsole(t, browser, cluster, `queues/${queue}`)
       await shows(page, '.trend', 'Depth')
       await page.evaluate(`location.hash = 'queues/${queue}/${n}'`)
@@ -355,18 +361,18 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
         'w-alone no worker',
         'w-busy',
         'w-full at its concurrency',
-        'w-idle idle',
         'w-paused paused',
         'w-rate at its rate',
+        'w-idle idle',
       ]
       // A stale reading takes the warning away for a moment.
       let seen: string[] = []
       const hasRemarks = async (): Promise<boolean> => {
         seen = await page.locator('.queue-list tbody th').allTextContents()
-        return seen.join() === remarks.join()
+        return seen.join().replace(/ for\s\d+ \w+/, '') === remarks.join()
       }
       await waitFor(hasRemarks, () => `the remarks, not ${seen}`, 60_000)
-      await shows(page, 'h1', 'Nobody works on w-alone')
+      await shows(page, 'h1', /^Trouble in .*w-alone/)
       await shows(page, '.queue-schedules tr', /^<b>leapw-idle0 7 29 2 \* Asia\/Tokyo.*\d:00.* in\s\d.*"<i>"$/)
       await client.queue('spare1').schedule('orphan', { cron: '0 7 29 2 *' }, null)
       await client.call('queue.delete', { queue: 'spare1' })
@@ -376,15 +382,15 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await page.getByRole('searchbox', { name: 'Find a schedule' }).fill('OWN')
       await shows(page, '.queue-schedules tbody', /^ownw-aloneevery 1 spaused–1$/)
       await page.getByRole('link', { name: 'Now', exact: true }).click()
-      await shows(page, '.now-jobs', 'Nobody works on w-alone')
+      await shows(page, '.now-troubles', 'w-alone (no worker)')
 
       await page.goto(`${consoleUrl(cluster)}/#queues/w-alone`)
-      await shows(page, '.notice', 'Nobody works on this queue')
-      await shows(page, '.queue-facts', 'time limit90 srate50 in 1 sconcurrency8')
+      await shows(page, '.notice', 'Nobody works on this queue. Since')
+      await shows(page, '.queue-facts', 'time limit90 srate50 in 1 sconcurrency8per key2')
       await shows(page, '.queue-schedules tbody', /^own/)
       await client.call('enqueue', { channel: 'w-alone', payload: 3 })
       await leaseOf('w-alone')
-      await shows(page, '.trend', /^Depth31 more in/)
+      await shows(page, '.trend', /^Depth3\d more in/)
       await shows(page, '.trend', /^Added per second.*3 in all.*peak \d/)
       await page.locator('.notice', { hasText: 'Nobody' }).waitFor({ state: 'detached' })
     })
@@ -420,7 +426,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       )
 
       const page = await openConsole(t, browser, cluster, 'queues')
-      await shows(page, '.queue-list tr', `${queue} no worker1,000,025`)
+      await shows(page, '.queue-list tr', /^z-backlog no worker.*1,000,025/)
       await page.getByRole('searchbox', { name: 'Find a schedule' }).fill('s9997')
       await shows(page, '.queue-schedules th', 's9997')
       await page.locator('.queue-list').getByRole('link', { name: queue }).click()

@@ -31,6 +31,20 @@ const MEMORY = all('job_entries_limit', '1000x9')
 /** Ages in seconds that pass an hour, and a day, in the third minute. */
 const [PAST_AN_HOUR, PAST_A_DAY] = ['3480+60x9', '86280+60x9']
 
+const WATCHED = all('jobs_watched', '1x30')
+function troubleCases(kind: string, firesAt: number): Case[] {
+  const seen = (one: string, ...values: string[]): Series => ({
+    ...WATCHED,
+    ...servers(`jobs_trouble{queue="emails",kind="${one}"}`, ...values),
+  })
+  return [
+    { when: 'two servers see it, and one has restarted', series: seen(kind, '_ 1x8', '_ 1x8'), firesAt },
+    { when: 'only one server sees it', series: seen(kind, '1x9') },
+    { when: 'it passes at once', series: seen(kind, '1 stale', '1 stale') },
+    { when: 'the trouble is another', series: seen('dead_jobs', '1x9', '1x9') },
+  ]
+}
+
 export const CASES: Readonly<Record<string, readonly Case[]>> = {
   CompassoProcessMissing: [
     { when: 'a server is down', series: servers('up', '1x9', '1x9', '1 0x8'), firesAt: 2 },
@@ -95,7 +109,12 @@ export const CASES: Readonly<Record<string, readonly Case[]>> = {
     { when: 'the queue is paused', series: { ...PAUSED, ...all(OLDEST, '0+60x30') } },
     { when: 'only one server says so', series: { ...RUNNING, ...servers(OLDEST, '0x30', '0x30', '9000+60x30') } },
   ],
+  CompassoBacklogGrows: troubleCases('growing_backlog', 2),
+  CompassoNoProgress: troubleCases('no_progress', 2),
+  CompassoOldLease: troubleCases('old_lease', 2),
   CompassoJobsWithoutWorker: [
+    ...troubleCases('no_worker', 3),
+    { when: 'the servers know that the jobs are meant to wait', series: { ...UNATTENDED, ...WATCHED } },
     { when: 'nobody takes jobs', series: UNATTENDED, firesAt: 4 },
     {
       when: 'only another queue has workers',

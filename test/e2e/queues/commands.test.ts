@@ -186,6 +186,7 @@ test('job, queues and doctor name the dead job that holds a serial queue back, a
   await shows(`job held ${second}`, new RegExp(`behind job ${first}, which is first in this serial queue`))
   await shows('queues', new RegExp(`^held .* \\d+ (s|min) .*held back by dead job ${first}$`, 'm'))
   await untilDoctorFinds(cluster, `dead job ${first} holds back the serial queue held`)
+  await untilDoctorFinds(cluster, 'queue held: dead jobs for')
 })
 
 test('emptying a queue asks again after a stale answer', async (t) => {

@@ -158,6 +158,7 @@ suite('with ACCESS=keys', () => {
         '/past',
         '/%70ast',
         '/storage',
+        '/queues',
         '/logs',
         '/summary',
         '/amqp',

@@ -69,7 +69,19 @@ test('keys add --http prints a token that works until its key is removed, and th
 
 test('a token opens no other route, even with all rights, and a guessed one opens none', async () => {
   const token = makeToken(cluster.config, 'mighty', null)
-  for (const path of ['/live', '/line', '/past', '/storage', '/metrics', '/summary', '/audit', '/logs', '/amqp'])
+  for (const path of [
+    '/live',
+    '/line',
+    '/past',
+    '/storage',
+    '/queues',
+    '/queues/of',
+    '/metrics',
+    '/summary',
+    '/audit',
+    '/logs',
+    '/amqp',
+  ])
     assert.match(
       String((await get(path, token)).error),
       /^the token of key mighty opens only \/rpc and \/events$/,

@@ -14,7 +14,7 @@ Checks the version of Node, the environment variables, the data directory (permi
 proxy, ref and gateway answer, and the state, version and clock of every server. If no cluster is running, checks that
 its ports are free, and names the programs that use them. Names the public files that somebody has changed, the queues
 that hold back a channel, the dead jobs that hold back others, a compaction that is not agreed, and open erasures.
-Checks the schedules, and each AMQP listener with its certificate.
+Names the queues in trouble. Checks the schedules, and each AMQP listener with its certificate.
 Warns 14 days before a certificate expires.
 
 Each error (✗) and warning (!) is followed by a remedy. In JSON, a finding has "check", "state" (ok, warning or wrong),

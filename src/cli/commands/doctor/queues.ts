@@ -1,13 +1,15 @@
-/** The check of `doctor` that names the dead or large jobs for which others wait. */
+/** The check of `doctor` that names the queues in trouble, and the dead or large jobs for which others wait. */
 import type { Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
-import { readQueues } from '../queues/list.ts'
+import { byNeed } from '../../../services/queues/troubles/list.ts'
+import type { Trouble } from '../../../services/queues/view.ts'
+import { describeTrouble, readTroubles } from '../queues/list.ts'
 import { type Finding, firstOf, warning } from './finding.ts'
 
 export async function checkQueues(client: Client): Promise<Finding[]> {
   // A plug-in may have taken the service's name, and the other checks say why the servers do not answer.
-  const list = await readQueues(client).catch(() => null)
+  const list = await readTroubles(client).catch(() => null)
   const held = (list?.queues ?? []).flatMap(({ queue, serial, held_by: n }) => {
     if (n === undefined) return []
     const found = `dead job ${n} holds back ${serial ? 'the serial' : 'the jobs with its key in'} queue ${queue}`
@@ -18,5 +20,20 @@ export async function checkQueues(client: Client): Promise<Finding[]> {
     const found = `no worker takes large job ${n} of queue ${queue}; older workers and listeners cannot pass it`
     return warning('queues', found, `start an up-to-date one, or ${commandName()} queue drop ${shellWord(queue)} ${n}`)
   })
-  return firstOf([...held, ...untaken], 'queues')
+  const troubled = (list?.queues ?? []).sort(byNeed).flatMap(({ queue, troubles, waiting, leased, dead }) => {
+    if (troubles.length === 0) return []
+    const counts = `${waiting} waiting, ${leased} leased, ${dead} dead`
+    const found = `queue ${queue}: ${troubles.map(describeTrouble).join(', ')} (${counts})`
+    return warning('queues', found, troubles.map((one) => remedyFor(one, shellWord(queue))).join('; '))
+  })
+  return firstOf([...held, ...untaken, ...troubled], 'queues')
+}
+
+function remedyFor({ kind, job }: Trouble, queue: string): string {
+  const command = `${commandName()} queue`
+  if (kind === 'no_worker') return 'start a worker'
+  if (kind === 'growing_backlog') return 'add workers, or slow the producers down'
+  if (kind === 'old_lease') return `restart the worker or AMQP consumer of job ${job} if it hangs`
+  if (kind === 'dead_jobs') return `read ${command} jobs ${queue} --state dead, and retry or drop them`
+  return `${command} jobs ${queue} shows the workers and errors`
 }

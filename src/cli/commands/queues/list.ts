@@ -4,7 +4,8 @@ import type { Command } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import type { QueueView } from '../../../services/queues/view.ts'
+import { byNeed, type JudgedQueue, withTroubles } from '../../../services/queues/troubles/list.ts'
+import type { QueueView, Trouble } from '../../../services/queues/view.ts'
 import { whyEmpty } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { printJson, printTable, say } from '../../terminal/output.ts'
@@ -12,6 +13,7 @@ import { printJson, printTable, say } from '../../terminal/output.ts'
 const HELP = `
 "delayed" jobs wait for their time, also after a failure. "dead" jobs have used up their attempts, and stay until you
 retry or drop them. "oldest" is how long the next job has waited for a worker, or behind a dead job.
+Queues in trouble come first, and their notes say why and for how long.
 
 Examples:
   ./compasso queues
@@ -22,29 +24,40 @@ export function addList(program: Command): void {
   program
     .command('queues')
     .description('List the queues, with the numbers of their jobs.')
-    .option('--json', 'print JSON: {"queues": […]}, with all settings')
+    .option('--json', 'print JSON: {"queues": […]}, by name, with all settings and troubles')
     .addHelpText('after', HELP)
     .action(async ({ json }: { json?: true }) => {
-      const list = await withClient(readQueues)
+      const list = await withClient(readTroubles)
       if (json === true) return printJson(list)
       const none = `there are no queues — ${commandName()} queue set NAME makes one`
       if (list.queues.length === 0) return say(await withClient((client) => whyEmpty(client, 'queues', none)))
       const head = ['queue', 'waiting', 'delayed', 'leased', 'dead', 'done', 'oldest', 'workers', 'notes']
-      printTable(head, list.queues.map(rowOf))
+      printTable(head, list.queues.sort(byNeed).map(rowOf))
     })
 }
 
-export async function readQueues(client: Client): Promise<{ queues: QueueView[]; stale?: true }> {
+export async function readQueues(client: Client, details?: true): Promise<{ queues: QueueView[]; stale?: true }> {
   const queues: QueueView[] = []
   let isStale = false
   for (let after: string | null = null; ; ) {
-    const page: { queues: QueueView[]; next: string | null; stale?: boolean } = await client.call('queues', { after })
+    const page: { queues: QueueView[]; next: string | null; stale?: boolean } = await client.call('queues', {
+      after,
+      ...(details && { details }),
+    })
     queues.push(...page.queues)
     isStale ||= page.stale === true
     if (page.next === null) return { queues, ...(isStale && { stale: true as const }) }
     after = page.next
   }
 }
+
+export async function readTroubles(client: Client): Promise<{ queues: JudgedQueue[]; stale?: true }> {
+  const list = await readQueues(client, true)
+  return { ...list, queues: list.queues.map((view) => withTroubles(view, list.stale === true, Date.now())) }
+}
+
+export const describeTrouble = ({ kind, since }: Trouble): string =>
+  kind.replace('_', ' ') + (since === undefined ? '' : ` for ${spanOf(Math.max(0, Date.now() - since))}`)
 
 export const readQueue = async (client: Client, name: string): Promise<QueueView | undefined> =>
   (await readQueues(client)).queues.find(({ queue }) => queue === name.normalize())
@@ -56,7 +69,7 @@ export async function requireRightToRead(client: Client, queue: string): Promise
   })
 }
 
-function rowOf(view: QueueView): (string | number)[] {
+function rowOf(view: JudgedQueue): (string | number)[] {
   const { queue, channel, waiting, delayed, leased, dead, done, oldest_ms: oldest, workers } = view
   const notes = [
     view.paused && 'paused',
@@ -67,8 +80,11 @@ function rowOf(view: QueueView): (string | number)[] {
     view.limit > 0 && `limit ${view.limit}`,
     view.rate !== undefined && `rate ${view.rate.max}/${view.rate.per_ms / 1000}s`,
     view.concurrency !== undefined && `concurrency ${view.concurrency}`,
+    view.per_key !== undefined && `${view.per_key} per key`,
+    view.dead_to !== undefined && `dead to ${view.dead_to}`,
     view.timeout_ms !== undefined && `timeout ${view.timeout_ms / 1000}s`,
     !view.counted && 'more may wait',
+    ...view.troubles.map(describeTrouble),
   ]
   const age = oldest === 0 ? '' : spanOf(oldest)
   return [queue, waiting, delayed, leased, dead, done, age, workers.length, notes.filter(Boolean).join(', ')]

@@ -31,16 +31,18 @@ const OF_SERVER = [
   /^(?:private\/)?damaged-\d{4}-\d\d-\d\dT[\d-]+Z(?:-\d+)?$/,
 ]
 const OF_REF = /^ref_servers\.json(?:\.new)?$/
+const OF_CONSOLE = /^queues\.history(?:\.new)?$/
 const OF_KEYS =
   /^(?:cluster\.json(?:\.[0-9a-f]{16}|\.unused)?|(?:clients|limited|removed)\/[0-9a-f]{64}\.json(?:\.new|\.[0-9a-f]{16})?)$/
 
-/** The folders of servers and of ref. @param logs the names of the public files that the services write */
+/** The folders of servers, ref and console. @param logs the names of the public files that the services write */
 export async function findData(dataDir: string, logs: readonly string[]): Promise<Folder[]> {
   const servers = (await serversIn(dataDir)).map((name) => join(dataDir, name))
   const paths = [...servers, restoredPath(dataDir)]
   const found = await Promise.all(paths.map((path) => findServer(path, logs)))
   const ref = await sort(join(dataDir, 'ref'), [], (name) => OF_REF.test(name))
-  return [...found, ref].filter((folder): folder is Folder => folder !== null && folder.own.length > 0)
+  const graphs = await sort(join(dataDir, 'console'), [], (name) => OF_CONSOLE.test(name))
+  return [...found, ref, graphs].filter((folder): folder is Folder => folder !== null && folder.own.length > 0)
 }
 
 /** @param isBesideData whether the rest of a cluster was found, so that even a damaged key is known to be Compasso's */

@@ -1,8 +1,9 @@
-/** The jobs of all queues, in one line. */
+/** The jobs of all queues, in one line, below the queues in trouble. */
 import { useState } from 'preact/hooks'
 import { usePoll } from '../poll.ts'
-import { readQueues, type SeenQueue } from '../queues/list.ts'
-import { countOf, OPEN_STATES, statesNamed, toneOf, unattendedIn } from '../queues/words.ts'
+import { type QueueOverview, readQueues } from '../queues/list.ts'
+import { WorstQueues } from '../queues/troubles.tsx'
+import { countOf, OPEN_STATES, statesNamed, toneOf } from '../queues/words.ts'
 import { linkTo } from '../route.ts'
 import { t } from '../words.ts'
 
@@ -10,25 +11,26 @@ import { t } from '../words.ts'
 const POLL_MS = 5000
 
 export function Jobs() {
-  const [queues, setQueues] = useState<SeenQueue[] | null>(null)
+  const [overview, setOverview] = useState<QueueOverview | null>(null)
   usePoll(POLL_MS, async () => {
-    const answer = await readQueues().catch(() => null)
-    setQueues(answer === null || answer.stale ? null : answer.queues)
+    const answer = await readQueues({ limit: '0' }).catch(() => null)
+    setOverview(answer?.stale ? null : answer)
   }, [])
-  const warning = unattendedIn(queues ?? [])
   return (
-    <p class="now-jobs row">
-      <a href={linkTo('queues')}>{t('Jobs', 'Tarefas')}</a>
-      {queues === null && '–'}
-      {queues?.length === 0 && t('There are no queues yet.', 'Ainda não há filas.')}
-      {queues !== null &&
-        queues.length > 0 &&
-        OPEN_STATES.map((state) => (
-          <span key={state} class={queues.some((queue) => queue[state] > 0) ? toneOf(state) : 'faint'}>
-            {statesNamed(state)} <b>{countOf(queues, state)}</b>
-          </span>
-        ))}
-      {warning !== null && <b class="bad">{warning}</b>}
-    </p>
+    <>
+      {overview !== null && <WorstQueues overview={overview} />}
+      <p class="now-jobs row">
+        <a href={linkTo('queues')}>{t('Jobs', 'Tarefas')}</a>
+        {overview === null && '–'}
+        {overview?.counts.all === 0 && t('There are no queues yet.', 'Ainda não há filas.')}
+        {overview !== null &&
+          overview.counts.all > 0 &&
+          OPEN_STATES.map((state) => (
+            <span key={state} class={overview.totals[state] > 0 ? toneOf(state) : 'faint'}>
+              {statesNamed(state)} <b>{countOf([overview.totals], state)}</b>
+            </span>
+          ))}
+      </p>
+    </>
   )
 }

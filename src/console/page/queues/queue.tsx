@@ -1,22 +1,20 @@
 /** One queue: what holds it up, its settings, its jobs by state, and the job that the address names. */
 
-import { useState } from 'preact/hooks'
 import { type Fact, Facts } from '../parts.tsx'
-import { linkTo } from '../route.ts'
-import { ageOf, list, number, t } from '../words.ts'
+import { linkTo, linkWithin, param, setParams } from '../route.ts'
+import { list, number, t } from '../words.ts'
 import { type Action, Actions } from './actions.tsx'
 import { AddJob } from './add.tsx'
 import { AmqpOfQueue } from './amqp/of-queue.tsx'
 import { Job } from './job.tsx'
 import { Jobs, type Shown } from './jobs.tsx'
-import type { SeenQueue } from './list.ts'
-import { samplesOf } from './samples.ts'
+import type { QueueOverview, SeenQueue } from './list.ts'
 import { Schedules } from './schedules.tsx'
 import { Trends } from './trends.tsx'
+import { Troubles } from './troubles.tsx'
 import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, periodOf, statesNamed, toneOf } from './words.ts'
 
-export function Queue({ queue, job }: { queue: SeenQueue; job: number | null }) {
-  const [shown, setShown] = useState<Shown>(null)
+export function Queue({ queue, overview, job }: { queue: SeenQueue; overview: QueueOverview; job: number | null }) {
   const counts = [
     ...OPEN_STATES.map((state) => ({
       state,
@@ -25,15 +23,17 @@ export function Queue({ queue, job }: { queue: SeenQueue; job: number | null }) 
     })),
     { state: 'finished' as const, tone: 'faint', count: number(queue.done + queue.dropped) },
   ]
+  const shown: Shown = counts.find(({ state }) => state === param('state'))?.state ?? null
   return (
     <>
       <Actions actions={[pauseOf(queue), purgeOf(queue)]}>
         <AddJob queue={queue.queue} channel={queue.channel} />
       </Actions>
+      <Troubles queue={queue} now={overview.at} />
       <HoldUps queue={queue} />
       <Facts look="queue-facts row" facts={factsOf(queue).filter(([, value]) => value !== null)} />
       <AmqpOfQueue queue={queue.queue} />
-      <Trends samples={samplesOf(queue.queue)} />
+      <Trends overview={overview} marks={queue.troubles.flatMap(({ since }) => since ?? [])} />
       <fieldset class="queue-states">
         <legend class="unseen">{t('Show only jobs in one state', 'Mostrar só as tarefas em um estado')}</legend>
         {counts.map(({ state, tone, count }) => (
@@ -41,7 +41,7 @@ export function Queue({ queue, job }: { queue: SeenQueue; job: number | null }) 
             key={state}
             type="button"
             aria-pressed={state === shown}
-            onClick={() => setShown(state === shown ? null : state)}
+            onClick={() => setParams({ state: state === shown ? '' : state })}
           >
             <strong class={tone}>{count}</strong> {statesNamed(state)}
           </button>
@@ -51,7 +51,7 @@ export function Queue({ queue, job }: { queue: SeenQueue; job: number | null }) 
         {job !== null && <Job key={job} queue={queue} n={job} />}
         <Jobs key={shown} queue={queue} shown={shown} chosen={job} />
       </div>
-      <Schedules queues={[queue]} channel={queue.channel} />
+      <Schedules queue={queue} />
     </>
   )
 }
@@ -85,24 +85,9 @@ function purgeOf(queue: SeenQueue): Action {
 }
 
 function HoldUps({ queue }: { queue: SeenQueue }) {
-  const { unattended, paused, limited_by: limit, held_by: holder, untaken_large: large } = queue
-  const time = ageOf(queue.untaken_ms ?? 0)
+  const { paused, limited_by: limit, held_by: holder } = queue
   return (
     <>
-      {unattended && (
-        <p class="notice bad">
-          <b>{t('Nobody works on this queue.', 'Ninguém trabalha nesta fila.')}</b>{' '}
-          {t(
-            `Jobs are ready, and no worker has taken one for ${time}.`,
-            `Há tarefas prontas, e nenhum worker pega uma há ${time}.`,
-          )}
-          {large !== undefined &&
-            t(
-              ` Job ${large} is large, and needs an up-to-date worker.`,
-              ` A tarefa ${large} é grande e precisa de um worker atualizado.`,
-            )}
-        </p>
-      )}
       {paused && (
         <p class="notice warn">
           {t('This queue is paused: workers get no jobs.', 'Esta fila está pausada: os workers não recebem tarefas.')}
@@ -124,7 +109,7 @@ function HoldUps({ queue }: { queue: SeenQueue }) {
       {holder !== undefined && (
         <p class="notice warn">
           {t('Other jobs wait behind the dead job', 'Outras tarefas esperam atrás da tarefa morta')}{' '}
-          <a href={linkTo('queues', queue.queue, holder)}>{holder}</a>.
+          <a href={linkWithin('queues', queue.queue, holder)}>{holder}</a>.
         </p>
       )}
     </>
@@ -133,11 +118,12 @@ function HoldUps({ queue }: { queue: SeenQueue }) {
 
 function factsOf(queue: SeenQueue): Fact[] {
   const { channel, workers, limit, timeout_ms: timeoutMs, rate, concurrency, oldest_lease: lease } = queue
+  const { per_key: perKey, dead_to: deadTo } = queue
   return [
     [t('longest wait', 'maior espera'), oldestOf(queue)],
     [
       t('oldest lease', 'reserva mais antiga'),
-      lease?.ms === undefined ? '–' : <a href={linkTo('queues', queue.queue, lease.job)}>{leaseAgeOf(queue)}</a>,
+      lease?.ms === undefined ? '–' : <a href={linkWithin('queues', queue.queue, lease.job)}>{leaseAgeOf(queue)}</a>,
     ],
     ['workers', workers.length === 0 ? '–' : list(workers)],
     [t('dropped', 'descartadas'), number(queue.dropped)],
@@ -147,6 +133,11 @@ function factsOf(queue: SeenQueue): Fact[] {
     [t('time limit', 'tempo máximo'), timeoutMs === undefined ? null : periodOf(timeoutMs)],
     [t('rate', 'taxa'), rate === undefined ? null : `${number(rate.max)} ${t('in', 'em')} ${periodOf(rate.per_ms)}`],
     [t('concurrency', 'concorrência'), concurrency === undefined ? null : number(concurrency)],
+    [t('per key', 'por chave'), perKey === undefined ? null : number(perKey)],
+    [
+      t('reports dead jobs to', 'informa tarefas mortas em'),
+      deadTo === undefined ? null : <a href={linkTo('messages', 'channel', deadTo)}>#{deadTo}</a>,
+    ],
     [t('limit', 'limite'), limit > 0 ? number(limit) : null],
     [t('order', 'ordem'), queue.serial ? t('serial', 'em série') : null],
   ]

@@ -8,7 +8,7 @@ import { type Answer, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
 import { Table } from '../table.tsx'
 import { ageOf, t, timeOf } from '../words.ts'
-import type { SeenQueue } from './list.ts'
+import { readQueuesOf, type SeenQueue } from './list.ts'
 import { Pager } from './pager.tsx'
 import { periodOf } from './words.ts'
 
@@ -34,8 +34,8 @@ type Schedule = ScheduleView & { payload: string }
 
 const idOf = ({ schedule, channel }: Schedule): string => `${schedule}\n${channel}`
 
-/** @param queues those to which the schedules may link */
-export function Schedules({ queues, channel }: { queues: SeenQueue[]; channel?: string }) {
+export function Schedules({ queue: only }: { queue?: SeenQueue }) {
+  const channel = only?.channel
   const [{ search, trail }, setPlace] = useState({ search: '', trail: [] as string[] })
   /** The section stays once there has been a schedule, so that the search does not vanish under the keys. */
   const [isUsed, setUsed] = useState(false)
@@ -44,15 +44,11 @@ export function Schedules({ queues, channel }: { queues: SeenQueue[]; channel?: 
     const params = { channel, after, search: search.slice(0, LONGEST_SEARCH) || undefined, limit: PAGE }
     const page = await call<Answer & { schedules?: Schedule[]; next: string | null }>('schedules', params)
     if (page.schedules?.length) setUsed(true)
-    return page
+    return { ...page, queues: await readQueuesOf(only ? [] : (page.schedules ?? []).map((one) => one.channel)) }
   }, [after, search])
   if (!isUsed) return null
   const { schedules = [], next = null } = reading.value ?? {}
-  const queueOf = ({ channel }: Schedule): string | undefined =>
-    (
-      queues.find(({ queue, channel: own }) => queue === channel && own === channel) ??
-      queues.find((queue) => queue.channel === channel)
-    )?.queue
+  const queueOf = (one: Schedule): string | undefined => only?.queue ?? reading.value?.queues.get(one.channel)
   const targetOf = (one: Schedule) => {
     const queue = queueOf(one)
     if (queue !== undefined) return <a href={linkTo('queues', queue)}>{queue}</a>

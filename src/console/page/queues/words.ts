@@ -2,7 +2,7 @@
 import type { JobEvent, JobHistory } from '../../../services/queues/reads/job-history.ts'
 import type { OpenState, QueueView } from '../../../services/queues/view.ts'
 import { ageOf, number, t, timeOf } from '../words.ts'
-import type { SeenQueue } from './list.ts'
+import type { SeenQueue, Totals } from './list.ts'
 
 export const OPEN_STATES: readonly OpenState[] = ['waiting', 'leased', 'delayed', 'dead']
 
@@ -40,7 +40,7 @@ const TONES: Partial<Record<Named, string>> = {
 export const toneOf = (state: Named): string => TONES[state] ?? ''
 
 /** The jobs of some queues together. A queue that has not read all of its past knows only how many wait at least. */
-export function countOf(queues: QueueView[], state: OpenState): string {
+export function countOf(queues: Totals[], state: OpenState): string {
   const isLeast = state === 'waiting' && queues.some(({ counted }) => !counted)
   return `${isLeast ? '≥ ' : ''}${number(queues.reduce((sum, queue) => sum + queue[state], 0))}`
 }
@@ -56,14 +56,6 @@ const UNITS = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1000
 export function periodOf(ms: number): string {
   const [unit, size] = UNITS.find(([, one]) => ms % one === 0)!
   return `${number(ms / size)} ${unit}`
-}
-
-/** The warning about queues without workers; null if there are none. */
-export function unattendedIn(queues: SeenQueue[]): string | null {
-  const names = queues.filter(({ unattended }) => unattended).map(({ queue }) => queue)
-  if (names.length === 0) return null
-  const what = names.length === 1 ? names[0] : `${number(names.length)} ${t('queues', 'filas')}`
-  return t(`Nobody works on ${what}`, `Ninguém trabalha em ${what}`)
 }
 
 export const isClosed = ({ state }: Pick<JobHistory, 'state'>): boolean => state === 'done' || state === 'dropped'

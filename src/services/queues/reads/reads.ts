@@ -51,6 +51,7 @@ export type QueuePage = {
  *
  * With `details`, a queue has its `oldest_lease`. If jobs are ready, `limited_by` names the setting that holds them
  * back. If no setting does and there is no lease, `untaken_ms` is the time for which no worker has asked for them.
+ * Each of its [`troubles`](../operate/monitoring.md#queues-in-trouble) has a `kind`, and `since` in Unix ms.
  *
  * With `listener`, a queue has five more fields. `ready` counts the waiting jobs, including those in overdue leases of
  * native workers, but not those in the term's leases. `head` is the first ready job, or 0. `changed` is the position of
@@ -58,7 +59,7 @@ export type QueuePage = {
  * whether `if_unused` would keep the queue, or nil if the queue was never watched. A page may then have 500.
  */
 export const listQueues = readService({
-  // `replyToQueues` in server/queues/replies.ts completes `oldest_lease` from the files.
+  // `replyToQueues` in server/queues/replies.ts completes `oldest_lease` from the files, and adds `troubles`.
   name: 'queues',
   summary: 'The queues, with their settings and the numbers of their jobs, in pages.',
   schema: z.object({

@@ -1,0 +1,92 @@
+/** Says which queues are in trouble, why, and since when. */
+import type { Trouble } from '../../../services/queues/view.ts'
+import { linkTo, linkWithin } from '../route.ts'
+import { ageOf, list, number, t, timeOf } from '../words.ts'
+import type { QueueOverview, SeenQueue } from './list.ts'
+
+export function troubleNamed({ kind }: Trouble): string {
+  const names: Record<Trouble['kind'], string> = {
+    no_worker: t('no worker', 'sem worker'),
+    no_progress: t('no progress', 'sem progresso'),
+    old_lease: t('old lease', 'reserva antiga'),
+    growing_backlog: t('growing backlog', 'acúmulo crescente'),
+    dead_jobs: t('dead jobs', 'tarefas mortas'),
+  }
+  return names[kind] ?? kind
+}
+
+export const lastedFor = ({ since }: Trouble, now: number): string =>
+  since === undefined ? '' : ` ${t('for', 'há')}\u00a0${ageOf(Math.max(0, now - since))}`
+
+const restOf = ({ worst, counts: { troubled } }: QueueOverview): string[] =>
+  troubled > worst.length
+    ? [t(`${number(troubled - worst.length)} more`, `mais ${number(troubled - worst.length)}`)]
+    : []
+
+export function troubleHeadline(overview: QueueOverview): string {
+  const names = list([...overview.worst.map(({ queue }) => queue), ...restOf(overview)])
+  return t(`Trouble in ${names}`, `Problemas em ${names}`)
+}
+
+/** For the console's first page. */
+export function WorstQueues({ overview }: { overview: QueueOverview }) {
+  if (overview.worst.length === 0) return null
+  return (
+    <p class="notice bad now-troubles row">
+      <b>{t('Queues in trouble:', 'Filas com problemas:')}</b>
+      {overview.worst.map(({ queue, troubles }) => (
+        <span key={queue}>
+          <a href={linkTo('queues', queue)}>{queue}</a> ({troubles.map(troubleNamed).join(', ')})
+        </span>
+      ))}
+      {restOf(overview).map((rest) => (
+        <a key="rest" href={linkTo('queues')}>
+          {rest}
+        </a>
+      ))}
+    </p>
+  )
+}
+
+function explain({ kind }: Trouble, { dead }: SeenQueue): string {
+  const sentences: Record<Trouble['kind'], string> = {
+    no_worker: t('Nobody works on this queue.', 'Ninguém trabalha nesta fila.'),
+    no_progress: t('Workers take jobs, but finish none.', 'Os workers pegam tarefas, mas não concluem nenhuma.'),
+    old_lease: t('A worker holds a job for unusually long.', 'Um worker retém uma tarefa por tempo incomum.'),
+    growing_backlog: t(
+      'Jobs arrive faster than they are done.',
+      'As tarefas chegam mais rápido do que são concluídas.',
+    ),
+    dead_jobs:
+      dead === 1
+        ? t('A job is dead.', 'Uma tarefa está morta.')
+        : t(`${number(dead)} jobs are dead.`, `${number(dead)} tarefas estão mortas.`),
+  }
+  return sentences[kind] ?? kind
+}
+
+export function Troubles({ queue, now }: { queue: SeenQueue; now: number }) {
+  const large = queue.untaken_large
+  return (
+    <>
+      {queue.troubles.map((trouble) => (
+        <p key={trouble.kind} class="notice bad">
+          {explain(trouble, queue)}{' '}
+          {trouble.since !== undefined &&
+            `${t('Since', 'Desde')} ${timeOf(trouble.since)},${lastedFor(trouble, now)}. `}
+          {trouble.job !== undefined && (
+            <a href={linkWithin('queues', queue.queue, trouble.job)}>
+              {t('See job', 'Ver a tarefa')} {trouble.job}
+            </a>
+          )}
+          {trouble.kind === 'no_worker' &&
+            large !== undefined &&
+            t(
+              `Job ${large} is large, and needs an up-to-date worker.`,
+              `A tarefa ${large} é grande e precisa de um worker atualizado.`,
+            )}
+        </p>
+      ))}
+    </>
+  )
+}

@@ -1,0 +1,90 @@
+/**
+ * `GET /queues`: the queues by need, with their history. It has the names of all queues, so neither the token of a key
+ * nor the monitoring token opens it.
+ */
+import type { FastifyInstance } from 'fastify'
+import { z } from 'zod'
+import { CallError, type Client } from '../../client/client.ts'
+import { HttpError } from '../../gateway/http-error.ts'
+import { readQuery } from '../../gateway/query.ts'
+import { pause } from '../../platform/base/waiting.ts'
+import type { RoleContext } from '../../platform/process/role.ts'
+import { OPEN_STATES, type QueueView } from '../../services/queues/view.ts'
+import { DAY_MS } from './history.ts'
+import { openHistoryFile } from './history-file.ts'
+import { createRecorder, periodFor, type Recorder } from './recorder.ts'
+import { createSurvey, type Reading, type Survey } from './survey.ts'
+import type { QueueOverview, Totals } from './types.ts'
+
+const MOST_LISTED = 100
+const MOST_NAMED = 3
+const FAILING_MS = 120_000
+
+const QUERY = z.strictObject({
+  queue: z.string().optional(),
+  filter: z.string().default(''),
+  limit: z.coerce.number().int().min(0).max(MOST_LISTED).default(MOST_LISTED),
+  range_ms: z.coerce.number().min(0).max(DAY_MS).default(0),
+})
+const CHANNELS = z.strictObject({ channel: z.union([z.string(), z.array(z.string()).max(MOST_LISTED)]).default([]) })
+
+type Sources = Pick<RoleContext, 'config' | 'logger'> & { client: Client; hasQueues: boolean; signal: AbortSignal }
+
+export function addQueueRoutes(http: FastifyInstance, { config, logger, client, hasQueues, signal }: Sources): void {
+  const survey = createSurvey(client)
+  const recorder = createRecorder(openHistoryFile(config, (text) => logger.warn(text)))
+  if (hasQueues) void recorder.then((one) => keepRecording(survey, one, signal))
+  const read = (queue?: string): Promise<Reading> => {
+    if (!hasQueues) throw new HttpError(404, 'a plug-in has replaced the queues')
+    return (queue === undefined ? survey.recent() : survey.readOne(queue)).catch((error: unknown) => {
+      throw error instanceof CallError ? new HttpError(error.retriable ? 503 : 400, error.description) : error
+    })
+  }
+  http.get('/queues', async (request) => {
+    const query = readQuery(QUERY, request.query)
+    return overviewOf(await read(query.queue), await recorder, query)
+  })
+  // The schedules link to a queue of their channel, by preference to that of the same name.
+  http.get('/queues/of', async (request) => {
+    const wanted = new Set([readQuery(CHANNELS, request.query).channel].flat())
+    const found = new Map<string, string>()
+    for (const { queue, channel } of (await read()).queues)
+      if (wanted.has(channel) && (queue === channel || !found.has(channel))) found.set(channel, queue)
+    return [...found]
+  })
+}
+
+async function keepRecording(survey: Survey, recorder: Recorder, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    const reading = await survey.readAll().catch(() => null)
+    if (reading !== null) await recorder.record(reading)
+    const periodMs = periodFor(reading?.queues.length ?? 0)
+    await pause(periodMs, signal)
+  }
+}
+
+function overviewOf(reading: Reading, recorder: Recorder, query: z.output<typeof QUERY>): QueueOverview {
+  const { at, stale, queues } = reading
+  const filter = query.filter.normalize().toLowerCase()
+  const matching = filter === '' ? queues : queues.filter(({ queue }) => queue.toLowerCase().includes(filter))
+  const troubled = queues.filter(({ troubles }) => troubles.length > 0)
+  const isFailing = (view: QueueView): boolean => {
+    const points = view.failed === 0 ? [] : recorder.pointsUpTo({ at, stale, queues: [view] }, FAILING_MS, view.queue)
+    return (
+      points.some(({ figures: [, , , , failed] }) => failed > 0) &&
+      points.every(({ figures: [, , , done] }) => done === 0)
+    )
+  }
+  const sums = [...OPEN_STATES, 'done', 'failed', 'dropped'] as const
+  const totals = Object.fromEntries(sums.map((count) => [count, queues.reduce((sum, view) => sum + view[count], 0)]))
+  return {
+    at,
+    stale,
+    queues: matching.slice(0, query.limit).map((view) => ({ ...view, failing: isFailing(view) })),
+    worst: troubled.slice(0, MOST_NAMED),
+    counts: { all: queues.length, matching: matching.length, troubled: troubled.length },
+    totals: { ...totals, counted: queues.every(({ counted }) => counted) } as Totals,
+    points:
+      query.range_ms === 0 || queues.length === 0 ? [] : recorder.pointsUpTo(reading, query.range_ms, query.queue),
+  }
+}

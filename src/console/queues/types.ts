@@ -1,0 +1,21 @@
+/** The answer of `GET /queues`. */
+import type { JudgedQueue } from '../../services/queues/troubles/list.ts'
+import type { OpenState } from '../../services/queues/view.ts'
+import type { Point } from './history.ts'
+
+/** `failing` means that attempts have failed in the last two minutes, and that none has succeeded. */
+export type SeenQueue = JudgedQueue & { failing: boolean }
+
+export type Totals = Record<OpenState | 'done' | 'failed' | 'dropped', number> & { counted: boolean }
+
+export type QueueOverview = {
+  /** When the queues were read. */
+  at: number
+  stale: boolean
+  /** The first of those that match the filter, by need; and the first in trouble, whatever the filter. */
+  queues: SeenQueue[]
+  worst: JudgedQueue[]
+  counts: Record<'all' | 'matching' | 'troubled', number>
+  totals: Totals
+  points: Point[]
+}
