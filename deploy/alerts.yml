@@ -122,3 +122,20 @@ groups:
         for: 5m
         annotations:
           summary: AMQP publishers wait, because the listener's memory is full or the cluster refuses writes.
+      # CompassoOldLease covers the replicated queues.
+      - alert: CompassoConsumerHangs
+        expr: compasso_listener_oldest_unacked_seconds{kind="memory"} > 60
+        for: 1m
+        annotations:
+          summary: A consumer of a queue in memory does not ack a message. See compasso amqp consumers.
+      # A series begins with its first message, which increase() misses. Celery's events often have no receiver.
+      - alert: CompassoUnroutableMessages
+        expr: >
+          compasso_listener_unroutable_total{exchange!~"celeryev|.*pidbox"}
+          unless compasso_listener_unroutable_total == compasso_listener_unroutable_total offset 5m
+        annotations:
+          summary: An exchange drops messages that match no binding. See compasso amqp dropped.
+      - alert: CompassoDeadLettersDropped
+        expr: increase(compasso_listener_dropped_total{reason="dead_letter"}[5m]) > 0
+        annotations:
+          summary: Dead letters reach no queue. See compasso amqp dropped.

@@ -20,6 +20,9 @@ const listeners = (metric: string, ...values: string[]): Series =>
   Object.fromEntries(
     values.map((one, index) => [`compasso_${metric}{process="listener-${index}",role="listener"}`, one]),
   )
+const unacked = (kind: string): string => `compasso_listener_oldest_unacked_seconds{kind="${kind}"}`
+const unroutable = (name: string): string => `compasso_listener_unroutable_total{vhost="/",exchange="${name}"}`
+const LOST_LETTERS = 'compasso_listener_dropped_total{reason="dead_letter"}'
 const OLDEST = 'job_oldest_seconds{queue="emails"}'
 const DONE = 'jobs_total{queue="emails",outcome="done"}'
 const UNAVAILABLE = 'refusals_total{code="unavailable"}'
@@ -147,6 +150,18 @@ export const CASES: Readonly<Record<string, readonly Case[]>> = {
       series: { ...listeners('up', '1x9', '1x9'), ...listeners('listener_active', '1 0x8', '0 0 1x7') },
     },
     { when: 'the cluster has no listener', series: all('up', '1x9') },
+  ],
+  CompassoConsumerHangs: [
+    { when: 'a message stays unacked', series: { [unacked('memory')]: '0+60x9' }, firesAt: 3 },
+    { when: 'its queue is replicated', series: { [unacked('replicated')]: '0+60x9', [unacked('memory')]: '5x9' } },
+  ],
+  CompassoUnroutableMessages: [
+    { when: 'the first ones are dropped', series: { [unroutable('shop')]: '_ _ 7x5' }, firesAt: 2 },
+    { when: 'nobody reads the events of Celery', series: { [unroutable('celeryev')]: '1+9x9' } },
+  ],
+  CompassoDeadLettersDropped: [
+    { when: 'one is dropped', series: { [LOST_LETTERS]: '0 0 1x5' }, firesAt: 2 },
+    { when: 'that was long ago', series: { [LOST_LETTERS]: '4x9' } },
   ],
   CompassoPublishersBlocked: [
     { when: 'a publisher stays blocked', series: listeners('listener_blocked_publishers', '0 1x9'), firesAt: 6 },

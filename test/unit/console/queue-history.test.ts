@@ -85,7 +85,8 @@ test('merged frames fit their bound, cover a day, and keep peaks and sums', () =
     assert.ok(frames.length <= 60)
   }
   const points = pointsOf(frames, 3, 0)
-  assert.equal(Math.round((10 * (points.at(-1)!.to - points[0]!.to)) / DAY_MS), 10)
+  const dayAgo = points.at(-1)!.to - DAY_MS
+  assert.ok(points[0]!.from <= dayAgo && points[0]!.to > dayAgo)
   assert.equal(Math.max(...points.map(({ figures }) => figures[0])), 99)
   assert.equal(Math.round(points.reduce((sum, { from, to, figures }) => sum + figures[2] * (to - from), 0)), stepMs)
 })
