@@ -42,14 +42,26 @@ test('every process serves its metrics, and the console serves every metric of t
     assert.match(await response.text(), /^compasso_memory_bytes \d{7,}$/m, name)
   }
   await client.serve('echo', {}, (request) => request).ready
-  await client.call('queue.set', { queue: 'limited', limit: 5 })
+  await client.call('queue.set', { queue: 'limited', limit: 5, lease_ms: 3_600_000 })
+  // A lease and a trouble have metrics only while they last.
+  await client.call('enqueue', { channel: 'limited', jobs: [{ payload: 1 }, { payload: 2 }] })
+  const take = () =>
+    waitFor(async () => {
+      const taken = await client.call('queue.take', { queue: 'limited' })
+      return taken.jobs.length > 0 && taken
+    }, 'a lease')
+  const { lease, jobs } = await take()
+  const failed = [{ n: jobs[0]!.n, error: 'no', final: true }]
+  await client.call('queue.finish', { queue: 'limited', lease: lease!, failed })
+  await take()
   for (const name of Object.keys(METRICS))
     await counted(new RegExp(`^compasso_${name}(_count)?\\{`), Number.NEGATIVE_INFINITY)
+  await client.call('queue.delete', { queue: 'limited' })
 })
 
 test('every server counts the jobs of 1,000 queues, whatever their names, and only for a scrape', async () => {
   const queue = 'a"b\\c{},é'
-  const names = [queue, '__proto__', ...Array.from({ length: 997 }, (_, index) => `queue-${index}`)]
+  const names = [queue, '__proto__', ...Array.from({ length: 998 }, (_, index) => `queue-${index}`)]
   await Promise.all(
     names.map((name) => client.call('queue.set', { queue: name, limit: 9, lease_ms: 3_600_000 }, PATIENT)),
   )

@@ -72,6 +72,7 @@ export async function requireRightToRead(client: Client, queue: string): Promise
 function rowOf(view: JudgedQueue): (string | number)[] {
   const { queue, channel, waiting, delayed, leased, dead, done, oldest_ms: oldest, workers } = view
   const notes = [
+    ...view.troubles.map(describeTrouble),
     view.paused && 'paused',
     view.serial && 'serial',
     view.held_by !== undefined && `held back by dead job ${view.held_by}`,
@@ -84,7 +85,6 @@ function rowOf(view: JudgedQueue): (string | number)[] {
     view.dead_to !== undefined && `dead to ${view.dead_to}`,
     view.timeout_ms !== undefined && `timeout ${view.timeout_ms / 1000}s`,
     !view.counted && 'more may wait',
-    ...view.troubles.map(describeTrouble),
   ]
   const age = oldest === 0 ? '' : spanOf(oldest)
   return [queue, waiting, delayed, leased, dead, done, age, workers.length, notes.filter(Boolean).join(', ')]
