@@ -1,6 +1,7 @@
 /** What an operator sees of a real cluster: `/metrics`, `/logs`, `/past` and `compasso top`. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import amqplib from 'amqplib'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { METRICS } from '../../../src/platform/metrics/catalogue.ts'
 import type { Past } from '../../../src/protocol/console/past.ts'
@@ -54,6 +55,11 @@ test('every process serves its metrics, and the console serves every metric of t
   const failed = [{ n: jobs[0]!.n, error: 'no', final: true }]
   await client.call('queue.finish', { queue: 'limited', lease: lease!, failed })
   await take()
+  const amqp = await amqplib.connect(`amqp://127.0.0.1:${cluster.config.amqpPort}`)
+  const channel = await amqp.createConfirmChannel()
+  channel.publish('amq.topic', 'unroutable', Buffer.alloc(0))
+  await channel.waitForConfirms()
+  await amqp.close()
   for (const name of Object.keys(METRICS))
     await counted(new RegExp(`^compasso_${name}(_count)?\\{`), Number.NEGATIVE_INFINITY)
   await client.call('queue.delete', { queue: 'limited' })
