@@ -49,7 +49,7 @@ export function Queue({ queue, overview, job }: { queue: SeenQueue; overview: Qu
       </fieldset>
       <div class="queue-parts">
         {job !== null && <Job key={job} queue={queue} n={job} />}
-        <Jobs key={shown} queue={queue} shown={shown} chosen={job} />
+        <Jobs queue={queue} shown={shown} chosen={job} />
       </div>
       <Schedules queue={queue} />
     </>
