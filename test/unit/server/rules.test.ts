@@ -52,7 +52,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '301c7572f304b0f7',
+      requests: 'ae308319c2c742c6',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
