@@ -40,6 +40,8 @@ GET  /summary                   rates, latencies, queues, and who is behind
 GET  /logs?level=warn           the newest log lines; also process=NAME, text=WORD
 GET  /past?position=N           users, channels and playlists as they stood then
 GET  /storage                   what each channel and file keeps, and the erasures
+GET  /queues                    the queues, with those in trouble first
+GET  /amqp                      AMQP clients and routes; POST /amqp/close closes a connection
 
 Create a queue, add a job, and list the open jobs:
 curl -s ${base}/rpc -H 'content-type: application/json' \\

@@ -100,6 +100,8 @@ export const LISTENER_LIMITS = {
     answerMs: 5000,
     /** Time for sending a management request and reading its answer. A slower connection is closed. */
     connectionMs: 30_000,
+    /** Connections, consumers, exchanges and bindings in unread management answers. Further lists get 503. */
+    unreadRows: 400_000,
   },
   /** Time after a takeover in which an earlier delayed message waits for a missing route. */
   reconnectMs: 60_000,

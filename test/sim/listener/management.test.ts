@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import '../../../sim/virtual/seam.ts'
 import { askManagement } from '../../../sim/amqp/management.ts'
+import { LISTENER_LIMITS } from '../../../src/amqp/listener/limits.ts'
 import { IN_MEMORY, range, type Scene, SETTLE_MS, virtualTest } from '../../support/virtual.ts'
 
 const ON = { hasManagement: true }
@@ -71,6 +72,15 @@ virtualTest('a long list comes whole, and what is missing is refused by name', O
     assert.match(await ask(scene, `/api/${path}`), answer)
   assert.match(await ask(scene, '/api/queues/%2F/1', undefined, 'DELETE'), /501.*DELETE/)
   assert.match((await ask(scene, '/', '')).message, /console, on port 8080/)
+})
+
+const limits = { management: { ...LISTENER_LIMITS.management, unreadRows: 400 } }
+
+virtualTest('long lists cannot pile up in memory', { ...ON, limits }, async (scene) => {
+  await scene.declare(Object.fromEntries(range(400).map((name) => [name, IN_MEMORY])))
+  const answers = await Promise.all(range(10).map(() => ask(scene, '/api/bindings')))
+  assert.match(String(answers.find((one) => !Array.isArray(one))), /503.*too many long lists/)
+  assert.equal((await ask(scene, '/api/bindings')).length, 400)
 })
 
 const TAGS = ['administrator', 'monitoring', 'management', 'other']

@@ -150,6 +150,7 @@ test('an unknown method or path is answered with the available ones', async () =
     ['PUT', '/rpc', 'POST'],
     ['DELETE', '/openrpc.json', 'GET, HEAD'],
     ['POST', '/', 'GET, HEAD'],
+    ['GET', '/amqp/close', 'POST'],
   ] as const) {
     const response = await fetch(`${base}${path}?x=1`, { method })
     assert.equal(response.status, 405, `${method} ${path}`)

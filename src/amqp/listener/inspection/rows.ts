@@ -7,6 +7,7 @@ import type {
   AmqpExchange,
   AmqpQueue,
 } from '../../../protocol/console/amqp.ts'
+import { LASTING_MS } from '../../../services/queues/troubles/list.ts'
 import { REPLY_TO } from '../channels/context.ts'
 import { Connection } from '../connection.ts'
 import type { Listener } from '../listener.ts'
@@ -15,8 +16,6 @@ import { MemoryStore } from '../queues/memory-store.ts'
 import type { Queue } from '../queues/queue.ts'
 import { isJob } from '../queues/store.ts'
 import type { Vhost } from '../vhost.ts'
-
-const LASTING_MS = 60_000
 
 export type Clients = Pick<Listener, 'connections' | 'origins'>
 

@@ -15,7 +15,7 @@ import type { Vhost } from '../vhost.ts'
 import { type Body, type Fields, showList } from './query.ts'
 import type { Viewer } from './viewer.ts'
 
-type Request = { viewer: Viewer; query: URLSearchParams; clients: Clients }
+type Request = { viewer: Viewer; query: URLSearchParams; clients: Clients; hold(rows: number): void }
 
 const asTheyAre = <Row>(...names: (keyof Row & string)[]): Fields<Row> =>
   Object.fromEntries(names.map((name) => [name, (row: Row) => row[name]]))
@@ -62,32 +62,38 @@ const BINDING: Fields<Bound> = {
   arguments: (row) => JSON.parse(row.arguments),
 }
 
-export const listConnections = ({ viewer, query, clients }: Request): Promise<Body> =>
-  paced(() =>
-    showList(
-      [...connectionRows(clients)].filter(({ user }) => viewer.seesUser(user)),
-      CONNECTION,
-      query,
-    ),
-  )
+const list = <Row>({ query, hold }: Request, fields: Fields<Row>, read: () => Row[]): Promise<Body> =>
+  paced(() => {
+    const rows = read()
+    hold(rows.length)
+    return showList(rows, fields, query)
+  })
 
-export function listConsumers({ viewer, query, clients }: Request, name?: string): Promise<Body> {
+export function listConnections(request: Request): Promise<Body> {
+  const { viewer, clients } = request
+  return list(request, CONNECTION, () => [...connectionRows(clients)].filter(({ user }) => viewer.seesUser(user)))
+}
+
+export function listConsumers(request: Request, name?: string): Promise<Body> {
+  const { viewer, clients } = request
   const vhosts = new Set(viewer.vhostsNamed(name).map((vhost) => vhost.name))
   const isShown = ({ kind, vhost, queue, connection }: AmqpConsumer): boolean =>
     kind === 'consumer' && vhosts.has(vhost) && viewer.sees({ name: queue }) && viewer.seesUser(connection.user)
-  return paced(() => showList([...consumerRows(clients)].filter(isShown), CONSUMER, query))
+  return list(request, CONSUMER, () => [...consumerRows(clients)].filter(isShown))
 }
 
-export function listExchanges({ viewer, query }: Request, name?: string): Promise<Body> {
+export function listExchanges(request: Request, name?: string): Promise<Body> {
+  const { viewer } = request
   const rowsOf = (vhost: Vhost): Omit<AmqpExchange, 'bindings'>[] => [
     { vhost: vhost.name, name: '', type: 'direct', ...BUILT_IN },
     ...[...exchangeRows([vhost])].filter((row) => !vhost.isEvents(row.name) && viewer.sees(row)),
   ]
-  return paced(() => showList(viewer.vhostsNamed(name).flatMap(rowsOf), EXCHANGE, query))
+  return list(request, EXCHANGE, () => viewer.vhostsNamed(name).flatMap(rowsOf))
 }
 
 /** As in RabbitMQ, each queue is bound to the default exchange. */
-export function listBindings({ viewer, query }: Request, name?: string): Promise<Body> {
+export function listBindings(request: Request, name?: string): Promise<Body> {
+  const { viewer } = request
   const vhosts = viewer.vhostsNamed(name)
   const byDefault = ({ vhost, name: key }: Queue): Bound => ({
     vhost,
@@ -98,7 +104,10 @@ export function listBindings({ viewer, query }: Request, name?: string): Promise
     arguments: '{}',
   })
   const isShown = (row: Bound): boolean => viewer.sees({ name: row.source }) && viewer.sees({ name: row.destination })
-  return paced(() =>
-    showList([...viewer.queuesOf(vhosts).map(byDefault), ...[...bindingRows(vhosts)].filter(isShown)], BINDING, query),
+  return list(request, BINDING, () =>
+    viewer
+      .queuesOf(vhosts)
+      .map(byDefault)
+      .concat([...bindingRows(vhosts)].filter(isShown)),
   )
 }

@@ -19,6 +19,8 @@ export type Request = {
   query: URLSearchParams
   common: Common
   clients: Clients
+  /** Counts rows that were made for this answer, and stay in memory until it is read. @throws {HttpError} */
+  hold(rows: number): void
   /** The active listener's ports, by RabbitMQ's names for their protocols. */
   ports: ReadonlyMap<string, number | null>
 }

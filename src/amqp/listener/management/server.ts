@@ -23,12 +23,15 @@ export type ManagementOptions = Pick<Request, 'ports'> & {
   complain: Complain
 }
 
+type Unread = { rows: number }
+
 export class Management {
   readonly #options: ManagementOptions
   readonly #http = createServer((request, response) => void this.#respond(request, response))
   #sockets = 0
   /** An answer may still wait for the cluster when its socket has closed. */
   #answers = 0
+  readonly #unread = new Set<Unread>()
 
   constructor(options: ManagementOptions) {
     this.#options = options
@@ -58,7 +61,9 @@ export class Management {
 
   async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
     this.#answers++
-    const answer = this.#answer(request).finally(() => this.#answers--)
+    const unread = { rows: 0 }
+    this.#unread.add(unread)
+    const answer = this.#answer(request, unread).finally(() => this.#answers--)
     let body: Body
     try {
       if (!(await isDoneWithin(answer, LISTENER_LIMITS.management.answerMs)))
@@ -76,9 +81,16 @@ export class Management {
     response.setHeader('connection', 'close')
     // The client may have gone.
     await pipeline(Readable.from(body, { highWaterMark: 1 }), response).catch(() => {})
+    this.#unread.delete(unread)
   }
 
-  async #answer({ method, url = '', headers }: IncomingMessage): Promise<Body> {
+  #hold(unread: Unread, rows: number): void {
+    if ([...this.#unread].reduce((sum, one) => sum + one.rows, 0) >= LISTENER_LIMITS.management.unreadRows)
+      throw unavailable('too many long lists are being read; try again')
+    unread.rows = rows
+  }
+
+  async #answer({ method, url = '', headers }: IncomingMessage, unread: Unread): Promise<Body> {
     const { listener, ports, consolePort } = this.#options
     const { standing } = listener
     if (method !== 'GET' && method !== 'HEAD') throw notImplemented(`${method}, because its management API only reads`)
@@ -91,7 +103,8 @@ export class Management {
     }
     const route = findRoute(partsOf(path))
     const viewer = new Viewer(await this.#logIn(headers.authorization), standing.vhosts)
-    return route({ viewer, query: readQuery(rest.join('?')), common: standing.vhosts.common, clients: listener, ports })
+    const [query, { common }] = [readQuery(rest.join('?')), standing.vhosts]
+    return route({ viewer, query, common, clients: listener, ports, hold: (rows) => this.#hold(unread, rows) })
   }
 
   async #logIn(authorization = ''): Promise<Login> {
