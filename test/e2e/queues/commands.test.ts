@@ -1,6 +1,7 @@
 /** The commands for queues, as a person uses them. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { stillDead } from '../../../src/cli/commands/queues/dead.ts'
 import { dropAll } from '../../../src/cli/commands/queues/empty.ts'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { compasso, PROGRAM, startCommand } from '../../support/clients/command.ts'
@@ -82,6 +83,25 @@ test('dead jobs are listed with their errors as plain text, and can be retried a
   const refused = await compasso(['queue', 'delete', 'fragile'], env)
   assert.deepEqual([refused.code, /1 open job, so nothing was deleted/.test(refused.errors)], [2, true])
   assert.equal(await done('queue delete fragile --yes'), 'queue fragile has been deleted')
+})
+
+test('--dead spares a job that has come to life since it was listed, and one that was not listed', async (t) => {
+  const client = connect({ broker: cluster.config.brokerUrls })
+  t.after(() => client.close())
+  const queue = 'revived'
+  await client.queue(queue).set()
+  const jobs = (await client.queue(queue).addMany([1, 2, 3, 4].map((payload) => ({ payload })))).map(({ n }) => n)
+  const { lease } = await client.call('queue.take', { queue, max: 4, wait_ms: 5000 })
+  await client.call('queue.finish', { queue, lease, failed: jobs.map((n) => ({ n, error: 'no', final: true })) })
+  const listed = [{ jobs: jobs.slice(0, 3) }]
+  await client.queue(queue).retry(jobs[0]!)
+  const { value: part } = await stillDead(client, queue, listed).next()
+  assert.deepEqual(part.jobs, jobs.slice(1, 3))
+  await client.queue(queue).retry(jobs[1]!)
+  await assert.rejects(client.call('queue.drop', { queue, ...part }), /has not stayed dead/)
+
+  const older = { call: () => Promise.reject({ code: 'unknown_service' }) } as unknown as Client
+  assert.deepEqual((await stillDead(older, queue, listed).next()).value, listed[0])
 })
 
 test('a command does not run again because its output cannot be stored', async (t) => {

@@ -1,6 +1,6 @@
 /** `compasso queue dead`: the dead jobs, grouped by their errors. */
 import type { Command } from 'commander'
-import type { Client } from '../../../client/client.ts'
+import type { CallError, Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
 import { quote } from '../../../protocol/errors.ts'
@@ -60,6 +60,23 @@ async function readGroups(client: Client, queue: string): Promise<Group[]> {
     after = page.next
   }
   return [...groups.values()].sort((a, b) => b.jobs.length - a.jobs.length)
+}
+
+/**
+ * Leaves out the jobs that somebody has retried or dropped since they were listed. Older servers cannot tell.
+ * @param listed in the order of their numbers
+ */
+export async function* stillDead(client: Client, queue: string, listed: Part[]): AsyncGenerator<Part> {
+  for (let { jobs: rest } of listed)
+    while (rest.length > 0) {
+      const page: DeadPage | null = await client
+        .call('queue:dead', { queue, after: rest[0]! - 1 })
+        .catch((error: CallError) => (error.code === 'unknown_service' ? null : Promise.reject(error)))
+      const dead = new Set(page?.groups.flatMap(({ jobs }) => jobs) ?? rest)
+      const jobs = rest.filter((n) => dead.has(n))
+      if (jobs.length > 0) yield { jobs, ...(page && { dead_since: page.dead_since }) }
+      rest = rest.filter((n) => n > (page?.next ?? Number.POSITIVE_INFINITY))
+    }
 }
 
 /** @returns exactly the jobs that the question has counted */

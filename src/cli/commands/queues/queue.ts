@@ -13,7 +13,7 @@ import { misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, printTable, say } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
 import { timeOf } from '../../terminal/reply.ts'
-import { addDead, confirmGroup, type Part } from './dead.ts'
+import { addDead, confirmGroup, type Part, stillDead } from './dead.ts'
 import { countOpen, dropAll } from './empty.ts'
 import { readJobNumber } from './job.ts'
 import { readQueue } from './list.ts'
@@ -119,7 +119,7 @@ function addForJobs(queue: Command, verb: 'retry' | 'drop', description: string,
         const listed = dead === true ? (await readJobs(client, all)).jobs.map(({ n }) => n) : [...new Set(named)]
         const parts = group === undefined ? inParts(listed) : await confirmGroup(client, name, group, verb, yes)
         const jobs: number[] = []
-        for (const part of parts) {
+        for await (const part of dead === true ? stillDead(client, name, parts) : parts) {
           await client.call(`queue.${verb}`, { queue: name, ...part }).catch((error) => {
             if (jobs.length > 0) say(`the first ${jobs.length} jobs ${outcome}; the error concerns the others`)
             throw error
