@@ -117,14 +117,18 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
   return { process, state, services, onRequests, leave }
 }
 
-/** @param leased gets the result of each take, purge and report, by its position */
+/** @param leased gets the result of each event that can end leases, by its position */
 function notingLeases(leased: Map<number, Leases>): Application<State>['folds'] {
   const service = APP.folds.get(QUEUES_LOG)!
   return new Map(APP.folds).set(QUEUES_LOG, {
     ...service,
     apply(event, state) {
-      const code = service.apply!(event, state)
       const leases = state.queues.byName.get(event.body.queue as string)?.leases
+      const { ends, now } = event.body as { ends?: number[]; now: number }
+      // A retry or drop also empties leases that have not run out.
+      const kept = ends && [...(leases?.values() ?? [])].filter(({ n, until }) => until > now || !ends.includes(n))
+      if (kept) leased.set(event.n, { leased: [], stillLeased: new Set(kept.map(({ n }) => n)) })
+      const code = service.apply!(event, state)
       const jobs = leases?.get(event.n)?.jobs.map(({ n }) => n) ?? []
       if (['take', 'purge', 'report'].includes(event.body.op as string))
         leased.set(event.n, { leased: jobs, stillLeased: new Set(leases?.keys()) })

@@ -171,6 +171,12 @@ export function letWait(queue: Queue, job: Job, due: number, now: number): void 
 export const placeWhenDue = ({ places }: Queue, { key }: Job): number =>
   places !== undefined && key !== 0 ? BLOCKED : READY
 
+/** Whether a due job waits for this one because of their key. */
+export function holdsBack({ places }: Queue, { key, after }: Job, now: number): boolean {
+  const next = places === undefined ? after : places.nextOf(key)
+  return next?.place === BLOCKED && next.due <= now
+}
+
 /** Call this when `per_key` has changed. Leased jobs keep their places, even if they are too many. */
 export function rearrange(queue: Queue, now: number): void {
   const [{ per_key: most }, jobs] = [queue.settings, [...queue.jobs.values()]]

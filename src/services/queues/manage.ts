@@ -12,7 +12,8 @@ import { findQueue, jobField, lacksQueue, listOf, noQueue, queueField } from './
 import { closeJob, restartJob } from './jobs.ts'
 import { DELETE_FENCES } from './listeners/fences.ts'
 import { QUEUES_LOG } from './logs.ts'
-import type { Job, Queue, QueueEvent, QueueState, Queues } from './types.ts'
+import { endLeases } from './take.ts'
+import { type Job, LEASED, type Queue, type QueueEvent, type QueueState, type Queues } from './types.ts'
 import { isDead } from './view.ts'
 import { hasDied, retrySteps } from './workflows/cascade.ts'
 import { noteDeleted } from './workflows/links.ts'
@@ -29,6 +30,10 @@ const schema = z.object({
 
 /** A dead job comes to life only by a line that names it, or in a new queue. Both raise this position. @internal */
 export const changedAt = (queue: Queue, job: Job): number => Math.max(queue.since, job.namedAt, job.lease)
+
+/** Q46: a job shows as dead when its last lease has run out, but only the end of that lease notes the death. */
+const leasesToReport = (queue: Queue, jobs: readonly Job[], now: number): number[] =>
+  jobs.flatMap((job) => (queue.deaths && job.place === LEASED && isDead(queue, job, now) ? job.lease : []))
 
 const notDead = (queue: string): string =>
   `one of these jobs of queue ${quote(queue)} has not stayed dead since it was counted; nothing was changed`
@@ -51,10 +56,11 @@ const forJobs = <const Op extends 'retry' | 'drop'>(op: Op, summary: string) =>
       if (queue === undefined) return lacksQueue(request.queue)
       const missing = request.jobs.find((n) => !queue.jobs.has(n))
       if (missing !== undefined) return { refusal: refuse('not_found', notOpen(queue, missing)) }
-      const body = { op, queue: queue.name, now, jobs: [...new Set(request.jobs)] }
+      const jobs = [...new Set(request.jobs)].map((n) => queue.jobs.get(n)!)
+      const ends = leasesToReport(queue, jobs, now)
+      const body = { op, queue: queue.name, now, jobs: jobs.map(({ n }) => n), ...(ends.length > 0 && { ends }) }
       const since = request.dead_since
       if (since == null) return { body }
-      const jobs = body.jobs.map((n) => queue.jobs.get(n)!)
       if (!jobs.every((job) => isDead(queue, job, now) && changedAt(queue, job) <= since))
         return { refusal: refuse('not_found', notDead(queue.name)) }
       return { body: state.level < LEVELS.fairJobs ? body : { ...body, dead_since: since } }
@@ -92,6 +98,7 @@ function jobsOf(
 export function applyRetry(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
   const jobs = jobsOf(event, queue, level)
   if (jobs === null) return 'not_found'
+  endLeases(queue, event.body.ends, event.now)
   for (const job of jobs) {
     restartJob(queue, job, event)
     retrySteps(all, queue, job, event)
@@ -102,6 +109,7 @@ export function applyRetry(event: QueueEvent, queue: Queue, all: Queues, level: 
 export function applyDrop(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
   const jobs = jobsOf(event, queue, level)
   if (jobs === null) return 'not_found'
+  endLeases(queue, event.body.ends, event.now)
   for (const job of jobs) closeJob(all, queue, job, event.now)
   queue.dropped += jobs.length
   return null

@@ -6,11 +6,11 @@ import type { Data } from '../../protocol/envelope.ts'
 import type { Occasion } from '../../protocol/service.ts'
 import { PUBLICATIONS } from '../publication.ts'
 import { isBehind } from './feed.ts'
-import { isWaiting } from './jobs.ts'
+import { holdsBack, isWaiting } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { keyOf } from './message.ts'
 import { allowance } from './pace.ts'
-import { BLOCKED, type Queue } from './types.ts'
+import type { Queue } from './types.ts'
 
 /** Whether the queue would hand out a new job at once. */
 export function isOpen(queue: Queue, now: number): boolean {
@@ -33,13 +33,11 @@ function addsJob({ channel, key, due = 0, dedupe }: Data, queue: Queue, now: num
 
 /** Whether a job waits only for those that are done, because of its key, a serial queue or the concurrency. */
 function makesWay(done: readonly { n: number }[], queue: Queue, now: number): boolean {
-  const { settings, jobs, leased, ready, places } = queue
+  const { settings, jobs, leased, ready } = queue
   if (done.length === 0 || settings.paused || allowance({ ...queue, leased: leased - done.length }, now) <= 0)
     return false
-  if (!settings.serial) {
-    const nextOfKeys = done.map(({ n }) => (places ? places.nextOf(jobs.get(n)?.key ?? 0) : jobs.get(n)?.after))
-    return ready.size > 0 || nextOfKeys.some((job) => job?.place === BLOCKED && job.due <= now)
-  }
+  if (!settings.serial)
+    return ready.size > 0 || done.some(({ n }) => jobs.has(n) && holdsBack(queue, jobs.get(n)!, now))
   let passed = 0
   for (const job of jobs.loaded.values())
     if (passed++ === done.length) return leased === done.length && isWaiting(job) && job.due <= now

@@ -4,11 +4,13 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { hiddenBy } from '../../../src/protocol/erasure.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
+import { stepPrefix } from '../../../src/protocol/steps.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
 import { reportOf } from '../../../src/services/queues/deaths.ts'
 import { holdsOf } from '../../../src/services/queues/holds.ts'
 import { setQueue } from '../../../src/services/queues/set.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { findDeadlock } from '../../../src/services/queues/workflows/deadlock.ts'
 import { stateBytes } from '../../../src/services/snapshot.ts'
 import { createFairBench } from './fair-state.ts'
 import { createBench } from './harness.ts'
@@ -25,6 +27,16 @@ function begin(settings: object = {}, sizes: object = {}) {
     set,
     add: (fields: object = {}) => call('enqueue', { channel: 'q', payload: 1, ...fields }).n as number,
     take: (max = 100): number[] => call('queue.take', { queue: 'q', max }).jobs.map(({ n }: { n: number }) => n),
+    /** A step needs another queue than its parent. So this adds a step in `alarms`, and returns that one's in `q`. */
+    step(parent: number, fields: object = {}): number {
+      const addStep = (queue: string, n: number, lease: number, to: string) => {
+        const jobs = [{ payload: 1, dedupe: `${stepPrefix(n, queue)}step`, ...(to === 'q' && fields) }]
+        call('step:add', { queue, n, lease, to, jobs })
+        return bench.lines.length
+      }
+      const middle = addStep('q', parent, queue.jobs.get(parent)!.lease, 'alarms')
+      return addStep('alarms', middle, call('queue.take', { queue: 'alarms' }).lease, 'q')
+    },
     end: (n: number, failure?: object) =>
       call('queue.finish', {
         queue: 'q',
@@ -111,6 +123,39 @@ test('per_key can be set, lowered and removed while jobs run', () => {
   assert.deepEqual([take(), set({ per_key: 3 }) && take()], [[a], [b, c]])
   set({ per_key: 2 })
   assert.deepEqual([end(a!) && take(), set({ per_key: 0 }) && end(c!) && take(), end(b!) && take()], [[], [], [d]])
+})
+
+test("parents that have all places of their steps' key are in a deadlock, whatever other keys do", () => {
+  const { add, take, step, set, state, queue, now } = begin({ per_key: 2 })
+  const [a, b] = ['k', 'k', 'other'].map((key) => add({ key }))
+  const needs = () => findDeadlock(state.queues, queue, queue.jobs.get(a!)!, now)?.needs
+  take()
+  const changes = [() => step(a!, { key: 'k' }), () => step(b!, { key: 'k' }), () => set({ per_key: 3 })]
+  assert.deepEqual(
+    changes.map((change) => change() && needs()),
+    [undefined, 'place', undefined],
+  )
+})
+
+test('a job that is retried or dropped just after its last lease ran out is reported, and so is a retried step', () => {
+  for (const [service, waitMs, count] of [
+    ['queue.drop', 0, 0],
+    ['queue.drop', 60_000, 1],
+    ['queue.retry', 60_000, 2],
+  ] as const) {
+    const bench = begin({ attempts: 1, dead_to: 'alarms' })
+    const { add, take, step, call, queue } = bench
+    const n = add()
+    call('queue.set', { queue: 'alarms', attempts: 1 })
+    const jobs = [...take(), step(n)]
+    take()
+    bench.now += waitMs
+    call(service, { queue: 'q', jobs: [n] })
+    assert.deepEqual(
+      queue.deaths!.unreported,
+      jobs.slice(0, count).map((job) => [job, -1]),
+    )
+  }
 })
 
 test("a take says when it is a job's last attempt", () => {

@@ -433,3 +433,27 @@ test('if another job takes the name just after a fire, the next job counts its t
   work('done')
   assert.deepEqual(at(5000), [[5000, 0]])
 })
+
+test('a message that is stored just after the last queue has gone counts its times, and no later job does', () => {
+  const { set, at, apply, call, state } = setUp()
+  const naming = { schedule: 's', channel: 'q', dedupe: 'd', dedupe_until: 'closed' }
+  set(naming)
+  at(0)
+  const follows = state.queues.schedules.byId.get('s\nq')!.n
+  apply('queues', { op: 'fire', now: START, schedule: 's', channel: 'q', follows, missed: 0, next: START + 2000 })
+  call('queue.delete', { queue: 'q' })
+  assert.equal(apply('publications', { ...naming, payload: 1 }), null)
+  call('queue.set', { queue: 'q', from: 'last' })
+  assert.deepEqual(at(2000), [[2000, 0]])
+})
+
+test("with per_key, a dead job holds back none of a schedule's jobs, and at most 1,000 pile up", () => {
+  const { set, at, work, view, call } = setUp()
+  call('queue.set', { queue: 'q', per_key: 1 })
+  set({ key: 'k' })
+  at(0, 1000, 2000)
+  work('failed')
+  assert.equal(view().problem, undefined)
+  work('done')
+  assert.deepEqual([at(...seconds(1010).slice(3)).length, view().problem.reason], [1000, 'backlog'])
+})

@@ -75,14 +75,21 @@ test('jobs that are meant to wait raise no alarm', () => {
     delaying.pass(150, () => delaying.add(10)),
     '',
   )
-  const keyed = watched({ per_key: 2 })
-  let held = keyed.take()
-  const workOnOneKey = (): void => {
-    keyed.add(10, { key: 'one' })
-    keyed.finish(held)
-    held = keyed.take(5)
+})
+
+test('a backlog grows behind the leased jobs of its key too, unless it is not due', () => {
+  for (const per_key of [0, 2]) {
+    const q = watched({ per_key })
+    let held = q.take()
+    const work = (count: number, fields: Data) => (): void => {
+      q.add(count, fields)
+      q.add(1)
+      q.finish(held)
+      held = q.take(5)
+    }
+    assert.equal(q.pass(150, work(10, { key: 'later', delay_ms: HOUR_MS })), '')
+    assert.equal(q.pass(75, work(12, { key: 'one' })), 'growing_backlog')
   }
-  assert.equal(keyed.pass(150, workOnOneKey), '')
 })
 
 test('a hung worker is found beside one that keeps up, and at once after a restart', () => {

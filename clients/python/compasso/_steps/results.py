@@ -24,7 +24,7 @@ MOST_POLLS = 100
 
 NEEDS = {
     "place": "for a place, and jobs that wait have all places of that queue; "
-    "raise its concurrency, or use another queue",
+    "raise its concurrency or per_key, or use another queue",
     "key": "behind it with the same key; give the step another key",
     "order": "behind it in a serial queue; use another queue",
 }

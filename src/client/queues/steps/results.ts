@@ -104,7 +104,8 @@ export class StepResults {
 }
 
 const NEEDS: Readonly<Record<Deadlock['needs'], string>> = {
-  place: 'for a place, and jobs that wait have all places of that queue; raise its concurrency, or use another queue',
+  place:
+    'for a place, and jobs that wait have all places of that queue; raise its concurrency or perKey, or use another queue',
   key: 'behind it with the same key; give the step another key',
   order: 'behind it in a serial queue; use another queue',
 }

@@ -99,7 +99,7 @@ function problemOfName(state: QueueState, schedule: Schedule, now: number): Prob
 }
 
 function deadJobBefore({ dead, settings, jobs, lastOfKey }: Queue, { key }: Schedule): Job | undefined {
-  if (dead === 0) return undefined
+  if (dead === 0 || settings.per_key !== undefined) return undefined
   let job = settings.serial ? jobs.first : key === undefined ? undefined : lastOfKey.get(hashOf(key))
   while (job?.before) job = job.before
   return job?.place === DEAD ? job : undefined

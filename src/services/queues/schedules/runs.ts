@@ -32,13 +32,17 @@ export function scheduleOfJob({ queues: { schedules }, level }: QueueState, fiel
   return findSchedule(schedules, { schedule, channel })
 }
 
+/** Q52: the message at position `n` counts the times that have fired, even if its channel has no queue any more. */
+export function settleOwed(schedule: Schedule, n: number): void {
+  if (schedule.owed === undefined) return
+  delete schedule.owed
+  // A `fire` that was made before this job would count its times again.
+  schedule.n = n
+}
+
 export function noteRun({ queues, level }: Pick<QueueState, 'queues' | 'level'>, schedule: Schedule, last: Run): void {
   schedule.job = last.n
-  if (schedule.owed !== undefined) {
-    delete schedule.owed
-    // A `fire` that was made before this job would count its times again.
-    schedule.n = last.n
-  }
+  settleOwed(schedule, last.n)
   if (level < LEVELS.workflows) return
   const backlog = Math.max(0, ...queuesOf(queues, schedule).map((queue) => backlogIn(queue, schedule)))
   schedule.runs = { first: backlog > 0 ? schedule.runs!.first : last, last, count: backlog + 1 }

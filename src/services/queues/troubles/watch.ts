@@ -3,7 +3,7 @@
  * has seen, so after a restart it counts from its first look. All times are agreed times, in ms.
  */
 import { nonEmptyQueues } from '../activity.ts'
-import { heldBy } from '../jobs.ts'
+import { heldBy, holdsBack } from '../jobs.ts'
 import { countWaiting } from '../listeners/fences.ts'
 import { nextAllowed } from '../pace.ts'
 import type { Lease, Queue, Queues } from '../types.ts'
@@ -109,7 +109,8 @@ export function createWatch(isDelaying: (queue: Queue) => boolean): Watch {
     if (seen.untakenAt < NEVER) seen.untakenAt = Math.max(seen.untakenAt, ...queue.workers.values())
     const isServed = now - seen.untakenAt < UNTAKEN_MS
     seen.stalledAt = onset((isWanting || isFailing) && isServed && !hasClosed && !isAlive, seen.stalledAt)
-    seen.rise = isWanting ? followRise(seen.rise, waiting, now) : noRise(waiting, now)
+    const hasBacklog = isWanting || (!isHeldBack && waiting > 0 && hasBusyKey(queue, now))
+    seen.rise = hasBacklog ? followRise(seen.rise, waiting, now) : noRise(waiting, now)
     return Object.assign(seen, { at: now, closed, failed: queue.failed })
   }
 
@@ -147,6 +148,10 @@ export function createWatch(isDelaying: (queue: Queue) => boolean): Watch {
     },
   }
 }
+
+/** Whether due jobs wait for leased ones of their key. They stay in memory, so their growth ends in `full`. */
+const hasBusyKey = (queue: Queue, now: number): boolean =>
+  [...queue.leases.values()].some((lease) => heldBy(lease).some((job) => holdsBack(queue, job, now)))
 
 const firstSight = ({ done, dropped, failed }: Queue, waiting: number, now: number): Seen => ({
   at: now,

@@ -3,7 +3,7 @@ import { noteChange } from '../activity.ts'
 import { refill } from '../feed.ts'
 import { closeJob, hasAttempts, restartJob } from '../jobs.ts'
 import type { MemoryState } from '../room.ts'
-import { DEAD, type Job, LEASED, type Queue, type QueueEvent, type Queues } from '../types.ts'
+import { DEAD, EXPIRED, type Job, LEASED, type Queue, type QueueEvent, type Queues } from '../types.ts'
 import { setState, unlink } from './links.ts'
 
 /** Drops the steps of the parents that an event has dropped. Call this at the end of each event that can drop jobs. */
@@ -37,6 +37,8 @@ export function retrySteps(all: Queues, own: Queue, parent: Job, event: QueueEve
       const queue = all.byName.get(step.queue)
       const job = queue?.steps.has(step.n) ? queue.jobs.get(step.n) : undefined
       if (queue === undefined || job === undefined || !hasDied(queue, job, event.now)) continue
+      // Q46: no event has ended its lease, so its death is not noted yet.
+      if (job.place === LEASED) queue.deaths?.unreported.push([job.n, EXPIRED])
       restartJob(queue, job, event)
       Object.assign(queue, { lastEventAt: event.n, lastEventBy: event.rank })
       noteChange(all, queue)
