@@ -10,6 +10,7 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
   mutant('Q45: a take ends a name until closed', 'names', '(flags & TAKEN) !== 0', 'true'),
   mutant("Q46: two servers' reports both count", 'deaths', 'deaths.n !== body.follows', 'false'),
   mutant('Q46: only a take finds a crash', 'deaths', '?.filter(isFatal)', '?.filter(() => false)'),
+  mutant('Q46: a quick drop hides a crash', 'manage', 'ends.length > 0', 'false'),
   mutant('Q47: a delayed job needs no place', 'take', 'placeWhenDue(queue, job)', 'READY'),
   mutant('Q47: a dead job keeps its place', 'jobs', 'place <= LEASED', 'place <= DEAD'),
   mutant('Q48: the oldest ready job comes first', 'jobs', 'job.turn - job.priority', '0 - job.priority'),

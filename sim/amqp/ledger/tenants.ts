@@ -21,6 +21,7 @@ export class TenantLedger {
   readonly jobs = new Map<number, Job>()
   /** The newest job of each name. */
   readonly named = new Map<unknown, Job>()
+  readonly reported = new Set<unknown>()
   readonly #loadsAll: boolean
   readonly #count: (what: string) => void
   #settings = { attempts: 0, per_key: 0, dead_to: '' }
@@ -58,6 +59,7 @@ export class TenantLedger {
   report({ n, error }: Data): void {
     const owed = this.jobs.get(n as number)?.owed.shift() ?? fail('doubled', `job ${n} is reported without a new death`)
     if (!String(error).startsWith(owed)) fail('wrong', `job ${n} is reported with "${error}", not "${owed}"`)
+    this.reported.add(n)
     this.#count('death reported')
   }
 

@@ -77,6 +77,15 @@ async function waitForNone(find: () => Promise<number[]> | number[], what: strin
     if (second === SETTLE_SECONDS) fail('stuck', `job ${n} of ${queue} ${what}`)
 }
 
+/** A read may show the death before any event has noted it. */
+async function dropWhenDead(ledger: TenantLedger, client: Client, n: number): Promise<void> {
+  for (let looks = 0; looks < 50; looks++, await sleep(40)) {
+    if ((await client.call('queue.job', { queue, n })).state !== 'dead') continue
+    await client.call('queue.drop', { queue, jobs: [n] })
+    return waitForNone(() => (ledger.reported.has(n) ? [] : [n]), 'was shown as dead, and is never reported')
+  }
+}
+
 /** All jobs end, and all deaths are reported, also that of a job whose crash has left the queue without workers. */
 async function settle(stage: Stage, ledger: TenantLedger, client: Client, workers: AbortController): Promise<void> {
   if (stage.ledger.cases.has('clock is wrong')) skipAnHour(stage)
@@ -90,7 +99,8 @@ async function settle(stage: Stage, ledger: TenantLedger, client: Client, worker
   workers.abort()
   await client.call('queue.set', { queue, attempts: 1 })
   await client.call('enqueue', { channel: queue, payload: 0 }).catch(unlessRefused)
-  await crash(stage, ledger, client)
+  const { jobs } = await client.call('queue.take', { queue })
+  if (jobs.length > 0 && stage.random.chance(0.5)) await dropWhenDead(ledger, client, jobs[0]!.n)
   const unreported = (): number[] =>
     ledger.where((job) => job.state === 'leased' || (job.owed.length > 0 && !job.isErased))
   await waitForNone(unreported, 'is never reported')

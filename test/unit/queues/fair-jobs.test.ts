@@ -248,3 +248,18 @@ test('the stored lines of level 16 give the stored state, also from a snapshot a
   }
   assert.deepEqual(Buffer.concat(showQueues(bench.state.queues)), readFileSync(pathOf('bin')))
 })
+
+test('a step whose last lease has run out is reported although its parent is dropped first', () => {
+  const bench = begin({ attempts: 1, lease_ms: 1000, dead_to: 'alarms' })
+  const { call, take, queue } = bench
+  call('queue.set', { queue: 'parents' })
+  const [{ n }, { lease }] = [
+    call('enqueue', { channel: 'parents', payload: 1 }),
+    call('queue.take', { queue: 'parents' }),
+  ]
+  call('step:add', { queue: 'parents', n, lease, to: 'q', jobs: [{ dedupe: `${n}/parents/a`, payload: 1 }] })
+  const [step] = take()
+  bench.now += 1000
+  call('queue.drop', { queue: 'parents', jobs: [n] })
+  assert.deepEqual(queue.deaths!.unreported, [[step, -1]])
+})

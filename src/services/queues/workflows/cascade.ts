@@ -17,6 +17,7 @@ export function dropOrphans(state: MemoryState, now: number): void {
       const job = queue.jobs.get(step.n)
       changed.add(queue)
       if (job !== undefined) {
+        noteExpiry(queue, job, now)
         closeJob(state.queues, queue, job, now)
         queue.dropped++
       } else queue.cancelled.add(step.n)
@@ -28,6 +29,11 @@ export function dropOrphans(state: MemoryState, now: number): void {
 export const hasDied = (queue: Queue, job: Job, now: number): boolean =>
   job.place === DEAD || (job.place === LEASED && !hasAttempts(queue, job) && queue.leases.get(job.lease)!.until <= now)
 
+/** Q46: if no event has ended the last lease of a step, its death is not noted yet. */
+function noteExpiry(queue: Queue, job: Job, now: number): void {
+  if (job.place === LEASED && hasDied(queue, job, now)) queue.deaths?.unreported.push([job.n, EXPIRED])
+}
+
 /** Gives the dead steps of a job new attempts, and lets the job add its dropped and erased ones again. */
 export function retrySteps(all: Queues, own: Queue, parent: Job, event: QueueEvent): void {
   const retried = [own.workflows.get(parent.n)]
@@ -37,8 +43,7 @@ export function retrySteps(all: Queues, own: Queue, parent: Job, event: QueueEve
       const queue = all.byName.get(step.queue)
       const job = queue?.steps.has(step.n) ? queue.jobs.get(step.n) : undefined
       if (queue === undefined || job === undefined || !hasDied(queue, job, event.now)) continue
-      // Q46: no event has ended its lease, so its death is not noted yet.
-      if (job.place === LEASED) queue.deaths?.unreported.push([job.n, EXPIRED])
+      noteExpiry(queue, job, event.now)
       restartJob(queue, job, event)
       Object.assign(queue, { lastEventAt: event.n, lastEventBy: event.rank })
       noteChange(all, queue)
