@@ -7,7 +7,7 @@ import { callTx } from '../../../sim/amqp/channel.ts'
 import { KEY } from '../../../sim/amqp/cluster/cluster.ts'
 import { closeById, inspect } from '../../../sim/amqp/inspection.ts'
 import { askManagement } from '../../../sim/amqp/management.ts'
-import { judgeConsumers } from '../../../src/cli/commands/doctor/consumers.ts'
+import { judgeConsumers, judgeRoutes } from '../../../src/cli/commands/doctor/consumers.ts'
 import { closingToken, monitoringToken } from '../../../src/platform/keys/tokens.ts'
 import { IN_MEMORY, range, SETTLE_MS, virtualTest } from '../../support/virtual.ts'
 
@@ -52,6 +52,15 @@ virtualTest('every holder of a message is listed, the oldest first, and a look m
   assert.deepEqual(judgeConsumers(consumers!.items), [])
   const [finding] = judgeConsumers([{ ...consumers!.items[0]!, hung: true }])
   assert.match(`${finding!.found}; ${finding!.next}`, /"m" \(in memory\).*amqp close \d+-1-/)
+})
+
+virtualTest('doctor names a routing key that has lately matched nothing', {}, async ({ channel, cluster }) => {
+  channel.publish('amq.topic', 'order.craeted', Buffer.from(''))
+  await channel.checkExchange('amq.topic')
+  const row = (await inspect(cluster.active!, {})).unroutable!.items[0]!
+  assert.match(judgeRoutes([row])[0]!.found, /"amq.topic".*"order.craeted"/)
+  for (const harmless of [{ dropped: 0 }, { last_ms: 300_000 }, { exchange: 'celeryev' }])
+    assert.deepEqual(judgeRoutes([{ ...row, ...harmless }]), [])
 })
 
 virtualTest(

@@ -136,6 +136,18 @@ test('errors that differ only in numbers and ids have one pattern', () => {
     ["KeyError: 'price'"],
     ['S3Error'],
     ['EC2Error'],
+    ['status 12ab at HTTP 10.0.0.1, zip code 123', 'status 345678 at HTTP 192.168.0.1, zip code 456'],
+    ...[
+      'HTTP N',
+      'HTTP Error N:',
+      'SMTP N',
+      'status code N.',
+      '{"statusCode":N}',
+      'N Client Error',
+      'exit code N',
+    ].flatMap((form) =>
+      ['404', '429'].map((code) => [101, 102].map((order) => `${form.replace('N', code)} for order ${order}`)),
+    ),
   ]
   for (const errors of kinds) assert.equal(patternOf(errors[0]!), patternOf(errors.at(-1)!))
   assert.equal(new Set(kinds.flat().map(patternOf)).size, kinds.length)

@@ -1,7 +1,7 @@
-/** The check of `doctor` that names hung AMQP consumers. The servers know nothing of those of queues in memory. */
+/** The check of `doctor` that names hung AMQP consumers and unroutable messages, which only the listener knows. */
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
-import type { AmqpConsumer } from '../../../protocol/console/amqp.ts'
+import type { AmqpConsumer, AmqpUnroutable } from '../../../protocol/console/amqp.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { readReport } from '../../cluster/amqp.ts'
 import { describeClient } from '../amqp/tables.ts'
@@ -9,12 +9,28 @@ import { spanOf } from '../queues/list.ts'
 import { type Finding, warning } from './finding.ts'
 
 const MOST_NAMED = 5
+/** These two are as in the alert `CompassoUnroutableMessages`. Celery sends events whether or not anybody listens. */
+const RECENT_MS = 300_000
+const CELERY = /^celeryev$|pidbox$/
 
 /** Other checks report a listener that does not answer. */
 export async function checkConsumers(config: Config): Promise<Finding[]> {
-  const report = await readReport(config, { lists: 'consumers', limit: String(MOST_NAMED + 1) }).catch(() => null)
-  return judgeConsumers(report?.consumers?.items ?? [])
+  const report = await readReport(config, { lists: 'consumers,unroutable', limit: String(MOST_NAMED + 1) }).catch(
+    () => null,
+  )
+  return [...judgeConsumers(report?.consumers?.items ?? []), ...judgeRoutes(report?.unroutable?.items ?? [])]
 }
+
+export const judgeRoutes = (rows: readonly AmqpUnroutable[]): Finding[] =>
+  rows
+    .filter(({ exchange, dropped, last_ms: ms }) => dropped > 0 && ms < RECENT_MS && !CELERY.test(exchange))
+    .map(({ exchange, last_key: key, last_ms: ms }) =>
+      warning(
+        'routes',
+        `exchange ${quote(exchange)} drops unroutable messages; the key ${quote(key)} matched nothing ${spanOf(ms)} ago`,
+        `compare ${commandName()} amqp dropped with ${commandName()} amqp bindings`,
+      ),
+    )
 
 export const judgeConsumers = (oldestFirst: readonly AmqpConsumer[]): Finding[] =>
   oldestFirst

@@ -34,6 +34,6 @@ function remedyFor({ kind, job }: Trouble, queue: string): string {
   if (kind === 'no_worker') return 'start a worker'
   if (kind === 'growing_backlog') return 'add workers, or slow the producers down'
   if (kind === 'old_lease') return `restart the worker or AMQP consumer of job ${job} if it hangs`
-  if (kind === 'dead_jobs') return `read ${command} jobs ${queue} --state dead, and retry or drop them`
+  if (kind === 'dead_jobs') return `read ${command} dead ${queue}, and retry or drop them`
   return `${command} jobs ${queue} shows the workers and errors`
 }

@@ -17,6 +17,7 @@ type Group = DeadGroup & { parts: Part[] }
 
 const HELP = `
 Errors that differ only in numbers, ids and mail addresses are in one group, and # stands for those parts.
+Status and exit codes, as in "HTTP 404", keep groups apart.
 
 Examples:
   ./compasso queue dead emails

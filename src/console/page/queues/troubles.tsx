@@ -65,6 +65,9 @@ function explain({ kind }: Trouble, { dead }: SeenQueue): string {
   return sentences[kind] ?? kind
 }
 
+/** On a phone, the jobs are below the first screen. */
+const revealJobs = (): void => document.querySelector('.queue-states')?.scrollIntoView()
+
 export function Troubles({ queue, now }: { queue: SeenQueue; now: number }) {
   const large = queue.untaken_large
   return (
@@ -77,6 +80,11 @@ export function Troubles({ queue, now }: { queue: SeenQueue; now: number }) {
           {trouble.job !== undefined && (
             <a href={linkWithin('queues', queue.queue, trouble.job)}>
               {t('See job', 'Ver a tarefa')} {trouble.job}
+            </a>
+          )}
+          {trouble.kind === 'dead_jobs' && (
+            <a href={`${linkTo('queues', queue.queue)}?state=dead`} onClick={revealJobs}>
+              {t('See the errors', 'Ver os erros')}
             </a>
           )}
           {trouble.kind === 'no_worker' &&

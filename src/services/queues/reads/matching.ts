@@ -36,9 +36,23 @@ const AFTER_PREFIX = /(?<=[a-z]_)(?=[a-z]*[A-Z])[A-Za-z]{10,}\b/g
 
 const isId = (word: string): boolean => /\d|^[a-f]{6,}$/i.test(word) && !/(Error|Exception)$/.test(word)
 
-/** An error with `#` in place of its numbers, ids and mail addresses. */
+const BEFORE_CODE =
+  /\b(?:http(?: ?error|\/[\d.]{1,3})?|smtp|(?:status|exit|error|response|with)[ _]?code|status|errno|exit(?:ed with)?)["':= ]{1,4}/
+/** Such as the 404 of `HTTP 404`, `status code 404` and `404 Client Error`. It names the cause, not the job. */
+const CODE = new RegExp(
+  String.raw`\b(?=\d)((?<=${BEFORE_CODE.source})\d{1,3}(?![-.:,]?\w)|\d{3}(?= (?:client|server) error))`,
+  'i',
+)
+
+/** An error with `#` in place of its numbers, ids and mail addresses. Status and exit codes stay. */
 export const patternOf = (error: string): string =>
   (error.includes('@') ? error.replace(MAIL_ADDRESS, '#') : error)
+    .split(CODE)
+    .map((part, at) => (at % 2 === 1 ? part : withoutIds(part)))
+    .join('')
+
+const withoutIds = (text: string): string =>
+  text
     .replace(UUID, '#')
     .replace(AFTER_PREFIX, '#')
     .replace(/[A-Za-z\d]+/g, (word) => (isId(word) ? '#' : word))

@@ -218,6 +218,7 @@ export const searchJobs = readService({
 /**
  * @contract queue:dead
  * Errors that differ only in numbers, ids and mail addresses share a `pattern`, and have the same `group` in all pages.
+ * Status and exit codes stay in the pattern.
  * `error` is that of the group's first job. A page has up to 1,000 jobs, and may be empty although another follows. To
  * act on a group, send its `jobs` and the page's `dead_since` to `queue.retry` or `queue.drop`.
  */
