@@ -137,10 +137,10 @@ test("parents that have all places of their steps' key are in a deadlock, whatev
   )
 })
 
-test('a job that is retried or dropped just after its last lease ran out is reported, and so is a retried step', () => {
+test('a job that is retried or dropped just after its last lease ran out is reported, and so is its step', () => {
   for (const [service, waitMs, count] of [
     ['queue.drop', 0, 0],
-    ['queue.drop', 60_000, 1],
+    ['queue.drop', 60_000, 2],
     ['queue.retry', 60_000, 2],
   ] as const) {
     const bench = begin({ attempts: 1, dead_to: 'alarms' })
@@ -247,19 +247,4 @@ test('the stored lines of level 16 give the stored state, also from a snapshot a
     bench.state.queues = readQueues([Buffer.concat(showQueues(bench.state.queues))])
   }
   assert.deepEqual(Buffer.concat(showQueues(bench.state.queues)), readFileSync(pathOf('bin')))
-})
-
-test('a step whose last lease has run out is reported although its parent is dropped first', () => {
-  const bench = begin({ attempts: 1, lease_ms: 1000, dead_to: 'alarms' })
-  const { call, take, queue } = bench
-  call('queue.set', { queue: 'parents' })
-  const [{ n }, { lease }] = [
-    call('enqueue', { channel: 'parents', payload: 1 }),
-    call('queue.take', { queue: 'parents' }),
-  ]
-  call('step:add', { queue: 'parents', n, lease, to: 'q', jobs: [{ dedupe: `${n}/parents/a`, payload: 1 }] })
-  const [step] = take()
-  bench.now += 1000
-  call('queue.drop', { queue: 'parents', jobs: [n] })
-  assert.deepEqual(queue.deaths!.unreported, [[step, -1]])
 })
