@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { byNeed, type JudgedQueue, withTroubles } from '../../../services/queues/troubles/list.ts'
+import type { JudgedQueue } from '../../../services/queues/troubles/list.ts'
 import type { QueueView, Trouble } from '../../../services/queues/view.ts'
 import { whyEmpty } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
@@ -31,6 +31,7 @@ export function addList(program: Command): void {
       if (json === true) return printJson(list)
       const none = `there are no queues — ${commandName()} queue set NAME makes one`
       if (list.queues.length === 0) return say(await withClient((client) => whyEmpty(client, 'queues', none)))
+      const { byNeed } = await import('../../../services/queues/troubles/list.ts')
       const head = ['queue', 'waiting', 'delayed', 'leased', 'dead', 'done', 'oldest', 'workers', 'notes']
       printTable(head, list.queues.sort(byNeed).map(rowOf))
     })
@@ -52,6 +53,7 @@ export async function readQueues(client: Client, details?: true): Promise<{ queu
 }
 
 export async function readTroubles(client: Client): Promise<{ queues: JudgedQueue[]; stale?: true }> {
+  const { withTroubles } = await import('../../../services/queues/troubles/list.ts')
   const list = await readQueues(client, true)
   return { ...list, queues: list.queues.map((view) => withTroubles(view, list.stale === true, Date.now())) }
 }
