@@ -47,27 +47,29 @@ async function open({ address, node, from, onEntry, onFailure, signal }: Reading
   // Until the channel is set up, its errors reject the call that has caused them.
   channel.on('error', () => {})
   await channel.assertQueue(LOG_NAME, { durable: true, arguments: { 'x-queue-type': 'stream' } })
-  await channel.prefetch(PREFETCH)
 
   const offsetOf = countFrom(from)
-  const consume = (start: number | 'last'): Promise<unknown> => {
+  const consume = async (start: number | 'last'): Promise<void> => {
+    // On a channel that has read the stream already, RabbitMQ may deliver to a consumer that amqplib does not know.
+    const reader = await connection.createChannel()
+    reader.on('error', () => {})
+    await reader.prefetch(PREFETCH)
     let isWanted: boolean | undefined
     const take = (message: ConsumeMessage | null): void => {
-      if (signal.aborted) return
-      // An unwanted entry is acknowledged too, or RabbitMQ would close the channel after its `consumer_timeout`.
-      if (message !== null) channel.ack(message)
-      if (isWanted === false) return
+      if (signal.aborted || isWanted === false) return
       if (message === null) return onFailure(new Error('it has cancelled the reading of the stream'))
+      reader.ack(message)
       const cursor = Number(message.properties.headers?.['x-stream-offset'])
       isWanted ??= start !== 'last' || cursor <= from.cursor
       if (isWanted) onEntry({ offset: offsetOf(cursor), cursor, bytes: message.content })
       else
-        channel
-          .cancel(message.fields.consumerTag)
+        reader
+          .close()
           .then(() => consume(from.cursor))
           .catch(onFailure)
     }
-    return channel.consume(LOG_NAME, take, { arguments: { 'x-stream-offset': start } })
+    await reader.consume(LOG_NAME, take, { arguments: { 'x-stream-offset': start } })
+    reader.on('error', onFailure)
   }
   // A reader that asks for an offset beyond the end gets nothing, so it would not notice that entries are gone. Reading
   // therefore begins at the end, and goes back to `from` if that is earlier.
