@@ -281,6 +281,27 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await shows(page, '[aria-label*=JOAO] tr', `dead refused${body}`)
     })
 
+    test('a dead job is not dropped if somebody retries it while the question is open', async (t) => {
+      const queue = 'revived'
+      t.after(() => client.call('queue.delete', { queue }))
+      await client.call('queue.set', { queue, lease_ms: HOUR_MS })
+      const { n } = await client.call('enqueue', { channel: queue, payload: 1 })
+      for (const [view, button] of [
+        ['?state=dead', /^Drop these jobs$/],
+        [`/${n}`, /^Drop$/],
+      ] as const) {
+        const failed = [{ n, error: 'no', final: true }]
+        await client.call('queue.finish', { queue, lease: await leaseOf(queue), failed })
+        const page = await openConsole(t, browser, cluster, `queues/${queue}${view}`)
+        await shows(page, 'button', /^Retry( these jobs)?$/)
+        await press(page, button)
+        await client.call('queue.retry', { queue, jobs: [n] })
+        await answer(page, 'Drop')
+        await shows(page, 'output', 'has not stayed dead')
+        assert.equal((await viewOf(queue)).waiting, 1)
+      }
+    })
+
     test('jobs are added and dropped, and a queue is paused and purged, with a question before a loss', async (t) => {
       const queue = 'actions'
       await client.call('queue.set', { queue })

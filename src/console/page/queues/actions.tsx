@@ -45,6 +45,12 @@ export const dropOf = (queue: string, jobs: number[], label: string): Action => 
   },
 })
 
+/** Somebody else may retry a job while the page shows it as dead. It need only be dead now, so any position will do. */
+export const ifStillDead = (action: Action): Action => ({
+  ...action,
+  params: { ...action.params, dead_since: Number.MAX_SAFE_INTEGER },
+})
+
 export function Actions({ actions, children }: { actions: Action[]; children?: ComponentChildren }) {
   const { buttonOf, report } = useActions()
   return (

@@ -8,7 +8,7 @@ import { shownPayload, shownValue } from '../payloads.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
 import { number, t, timeOf } from '../words.ts'
-import { type Action, Actions, dropOf, retryOf } from './actions.tsx'
+import { type Action, Actions, dropOf, ifStillDead, retryOf } from './actions.tsx'
 import { MAX_STEPS, Steps } from './steps.tsx'
 import { isClosed, outlookOf, stateNamed, toneOf } from './words.ts'
 
@@ -50,7 +50,7 @@ const takeBackOf = (queue: string, n: number): Action => ({
 function actionsOf(queue: string, job: ShownJob): Action[] {
   if (isClosed(job)) return []
   const drop = dropOf(queue, [job.n], t('Drop', 'Descartar'))
-  if (job.state === 'dead') return [retryOf(queue, [job.n], t('Retry', 'Repetir')), drop]
+  if (job.state === 'dead') return [retryOf(queue, [job.n], t('Retry', 'Repetir')), drop].map(ifStillDead)
   if (job.state === 'leased') return [takeBackOf(queue, job.n), drop]
   return job.state === 'delayed' ? [retryOf(queue, [job.n], t('Run now', 'Executar agora')), drop] : [drop]
 }

@@ -6,7 +6,7 @@ import { call, olderServer } from '../api.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
 import { linkWithin, param } from '../route.ts'
 import { t } from '../words.ts'
-import { Actions, dropOf, retryOf } from './actions.tsx'
+import { Actions, dropOf, ifStillDead, retryOf } from './actions.tsx'
 import { DeadGroups } from './dead.tsx'
 import { JobTable, type Row } from './job-table.tsx'
 import type { SeenQueue } from './list.ts'
@@ -85,7 +85,7 @@ function Listed({ queue, shown, chosen }: Props) {
   const forDead = [
     retryOf(name, numbers, t('Retry these jobs', 'Repetir estas tarefas')),
     dropOf(name, numbers, t('Drop these jobs', 'Descartar estas tarefas')),
-  ]
+  ].map(ifStillDead)
   return (
     <section class="queue-jobs" aria-label={title}>
       <div class="row">
