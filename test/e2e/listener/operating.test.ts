@@ -214,6 +214,19 @@ test('the console shows the listener, its routes and meta, in both languages', {
   assert.equal((await closed)[0]!.code, 320)
 })
 
+test('doctor names a misspelt key, although other exchanges drop more messages without harm', async (t) => {
+  const connection = await connect(standby.url)
+  t.after(() => connection.close())
+  const channel = await connection.createConfirmChannel()
+  for (const app of 'abcdefg') {
+    await channel.assertExchange(`${app}.pidbox`, 'fanout', { durable: false })
+    for (const key of 'xyz') channel.publish(`${app}.pidbox`, key, Buffer.of())
+  }
+  channel.publish('amq.direct', 'invioces', Buffer.of())
+  await channel.waitForConfirms()
+  await runAndCheck((out) => assert.match(findingsIn(out, 'routes').join(), /invioces/), ['doctor', '--json'])
+})
+
 test('doctor warns of a certificate that expires soon, and names an unusable one', {
   skip: isMissing('openssl'),
 }, async (t) => {

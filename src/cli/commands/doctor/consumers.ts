@@ -1,4 +1,5 @@
 /** The check of `doctor` that names hung AMQP consumers and unroutable messages, which only the listener knows. */
+import { LISTENER_LIMITS } from '../../../amqp/listener/limits.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import type { AmqpConsumer, AmqpUnroutable } from '../../../protocol/console/amqp.ts'
@@ -15,10 +16,19 @@ const CELERY = /^celeryev$|pidbox$/
 
 /** Other checks report a listener that does not answer. */
 export async function checkConsumers(config: Config): Promise<Finding[]> {
-  const report = await readReport(config, { lists: 'consumers,unroutable', limit: String(MOST_NAMED + 1) }).catch(
-    () => null,
-  )
-  return [...judgeConsumers(report?.consumers?.items ?? []), ...judgeRoutes(report?.unroutable?.items ?? [])]
+  // A new mistake has few dropped messages yet, and so is last among the exchanges. One more row stands for "others".
+  const limit = String(LISTENER_LIMITS.countedExchanges + 1)
+  const report = await readReport(config, { lists: 'consumers,unroutable', limit }).catch(() => null)
+  return [
+    ...firstOf(judgeConsumers(report?.consumers?.items ?? []), 'consumers'),
+    ...firstOf(judgeRoutes(report?.unroutable?.items ?? []), 'dropped'),
+  ]
+}
+
+function firstOf(findings: Finding[], command: string): Finding[] {
+  if (findings.length <= MOST_NAMED) return findings
+  const more = warning(findings[0]!.check, 'and more', `${commandName()} amqp ${command} lists all`)
+  return [...findings.slice(0, MOST_NAMED), more]
 }
 
 export const judgeRoutes = (rows: readonly AmqpUnroutable[]): Finding[] =>
@@ -35,8 +45,7 @@ export const judgeRoutes = (rows: readonly AmqpUnroutable[]): Finding[] =>
 export const judgeConsumers = (oldestFirst: readonly AmqpConsumer[]): Finding[] =>
   oldestFirst
     .filter(({ hung }) => hung)
-    .map(({ connection, vhost, queue, native, oldest }, at) => {
-      if (at === MOST_NAMED) return warning('consumers', 'and more', `${commandName()} amqp consumers lists all`)
+    .map(({ connection, vhost, queue, native, oldest }) => {
       const place = `${quote(queue)}${vhost === '/' ? '' : ` in ${quote(vhost)}`}${native === null ? ' (in memory)' : ''}`
       const found = `${describeClient(connection)} has held a message of ${place} for ${spanOf(oldest!.ms)} without an ack`
       return warning('consumers', found, `if it hangs, run ${commandName()} amqp close ${connection.id}`)
