@@ -40,7 +40,17 @@ const IN_OVERVIEW = [
   ...DEPTHS,
   ...STATS.flatMap((path) => path.split('.')),
 ]
+/** The lists whose order is not defined, with the fields that do not depend on a port or an id. */
+const UNORDERED = Object.entries({
+  connections: 'vhost,user,channels,peer_host',
+  consumers: 'queue,ack_required,prefetch_count,channel_details.number,channel_details.user',
+  exchanges: 'name,vhost,type,durable,auto_delete,internal',
+  bindings: 'source,vhost,destination,destination_type,routing_key,arguments',
+}).flatMap(([list, columns]) =>
+  (list === 'connections' ? [''] : ['', '/%2F', '/shop', '/none']).map((vhost) => `${list}${vhost}?columns=${columns}`),
+)
 const PATHS = [
+  ...UNORDERED,
   ...['', '/', '/%2F', '/shop', '/none', '/shop/celery', '/%2F/none', '/%2f/Mail%2F%C3%A9%20+x'].map(
     (path) => `queues${path}?${COLUMNS}`,
   ),
@@ -69,6 +79,8 @@ async function ask(port: number, path: string, user = 'guest'): Promise<string |
   const response = await fetch(`http://127.0.0.1:${port}/api/${path}`, { headers })
   const body = (await response.json()) as Record<string, unknown>
   if (response.ok && path === 'overview') return JSON.parse(JSON.stringify(body, IN_OVERVIEW))
+  if (Array.isArray(body) && UNORDERED.includes(path))
+    return new Set(body.filter(({ name }) => name !== 'amq.rabbitmq.trace'))
   return response.ok ? body : `${response.status} ${body.error ?? body.status}`
 }
 
@@ -89,8 +101,11 @@ test('both management APIs give the same values', { skip: leftToSoak || rabbitIs
   for (const url of [rabbit.url, listener.url].flatMap((base) => [base, `${base}/shop`])) {
     const { channel, send, collect } = await open(t, url)
     await channel.prefetch(2)
+    await channel.assertExchange('inner', 'headers', { durable: false, internal: true })
+    await channel.bindExchange('inner', 'amq.topic', 'mail.#')
     for (const [name, options] of Object.entries(QUEUES)) {
       await channel.assertQueue(name, options)
+      await channel.bindQueue(name, 'inner', '', { 'x-match': 'any', size: 7, urgent: true })
       await send(name, ...name)
       const received = await collect(name, false)
       channel.ack((await received(2))[0]!)

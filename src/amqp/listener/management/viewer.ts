@@ -47,6 +47,12 @@ export class Viewer {
     return name === undefined ? this.listedVhosts.filter((one) => this.mayLookInto(one)) : [this.vhost(name)]
   }
 
+  /** The same among the listed ones. One that is not listed is left out, and not refused. @throws {HttpError} */
+  listedNamed(name: string | undefined): Vhost[] {
+    if (name !== undefined && !this.#vhosts.byName.has(name)) throw notFound()
+    return this.listedVhosts.filter((one) => name === undefined || one.name === name)
+  }
+
   /** Whether it sees the connections of this user. */
   seesUser(user: string): boolean {
     return this.isMonitor || user === this.login.user
