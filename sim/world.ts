@@ -14,6 +14,8 @@ export type World = {
   weather: Weather
   /** True while faults happen; afterwards the cluster must become whole. */
   raging: boolean
+  /** After the faults, messages still overtake each other. If this is set, those on the servers' topic do not. */
+  keepsOrder: boolean
   /** Directed links that are cut: `from>to`. */
   cuts: Set<string>
   /** How often links were cut. */
@@ -40,6 +42,7 @@ export function createWorld(schedule: Schedule, random: Random, weather: Weather
     random,
     weather,
     raging: true,
+    keepsOrder: false,
     cuts: new Set(),
     timesCut: 0,
     muteUntil: 0,

@@ -106,6 +106,8 @@ export function startQueues(cluster: Cluster): QueueRun {
         for (const worker of workers) worker.restart()
       } else if (schedule.now - idle.at >= IDLE_MS && hasRoomInRate()) {
         checkIdle(idle.position)
+        // Servers fetch an event again if it has overtaken another. That can take as long as a lost wake.
+        world.keepsOrder = true
         probe = { at: schedule.now, isMet: false }
         // A parked take follows an `enqueue`, but must be woken for a `publish`, which a moody service may refuse.
         const job = { channel: SECOND.channel, payload: { of: 'probe' } }

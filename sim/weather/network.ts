@@ -9,6 +9,8 @@ import { compute } from './cpu.ts'
  */
 export type Channel = 'topic' | 'direct' | 'request'
 
+/** The longest delay after the faults. */
+const CALM_MS = 3
 const SLOW_REF_MS = [200, 400] as const
 
 /**
@@ -41,7 +43,8 @@ export function carry(
     }
     world.schedule.after(delay, weather.cpu === null ? arrive : () => compute(world, 'message', arrive))
   }
-  if (!world.raging) return arriveAfter(random.between(1, 3))
+  if (world.keepsOrder && channel === 'topic') return arriveAfter(CALM_MS)
+  if (!world.raging) return arriveAfter(random.between(1, CALM_MS))
   if (world.cuts.has(link.name)) return countFault(world, 'message cut off')
   if (random.chance(channel === 'topic' ? weather.topicLoss : weather.directLoss))
     return countFault(world, 'message lost')

@@ -49,6 +49,9 @@ test('so do terms and routes', () => {
 
 test('so do large values, with compactions and erasures', () => check(1, 'calm, queues, cuts, large'))
 
+test('the last job meets a parked take after the servers were starved', () =>
+  check(1677262007, 'starved, queues, priorities'))
+
 test('the same seed gives the same run with queues', () => {
   const options = { profile: 'crashes, queues', rage: 3000, trace: true }
   assert.deepEqual(runSeed(2, options), runSeed(2, options))
