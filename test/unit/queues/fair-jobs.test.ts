@@ -232,19 +232,35 @@ test('below level 16, the new fields wait, and replace leaves them out', () => {
     assert.match(description, /needs level 16/)
 })
 
-test('the stored lines of level 16 give the stored state, also from a snapshot after each', () => {
-  const pathOf = (ending: string) => new URL(`../../../../test/vectors/fair-level-16.${ending}`, import.meta.url)
-  if (process.env.UPDATE) {
-    const { lines, state } = createFairBench(LEVELS.fairJobs)
-    writeFileSync(pathOf('jsonl'), lines.map((line) => `${line.trimEnd()}\n`).join(''))
-    writeFileSync(pathOf('bin'), Buffer.concat(showQueues(state.queues)))
+/** A `retry` and a `drop` that have both `ends` and `dead_since`. */
+function manageExpiredJobs(level: number) {
+  const bench = createBench({}, level)
+  const { call, lines } = bench
+  call('queue.set', { queue: 'alarms' })
+  call('queue.set', { queue: 'q', attempts: 1, dead_to: 'alarms' })
+  for (const service of ['queue.drop', 'queue.retry']) {
+    const { n } = call('enqueue', { channel: 'q', payload: 1 })
+    call('queue.take', { queue: 'q' })
+    bench.now += 60_000
+    call(service, { queue: 'q', jobs: [n], dead_since: lines.length })
   }
-  const bench = createBench({}, LEVELS.fairJobs)
-  for (const line of readFileSync(pathOf('jsonl'), 'utf8').trimEnd().split('\n')) {
-    const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
-    bench.now = time
-    bench.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
-    bench.state.queues = readQueues([Buffer.concat(showQueues(bench.state.queues))])
-  }
-  assert.deepEqual(Buffer.concat(showQueues(bench.state.queues)), readFileSync(pathOf('bin')))
-})
+  return bench
+}
+
+for (const [name, make] of Object.entries({ 'fair-level-16': createFairBench, 'managed-level-16': manageExpiredJobs }))
+  test(`the stored lines of ${name} give the stored state, also from a snapshot after each`, () => {
+    const pathOf = (ending: string) => new URL(`../../../../test/vectors/${name}.${ending}`, import.meta.url)
+    if (process.env.UPDATE) {
+      const { lines, state } = make(LEVELS.fairJobs)
+      writeFileSync(pathOf('jsonl'), lines.map((line) => `${line.trimEnd()}\n`).join(''))
+      writeFileSync(pathOf('bin'), Buffer.concat(showQueues(state.queues)))
+    }
+    const bench = createBench({}, LEVELS.fairJobs)
+    for (const line of readFileSync(pathOf('jsonl'), 'utf8').trimEnd().split('\n')) {
+      const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
+      bench.now = time
+      bench.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
+      bench.state.queues = readQueues([Buffer.concat(showQueues(bench.state.queues))])
+    }
+    assert.deepEqual(Buffer.concat(showQueues(bench.state.queues)), readFileSync(pathOf('bin')))
+  })
