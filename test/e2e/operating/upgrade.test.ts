@@ -82,7 +82,7 @@ async function continueWith(
 
   for (const asked of known.reads) assertSame(await answer(client, asked), asked)
   // A repeated request gets the same answer as then, and has no effect.
-  for (const asked of known.writes) assertSame(await answer(client, asked), asked)
+  for (const asked of known.writes) assertSame(await answer(client, asked), asRepeated(asked))
   for (const asked of known.reads) assertSame(await answer(client, asked), asked)
 
   const writer = startWriter({ ask: retrying(client), user: 'new', channel: 'busy' })
@@ -115,6 +115,10 @@ async function continueWith(
   // The folder is removed by the first hook, so no server may be writing to it by then.
   await cluster.stop()
 }
+
+/** `times` tells of a schedule as it is now, and the fixtures have paused all of theirs. */
+const asRepeated = (asked: Answered): Answered =>
+  isMap(asked.reply) && 'times' in asked.reply ? { ...asked, reply: { ...asked.reply, times: [] } } : asked
 
 /** A later build may add fields to an answer, but must not change any. */
 function assertSame(now: Answered, { service, reply }: Answered): void {

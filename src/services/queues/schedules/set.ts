@@ -155,7 +155,8 @@ function comingTimes({ paused, timing, next, local, last, setAt }: Schedule): nu
 /**
  * @contract schedule.set
  * Send either `cron` or `every_ms`. `times` has the first three times that have no job yet, in ms since 1970, and is
- * empty while the schedule is paused. [Schedules](schedules.md) has the details.
+ * empty while the schedule is paused. A repeated request gets the schedule's current times.
+ * [Schedules](schedules.md) has the details.
  */
 export const setSchedule = orderedService({
   name: 'schedule.set',
