@@ -527,7 +527,9 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     for (const words of [['schedule', 'pause', 'sync'], erase])
       assert.match((await command(...words)).errors, /exists for 2 channels \("east", "west"\)/)
     await command('schedule', 'pause', 'sync', '--channel', 'west')
-    await untilErased(cluster, JSON.parse((await command(...erase, '--channel', 'east')).out).erasure)
+    const { code, out, errors } = await command(...erase, '--channel', 'east')
+    assert.equal(code, 0, errors)
+    await untilErased(cluster, JSON.parse(out).erasure)
     assert.deepEqual(tracesIn(cluster.dataDir, ['to the east']), [])
     assert.deepEqual(
       (await views()).map((one) => [one.channel, one.paused, one.dedupe_until]),
