@@ -1,5 +1,6 @@
 /**
- * `npm run bench:all [-- FOLDER]` measures everything that docs/reference/performance.md shows, and writes its tables and chart.
+ * `npm run bench:all [-- FOLDER]` measures all of docs/reference/performance.md but the console's memory and the
+ * figures from tests, and writes its tables and chart.
  * The results stay in the folder. A part that has its result there already is not measured again.
  */
 import { spawn } from 'node:child_process'
@@ -19,22 +20,30 @@ const BESIDE_PEERS =
 const STEPS: readonly Part[][] = [
   // V8 compiles for about six seconds, and a new cluster is slower until then.
   [bench('peers', `--peers --work ${BESIDE_PEERS} --rounds 3 --seconds 1 --warm-up 6`)],
-  [bench('goals', '--peer rabbitmq --nodes --work goals --rounds 5 --seconds 3 --warm-up 30')],
-  [bench('jobs', '--peers --work jobs,jobs-many,jobs-1,jobs-64k --rounds 5 --seconds 3')],
+  [bench('goals', '--peer rabbitmq --nodes --work goals --rounds 5 --seconds 2 --warm-up 30')],
+  [bench('jobs', '--peer nats,bullmq --work jobs,jobs-1 --rounds 3 --seconds 2 --warm-up 15')],
+  [bench('more-jobs', '--peer rabbitmq --work jobs-many,jobs-64k --rounds 5 --seconds 2 --warm-up 15')],
   // Each of these rounds is long enough to contain a compaction.
   [bench('amqp', '--peer rabbitmq --nodes --work amqp-jobs --rounds 5 --seconds 10')],
   [bench('large', '--peer rabbitmq --work large --rounds 5 --seconds 2 --warm-up 10')],
   [bench('amqp-steady', '--work amqp-steady')],
+  [bench('amqp-many', '--work amqp-many --rounds 3 --seconds 5 --warm-up 15')],
   [bench('queues', '--work publish-queue,pipeline --rounds 3 --seconds 1')],
   [bench('retention', '--work retention --history 10 --rounds 2')],
   [bench('failover', '--peers --work failover --rounds 2'), bench('idle', '--work idle --rounds 1')],
   [bench('schedules', '--work idle-schedules --rounds 1')],
   [bench('catch-up', '--history 1 --work catch-up --rounds 1')],
+  // The page's table is from the later of these two.
+  [bench('urgent', '--work backlog-urgent --history 10')],
   [bench('backlog', `--work backlog --history 1 --rounds 2 ${SHORT}`)],
   [bench('engines', `--engines --work publish,publish-1 --rounds 2 ${SHORT}`)],
   [bench('nodes-idle', '--nodes --work idle,memory --rounds 1')],
   [bench('nodes-load', '--nodes --work publish,kill --rounds 6 --seconds 3')],
   [bench('nodes-start', '--nodes --servers 1 --work start --rounds 5')],
+  [bench('temporary', '--work start-temporary --rounds 10')],
+  [['fairness.txt', 'fairness.js', '']],
+  [['steps.txt', 'steps.js', '']],
+  [['expiry.txt', 'expiry.js', '']],
   [['state.txt', 'state.js', '']],
   [['console-speed.txt', 'console.js', 'speed 1']],
   [['console-load.txt', 'console.js', 'load 3']],

@@ -2,14 +2,17 @@
  * What the console costs:
  *   npm run bench:console -- speed [rounds]            publishes per second: unwatched, with a reader of /live, with a browser
  *   npm run bench:console -- memory [minutes] [rate]   the memory of the page and the console, at `rate` publishes per second
+ *   npm run bench:console -- day [minutes]             the memory of the console with a day of 1,000 busy queues
  *   npm run bench:console -- load [rounds]             how soon the page shows the servers, compared with an empty page
  */
+
 import { get } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../src/client/client.ts'
 import { consoleUrl, hasNoBrowser, startBrowser } from '../test/support/clients/browser.ts'
 import { startCluster } from '../test/support/cluster/cluster.ts'
 import { residentOf } from '../test/support/memory.ts'
+import { measureDay } from './console-day.ts'
 import { cpuSeconds } from './cpu.ts'
 import { spreadOf } from './statistics.ts'
 
@@ -23,6 +26,7 @@ const MESSAGE = { user: 'bench', channel: 'bench', message: 'x'.repeat(100) }
 const MEASUREMENTS = new Map<string, (...numbers: number[]) => Promise<void>>([
   ['speed', measureSpeed],
   ['memory', measureMemory],
+  ['day', (minutes) => measureDay(cluster, client, page, minutes)],
   ['load', measureLoad],
 ])
 
@@ -30,7 +34,7 @@ const [what = '', ...numbers] = process.argv.slice(2)
 const isUnderstood = MEASUREMENTS.has(what) && numbers.every((text) => /^[1-9]\d*$/.test(text))
 const problem = isUnderstood
   ? hasNoBrowser()
-  : 'give "speed [rounds]", "load [rounds]" or "memory [minutes] [publishes per second]"'
+  : 'give "speed [rounds]", "load [rounds]", "day [minutes]" or "memory [minutes] [publishes per second]"'
 if (problem !== false) {
   console.error(problem)
   process.exit(2)
