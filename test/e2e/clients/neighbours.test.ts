@@ -1,4 +1,4 @@
-/** Compasso beside real programs of others: a browser, Python, etcd and RabbitMQ. */
+/** Compasso beside real programs of others: a browser, Python and etcd. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,22 +7,18 @@ import { type Client, connect } from '../../../src/client/client.ts'
 import { readLogUrl } from '../../../src/platform/config/log-url.ts'
 import { openEtcd } from '../../../src/server/log-engine/drivers/etcd.ts'
 import type { Reading } from '../../../src/server/log-engine/drivers/log.ts'
-import { openStream } from '../../../src/server/log-engine/drivers/stream.ts'
 import { endProcess, startProcess } from '../../support/child.ts'
 import { consoleUrl, hasNoBrowser, openConsole, startBrowser } from '../../support/clients/browser.ts'
 import { runExample } from '../../support/clients/python.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { freePorts } from '../../support/cluster/ports.ts'
-import { rabbitIsMissing, startRabbit } from '../../support/cluster/rabbitmq.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { pythonIsMissing } from '../processes/broker-harness.ts'
 
-/** Reads a log from its beginning into `cursors`. */
-function readingOf(url: string, signal: AbortSignal, cursors: number[] = []): Reading {
+function readingOf(url: string, signal: AbortSignal): Reading {
   const address = readLogUrl(url)
-  const onEntry: Reading['onEntry'] = ({ cursor }) => void cursors.push(cursor)
-  return { address, node: address.nodes[0]!, from: { offset: 0, cursor: 0 }, onEntry, onFailure: () => {}, signal }
+  return { address, node: address.nodes[0]!, from: { offset: 0, cursor: 0 }, onEntry() {}, onFailure() {}, signal }
 }
 
 describe('compatibility with other programs', { concurrency: true }, () => {
@@ -91,32 +87,5 @@ describe('compatibility with other programs', { concurrency: true }, () => {
     etcd = startProcess(['etcd', '--config-file', join(folder, 'etcd.yml')], { PATH: process.env.PATH })
     await waitFor(() => fetch(`${url}/version`).catch(() => null), 'etcd to listen', 60_000)
     await assert.rejects(openEtcd(readingOf(`etcd://127.0.0.1:${port}`, ending.signal)), /enable-grpc-gateway: true/)
-  })
-
-  test('a reader that goes back in a stream leaves nothing unacknowledged', { skip: rabbitIsMissing() }, async (t) => {
-    const rabbit = await startRabbit()
-    const ending = new AbortController()
-    t.after(() => {
-      ending.abort()
-      return rabbit.stop()
-    })
-    const written: number[] = []
-    const log = await openStream(readingOf(rabbit.url, ending.signal, written))
-    // One at a time, so that each entry is a chunk of its own, and the last chunk does not begin with the first entry.
-    for (let count = 1; count <= 3; count++) {
-      log.append(Buffer.from('entry'))
-      await waitFor(() => written.length === count, 'the entry to be read back')
-    }
-    const read: number[] = []
-    await openStream(readingOf(rabbit.url, ending.signal, read))
-    await waitFor(() => read.length === 3, 'the second reader to have all entries')
-    assert.deepEqual(read, written)
-    const unacknowledged = () =>
-      rabbit.nodes[0]!.control('list_channels', '--no-table-headers', 'messages_unacknowledged')
-    await waitFor(
-      async () => (await unacknowledged()) === '0\n0\n',
-      'both channels to have acknowledged everything',
-      60_000,
-    )
   })
 })

@@ -32,6 +32,13 @@ test('a reader catches up while entries are appended', { skip: rabbitIsMissing()
     await waitFor(() => read.length >= written.length || failures.length > 0, 'all entries', 30_000, 5)
     assert.deepEqual(failures, [])
     assert.deepEqual(read, written)
-    closing.abort()
+    if (round === 0 || round === ROUNDS - 1) t.after(() => closing.abort())
+    else closing.abort()
   }
+
+  await t.test('it leaves nothing unacknowledged, whether or not it has gone back', async () => {
+    const counts = () => rabbit.nodes[0]!.control('list_channels', '--no-table-headers', 'messages_unacknowledged')
+    // The first and the last connection each have a channel that appends, and one that reads.
+    await waitFor(async () => (await counts()) === '0\n'.repeat(4), 'all channels to have acknowledged', 60_000)
+  })
 })
