@@ -127,7 +127,8 @@ virtualTest(
         JSON.parse((await askManagement(listener, `/api/${list}`, login)).text).length
       assert.deepEqual([await count('ana:p'), await count('root:p')], [each, 2 * each], list)
     }
-    assert.equal((await askManagement(listener, '/api/consumers/%2F', 'ana:p')).status, 401)
+    assert.equal((await askManagement(listener, '/api/consumers/%2F', 'ana:p')).text, '[]')
+    assert.equal((await askManagement(listener, '/api/bindings/%2F', 'ana:p')).status, 401)
     assert.match(
       (await inspect(listener, { vhost: 'shop' })).bindings!.items.map((row) => row.native).join(),
       /^amqp\.shop\/q~\w+$/,
