@@ -42,17 +42,18 @@ async function open({ address, node, from, onEntry, onFailure, signal }: Reading
   })
   connection.on('error', onFailure).on('close', () => onFailure(new Error('it has closed the connection')))
   connection.on('blocked', (reason) => onFailure(new Error(`it takes no messages: ${reason}`)))
+  // A channel's error also rejects the call that has caused it. That must come first, because `openStream` explains it.
+  const onChannelError = (error: Error): void => void setImmediate(onFailure, error)
   // RabbitMQ passes unconfirmed messages on to a stream's new leader.
   const channel = await connection.createConfirmChannel()
-  // Until the channel is set up, its errors reject the call that has caused them.
-  channel.on('error', () => {})
+  channel.on('error', onChannelError)
   await channel.assertQueue(LOG_NAME, { durable: true, arguments: { 'x-queue-type': 'stream' } })
 
   const offsetOf = countFrom(from)
   const consume = async (start: number | 'last'): Promise<void> => {
     // On a channel that has read the stream already, RabbitMQ may deliver to a consumer that amqplib does not know.
     const reader = await connection.createChannel()
-    reader.on('error', () => {})
+    reader.on('error', onChannelError)
     await reader.prefetch(PREFETCH)
     let isWanted: boolean | undefined
     const take = (message: ConsumeMessage | null): void => {
@@ -69,12 +70,10 @@ async function open({ address, node, from, onEntry, onFailure, signal }: Reading
           .catch(onFailure)
     }
     await reader.consume(LOG_NAME, take, { arguments: { 'x-stream-offset': start } })
-    reader.on('error', onFailure)
   }
   // A reader that asks for an offset beyond the end gets nothing, so it would not notice that entries are gone. Reading
   // therefore begins at the end, and goes back to `from` if that is earlier.
   await consume('last')
-  channel.on('error', onFailure)
   return { append: (record) => void channel.sendToQueue(LOG_NAME, record, { persistent: true }) }
 }
 
