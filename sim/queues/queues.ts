@@ -26,8 +26,10 @@ const PRODUCERS = 2
 const LISTENERS = ['a', 'b']
 /** A broker asks again for its parked requests within this time. */
 const IDLE_MS = 1000
-/** Q11 allows a second, because a wake may be lost. Here none is. */
-const MEET_MS = 400
+/** Q11 allows a second, because a wake may be lost. */
+const MEET_MS = 1000
+/** No wake is lost here, so this is enough unless servers must fetch an event that has overtaken another. */
+const MEET_IN_ORDER_MS = 400
 
 export type QueueRun = {
   receive(identity: string, body: Uint8Array): boolean
@@ -63,7 +65,7 @@ export function startQueues(cluster: Cluster): QueueRun {
   const meet = (): void => {
     if (probe === null || probe.isMet) return
     probe.isMet = true
-    if (schedule.now - probe.at > MEET_MS)
+    if (schedule.now - probe.at > (world.keepsOrder ? MEET_IN_ORDER_MS : MEET_MS))
       check.fail(`Q11: a job met a parked take after ${schedule.now - probe.at} ms`)
   }
   const workers = WORKERS.map(({ queue }) => startWorker(world, callers, queue, meet, hasPriorities))
@@ -106,13 +108,12 @@ export function startQueues(cluster: Cluster): QueueRun {
         for (const worker of workers) worker.restart()
       } else if (schedule.now - idle.at >= IDLE_MS && hasRoomInRate()) {
         checkIdle(idle.position)
-        // Servers fetch an event again if it has overtaken another. That can take as long as a lost wake.
-        world.keepsOrder = true
         probe = { at: schedule.now, isMet: false }
         // A parked take follows an `enqueue`, but must be woken for a `publish`, which a moody service may refuse.
         const job = { channel: SECOND.channel, payload: { of: 'probe' } }
         if (world.weather.moods > 0 || world.random.chance(0.5)) prober.call('enqueue', job, () => {})
         else prober.call('publish', { ...job, user: 'prober' }, () => {})
+        world.keepsOrder = world.random.chance(0.5)
       }
       return isStopped
     },
