@@ -77,7 +77,7 @@ export function listConnections(request: Request): Promise<Body> {
 export function listConsumers(request: Request, name?: string): Promise<Body> {
   const { viewer, clients } = request
   // As in RabbitMQ, a monitor sees the consumers of all virtual hosts.
-  const vhosts = new Set(viewer.listedNamed(name).map((vhost) => vhost.name))
+  const vhosts = new Set(viewer.listedVhostsNamed(name).map((vhost) => vhost.name))
   const isShown = ({ kind, vhost, queue, connection }: AmqpConsumer): boolean =>
     kind === 'consumer' && vhosts.has(vhost) && viewer.sees({ name: queue }) && viewer.seesUser(connection.user)
   return list(request, CONSUMER, () => [...consumerRows(clients)].filter(isShown))

@@ -47,8 +47,8 @@ export class Viewer {
     return name === undefined ? this.listedVhosts.filter((one) => this.mayLookInto(one)) : [this.vhost(name)]
   }
 
-  /** The same among the listed ones. One that is not listed is left out, and not refused. @throws {HttpError} */
-  listedNamed(name: string | undefined): Vhost[] {
+  /** The listed virtual hosts with this name, or all of them. @throws {HttpError} if the name is unknown */
+  listedVhostsNamed(name: string | undefined): Vhost[] {
     if (name !== undefined && !this.#vhosts.byName.has(name)) throw notFound()
     return this.listedVhosts.filter((one) => name === undefined || one.name === name)
   }
