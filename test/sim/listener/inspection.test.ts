@@ -58,7 +58,8 @@ virtualTest('doctor names a routing key that has lately matched nothing', {}, as
   channel.publish('amq.topic', 'order.craeted', Buffer.from(''))
   await channel.checkExchange('amq.topic')
   const row = (await inspect(cluster.active!, {})).unroutable!.items[0]!
-  assert.match(judgeRoutes([row])[0]!.found, /"amq.topic".*"order.craeted"/)
+  const noisy = { ...row, exchange: 'noisy', dropped: 1000 }
+  assert.match(judgeRoutes([noisy, row])[0]!.found, /"amq.topic".*"order.craeted"/)
   for (const harmless of [{ dropped: 0 }, { last_ms: 300_000 }, { exchange: 'celeryev' }])
     assert.deepEqual(judgeRoutes([{ ...row, ...harmless }]), [])
 })
@@ -105,6 +106,7 @@ const definitions = {
   users: [
     { name: 'root', password: 'p', tags: 'administrator' },
     { name: 'ana', password: 'p', tags: 'management' },
+    { name: 'monitor', password: 'p', tags: 'monitoring' },
   ],
   permissions: [
     ['root', '/'],
@@ -129,6 +131,10 @@ virtualTest(
     }
     assert.equal((await askManagement(listener, '/api/consumers/%2F', 'ana:p')).text, '[]')
     assert.equal((await askManagement(listener, '/api/bindings/%2F', 'ana:p')).status, 401)
+    const askAsMonitor = (path: string) => askManagement(listener, `/api/${path}`, 'monitor:p')
+    assert.equal(JSON.parse((await askAsMonitor('consumers/shop')).text).length, 1)
+    assert.equal((await askAsMonitor('bindings/shop')).status, 401)
+    assert.equal((await askAsMonitor('consumers/none')).status, 404)
     assert.match(
       (await inspect(listener, { vhost: 'shop' })).bindings!.items.map((row) => row.native).join(),
       /^amqp\.shop\/q~\w+$/,

@@ -11,7 +11,7 @@ const TAGS = ['management', 'policymaker', 'monitoring', 'administrator']
 
 export class Viewer {
   readonly login: Login
-  /** Whether it sees the names and totals of all virtual hosts. */
+  /** Whether it sees the names, totals, connections and consumers of all virtual hosts. */
   readonly isMonitor: boolean
   readonly #isAdministrator: boolean
   readonly #vhosts: Vhosts

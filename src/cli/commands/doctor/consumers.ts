@@ -20,20 +20,22 @@ export async function checkConsumers(config: Config): Promise<Finding[]> {
   const limit = String(LISTENER_LIMITS.countedExchanges + 1)
   const report = await readReport(config, { lists: 'consumers,unroutable', limit }).catch(() => null)
   return [
-    ...firstOf(judgeConsumers(report?.consumers?.items ?? []), 'consumers'),
-    ...firstOf(judgeRoutes(report?.unroutable?.items ?? []), 'dropped'),
+    ...firstFew(judgeConsumers(report?.consumers?.items ?? []), 'consumers'),
+    ...firstFew(judgeRoutes(report?.unroutable?.items ?? []), 'dropped'),
   ]
 }
 
-function firstOf(findings: Finding[], command: string): Finding[] {
+function firstFew(findings: Finding[], command: string): Finding[] {
   if (findings.length <= MOST_NAMED) return findings
-  const more = warning(findings[0]!.check, 'and more', `${commandName()} amqp ${command} lists all`)
+  const more = warning(findings[0]!.check, 'and more', `${commandName()} amqp ${command} lists them`)
   return [...findings.slice(0, MOST_NAMED), more]
 }
 
+/** The exchanges with the fewest drops come first, so that those that always drop cannot hide a new mistake. */
 export const judgeRoutes = (rows: readonly AmqpUnroutable[]): Finding[] =>
   rows
     .filter(({ exchange, dropped, last_ms: ms }) => dropped > 0 && ms < RECENT_MS && !CELERY.test(exchange))
+    .sort((one, other) => one.dropped - other.dropped)
     .map(({ exchange, last_key: key, last_ms: ms }) =>
       warning(
         'routes',
