@@ -24,7 +24,7 @@ const schema = z.object({
   dead_since: optional(
     0,
     Number.MAX_SAFE_INTEGER,
-    'from `queue:dead`: the answer is `not_found` unless all jobs have stayed dead since that page',
+    'from `queue:dead`: the answer is `not_found` unless all jobs have stayed dead since that page; with 2^53 - 1, they need only be dead now',
   ),
 })
 
@@ -35,8 +35,7 @@ export const changedAt = (queue: Queue, job: Job): number => Math.max(queue.sinc
 const leasesToReport = (queue: Queue, jobs: readonly Job[], now: number): number[] =>
   jobs.flatMap((job) => (queue.deaths && job.place === LEASED && isDead(queue, job, now) ? job.lease : []))
 
-const notDead = (queue: string): string =>
-  `one of these jobs of queue ${quote(queue)} has not stayed dead since it was counted; nothing was changed`
+const notDead = (queue: string): string => `a job of queue ${quote(queue)} has not stayed dead; nothing was changed`
 
 function notOpen(queue: Queue, n: number): string {
   const job = `job ${n} of queue ${quote(queue.name)}`

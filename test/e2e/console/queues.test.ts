@@ -302,6 +302,30 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       }
     })
 
+    test('Run now leaves a job with the worker that has taken it since the last reading', async (t) => {
+      const queue = 'taken'
+      t.after(() => client.call('queue.delete', { queue }))
+      await client.call('queue.set', { queue, lease_ms: HOUR_MS })
+      const { n } = await client.call('enqueue', { channel: queue, payload: 1, delay_ms: HOUR_MS })
+      const page = await openConsole(t, browser, cluster, `queues/${queue}/${n}`)
+      await shows(page, 'button', 'Run now')
+      let release = (): void => {}
+      const released = new Promise<void>((resolve) => (release = resolve))
+      let isHeld = false
+      await page.route('**/rpc', async (route) => {
+        isHeld ||= route.request().postDataJSON().method === 'queue.job'
+        if (isHeld) await released
+        await route.continue()
+      })
+      await waitFor(() => isHeld, 'the next reading of the job')
+      await client.call('queue.retry', { queue, jobs: [n] })
+      await leaseOf(queue)
+      await press(page, 'Run now')
+      release()
+      await shows(page, 'output', 'is no longer delayed')
+      assert.equal((await viewOf(queue)).leased, 1)
+    })
+
     test('jobs are added and dropped, and a queue is paused and purged, with a question before a loss', async (t) => {
       const queue = 'actions'
       await client.call('queue.set', { queue })

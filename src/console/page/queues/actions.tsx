@@ -12,6 +12,8 @@ export type Action = {
   params: object
   /** For more jobs than one request takes: what each request adds to `params`. */
   parts?: { jobs: number[] }[]
+  /** Throws an `ApiError` if the action no longer fits. */
+  check?(): Promise<void>
   success: string
   isPrimary?: boolean
   /** For an action that cannot be undone. */
@@ -45,7 +47,7 @@ export const dropOf = (queue: string, jobs: number[], label: string): Action => 
   },
 })
 
-/** Somebody else may retry a job while the page shows it as dead. It need only be dead now, so any position will do. */
+/** Somebody else may retry a job while the page shows it as dead. With the highest position, it need only be dead now. */
 export const ifStillDead = (action: Action): Action => ({
   ...action,
   params: { ...action.params, dead_since: Number.MAX_SAFE_INTEGER },
@@ -86,6 +88,7 @@ export function useActions(): { buttonOf(action: Action): ComponentChildren; rep
     try {
       for (const part of action.parts ?? [null]) {
         setOutcome({ tone: 'faint', text: soFar() + t('Waiting for the servers…', 'Esperando os servidores…') })
+        await action.check?.()
         await write(action.service, { ...action.params, ...part })
         count += part?.jobs.length ?? 0
       }

@@ -2,7 +2,7 @@
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import type { Steps as FoundSteps, JobEvent, JobHistory } from '../../../services/queues/reads/job-history.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
-import { call } from '../api.ts'
+import { ApiError, call } from '../api.ts'
 import type { Message } from '../messages/composer.tsx'
 import { shownPayload, shownValue } from '../payloads.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
@@ -47,12 +47,22 @@ const takeBackOf = (queue: string, n: number): Action => ({
   },
 })
 
+const runNowOf = (queue: string, n: number): Action => ({
+  ...retryOf(queue, [n], t('Run now', 'Executar agora')),
+  // The job may have become due since the last reading, and a retry would take it from its worker.
+  async check() {
+    const { state } = await call<JobHistory>('queue.job', { queue, n })
+    if (state !== 'delayed')
+      throw new ApiError('not_found', t(`job ${n} is no longer delayed`, `a tarefa ${n} não está mais adiada`))
+  },
+})
+
 function actionsOf(queue: string, job: ShownJob): Action[] {
   if (isClosed(job)) return []
   const drop = dropOf(queue, [job.n], t('Drop', 'Descartar'))
   if (job.state === 'dead') return [retryOf(queue, [job.n], t('Retry', 'Repetir')), drop].map(ifStillDead)
   if (job.state === 'leased') return [takeBackOf(queue, job.n), drop]
-  return job.state === 'delayed' ? [retryOf(queue, [job.n], t('Run now', 'Executar agora')), drop] : [drop]
+  return job.state === 'delayed' ? [runNowOf(queue, job.n), drop] : [drop]
 }
 
 export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: number }) {

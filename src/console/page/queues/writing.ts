@@ -22,7 +22,7 @@ export function useWriting(): <Result>(service: string, params: object | string)
 export function problemOf(error: ApiError): string {
   if (!isUncertain(error)) return capitalised(error.message)
   return t(
-    `There was no confirmation: ${error.message}. You can try again; it will take effect only once.`,
-    `Não houve confirmação: ${error.message}. Pode tentar de novo; o efeito ocorre só uma vez.`,
+    `There was no confirmation: ${error.message}. You can try again with the same button; it will take effect only once.`,
+    `Não houve confirmação: ${error.message}. Pode tentar de novo com o mesmo botão; o efeito ocorre só uma vez.`,
   )
 }
