@@ -33,7 +33,10 @@ const STEPS: readonly Part[][] = [
   [bench('queues', '--work publish-queue,pipeline --rounds 3 --seconds 1')],
   [bench('retention', '--work retention --history 10 --rounds 2')],
   [bench('failover', '--peers --work failover --rounds 2')],
-  [bench('schedules', '--work idle-schedules --rounds 1'), bench('nodes-idle', '--nodes --work idle,memory --rounds 1')],
+  [
+    bench('schedules', '--work idle-schedules --rounds 1'),
+    bench('nodes-idle', '--nodes --work idle,memory --rounds 1'),
+  ],
   [bench('catch-up', '--history 1 --work catch-up --rounds 1')],
   // The page's table is from the later of these two.
   [bench('urgent', '--work backlog-urgent --history 10')],
