@@ -47,7 +47,7 @@ export const dropOf = (queue: string, jobs: number[], label: string): Action => 
   },
 })
 
-/** Somebody else may retry a job while the page shows it as dead. With the highest position, it need only be dead now. */
+/** Somebody else may retry a job while the page shows it as dead. The highest position means "dead now". */
 export const ifStillDead = (action: Action): Action => ({
   ...action,
   params: { ...action.params, dead_since: Number.MAX_SAFE_INTEGER },
