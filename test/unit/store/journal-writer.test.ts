@@ -17,12 +17,14 @@ function writerTo(path: string) {
 }
 
 for (const bytes of [100, 100_000]) {
-  test(`a write of ${bytes} bytes to a full disk is retried and never reported as durable`, async () => {
+  test(`a write of ${bytes} bytes to a full disk is retried and never reported as durable`, (t) => {
+    // The writer never gives up. A real timer would outlive the test, and write to the next file with this descriptor.
+    t.mock.timers.enable({ apis: ['setTimeout'] })
     const { seen, put, close } = writerTo('/dev/full')
     assert.equal(put(bytes), false)
-    await waitFor(() => seen.full >= 2, 'the journal')
+    t.mock.timers.tick(1000)
     close()
-    assert.deepEqual([seen.done, seen.failures], [0, []])
+    assert.deepEqual([seen.done, seen.full, seen.failures], [0, 2, []])
   })
 
   test(`a failed fsync of ${bytes} bytes ends the writer`, async () => {
