@@ -128,7 +128,7 @@ function noSchemas(): never {
 }
 
 function createApp(logger: Logger, trustedProxy: string | undefined): FastifyInstance {
-  const { headersMs, requestMs, silenceMs, idleMs, connections } = HTTP_LIMITS
+  const { headersMs, requestMs, silenceMs, idleMs, announcedIdleMs, connections } = HTTP_LIMITS
   const app = Fastify({
     logger: false,
     trustProxy: trustedProxy ?? false,
@@ -146,6 +146,8 @@ function createApp(logger: Logger, trustedProxy: string | undefined): FastifyIns
   })
   shareConnections(app.server, connections)
   closeSilent(app.server)
+  const keepAlive = `timeout=${announcedIdleMs / 1000}`
+  app.server.prependListener('request', (_, response) => response.setHeader('keep-alive', keepAlive))
   app.setErrorHandler((error: FastifyError, request, reply) => {
     // A client that closes the connection in the middle of a request causes an error too. That is not a fault of the gateway.
     const isGone = request.raw.destroyed && error.code === 'ECONNRESET'

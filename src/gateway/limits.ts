@@ -75,5 +75,7 @@ export const HTTP_LIMITS = {
    */
   silenceMs: 30_000,
   /** Time for which a connection stays open between requests. */
-  idleMs: 5000,
+  idleMs: 30_000,
+  /** The same, as announced in `Keep-Alive`. It is shorter, because a busy client retires its connections late. */
+  announcedIdleMs: 5000,
 } as const

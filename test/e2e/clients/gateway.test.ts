@@ -6,6 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { readEvents } from '../../support/clients/events.ts'
 import { random } from '../../support/clients/garbage.ts'
@@ -203,6 +204,16 @@ test('200 requests at once, single and in batches, each take effect once and are
   )
   assert.equal(new Set(messages('many')).size, 1200)
   assert.equal(messages('many').length, 1200)
+})
+
+test('a busy client can still use a connection that has been idle for longer than announced', async () => {
+  const response = await post(JSON.stringify(request('sum', [1, 2])))
+  await response.text()
+  assert.equal(response.headers.get('keep-alive'), 'timeout=5')
+  await nextTurn()
+  // A blocked process neither retires its idle connections nor sees them close.
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 7000)
+  assert.equal((await ask(request('sum', [3, 4]))).result!.result, 7)
 })
 
 test('notifications take effect; two requests with the same idempotency key take effect once', async () => {
