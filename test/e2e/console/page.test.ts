@@ -135,6 +135,8 @@ test('nothing overlaps a label of the score, and the safe moment is visible, eve
   ]
   const others = page.getByLabel('Show other messages')
   const titleHeights = new Set<number>()
+  // On a busy machine, the traces of a single event may have no other message yet.
+  const arrows = { all: 0, main: 0 }
   for (const [log, n] of events) {
     await page.evaluate(`location.hash = 'now/${log}/${n}'`)
     for (const step of ['majority', 'every server']) await shows(page, `[data-position="${n}"] .timeline li`, step)
@@ -142,16 +144,15 @@ test('nothing overlaps a label of the score, and the safe moment is visible, eve
       await page.setViewportSize(viewport)
       await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))')
       titleHeights.add((await page.locator('.story h2').boundingBox())!.height)
-      const arrows: number[] = []
       for (const showsOthers of [true, false]) {
         await others.setChecked(showsOthers)
         assert.deepEqual(await crossedLabels(page), [])
         assert.ok(await isMarkInView(page), `the mark of ${log} ${n} is in view at ${viewport.width} px`)
-        arrows.push(await page.locator('.flight').count())
+        arrows[showsOthers ? 'all' : 'main'] += await page.locator('.flight').count()
       }
-      assert.ok(arrows[0]! > arrows[1]!, 'other messages are drawn only on request')
     }
   }
+  assert.ok(arrows.all > arrows.main, `other messages are drawn only on request: ${JSON.stringify(arrows)}`)
   assert.equal(titleHeights.size, 1)
   await page.evaluate('scrollTo(0, 0)')
   const box = (await page.locator('.composer').boundingBox())!

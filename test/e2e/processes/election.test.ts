@@ -86,6 +86,8 @@ for (const signal of ['SIGSTOP', 'SIGKILL'] as const)
     if (signal === 'SIGSTOP') cluster.kill(name, 'SIGCONT')
     else await cluster.back(name, starts)
     let last = others.clocks
+    /** By rank: the latest term in which a server is known to have been corrected. */
+    const correctedIn = new Map<number, number>()
     await waitFor(async () => {
       const clocks = await readClocks(cluster)
       const rest = clocks.filter(({ rank }) => rank !== before.coordinator)
@@ -93,8 +95,10 @@ for (const signal of ['SIGSTOP', 'SIGKILL'] as const)
       for (const { rank, term, now, round } of rest) {
         const earlier = last.find((one) => one.rank === rank)
         // A returning coordinator has not heard of all rounds, and continues from the last one that it knows.
-        const isLater =
-          earlier === undefined || term > earlier.term || (term === earlier.term && round >= earlier.round)
+        // Until its first correction, the others show its term with the last round of the previous one.
+        const isInOrder = correctedIn.get(rank) !== term || round >= (earlier?.round ?? 0)
+        const isLater = term >= (earlier?.term ?? 0) && isInOrder
+        if (term === earlier?.term && round !== earlier.round) correctedIn.set(rank, term)
         assert.ok(
           isLater && now >= (earlier?.now ?? 0),
           `${JSON.stringify(earlier)}, then term ${term}, round ${round}`,
