@@ -135,7 +135,7 @@ test('nothing overlaps a label of the score, and the safe moment is visible, eve
   ]
   const others = page.getByLabel('Show other messages')
   const titleHeights = new Set<number>()
-  // On a busy machine, the traces of a single event may have no other message yet.
+  // A single event may have no other messages, because newer acks replace those that wait (core/writes/late.ts).
   const arrows = { all: 0, main: 0 }
   for (const [log, n] of events) {
     await page.evaluate(`location.hash = 'now/${log}/${n}'`)
@@ -150,6 +150,10 @@ test('nothing overlaps a label of the score, and the safe moment is visible, eve
         assert.ok(await isMarkInView(page), `the mark of ${log} ${n} is in view at ${viewport.width} px`)
         arrows[showsOthers ? 'all' : 'main'] += await page.locator('.flight').count()
       }
+      const acks = await page.locator('.flight.ack title').allTextContents()
+      const receivers = new Set(acks.map((text) => /→ (.+?):/.exec(text)![1]))
+      assert.equal(receivers.size, 1, `only the acks to the maker of ${log} ${n} are drawn: ${acks.join('; ')}`)
+      assert.equal(await page.locator('.flight.dim').count(), 0, `no unrelated message is drawn with ${log} ${n}`)
     }
   }
   assert.ok(arrows.all > arrows.main, `other messages are drawn only on request: ${JSON.stringify(arrows)}`)
