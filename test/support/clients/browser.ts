@@ -10,7 +10,9 @@ const LIMIT_MS = 60_000
 const DESKTOP = { width: 1360, height: 900 }
 const PHONE = { width: 390, height: 844 }
 
-const executablePath = ['chromium', 'chromium-browser', 'google-chrome']
+const BROWSERS = ['chromium', 'chromium-browser', 'google-chrome']
+/** Tests prefer the headless shell, which spends no time on toolbars. Benchmarks measure a whole browser. */
+const executablePath = (process.env.NODE_TEST_CONTEXT ? ['chromium-headless-shell', ...BROWSERS] : BROWSERS)
   .flatMap((name) => (process.env.PATH ?? '').split(delimiter).map((folder) => join(folder, name)))
   .find((path) => existsSync(path))
 
