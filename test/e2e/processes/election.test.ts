@@ -34,7 +34,7 @@ after(async () => {
 
 type Led = { coordinator: number; term: number; clocks: ReadClock[] }
 
-/** Waits until `servers` servers follow one coordinator with one term above `above`, and have been corrected by it. */
+/** Waits until `servers` servers follow one coordinator with one term above `above`, and know their clocks' errors. */
 async function led(servers: number, above: number): Promise<Led> {
   let clocks: ReadClock[] = []
   return await waitFor(
@@ -86,8 +86,6 @@ for (const signal of ['SIGSTOP', 'SIGKILL'] as const)
     if (signal === 'SIGSTOP') cluster.kill(name, 'SIGCONT')
     else await cluster.back(name, starts)
     let last = others.clocks
-    /** By rank: the latest term in which a server is known to have been corrected. */
-    const correctedIn = new Map<number, number>()
     await waitFor(async () => {
       const clocks = await readClocks(cluster)
       const rest = clocks.filter(({ rank }) => rank !== before.coordinator)
@@ -96,9 +94,8 @@ for (const signal of ['SIGSTOP', 'SIGKILL'] as const)
         const earlier = last.find((one) => one.rank === rank)
         // A returning coordinator has not heard of all rounds, and continues from the last one that it knows.
         // Until its first correction, the others show its term with the last round of the previous one.
-        const isInOrder = correctedIn.get(rank) !== term || round >= (earlier?.round ?? 0)
-        const isLater = term >= (earlier?.term ?? 0) && isInOrder
-        if (term === earlier?.term && round !== earlier.round) correctedIn.set(rank, term)
+        const isUnderSuccessor = term === others.term && others.coordinator !== before.coordinator
+        const isLater = earlier === undefined || (term >= earlier.term && (!isUnderSuccessor || round >= earlier.round))
         assert.ok(
           isLater && now >= (earlier?.now ?? 0),
           `${JSON.stringify(earlier)}, then term ${term}, round ${round}`,
