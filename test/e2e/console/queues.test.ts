@@ -173,6 +173,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
   test('Now, Messages and History show the events of queues and of RPC workers', async (t) => {
     const page = await openConsole(t, browser, cluster, `messages/channel/${encodeURIComponent(QUEUE)}`)
     await shows(page, '.conversation code', PAYLOAD)
+    await client.call('queue.set', { queue: 'q209', paused: false })
     await client.call('serve', { name: 'resize', wait_ms: 0 })
     await kill(await take('w4'))
     const lineIn = async (log: string, isWanted: (line: Record<string, unknown>) => boolean) =>
