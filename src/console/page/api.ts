@@ -3,7 +3,7 @@ import type { Reason } from '../../protocol/errors.ts'
 import { parseKeepingPayloads } from './payloads.ts'
 import { t } from './words.ts'
 
-/** A request failed. `code` is the cluster's error code, `http_<status>`, or `unreachable`. */
+/** A request failed. `code` is the cluster's error code, `http_<status>`, `unreachable`, or `stale`. */
 export class ApiError extends Error {
   readonly code: string
   readonly reason: Reason | undefined

@@ -323,8 +323,30 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await leaseOf(queue)
       await press(page, 'Run now')
       release()
-      await shows(page, 'output', 'is no longer delayed')
+      await shows(page, 'output', /is no longer delayed|cannot confirm/)
       assert.equal((await viewOf(queue)).leased, 1)
+    })
+
+    test('Run now makes a delayed job due, unless its check gets a stale answer', async (t) => {
+      const queue = 'early'
+      t.after(() => client.call('queue.delete', { queue }))
+      await client.call('queue.set', { queue })
+      const { n } = await client.call('enqueue', { channel: queue, payload: 1, delay_ms: HOUR_MS })
+      const job = await client.call('queue.job', { queue, n })
+      const page = await openConsole(t, browser, cluster, `queues/${queue}/${n}`)
+      let stale = true
+      await page.route('**/rpc', (route) =>
+        route.request().postDataJSON().method === 'queue.job'
+          ? route.fulfill({ json: { result: { ...job, stale } } })
+          : route.continue(),
+      )
+      await press(page, 'Run now')
+      await shows(page, 'output', /cannot confirm|A new start/)
+      assert.equal((await viewOf(queue)).delayed, 1)
+      stale = false
+      await press(page, 'Run now')
+      await shows(page, 'output', 'A new start')
+      await leaseOf(queue)
     })
 
     test('jobs are added and dropped, and a queue is paused and purged, with a question before a loss', async (t) => {

@@ -51,7 +51,15 @@ const runNowOf = (queue: string, n: number): Action => ({
   ...retryOf(queue, [n], t('Run now', 'Executar agora')),
   // The job may have become due since the last reading, and a retry would take it from its worker.
   async check() {
-    const { state } = await call<JobHistory>('queue.job', { queue, n })
+    const { state, stale } = await call<Answer & JobHistory>('queue.job', { queue, n })
+    if (stale)
+      throw new ApiError(
+        'stale',
+        t(
+          `the servers cannot confirm that job ${n} is still delayed; try again`,
+          `os servidores não conseguem confirmar que a tarefa ${n} continua adiada; tente de novo`,
+        ),
+      )
     if (state !== 'delayed')
       throw new ApiError('not_found', t(`job ${n} is no longer delayed`, `a tarefa ${n} não está mais adiada`))
   },
