@@ -6,7 +6,7 @@ import type { Requests } from '../calls/requests.ts'
 import { CallError } from '../error.ts'
 import type { Client } from '../types.ts'
 import type { Adding } from './adding.ts'
-import { checkOptions, JOB_OPTIONS } from './options.ts'
+import { checkIsNotJob, checkOptions, JOB_OPTIONS } from './options.ts'
 import { type Added, addPart, type Packed, pack, partsOf } from './parts.ts'
 import { readCounts, readJob } from './reading.ts'
 import type { Carrier } from './tracing/carrier.ts'
@@ -103,6 +103,7 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
   }
   const change = async (service: string, numbers: number | readonly number[]): Promise<void> => {
     const jobs = [numbers].flat()
+    for (const job of jobs) checkIsNotJob(job)
     if (jobs.length > 0) await call(service, { queue: name, jobs })
   }
   return {

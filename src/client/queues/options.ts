@@ -31,3 +31,9 @@ export function jobFieldsOf({ key, delayMs, due, dedupe, dedupeUntil, priority, 
   if (meta != null) fields.meta = meta
   return fields
 }
+
+/** Names a common mistake, which would otherwise be reported as an unknown option or a value that cannot be sent. */
+export function checkIsNotJob(given: unknown): void {
+  if (typeof given === 'object' && given !== null && 'n' in given)
+    throw new TypeError("give the job's number, job.n, and not the job itself")
+}

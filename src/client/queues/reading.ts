@@ -2,13 +2,14 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { CallError } from '../error.ts'
 import type { Ask } from './level.ts'
-import { checkOptions } from './options.ts'
+import { checkIsNotJob, checkOptions } from './options.ts'
 import type { JobCounts } from './types.ts'
 
 const isMissingJob = (error: unknown): boolean =>
   error instanceof CallError && ['not_found', 'expired'].includes(error.code) && error.reason !== 'unknown_queue'
 
 export async function readJob(ask: Ask, queue: string, job: number | { dedupe: string }): Promise<Data | undefined> {
+  checkIsNotJob(job)
   if (typeof job === 'object') checkOptions(job, ['dedupe'])
   try {
     const which = typeof job === 'object' ? { dedupe: job.dedupe } : { n: job }

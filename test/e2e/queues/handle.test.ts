@@ -87,6 +87,8 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     const next = await add('closed')
     await waitFor(async () => (await queue.get({ dedupe: 'closed' }))?.n === next.n, 'the newest job with the name')
     assert.deepEqual([next.existed, await queue.get({ dedupe: 'none' })], [false, undefined])
+    for (const method of [queue.get, queue.drop, queue.retry])
+      await assert.rejects(method(next as never), /^TypeError: give the job's number, job\.n, and not the job/)
     await queue.declare({ attempts: 3 })
     const { per_key, dead_to, backoff_ms } = await view(queue.name)
     assert.deepEqual([per_key, dead_to, backoff_ms], [undefined, undefined, 1000])
