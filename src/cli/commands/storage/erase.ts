@@ -135,6 +135,7 @@ const describe = (preview: ErasePreview): string[] => [
   `This erases ${nameOf(preview.subject)}.`,
   ...(preview.found === undefined ? [] : [describeMessage(preview.found)]),
   `${showAmount(preview)} would go, for good.`,
+  'The workflow steps and dead_to reports of an erased job go with it.',
   ...(preview.queues.length === 0 ? [] : [`These queues go too, with all jobs: ${preview.queues.join(', ')}.`]),
   ...describeRoom(preview),
 ]
