@@ -145,12 +145,19 @@ type Keeping = { target: KeepTarget; rule: RetentionPolicy | null; before: Reten
 /**
  * `openJobs` messages would leave `history`, but stay for the workers. `heldBy` has some of the queues that keep further
  * messages which the policy would remove. `resumed` counts the channels whose `keep_ms` would apply in place of the
- * default, and names those with the shortest ages.
+ * default, and names those with the shortest ages. `overridden` does the same for those where the default would apply
+ * in place of `keep_ms`.
  */
 export type KeepPreview = Keeping &
-  Preview & { openJobs: number; heldBy: { channel: string; queue: string }[]; resumed?: Resumed }
+  Preview & {
+    openJobs: number
+    heldBy: { channel: string; queue: string }[]
+    resumed?: AskedLimits
+    overridden?: AskedLimits
+  }
 
-export type Resumed = { count: number; channels: { channel: string; ms: number }[] }
+/** Older servers leave out `bytes`. */
+export type AskedLimits = { count: number; channels: { channel: string; ms: number; bytes?: number }[] }
 
 export type KeepReply = Keeping
 

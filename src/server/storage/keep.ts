@@ -8,7 +8,7 @@ import {
   type RetentionPolicies,
   type RetentionPolicy,
 } from '../../protocol/storage.ts'
-import type { KeepPreview, KeepReply, KeepTarget, Resumed } from '../../protocol/storage-tools.ts'
+import type { AskedLimits, KeepPreview, KeepReply, KeepTarget } from '../../protocol/storage-tools.ts'
 import type { State } from '../../services/index.ts'
 import { keep } from '../../services/storage/keep.ts'
 import { Refused } from '../own-request.ts'
@@ -18,7 +18,7 @@ import { readKeep, type ToolCall } from './requests.ts'
 import { requireOpen, surveyFiles } from './surveys.ts'
 
 const MAX_HELD = 100
-const MAX_RESUMED = 10
+const MAX_NAMED = 10
 const NO_LIMIT: RetentionPolicy = { ms: 0, bytes: 0 }
 
 /** @throws {Refused} */
@@ -49,18 +49,19 @@ export async function answerKeep(
   const heldBy = findHeld(state.queues, alone, found?.channels ?? new Map(), host.context.time.agreed())
   const room = { roomBytes: lines === 0 ? 0 : found!.room, freeBytes: await snapshots.free() }
   const queues = { openJobs: found?.held ?? 0, heldBy: heldBy.slice(0, MAX_HELD) }
-  const resumed = 'default' in target ? findResumed(policies, policy) : null
-  return { target, rule: policy, before, lines, bytes, ...room, ...queues, ...(resumed && { resumed }) }
+  const after = 'default' in target ? { ...policies, default: policy } : policies
+  const [resumed, overridden] = [findOverridden(policies, after), findOverridden(after, policies)]
+  const asked = { ...(resumed && { resumed }), ...(overridden && { overridden }) }
+  return { target, rule: policy, before, lines, bytes, ...room, ...queues, ...asked }
 }
 
-/** The channels whose `keep_ms` the present default outweighs, and another default does not. */
-function findResumed(policies: RetentionPolicies, other: RetentionPolicy | null): Resumed | null {
-  const after = { ...policies, default: other }
+/** The channels whose `keep_ms` the default overrides under `policies`, but not under `others`. */
+function findOverridden(policies: RetentionPolicies, others: RetentionPolicies): AskedLimits | null {
   const channels = [...policies.channels]
-    .filter(([channel]) => followsDefault(policies, channel) && !followsDefault(after, channel))
-    .map(([channel, { ms }]) => ({ channel, ms }))
+    .filter(([channel]) => followsDefault(policies, channel) && !followsDefault(others, channel))
+    .map(([channel, { ms, bytes }]) => ({ channel, ms, bytes }))
     .sort((a, b) => a.ms - b.ms)
-  return channels.length === 0 ? null : { count: channels.length, channels: channels.slice(0, MAX_RESUMED) }
+  return channels.length === 0 ? null : { count: channels.length, channels: channels.slice(0, MAX_NAMED) }
 }
 
 function respelt({ channels, storage }: State, target: KeepTarget): KeepTarget {

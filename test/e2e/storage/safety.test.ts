@@ -108,6 +108,14 @@ test("a stranger who claims a program's name erases only what was written with t
   assert.equal(new Set(jobs.map(({ payload }) => payload)).size, 20)
 })
 
+test('the question about a new default names the channels whose keep_ms it would override', async () => {
+  await client.call('queue.set', { queue: 'drafts', keep_ms: 2 * HOUR_MS })
+  const { out } = await run('keep --default 30d')
+  assert.match(out, /^Channel drafts will follow the default, although a program has asked for 2 hours\.$/m)
+  assert.doesNotMatch((await run('keep --default 1h')).out, /drafts/)
+  await keepAndCut(cluster, { channel: 'drafts', unset: true })
+})
+
 test("a stranger's keep_ms does not undercut the default, and the reply and the log say so", async () => {
   await keepAndCut(cluster, { default: true, ms: YEAR_MS })
   const { keeps } = await asStranger('queue.set', { queue: 'squatter', channel: 'ledger', keep_ms: HOUR_MS })

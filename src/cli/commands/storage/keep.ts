@@ -4,7 +4,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
 import { isLimit, POLICY_FILES, type PolicyFile, type RetentionPolicy } from '../../../protocol/storage.ts'
-import type { KeepPreview, KeepRequest, KeepTarget, Resumed } from '../../../protocol/storage-tools.ts'
+import type { AskedLimits, KeepPreview, KeepRequest, KeepTarget } from '../../../protocol/storage-tools.ts'
 import { misuse } from '../../failure.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
 import { readAge, readSize, showAmount, showPolicy } from './amounts.ts'
@@ -122,12 +122,13 @@ function nameOf(target: KeepTarget): string {
 }
 
 function describe(preview: KeepPreview): string[] {
-  const { target, rule: policy, before, lines, openJobs, heldBy, resumed } = preview
+  const { target, rule: policy, before, lines, openJobs, heldBy, resumed, overridden } = preview
   const what = policy === null && 'channel' in target ? 'follow the default' : `keep ${showPolicy(policy)}`
   const later = isLimit(policy) || resumed !== undefined ? ' yet; later, the oldest lines go for good' : ''
   return [
     `${nameOf(target)} will ${what}${before === null ? '' : ` (until now: ${showPolicy(before)})`}.`,
     ...(resumed === undefined ? [] : describeResumed(resumed)),
+    ...(overridden === undefined ? [] : describeOverridden(overridden)),
     lines === 0 ? `Nothing would go${later}.` : `${showAmount(preview)} would go now, for good.`,
     ...(openJobs > 0 ? [`${count(openJobs, 'open job')} would leave the history, but stay for the workers.`] : []),
     ...heldBy.map(
@@ -137,13 +138,24 @@ function describe(preview: KeepPreview): string[] {
   ]
 }
 
-function describeResumed({ count: all, channels }: Resumed): string[] {
+function describeResumed({ count: all, channels }: AskedLimits): string[] {
   const named = channels.map(
-    ({ channel, ms }) =>
-      `Channel ${channel} will keep ${showPolicy({ ms, bytes: 0 })}, as a program has asked with keep_ms.`,
+    ({ channel, ms, bytes = 0 }) =>
+      `Channel ${channel} will keep ${showPolicy({ ms, bytes })}, as a program has asked with keep_ms.`,
   )
   const more = all - channels.length
   return more === 0 ? named : [...named, `The keep_ms of ${count(more, 'more channel')} will apply too.`]
+}
+
+function describeOverridden({ count: all, channels }: AskedLimits): string[] {
+  const named = channels.map(
+    ({ channel, ms, bytes = 0 }) =>
+      `Channel ${channel} will follow the default, although a program has asked for ${showPolicy({ ms, bytes })}.`,
+  )
+  const more = all - channels.length
+  return more === 0
+    ? named
+    : [...named, `The default will also override the keep_ms of ${count(more, 'more channel')}.`]
 }
 
 async function list({ json }: Consent): Promise<void> {
