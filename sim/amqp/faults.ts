@@ -147,9 +147,10 @@ export async function upgrade(stage: Stage): Promise<void> {
 }
 
 /** A native worker's lease or retry ends by the clock that has set it (docs/reference/queues.md). This saves the wait. */
-export function skipAnHour({ cluster }: Stage): void {
-  for (const { process } of cluster.servers) process.skewMs = HOUR_MS
-  cluster.note('an hour has passed on the servers')
+export function skipAhead({ cluster, furthestJumpMs }: Stage): void {
+  const ms = Math.max(HOUR_MS, furthestJumpMs)
+  for (const { process } of cluster.servers) process.skewMs = ms
+  cluster.note(`${ms} ms have passed on the servers`)
 }
 
 /** Each run has only some kinds of faults, so that the rarer ones meet each other too. */

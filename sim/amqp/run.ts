@@ -5,7 +5,7 @@ import { Violation } from '../checks/violation.ts'
 import type { Random } from '../random.ts'
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts'
 import type { Line } from './cluster/log.ts'
-import { FAULTS, injectFaults, setClockWrong, skipAnHour, upgrade } from './faults.ts'
+import { FAULTS, injectFaults, setClockWrong, skipAhead, upgrade } from './faults.ts'
 import { Ledger } from './ledger/ledger.ts'
 import { LineJudge } from './ledger/lines.ts'
 import { findOutstanding, STUCK_SECONDS, watchProgress } from './ledger/progress.ts'
@@ -204,7 +204,7 @@ async function drain(stage: Stage): Promise<void> {
   const skip = setTimeout(
     () => {
       const { queue, message } = findOutstanding(ledger) ?? {}
-      if (ledger.cases.has('clock is wrong') && (queue?.asked.has('native work') || message?.delay)) skipAnHour(stage)
+      if (ledger.cases.has('clock is wrong') && (queue?.asked.has('native work') || message?.delay)) skipAhead(stage)
     },
     (1000 * DRAIN_SECONDS) / 2,
   )

@@ -43,6 +43,8 @@ export class Stage {
   readonly epilogues: (() => Promise<void>)[] = []
   /** The part of the runs in which a clock is wrong. */
   wrongClocks = 0.3
+  /** The furthest that a program has set the clocks of all servers ahead. */
+  furthestJumpMs = 0
   /** Publishers and faults go on while this is true. */
   isBusy = true
   /** Whether a listener may still work at the level of rules before the newest. */

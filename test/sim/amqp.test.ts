@@ -23,6 +23,9 @@ test('a native lease that a wrong clock has extended ends by that clock', () =>
 
 test('so does the pause before a native retry', () => check(4147, 'amqp workflow+topology'))
 
+test('so do a lease and a delay that began while all clocks were 400 days ahead', () =>
+  check(713732768, 'amqp tenants+schedules, direct'))
+
 test('a queue that is made after a compaction loads its backlog', () => check(3506, 'amqp delays+retries'))
 
 test('a takeover at level 10 costs waiting messages no delivery', () => check(100470, 'amqp backlog+topology, mixed'))

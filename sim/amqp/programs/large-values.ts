@@ -8,7 +8,7 @@ import { LargeValue } from '../../../src/client/large/value.ts'
 import type { Large } from '../../../src/protocol/large.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { askServer } from '../cluster/compaction.ts'
-import { skipAnHour } from '../faults.ts'
+import { skipAhead } from '../faults.ts'
 import { checkValue, LargeLedger, payloadOf, resultOf } from '../ledger/large-values.ts'
 import { fail } from '../ledger/records.ts'
 import type { Program, Stage } from '../stage.ts'
@@ -99,7 +99,7 @@ async function settle(scene: Scene, client: Client): Promise<void> {
     await read(scene, client)
     const left = scene.ledger.jobs.find(({ done, isErased }) => !done && !isErased)
     if (left === undefined) return readAsOlder(scene)
-    if (second === SETTLE_SECONDS / 3 && scene.stage.ledger.cases.has('clock is wrong')) skipAnHour(scene.stage)
+    if (second === SETTLE_SECONDS / 3 && scene.stage.ledger.cases.has('clock is wrong')) skipAhead(scene.stage)
     if (second === SETTLE_SECONDS) fail('stuck', `job ${left.n} of ${queue} is never done`)
   }
 }

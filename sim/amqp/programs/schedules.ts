@@ -64,7 +64,10 @@ function setClocks({ cluster }: Stage, skewMs: number): void {
 }
 
 async function jumpClocks(stage: Stage): Promise<void> {
-  setClocks(stage, stage.random.pick([400 * DAY_MS, 2 * HOUR_MS, -2 * HOUR_MS, -9000 * DAY_MS]))
+  const ms = stage.random.pick([400 * DAY_MS, 2 * HOUR_MS, -2 * HOUR_MS, -9000 * DAY_MS])
+  stage.furthestJumpMs = Math.max(stage.furthestJumpMs, ms)
+  stage.ledger.count('clock is wrong')
+  setClocks(stage, ms)
   await sleep(stage.random.between(500, 6000))
   setClocks(stage, 0)
 }
@@ -101,10 +104,12 @@ export const schedules: Program = async (stage) => {
       await sleep(random.between(1, 5000))
     } while (stage.isBusy)
   })
-  // The rules of other programs allow for only one wrong clock.
+  // The rules for AMQP queues allow for only one wrong clock.
   const jumped = sleep(random.between(3000, 8000)).then(() =>
     ledger.queues.size === 0 ? jumpClocks(stage) : undefined,
   )
+  // The end of the jump would undo another program's `skipAhead`.
+  stage.epilogues.unshift(() => jumped)
   stage.epilogues.push(async () => {
     const goesOn = (): Promise<void> => {
       const from = Date.now()
@@ -112,7 +117,6 @@ export const schedules: Program = async (stage) => {
         [...ticks.jobs.values()].some((due) => due > from && due <= Date.now()),
       )
     }
-    await jumped
     setClocks(stage, 0)
     // A lease ends by the clock that has set it, so the worker begins when no fault can make it lose one.
     own.work({ name: 'w' }, ({ n }) => void handled.add(n))

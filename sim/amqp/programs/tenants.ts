@@ -4,7 +4,7 @@ import { CallError, type Client, JobError } from '../../../src/client/client.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { SIZES } from '../../../src/services/queues/snapshot.ts'
 import { askServer } from '../cluster/compaction.ts'
-import { skipAnHour } from '../faults.ts'
+import { skipAhead } from '../faults.ts'
 import { fail } from '../ledger/records.ts'
 import { TenantLedger } from '../ledger/tenants.ts'
 import type { Program, Stage } from '../stage.ts'
@@ -88,7 +88,7 @@ async function dropWhenDead(ledger: TenantLedger, client: Client, n: number): Pr
 
 /** All jobs end, and all deaths are reported, also that of a job whose crash has left the queue without workers. */
 async function settle(stage: Stage, ledger: TenantLedger, client: Client, workers: AbortController): Promise<void> {
-  if (stage.ledger.cases.has('clock is wrong')) skipAnHour(stage)
+  if (stage.ledger.cases.has('clock is wrong')) skipAhead(stage)
   await client.call('queue.set', { queue, per_key: 2, dead_to: ALARMS })
   await waitForNone(async () => {
     const { entries, sizes } = stage.cluster.servers[0]!.state.queues

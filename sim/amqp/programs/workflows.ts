@@ -6,7 +6,7 @@ import { aborted } from '../../../src/platform/base/waiting.ts'
 import { countLinks } from '../../../src/services/queues/workflows/links.ts'
 import { type Process, running } from '../../virtual/scheduler.ts'
 import { askServer } from '../cluster/compaction.ts'
-import { skipAnHour } from '../faults.ts'
+import { skipAhead } from '../faults.ts'
 import { fail } from '../ledger/records.ts'
 import { type Task, WorkflowLedger } from '../ledger/workflows.ts'
 import type { Program, Stage } from '../stage.ts'
@@ -126,7 +126,7 @@ async function settle({ stage, ledger, waits }: Scene, client: Client): Promise<
     ]
     if (left === undefined) return
     if (second === SETTLE_SECONDS) fail('stuck', `${left} never ends`)
-    if (second === SETTLE_SECONDS / 3 && stage.ledger.cases.has('clock is wrong')) skipAnHour(stage)
+    if (second === SETTLE_SECONDS / 3 && stage.ledger.cases.has('clock is wrong')) skipAhead(stage)
   }
 }
 
