@@ -66,7 +66,8 @@ function setClocks({ cluster }: Stage, skewMs: number): void {
 async function jumpClocks(stage: Stage): Promise<void> {
   const ms = stage.random.pick([400 * DAY_MS, 2 * HOUR_MS, -2 * HOUR_MS, -9000 * DAY_MS])
   stage.furthestJumpMs = Math.max(stage.furthestJumpMs, ms)
-  stage.ledger.count('clock is wrong')
+  // Only a jump ahead extends leases and delays, so only that allows `skipAhead`.
+  if (ms > 0) stage.ledger.count('clock is wrong')
   setClocks(stage, ms)
   await sleep(stage.random.between(500, 6000))
   setClocks(stage, 0)
