@@ -16,14 +16,17 @@ const bench = (name: string, args: string): Part => [`${name}.json`, 'main.js', 
 const SHORT = '--seconds 1 --warm-up 2'
 const BESIDE_PEERS =
   'publish,publish-1,publish-200,sum,sum-alone,sum-1,clients-200,fanout-3,relay-3,publish-16k,publish-64k'
-const IN_SHORT_ROUNDS = GOAL_WORKS.filter((work) => work !== 'amqp-jobs').join(',')
+/** The README compares these workloads across all peers, so they share one run. */
+const HEADLINES = ['jobs', 'jobs-1']
+const OTHER_GOALS = GOAL_WORKS.filter((work) => ![...HEADLINES, 'amqp-jobs'].includes(work))
+const WARM_ROUNDS = '--rounds 5 --seconds 2 --warm-up 30'
 
 /** The parts of a step run at the same time, because they spend most of it waiting. */
 const STEPS: readonly Part[][] = [
   // V8 compiles for about six seconds, and a new cluster is slower until then.
   [bench('peers', `--peers --work ${BESIDE_PEERS} --rounds 3 --seconds 1 --warm-up 6`)],
-  [bench('goals', `--peer rabbitmq --nodes --work ${IN_SHORT_ROUNDS} --rounds 5 --seconds 2 --warm-up 30`)],
-  [bench('jobs', '--peer nats,bullmq --work jobs,jobs-1 --rounds 3 --seconds 2 --warm-up 15')],
+  [bench('goals', `--peer rabbitmq --nodes --work ${OTHER_GOALS.join(',')} ${WARM_ROUNDS}`)],
+  [bench('jobs', `--peer rabbitmq,nats,bullmq --nodes --work ${HEADLINES.join(',')} ${WARM_ROUNDS}`)],
   [bench('more-jobs', '--peer rabbitmq --work jobs-many,jobs-64k --rounds 5 --seconds 2 --warm-up 15')],
   // Each of these rounds is long enough to contain a compaction.
   [bench('amqp', '--peer rabbitmq --nodes --work amqp-jobs --rounds 5 --seconds 10')],

@@ -61,8 +61,14 @@ if (files.length === 0) {
 const results = files.map((file) => JSON.parse(readFileSync(file, 'utf8')) as Results)
 /** The page is about this version, so it leaves out the one of `--against`, which is named after its commit. */
 const ownRows = ({ rows }: Results): Row[] => rows.filter(({ system }) => !/^[0-9a-f]{7,}$/.test(system))
-/** A run with `--engines` gives only the table of engines, one of which has the name of a peer. */
-const runs = results.filter(({ engines, nodes }) => engines !== true && nodes !== true).map(ownRows)
+const hasSeveralPeers = ({ versions = {} }: Results): boolean => Object.keys(versions).length > 1
+/**
+ * A run with `--engines` gives only the table of engines, one of which has the name of a peer. A run with `--nodes` has
+ * its own tables too, but they have no columns for other peers than RabbitMQ.
+ */
+const runs = results
+  .filter((run) => run.engines !== true && (run.nodes !== true || hasSeveralPeers(run)))
+  .map((run) => ownRows(run).filter(({ system }) => system !== 'nodes'))
 const measuredOnEngines = results.filter(({ engines }) => engines === true).map(ownRows)
 
 const usualFor = ({ work }: Row): Setting => ({ ...USUAL, bytes: ownBytesOf(work) ?? USUAL.bytes })
