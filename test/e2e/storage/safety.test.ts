@@ -112,6 +112,7 @@ test('the question about a new default names the channels whose keep_ms it would
   await client.call('queue.set', { queue: 'drafts', keep_ms: 2 * HOUR_MS })
   const { out } = await run('keep --default 30d')
   assert.match(out, /^Channel drafts will follow the default, although a program has asked for 2 hours\.$/m)
+  assert.match(out, /^The default removes no message that is younger than its channel's keep_ms\.$/m)
   assert.doesNotMatch((await run('keep --default 1h')).out, /drafts/)
   await keepAndCut(cluster, { channel: 'drafts', unset: true })
 })

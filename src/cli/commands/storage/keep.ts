@@ -153,9 +153,11 @@ function describeOverridden({ count: all, channels }: AskedLimits): string[] {
       `Channel ${channel} will follow the default, although a program has asked for ${showPolicy({ ms, bytes })}.`,
   )
   const more = all - channels.length
-  return more === 0
-    ? named
-    : [...named, `The default will also override the keep_ms of ${count(more, 'more channel')}.`]
+  return [
+    ...named,
+    ...(more === 0 ? [] : [`The default will also override the keep_ms of ${count(more, 'more channel')}.`]),
+    "The default removes no message that is younger than its channel's keep_ms.",
+  ]
 }
 
 async function list({ json }: Consent): Promise<void> {
