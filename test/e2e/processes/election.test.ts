@@ -86,6 +86,8 @@ for (const signal of ['SIGSTOP', 'SIGKILL'] as const)
     if (signal === 'SIGSTOP') cluster.kill(name, 'SIGCONT')
     else await cluster.back(name, starts)
     let last = others.clocks
+    /** By rank: the latest term in which a server's round has fallen. */
+    const fellIn = new Map<number, number>()
     await waitFor(async () => {
       const clocks = await readClocks(cluster)
       const rest = clocks.filter(({ rank }) => rank !== before.coordinator)
@@ -95,7 +97,10 @@ for (const signal of ['SIGSTOP', 'SIGKILL'] as const)
         // A returning coordinator has not heard of all rounds, and continues from the last one that it knows.
         // Until its first correction, the others show its term with the last round of the previous one.
         const isUnderSuccessor = term === others.term && others.coordinator !== before.coordinator
-        const isLater = earlier === undefined || (term >= earlier.term && (!isUnderSuccessor || round >= earlier.round))
+        const mayFall = !isUnderSuccessor && fellIn.get(rank) !== term
+        const hasFallen = round < (earlier?.round ?? 0)
+        if (hasFallen) fellIn.set(rank, term)
+        const isLater = term >= (earlier?.term ?? 0) && (mayFall || !hasFallen)
         assert.ok(
           isLater && now >= (earlier?.now ?? 0),
           `${JSON.stringify(earlier)}, then term ${term}, round ${round}`,
