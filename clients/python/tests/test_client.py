@@ -209,6 +209,27 @@ class Workers(Case):
         with self.refused("job_dropped"):
             self.result(n)
 
+    def test_a_stop_does_not_give_back_a_running_job_that_has_died_with_its_lease(self) -> None:
+        reports = self.client.queue(f"{self.name}-reports")
+        reports.set()
+        [n] = self.fill(1, attempts=1, lease_ms=1000, dead_to=reports.name)
+        relay, begun, over = self.relay(), threading.Event(), threading.Event()
+        self.addCleanup(over.set)
+
+        def hang(_: Job) -> None:
+            begun.set()
+            over.wait()
+
+        worker = self.connect(relay.url).work(self.name, hang)
+        self.until(begun.is_set)
+        relay.is_down = True
+        relay.disconnect()
+        self.until(lambda: self.payloads(reports.name))
+        relay.is_down = False
+        self.until(lambda: self.log.count(f"has lost the lease of job {n}"))
+        worker.stop(0)
+        self.assertEqual(self.job(n)["state"], "dead")
+
     def test_a_handler_whose_body_cannot_run_is_refused_and_costs_no_attempt(self) -> None:
         async def later(_: Job) -> None: ...
 

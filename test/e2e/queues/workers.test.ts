@@ -1,6 +1,7 @@
 /** `client.work`, `client.result` and long polls, with a real cluster. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type CallError, type Client, connect, type Job, JobError } from '../../../src/client/client.ts'
@@ -251,6 +252,24 @@ test('when the grace of a stop is over, running jobs are aborted and given back'
   await worker.stop(10)
   assert.equal(job!.signal.aborted, true)
   await waitFor(async () => (await jobOf('stuck', n!)).state === 'waiting', 'the job is free')
+})
+
+test('a stop does not give back a running job that has died with its lease', async (t) => {
+  await fill('obituaries', [])
+  const [n] = await fill('blocking', [0], { attempts: 1, lease_ms: 1000, dead_to: 'obituaries' })
+  const isReported = (): boolean =>
+    readFileSync(`${cluster.dataDir}/server-1/publications.jsonl`).includes('obituaries')
+  let job: Job | undefined
+  const worker = workerClient(t).work('blocking', {}, (given) => {
+    job = given
+    // A blocked event loop extends no lease.
+    for (const end = Date.now() + 30_000; !isReported() && Date.now() < end; )
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100)
+    return new Promise(() => {})
+  })
+  await waitFor(() => job?.signal.aborted, 'the worker learns of the loss', 60_000)
+  await worker.stop(0)
+  assert.equal((await jobOf('blocking', n!)).state, 'dead')
 })
 
 test('a missing queue, a missing job and wrong arguments are clear errors', async (t) => {
