@@ -24,7 +24,8 @@ export type Edge = {
   stop(): Promise<void>
 }
 
-const EXIT_MS = 500
+/** How long an ending process waits for the thread, which may be loading modules on a busy machine. */
+const EXIT_MS = 5000
 const AGAIN_MS = 1000
 /** This is what `--max-semi-space-size=16` gives a process. */
 const YOUNG_MB = 48
@@ -65,7 +66,7 @@ export function loadEdge(env: Environment, logger: Logger, events: RoleEvents): 
       .on('exit', onExit)
   const post = (message: ToEdge): void => thread.postMessage(message)
   let thread = load()
-  // Node would end the thread without letting it close its sockets.
+  // Node would end the thread without letting it close its sockets, and zeromq.js would then abort the process.
   process.on('exit', () => {
     post('exit')
     Atomics.wait(hasEnded, 0, 0, EXIT_MS)

@@ -83,6 +83,31 @@ test('a node alone serves all kinds of clients, and outlives a crash of its list
   assert.deepEqual([...roles].sort(), ['broker', 'console', 'listener', 'node', 'proxy', 'ref', 'server-1'])
 })
 
+test('a node that fails while its listener and console are busy ends with code 1, and does not abort', async (t) => {
+  const { nodes, folder, remove } = await planNodes(1)
+  t.after(remove)
+  const node = nodes[0]!
+  const SERVICES_DIR = join(folder, 'services')
+  mkdirSync(SERVICES_DIR)
+  writeFileSync(
+    join(SERVICES_DIR, 'fail.mjs'),
+    `import fs from 'node:fs'
+    import { isMainThread } from 'node:worker_threads'
+    setInterval(() => {
+      if (isMainThread && fs.existsSync('busy')) process.exit(1)
+      if (isMainThread || !fs.existsSync('fail')) return
+      fs.renameSync('fail', 'busy')
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500)
+    }, 50)
+    export const plugin = ({ z, statelessService }) =>
+      ({ services: [statelessService({ name: 'own', summary: 'Answers.', schema: z.object({}), answer: () => ({ data: {} }) })] })`,
+  )
+  const ended = node.start({ SERVICES_DIR })
+  await node.ready()
+  writeFileSync(join(folder, 'fail'), '')
+  assert.equal(await ended, 1, node.log())
+})
+
 test("each node's broker gives publications to its own server, and reads see them on any server", async (t) => {
   const { nodes, remove, start } = await planNodes(3)
   t.after(remove)
