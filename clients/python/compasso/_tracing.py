@@ -133,3 +133,11 @@ def start_attempt(queue: str, item: Data) -> Span | None:
         return Span(tracer, tracer.start("process", "CONSUMER", queue, parent, more))
     except Exception:
         return None
+
+
+def run_outside_traces(hook: Callable[[Any], Any], has_own_task: bool, job: Any) -> Any:
+    """For a worker's hooks, whose spans would otherwise all join the trace in which the worker was started."""
+    tracer = None
+    with suppress(Exception):
+        tracer = _find_tracer()
+    return hook(job) if tracer is None else Span(tracer, tracer.trace.INVALID_SPAN).run(hook, has_own_task, job)

@@ -86,6 +86,21 @@ class Tracing(Case, unittest.IsolatedAsyncioTestCase):
         for path in ("a > send q > process q > a", "b > send q > process q > b > process q2", "process q > plain"):
             self.assertIn(path, self.paths())
 
+    async def test_on_done_does_not_join_the_trace_in_which_the_worker_was_started(self) -> None:
+        async def handle(_: aio.Job) -> None: ...
+
+        async def on_done(*_: object) -> None:
+            with span("outside"):
+                told.set()
+
+        told = asyncio.Event()
+        self.fill(0)
+        with span("start"):
+            async with aio.Client(key=KEY) as client:
+                client.queue(self.name).work(handle, on_done=on_done)
+                await asyncio.wait_for(told.wait(), LIMIT_MS / 1000)
+        self.assertEqual(self.paths(), ["outside", "process q", "start"])
+
     def test_the_meta_of_the_program_wins(self) -> None:
         queue, other = self.queue(), self.queue("2")
         kept: list[Data] = [FOREIGN, {"traceparent": 5}, {"a": "x" * 16_370}, {"a": [1e20] * 744}]

@@ -97,6 +97,20 @@ test('a job with an invalid trace begins a new one, which shows its failure', as
   )
 })
 
+test('onDone and onError do not join the trace in which the worker was started', async (t) => {
+  startSdk(t)
+  const jobs = [1, 2].map((n) => ({ n, attempt: 1, channel: 'q', payload: n, meta: REMOTE }))
+  const takes = [leaseOf(1, { jobs })]
+  const { client } = await connectToFake(t, ({ service }) => (service === 'queue.take' ? (takes.shift() ?? null) : {}))
+  const active = new Map<number, string | undefined>()
+  const note = (_: unknown, { n }: { n: number }) => void active.set(n, trace.getActiveSpan()?.spanContext().spanId)
+  const options = { concurrency: 2, onDone: note, onError: note }
+  const handler: Handler = ({ n }) => assert.equal(n, 1)
+  trace.getTracer('test').startActiveSpan('start-up', () => client.work('q', options, handler))
+  await waitFor(() => active.size === 2, 'both callbacks')
+  assert.deepEqual([...active.values()], [undefined, undefined])
+})
+
 test('follow-ups go without the trace if the cluster may be too old, or if they are too large with it', async (t) => {
   startSdk(t)
   const handler: Handler = (job) => job.send('next', 1)

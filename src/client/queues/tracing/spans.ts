@@ -59,10 +59,15 @@ export function startAttemptSpan(queue: string, { n, attempt, meta }: Job): Span
   return startSpan('process', queue, { [MESSAGE_ID]: String(n), 'compasso.attempt': attempt }, context)
 }
 
-export function runInSpan(span: Span, run: () => unknown): unknown {
+function runIn(context: Context, run: () => unknown): unknown {
   const manager = registry()?.context
-  return manager === undefined ? run() : manager.with(contextOf({ [SPAN_KEY]: span }), run)
+  return manager === undefined ? run() : manager.with(context, run)
 }
+
+export const runInSpan = (span: Span, run: () => unknown): unknown => runIn(contextOf({ [SPAN_KEY]: span }), run)
+
+/** For a worker's callbacks, whose spans would otherwise all join the trace in which the worker was started. */
+export const runOutsideTraces = (run: () => unknown): void => void runIn(contextOf(), run)
 
 /** The trace for a step or follow-up: the span that the handler has made active, or else that of its attempt. */
 export const carrierWithin = (attempt: Span): Carrier | null =>
