@@ -154,6 +154,8 @@ export type KeepPreview = Keeping &
     heldBy: { channel: string; queue: string }[]
     resumed?: AskedLimits
     overridden?: AskedLimits
+    /** The default as it applies to the channel until now, if it does. It then replaces `before`. */
+    followed?: RetentionPolicy
   }
 
 /** Older servers leave out `bytes`. */

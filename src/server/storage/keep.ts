@@ -5,6 +5,7 @@ import {
   createStorage,
   followsDefault,
   hasLimits,
+  policyOf,
   type RetentionPolicies,
   type RetentionPolicy,
 } from '../../protocol/storage.ts'
@@ -52,7 +53,8 @@ export async function answerKeep(
   const after = 'default' in target ? { ...policies, default: policy } : policies
   const [resumed, overridden] = [findOverridden(policies, after), findOverridden(after, policies)]
   const asked = { ...(resumed && { resumed }), ...(overridden && { overridden }) }
-  return { target, rule: policy, before, lines, bytes, ...room, ...queues, ...asked }
+  const followed = 'channel' in target && followsDefault(policies, target.channel) && policyOf(policies, target.channel)
+  return { target, rule: policy, before, lines, bytes, ...room, ...queues, ...asked, ...(followed && { followed }) }
 }
 
 /** The channels whose `keep_ms` the default overrides under `policies`, but not under `others`. */

@@ -8,6 +8,7 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Occasion, Prepared, Service } from '../../protocol/service.ts'
 import {
+  ageOf,
   followsDefault,
   type Keeps,
   mayExpire,
@@ -219,7 +220,7 @@ function keepsOf(state: QueueState, queue: string): Keeps | null {
   const policy = channel === undefined ? null : policyOf(policies, channel)
   if (policy === null) return null
   return {
-    ms: policy.ms === 0 ? 0 : Math.max(policy.ms, policy.leastMs ?? 0),
+    ms: ageOf(policy),
     bytes: policy.bytes,
     by: followsDefault(policies, channel!) ? 'default' : policy.asked ? 'request' : 'operator',
   }

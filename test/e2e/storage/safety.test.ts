@@ -117,6 +117,20 @@ test('the question about a new default names the channels whose keep_ms it would
   await keepAndCut(cluster, { channel: 'drafts', unset: true })
 })
 
+test('keep and storage show the age that applies to a channel under a default', async () => {
+  await client.call('queue.set', { queue: 'acked', keep_ms: DAY_MS, keep_bytes: 1e8 })
+  assert.match(
+    (await run('keep --default 1h')).out,
+    /^Channel acked will keep 1 day, although a program has asked for 1 day, at most 100 MB\.$/m,
+  )
+  await keepAndCut(cluster, { default: true, ms: HOUR_MS })
+  assert.match((await run('keep')).out, /^channel acked +1 day$/m)
+  assert.match((await run('storage --all')).out, /^acked .* 1 day \(default\)$/m)
+  await keepAndCut(cluster, { default: true, ms: 30 * DAY_MS })
+  assert.match((await run('keep acked 7d')).out, /^Channel acked will keep 7 days \(until now: 30 days\)\.$/m)
+  await keepAndCut(cluster, { channel: 'acked', unset: true })
+})
+
 test("a stranger's keep_ms does not undercut the default, and the reply and the log say so", async () => {
   await keepAndCut(cluster, { default: true, ms: YEAR_MS })
   const { keeps } = await asStranger('queue.set', { queue: 'squatter', channel: 'ledger', keep_ms: HOUR_MS })

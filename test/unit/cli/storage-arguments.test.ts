@@ -35,6 +35,8 @@ test('ages and sizes are read with their units', () => {
   ])
   assert.deepEqual([0, 999, 999_600, 1_234_567].map(showBytes), ['0 B', '999 B', '1 MB', '1.23 MB'])
   assert.equal(showPolicy({ ms: 30 * DAY, bytes: 2e9 }), '30 days, at most 2 GB')
+  assert.equal(showPolicy({ ms: DAY, bytes: 2e9, leastMs: 30 * DAY }), '30 days, at most 2 GB')
+  assert.equal(showPolicy({ ms: 0, bytes: 2e9, leastMs: DAY }), 'at most 2 GB')
 })
 
 test('an age or a size that could mean two things is refused with the reason', () => {

@@ -1,6 +1,6 @@
 /** Reads and shows ages and sizes. A policy destroys data, so whatever could mean two things is refused. */
 import { count } from '../../../platform/logger/phrases.ts'
-import { type RetentionPolicy, STORAGE_LIMITS } from '../../../protocol/storage.ts'
+import { ageOf, type RetentionPolicy, STORAGE_LIMITS } from '../../../protocol/storage.ts'
 import type { Amount } from '../../../protocol/storage-tools.ts'
 import { DAY, HOUR, MINUTE, type Refuse, readDuration, splitUnit, YEAR } from '../../arguments/units.ts'
 import { misuse } from '../../failure.ts'
@@ -75,5 +75,6 @@ export function showPolicy(policy: RetentionPolicy | null): string {
   if (policy === null || policy.ms + policy.bytes === 0) return 'everything'
   const size = `at most ${showBytes(policy.bytes)}`
   if (policy.ms === 0) return size
-  return policy.bytes === 0 ? showAge(policy.ms) : `${showAge(policy.ms)}, ${size}`
+  const age = showAge(ageOf(policy))
+  return policy.bytes === 0 ? age : `${age}, ${size}`
 }

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
-import { isLimit, POLICY_FILES, type PolicyFile, type RetentionPolicy } from '../../../protocol/storage.ts'
+import { ageOf, isLimit, POLICY_FILES, type PolicyFile, type RetentionPolicy } from '../../../protocol/storage.ts'
 import type { AskedLimits, KeepPreview, KeepRequest, KeepTarget } from '../../../protocol/storage-tools.ts'
 import { misuse } from '../../failure.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
@@ -122,13 +122,14 @@ function nameOf(target: KeepTarget): string {
 }
 
 function describe(preview: KeepPreview): string[] {
-  const { target, rule: policy, before, lines, openJobs, heldBy, resumed, overridden } = preview
+  const { target, rule: policy, lines, openJobs, heldBy, resumed, overridden } = preview
+  const before = preview.followed ?? preview.before
   const what = policy === null && 'channel' in target ? 'follow the default' : `keep ${showPolicy(policy)}`
   const later = isLimit(policy) || resumed !== undefined ? ' yet; later, the oldest lines go for good' : ''
   return [
     `${nameOf(target)} will ${what}${before === null ? '' : ` (until now: ${showPolicy(before)})`}.`,
     ...(resumed === undefined ? [] : describeResumed(resumed)),
-    ...(overridden === undefined ? [] : describeOverridden(overridden)),
+    ...(overridden === undefined ? [] : describeOverridden(overridden, policy)),
     lines === 0 ? `Nothing would go${later}.` : `${showAmount(preview)} would go now, for good.`,
     ...(openJobs > 0 ? [`${count(openJobs, 'open job')} would leave the history, but stay for the workers.`] : []),
     ...heldBy.map(
@@ -147,11 +148,15 @@ function describeResumed({ count: all, channels }: AskedLimits): string[] {
   return more === 0 ? named : [...named, `The keep_ms of ${count(more, 'more channel')} will apply too.`]
 }
 
-function describeOverridden({ count: all, channels }: AskedLimits): string[] {
-  const named = channels.map(
-    ({ channel, ms, bytes = 0 }) =>
-      `Channel ${channel} will follow the default, although a program has asked for ${showPolicy({ ms, bytes })}.`,
-  )
+/** Whether a channel takes only its size from the default, because its program has asked for a greater age. */
+const outlastsDefault = (policy: RetentionPolicy | null): boolean => policy !== null && ageOf(policy) > policy.ms
+
+function describeOverridden({ count: all, channels }: AskedLimits, policy: RetentionPolicy | null): string[] {
+  const named = channels.map(({ channel, ms, bytes = 0 }) => {
+    const applied = policy && { ...policy, leastMs: ms }
+    const what = outlastsDefault(applied) ? `keep ${showPolicy(applied)}` : 'follow the default'
+    return `Channel ${channel} will ${what}, although a program has asked for ${showPolicy({ ms, bytes })}.`
+  })
   const more = all - channels.length
   return [
     ...named,
@@ -165,7 +170,9 @@ async function list({ json }: Consent): Promise<void> {
   const report = await servers.ask((to, asking) => askStorage(to, 'storage', { brief: true }, asking))
   const rules: (KeepTarget & RetentionPolicy)[] = [
     ...report.channels
-      .flatMap(({ channel, rule: policy, isDefault }) => (policy === null || isDefault ? [] : { channel, ...policy }))
+      .flatMap(({ channel, rule: policy, isDefault }) =>
+        policy === null || (isDefault && !outlastsDefault(policy)) ? [] : { channel, ...policy, ms: ageOf(policy) },
+      )
       .sort((a, b) => (a.channel < b.channel ? -1 : 1)),
     ...(report.defaultRule === null ? [] : [{ default: true as const, ...report.defaultRule }]),
     ...report.files.flatMap(({ file, rule: policy }) =>

@@ -19,7 +19,8 @@ export function policyNamed(policy: RetentionPolicy | null): string {
   if (!isLimit(policy)) return t('everything', 'tudo')
   const size = `${t('up to', 'até')} ${bytes(policy.bytes)}`
   if (policy.ms === 0) return size
-  return policy.bytes === 0 ? ageNamed(policy.ms) : `${ageNamed(policy.ms)}, ${size}`
+  const age = ageNamed(Math.max(policy.ms, policy.leastMs ?? 0))
+  return policy.bytes === 0 ? age : `${age}, ${size}`
 }
 
 export const kindNamed = (kind: Subject['kind']): string =>
