@@ -144,6 +144,8 @@ class BaseQueue(Generic[Payload, Result]):
     def _get(self, n: int | None, dedupe: str | None) -> Plan[JobStatus | None]:
         if (n is None) == (dedupe is None):
             raise TypeError('get needs either a number or a name, as in get(job.n) or get(dedupe="welcome ana")')
+        if hasattr(n, "n"):
+            raise TypeError("get needs the number of a job, job.n, and not the job itself")
         which: Data = {"n": n} if dedupe is None else {"dedupe": dedupe}
         try:
             reply = yield from self._call("queue.job", {"queue": self.name, **which})

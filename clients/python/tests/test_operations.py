@@ -31,6 +31,7 @@ class Handle(Case):
         self.assertEqual(set(jobs[0] or ()), {"n", "channel", "state", "attempt", "history"})
         self.assertRaisesRegex(TypeError, "either", queue.get)
         self.assertRaisesRegex(TypeError, "number of a job", queue.drop, "12")
+        self.assertRaisesRegex(TypeError, "not the job itself", queue.get, queue.add(0))
         missing = self.client.queue(self.name + "x")
         for read in (missing.counts, lambda: missing.get(first)):
             with self.refused("not_found", "no queue"):
