@@ -1,5 +1,5 @@
 /**
- * test/runner/run.ts loads this into every test file. If a file hangs, or still runs a minute after its last test, this prints
+ * test/runner/job.ts loads this into every test file. If a file hangs, or still runs a minute after its last test, this prints
  * what keeps the process alive. Otherwise the only trace would be "test timed out", up to twenty minutes later.
  */
 import { after } from 'node:test'
@@ -17,10 +17,9 @@ function say(what) {
   process.stderr.write(`${process.argv[1]} ${what}: ${JSON.stringify({ resources, handles })}\n`)
 }
 
-// The test runner and worker threads load this file too, but only the main thread of a test file may report.
+// Worker threads load this file too, but only the main thread of a test file may report.
 if (process.env.NODE_TEST_CONTEXT !== undefined && isMainThread) {
   setTimeout(() => say('hangs'), Number(process.env.TEST_LIMIT_MS) - GRACE_MS).unref()
-  // Node 24 applies the runner's time limit to each test, and would never end a file that hangs outside of one.
   setTimeout(() => process.exit(1), Number(process.env.TEST_LIMIT_MS) + GRACE_MS).unref()
   after(() => {
     const end = () => {

@@ -1,6 +1,7 @@
 /**
  * `npm run sim:mutants` puts each error from mutants.ts into a copy of dist/, and runs the simulator until a check finds
- * the error. `npm run sim:mutants -- TEXT` tries only the mutants whose names contain the text.
+ * the error. `npm run sim:mutants -- TEXT` tries only the mutants whose names contain the text, or those of one
+ * compiled file, such as core/replica.js.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
@@ -36,7 +37,7 @@ async function huntAll(mutants: readonly Mutant[], remembered: CaughtBy): Promis
 }
 
 async function main(filter: string): Promise<number> {
-  const chosen = MUTANTS.filter(({ name }) => name.includes(filter))
+  const chosen = MUTANTS.filter(({ name, file }) => name.includes(filter) || file === filter)
   if (chosen.length === 0) throw new Error(`no mutant's name contains ${JSON.stringify(filter)}`)
   const begun = performance.now()
   const hunts = await huntAll(chosen, readCaughtBy(CAUGHT_BY_FILE))

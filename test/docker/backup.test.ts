@@ -3,12 +3,11 @@ import assert from 'node:assert/strict'
 import { chownSync, mkdirSync, renameSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { leftToSoak } from '../support/soak.ts'
 import { createProject, owner } from './project.ts'
 
 const { dataDir, compose } = await createProject('backup', { BOTS: '0', ACCESS: 'keys' })
 
-test('a backup brings back the data folder and the volume of keys', { skip: leftToSoak }, async () => {
+test('a backup brings back the data folder and the volume of keys', async () => {
   const backup = join(dataDir, '..', 'backup')
   const make = (folder: string): void => {
     mkdirSync(folder)

@@ -4,7 +4,6 @@ import { dirname } from 'node:path'
 import { afterEach, before, test } from 'node:test'
 import { hasNoBrowser, startBrowser } from '../support/clients/browser.ts'
 import { compasso } from '../support/clients/command.ts'
-import { leftToSoak } from '../support/soak.ts'
 import { waitFor } from '../support/wait.ts'
 import { runScript, stepsWith } from './manual.ts'
 import { createProject, MINUTE_MS, owner } from './project.ts'
@@ -12,7 +11,6 @@ import { createProject, MINUTE_MS, owner } from './project.ts'
 /** The image, the container and its volume all have this name. */
 const { name, dataDir, env, compose } = await createProject('container')
 const cwd = dirname(dataDir)
-const skip = leftToSoak
 const VOLUME = `-v ${name}:/data`
 const ROOTS_VOLUME = `-v ${name}:/data:nocopy`
 const CONSOLE = `http://127.0.0.1:${env.HTTP_HOST_PORT}`
@@ -87,7 +85,7 @@ for (const [what, options, uid] of [
   ['a folder that Docker makes as root', `-v ${cwd}/missing:/data`, 1000],
 ] as const)
   test(`it keeps a message through a kill with ${what}`, {
-    skip: skip || (process.getuid!() !== 0 && 'this needs root'),
+    skip: process.getuid!() !== 0 && 'this needs root',
   }, async () => {
     await start(options)
     assert.equal(await user(), uid)
@@ -98,7 +96,7 @@ for (const [what, options, uid] of [
     assert.match(await inside('compasso status'), /server-1/)
   })
 
-test('it works without a volume, and a browser shows its console', { skip: skip || hasNoBrowser() }, async (t) => {
+test('it works without a volume, and a browser shows its console', { skip: hasNoBrowser() }, async (t) => {
   await start('')
   assert.equal(await user(), 1000)
   await publish()
@@ -109,13 +107,13 @@ test('it works without a volume, and a browser shows its console', { skip: skip 
   await page.getByText('orders').first().waitFor()
 })
 
-test('it says why it cannot start', { skip }, async () => {
+test('it says why it cannot start', async () => {
   await assert.rejects(start('--read-only'), /\/data.*read-only/i)
   await shell(`docker rm ${name}`)
   await assert.rejects(start('--cap-drop ALL'), /give it --user 1000:1000/)
 })
 
-test('with peers it requires keys, and is not healthy without them', { skip }, async () => {
+test('with peers it requires keys, and is not healthy without them', async () => {
   const options = '--network none --hostname a -e CLUSTER_SECRET=$(openssl rand -hex 32)'
   await shell(`docker run --detach --name ${name} ${options} ${name} --peers a,b,c`)
   const check = (): Promise<string> => inside('scripts/container/health || echo failed')
@@ -124,7 +122,7 @@ test('with peers it requires keys, and is not healthy without them', { skip }, a
   await stop()
 })
 
-test("the manual's key, password and backup work", { skip }, async () => {
+test("the manual's key, password and backup work", async () => {
   const client = { KEY_FILE: `${cwd}/ana.key`, BROKER_URL: `127.0.0.1:${env.BROKER_HOST_PORT}` }
   await start(`${VOLUME} -e ACCESS=keys`)
   assert.doesNotMatch(await log(), /everybody/)
@@ -138,7 +136,7 @@ test("the manual's key, password and backup work", { skip }, async () => {
 
 const CLUSTER = `${ROOTS_VOLUME} -e BIND_HOST=0.0.0.0 -e ACCESS=open -e AMQP_PORT=5672 -e DATA_DIR=/data`
 
-test('the variables of the command cluster select it, and a node takes over its one server', { skip }, async () => {
+test('the variables of the command cluster select it, and a node takes over its one server', async () => {
   await start(`${CLUSTER} -e REPLICAS=1 -e BOTS=0`)
   assert.match(await log(), /cluster ready/)
   await publish()
@@ -149,7 +147,7 @@ test('the variables of the command cluster select it, and a node takes over its 
   assert.equal(await inside('find /data -user root -not -name .gitignore'), '/data/notes.txt')
 })
 
-test('the data of three servers selects the command cluster, and a node refuses it', { skip }, async () => {
+test('the data of three servers selects the command cluster, and a node refuses it', async () => {
   await start(`${CLUSTER} -e BOTS=0`, 'cluster')
   await publish()
   await stop()

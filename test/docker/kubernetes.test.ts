@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { makeCertificate } from '../support/cluster/certificates.ts'
 import { DEPLOY } from '../support/cluster/hosts.ts'
-import { leftToSoak } from '../support/soak.ts'
 import { waitFor } from '../support/wait.ts'
 import { hasNoKubernetes, type Kubernetes, startKubernetes } from './kube/cluster.ts'
 import type { Progress } from './kube/jobs-main.ts'
@@ -72,7 +71,7 @@ async function startClient(): Promise<void> {
   await kubectl('wait --for condition=Ready --timeout 2m pod/client')
 }
 
-suite('in Kubernetes', { skip: leftToSoak || hasNoKubernetes }, () => {
+suite('in Kubernetes', { skip: hasNoKubernetes }, () => {
   before(async () => {
     await project.compose('build', 'ref')
     cluster = await startKubernetes(project.name)

@@ -5,7 +5,6 @@ import { connect } from '../../src/client/client.ts'
 import { httpGet } from '../../src/platform/net/http.ts'
 import type { LessonState } from '../../src/protocol/console/lab.ts'
 import { labUrl, postLab, useLab } from '../support/clients/lab.ts'
-import { leftToSoak as skip } from '../support/soak.ts'
 import { waitFor } from '../support/wait.ts'
 import { createProject, MINUTE_MS } from './project.ts'
 
@@ -20,7 +19,7 @@ const status = () =>
   httpGet(labUrl(cluster), AbortSignal.timeout(MINUTE_MS)).then((reply) => reply.resume().statusCode, String)
 const consoleAnswers = (code: number) => waitFor(async () => (await status()) === code, `status ${code}`, MINUTE_MS)
 
-before(() => skip || compose('up', '--build', '--detach'))
+before(() => compose('up', '--build', '--detach'))
 
 /** Waits until the lesson needs a prediction, or is over. */
 const lessonRests = (): Promise<LessonState> =>
@@ -35,7 +34,7 @@ const lessonRests = (): Promise<LessonState> =>
   )
 
 // Between them, the lessons kill, pause and cut off servers, set clocks wrong, and heal all of it.
-test('all eleven lessons come to the right result', { skip }, async () => {
+test('all eleven lessons come to the right result', async () => {
   await consoleAnswers(200)
   const outcomes = [
     /^(ana|bento)$/,
@@ -59,9 +58,7 @@ test('all eleven lessons come to the right result', { skip }, async () => {
   assert.notEqual(await docker('inspect', '--format', '{{.RestartCount}}', ...[1, 2, 3].map(server)), '0\n0\n0\n')
 })
 
-test('full disks and slow networks hold up writes, and a kill and a pause end without the console', {
-  skip,
-}, async (t) => {
+test('full disks and slow networks hold up writes, and a kill and a pause end without the console', async (t) => {
   const client = connect({ broker: `tcp://127.0.0.1:${env.BROKER_HOST_PORT}` })
   t.after(() => client.close(0))
   const refusal = (deadlineMs: number) => client.call('login', { user: 'ana' }, { deadlineMs }).then(() => '', String)
@@ -87,7 +84,7 @@ test('full disks and slow networks hold up writes, and a kill and a pause end wi
   assert.ok(Date.now() >= deadUntil, 'the killed server came back before its time')
 })
 
-test('there is no Lab with HTTP_HOSTS', { skip }, async () => {
+test('there is no Lab with HTTP_HOSTS', async () => {
   env.HTTP_HOSTS = 'chat.example.org'
   await compose('up', '--detach', '--no-deps', 'console')
   await consoleAnswers(404)

@@ -8,7 +8,6 @@ import { before, test } from 'node:test'
 import type { Clocks } from '../../src/cli/commands/clocks/read.ts'
 import { LamportChecker, REQUIRED } from '../../src/cli/commands/lamport/check.ts'
 import { readLog } from '../../src/cli/commands/lamport/lamport.ts'
-import { leftToSoak as skip } from '../support/soak.ts'
 import { waitFor } from '../support/wait.ts'
 import { createProject, MINUTE_MS } from './project.ts'
 
@@ -23,9 +22,9 @@ const LEAST = 100
 /** Each look at the logs reads megabytes. */
 const POLL_MS = 3000
 
-before(() => skip || compose('up', '--build', '--detach', '--wait'))
+before(() => compose('up', '--build', '--detach', '--wait'))
 
-test('compasso clocks in a container finds every process; clocks seconds apart come together', { skip }, async () => {
+test('compasso clocks in a container finds every process; clocks seconds apart come together', async () => {
   const read = async (): Promise<Clocks> =>
     JSON.parse(await compose('exec', '-T', 'ref', 'compasso', 'clocks', '--json'))
   let clocks = await read()
@@ -45,7 +44,7 @@ test('compasso clocks in a container finds every process; clocks seconds apart c
   assert.ok(clocks.apartBeforeMs! > 4500, `own clocks ${clocks.apartBeforeMs} ms apart`)
 })
 
-test("Lamport's rule holds for every message between all containers", { skip }, async (t) => {
+test("Lamport's rule holds for every message between all containers", async (t) => {
   const logs = (): Promise<string> => compose('logs', '--no-color')
   const seen = (text: string, link: string): number => text.split(`"link":"${link}","message"`).length / 2
   await waitFor(

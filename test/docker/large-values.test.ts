@@ -3,12 +3,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { sendLargestAtOnce } from '../support/clients/large-senders.ts'
-import { leftToSoak } from '../support/soak.ts'
 import { createProject } from './project.ts'
 
 const { env, docker, compose } = await createProject('large', { BOTS: '0' })
 
-test('50 messages of 16 MiB at once are stored or may be retried', { skip: leftToSoak }, async (t) => {
+test('50 messages of 16 MiB at once are stored or may be retried', async (t) => {
   await compose('up', '--build', '--wait', 'ref', 'broker', 'proxy', 'server')
   const ids = (await compose('ps', '--quiet')).trim().split('\n')
   await docker('update', '--memory-swap', '512m', ...ids)

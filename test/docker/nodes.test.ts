@@ -6,14 +6,13 @@ import { test } from 'node:test'
 import { connect } from '../../src/client/client.ts'
 import { DEPLOY } from '../support/cluster/hosts.ts'
 import { freePorts } from '../support/cluster/ports.ts'
-import { leftToSoak } from '../support/soak.ts'
 import { runScript, stepsWith } from './manual.ts'
 import { createProject, MINUTE_MS } from './project.ts'
 
 const { name, dataDir: cwd, env, compose } = await createProject('nodes')
 const shell = (script: string): Promise<string> => runScript(script, { cwd, env })
 
-test('three nodes keep their jobs through a lost volume, and through a restore', { skip: leftToSoak }, async (t) => {
+test('three nodes keep their jobs through a lost volume, and through a restore', async (t) => {
   await compose('build', 'ref')
   const ports = await freePorts(12)
   const file = readFileSync(join(DEPLOY, 'compose.yml'), 'utf8').replace(

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { ADD_CUSTOMER, orderAndKill } from '../support/clients/orders.ts'
-import { leftToSoak } from '../support/soak.ts'
 import { createProject } from './project.ts'
 
 const { name, env, docker, compose, containers } = await createProject('orders', {
@@ -12,7 +11,7 @@ const { name, env, docker, compose, containers } = await createProject('orders',
 })
 after(() => docker('image', 'rm', '--force', `${name}-orders`).catch(() => {}))
 
-test('an order is shipped once although the container of its worker is killed', { skip: leftToSoak }, async () => {
+test('an order is shipped once although the container of its worker is killed', async () => {
   await compose('up', '--build', '--detach', '--wait')
   assert.equal((await containers('worker')).length, 3)
   const token = await compose('exec', '-T', 'ref', 'compasso', ...ADD_CUSTOMER)

@@ -8,7 +8,6 @@ import { get } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { before, describe, test } from 'node:test'
-import { leftToSoak } from '../support/soak.ts'
 import { waitFor } from '../support/wait.ts'
 import { createProject, MINUTE_MS } from './project.ts'
 
@@ -30,7 +29,7 @@ async function flowerShows(row: string): Promise<void> {
   await waitFor(isShown, () => `Flower to show ${row}; it shows ${page}`, MINUTE_MS, 500)
 }
 
-describe('in place of RabbitMQ', { skip: leftToSoak }, () => {
+describe('in place of RabbitMQ', () => {
   before(() => compose('build', 'ref'))
 
   test("Celery works, Flower shows depths, and RabbitMQ's volume keeps the tasks", async (t) => {

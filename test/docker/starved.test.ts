@@ -6,7 +6,6 @@ import { after, before, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../src/client/client.ts'
 import { areEqual, linesOf, publicFilesIn } from '../support/files.ts'
-import { leftToSoak } from '../support/soak.ts'
 import { waitFor } from '../support/wait.ts'
 import { createProject, MINUTE_MS } from './project.ts'
 
@@ -16,7 +15,7 @@ const CGROUPS = '/sys/fs/cgroup'
 const GROUP = join(CGROUPS, 'cpu', name)
 const PERIOD_US = 100_000
 const canLimit = process.getuid?.() === 0 && existsSync(join(CGROUPS, 'cpu', 'cpu.cfs_quota_us'))
-const skip = leftToSoak || (!canLimit && 'one CPU quota for all containers needs root and cgroups v1')
+const skip = !canLimit && 'one CPU quota for all containers needs root and cgroups v1'
 
 const limitTo = (cores: number | null): void =>
   writeFileSync(join(GROUP, 'cpu.cfs_quota_us'), String(cores === null ? -1 : cores * PERIOD_US))

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { packageRoot } from '../../src/platform/base/version.ts'
-import { leftToSoak } from '../support/soak.ts'
 import { waitFor } from '../support/wait.ts'
 import { runScript, stepsWith } from './manual.ts'
 import { createProject, MINUTE_MS } from './project.ts'
@@ -23,7 +22,7 @@ async function untilReady(): Promise<void> {
   )
 }
 
-suite('under systemd', { skip: leftToSoak }, () => {
+suite('under systemd', () => {
   before(async () => {
     await compose('build', 'ref')
     await shell(`docker build --tag ${name}-host --build-arg IMAGE=${name} - <test/docker/systemd.Dockerfile`)

@@ -1,7 +1,7 @@
 /** Chooses the test files for a change, by their imports. */
 import { spawnSync } from 'node:child_process'
 import { basename, join } from 'node:path'
-import { codeOf, DIST, modulesOf, pathOf, ROOT, suiteOf } from './files.ts'
+import { codeOf, DIST, modulesOf, pathOf, suiteOf } from './files.ts'
 
 /** These read the whole checkout instead of importing it. */
 const ALWAYS: readonly string[] = ['unit/documents', 'unit/imports', 'unit/reference', 'unit/tour']
@@ -9,13 +9,14 @@ const ALWAYS: readonly string[] = ['unit/documents', 'unit/imports', 'unit/refer
 const SAMPLE = 'sim/profiles'
 
 /** The files that differ from a revision, with the new ones. @throws if git does not know the revision */
-export function changedPaths(since: string): string[] {
-  const changed = git('diff', '-z', '--name-only', '--end-of-options', since, '--')
-  return [...changed, ...git('ls-files', '-z', '--others', '--exclude-standard')]
+export function changedPaths(root: string, since: string): string[] {
+  const changed = git(root, 'diff', '-z', '--no-renames', '--name-only', '--end-of-options', since, '--')
+  return [...changed, ...git(root, 'ls-files', '-z', '--others', '--exclude-standard')]
 }
 
-function git(...words: string[]): string[] {
-  const { status, stdout, stderr, error } = spawnSync('git', words, { cwd: ROOT, encoding: 'utf8' })
+/** @returns the parts of its output between zero bytes */
+export function git(root: string, ...words: string[]): string[] {
+  const { status, stdout, stderr, error } = spawnSync('git', words, { cwd: root, encoding: 'utf8' })
   if (status !== 0) throw new Error(`git cannot tell what has changed: ${error?.message ?? stderr.split('\n')[0]}`)
   return stdout.split('\0').filter(Boolean)
 }

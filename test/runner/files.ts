@@ -1,10 +1,14 @@
-/** Finds the compiled test files, and what they import. A test file is named like `unit/core/ref`. */
+/**
+ * Finds the compiled test files, and what they import. A test file is named like `unit/core/ref`. The mutants of one
+ * source file count as a test file too, named like `mutants/core/replica`.
+ */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, sep } from 'node:path'
+import { MUTANTS } from '../../sim/mutants/mutants.ts'
 
 export const ROOT = join(import.meta.dirname, '..', '..', '..')
 export const DIST = join(ROOT, 'dist')
-export const SUITES = ['unit', 'sim', 'e2e', 'docker'] as const
+export const SUITES = ['unit', 'sim', 'e2e', 'docker', 'mutants'] as const
 export type Suite = (typeof SUITES)[number]
 
 const ENDING = '.test.js'
@@ -13,11 +17,14 @@ const MODULE = /['"]((?:\.{1,2}\/)*[\w/-]+\.js)['"]/g
 
 export const pathOf = (name: string): string => join(DIST, 'test', name + ENDING)
 export const suiteOf = (name: string): Suite => name.split('/')[0] as Suite
+/** The compiled file that these mutants change, relative to dist/src. */
+export const mutatedBy = (name: string): string => `${name.slice('mutants/'.length)}.js`
 
 export function testFiles(): string[] {
   const paths = readdirSync(join(DIST, 'test'), { recursive: true, encoding: 'utf8' })
   const names = paths.filter((path) => path.endsWith(ENDING)).map((path) => path.slice(0, -ENDING.length))
-  return names.map((name) => name.replaceAll(sep, '/')).sort()
+  const mutated = new Set(MUTANTS.map(({ file }) => `mutants/${file.replace(/\.js$/, '')}`))
+  return [...names.map((name) => name.replaceAll(sep, '/')), ...mutated].sort()
 }
 
 const modules = new Map<string, { text: string; imports: string[] }>()

@@ -1,85 +1,86 @@
-/** Runs test files with Node's test runner, and lists the slowest. */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
-import { availableParallelism, tmpdir } from 'node:os'
+/** Runs test files and mutants side by side, and prints a line for each. */
+import { spawnSync } from 'node:child_process'
+import { setMaxListeners } from 'node:events'
+import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { NODE_FLAGS } from '../../sim/node-flags.ts'
-import { DIST, ROOT, type Suite, suiteOf } from './files.ts'
-import { alone, type Job, share } from './sharing.ts'
+import { hasBundles } from '../support/programs/paths.ts'
+import { DIST, ROOT, suiteOf } from './files.ts'
+import { countsIn, type Result, runJob, skipsIn } from './job.ts'
+import { needsOf, schedule } from './schedule.ts'
+import { costOfAll, partOf, readTable } from './shards.ts'
+import { alone, share } from './sharing.ts'
 
-/**
- * How many test files run at the same time: one more than there are cores, because tests also wait for disks and timers.
- * An e2e test waits for half of its time, so four fill two cores. Docker tests share one Docker engine.
- */
-const AT_ONCE = { unit: availableParallelism() + 1, sim: availableParallelism() + 1, e2e: 4, docker: 1 }
-/** These files take all the processor that they can get, and would starve the others. They run afterwards. */
-const HEAVY = /^e2e\/(overload\/|clients\/(client-package|many-|gateway-streams)|commands\/bench|faults\/chaos)/
-const HEAVY_AT_ONCE = 2
 /** With this many e2e files, bundling the programs saves more time than it takes. */
-const WORTH_BUNDLING = 15
-const MINUTE_MS = 60_000
-/** The time limit for one test file. Only a file that hangs reaches it. */
-const LIMIT_MS = { unit: 10 * MINUTE_MS, sim: 20 * MINUTE_MS, e2e: 10 * MINUTE_MS, docker: 20 * MINUTE_MS }
-const SLOWEST = 10
-const PRELOADED = [join(ROOT, 'scripts', 'stuck.mjs'), join(import.meta.dirname, 'timed.js')]
+const WORTH_BUNDLING = 5
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 export type RunOptions = {
-  /** Options for `node --test`. */
-  options: readonly string[]
-  leavesToSoak: boolean
+  /** Options for Node's test runner. */
+  options?: readonly string[]
+  onPassed?(name: string): void
 }
 
-/** @returns whether all tests passed */
-export async function runTests(names: readonly string[], { options, leavesToSoak }: RunOptions): Promise<boolean> {
-  const isLong = names.filter((name) => suiteOf(name) === 'e2e').length >= WORTH_BUNDLING
-  if (isLong && !(await runNode([join(DIST, 'test', 'support', 'programs', 'bundle-main.js')])))
-    throw new Error('the programs could not be bundled; the errors are above')
-  const suites: Suite[] = names.map(suiteOf)
-  const limit = Math.max(...suites.map((suite) => LIMIT_MS[suite]))
-  const atOnce = Math.min(...suites.map((suite) => (suite === 'e2e' && !isLong ? AT_ONCE.unit : AT_ONCE[suite])))
-  const flags = suites.every((suite) => suite === 'sim') ? NODE_FLAGS : []
+/** Goes on after a failure. @throws if it is interrupted */
+export async function runTests(names: readonly string[], { options = [], onPassed }: RunOptions): Promise<Result[]> {
+  if (names.filter((name) => suiteOf(name) === 'e2e').length >= WORTH_BUNDLING && !hasBundles()) bundle()
+  const table = readTable()
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'compasso-tests-')))
-  const times = join(folder, 'times')
-  writeFileSync(times, '')
-  const env = {
-    ...process.env,
-    // Each of the tests' many processes would parse the extra certificates at its start, and none of them needs any.
-    NODE_EXTRA_CA_CERTS: undefined,
-    TEST_LIMIT_MS: String(limit),
-    TEST_TIMES: times,
-    LEAVE_TO_SOAK: leavesToSoak ? '1' : undefined,
-  }
-  const run = async (jobs: readonly Job[], atOnce: number): Promise<boolean> => {
-    const preload = PRELOADED.flatMap((path) => ['--import', pathToFileURL(path).href])
-    const runner = ['--test', '--test-reporter=spec', `--test-concurrency=${atOnce}`, `--test-timeout=${limit}`]
-    const paths = jobs.map(({ path }) => path)
-    return jobs.length === 0 || (await runNode([...flags, ...preload, ...runner, ...options, ...paths], env))
-  }
+  const stop = new AbortController()
+  const interrupt = (): void => stop.abort()
+  setMaxListeners(0, stop.signal)
+  for (const signal of SIGNALS) process.on(signal, interrupt)
+  const results: Result[] = []
   try {
     // An option such as --test-name-pattern would have to match the suites of a shared process too.
-    const jobs = options.length === 0 ? share(names, folder) : names.map(alone)
-    const heavy = jobs.filter(({ name }) => HEAVY.test(name))
-    const light = jobs.filter((job) => !heavy.includes(job))
-    const passed = [await run(light, atOnce), await run(heavy, HEAVY_AT_ONCE)]
-    if (jobs.length > 1) printSlowest(jobs, readFileSync(times, 'utf8'))
-    return passed.every(Boolean)
+    const small = options.length === 0 ? names.filter((name) => partOf(table, name) === 'quick') : []
+    const jobs = [...share(small, folder), ...names.filter((name) => !small.includes(name)).map(alone)]
+      .map((job) => ({ ...job, needs: needsOf(job.name), cost: costOfAll(table, [job.name]) }))
+      // Those that take turns, and then the longest, begin first, so that none is left to run alone at the end.
+      .sort((a, b) => (b.needs.network ?? 0) - (a.needs.network ?? 0) || b.cost - a.cost)
+    const isShown = jobs.length === 1
+    const hasForeground = jobs.some(({ needs }) => needs.processor !== undefined)
+    await schedule(jobs, async (job) => {
+      if (stop.signal.aborted) return
+      const isBackground = hasForeground && job.needs.idleTime !== undefined
+      const result = await runJob(job, { options, isBackground, isShown, signal: stop.signal })
+      if (stop.signal.aborted) return
+      results.push(result)
+      if (!result.passed && !isShown) console.log(result.output)
+      console.log(describe(result))
+      if (result.passed) onPassed?.(result.name)
+    })
   } finally {
+    for (const signal of SIGNALS) process.off(signal, interrupt)
     rmSync(folder, { recursive: true, force: true })
   }
+  if (stop.signal.aborted) throw new Error('the tests were interrupted')
+  return results
 }
 
-/** @returns whether the program ended with code 0 */
-async function runNode(words: readonly string[], env: NodeJS.ProcessEnv = process.env): Promise<boolean> {
-  const [code] = await once(spawn(process.execPath, words, { cwd: ROOT, env, stdio: 'inherit' }), 'exit')
-  return code === 0
+function bundle(): void {
+  const program = join(DIST, 'test', 'support', 'programs', 'bundle-main.js')
+  const { status } = spawnSync(process.execPath, [program], { cwd: ROOT, stdio: 'inherit' })
+  if (status !== 0) throw new Error('the programs could not be bundled; the errors are above')
 }
 
-function printSlowest(jobs: readonly Job[], times: string): void {
-  const lines = times.split('\n').filter(Boolean)
-  const msOf = new Map(lines.map((line) => JSON.parse(line) as [string, number]))
-  const timed = jobs.map(({ name, path }) => ({ name, ms: msOf.get(path) ?? 0 })).sort((a, b) => b.ms - a.ms)
-  console.log('\nThe slowest files:')
-  for (const { name, ms } of timed.slice(0, SLOWEST)) console.log(`${(ms / 1000).toFixed(1).padStart(8)} s  ${name}`)
+function describe({ name, passed, output, seconds, cpuSeconds }: Result): string {
+  const facts = `${countsIn(output)?.passed ?? 0} passed in ${seconds.toFixed(1)} s, ${cpuSeconds.toFixed(1)} s of CPU`
+  return [`${passed ? '✔' : '✖'} ${name}: ${facts}`, ...skipsIn(output).map((skip) => `    skipped: ${skip}`)].join(
+    '\n',
+  )
+}
+
+/** Prints the number of tests. @throws with the failed files, if there are any */
+export function conclude(results: readonly Result[]): void {
+  const all = { passed: 0, failed: 0, skipped: 0 }
+  for (const { output, passed } of results) {
+    const counts = countsIn(output)
+    all.passed += counts?.passed ?? 0
+    all.skipped += counts?.skipped ?? 0
+    all.failed += passed ? 0 : counts?.failed || 1
+  }
+  console.log(`\n${all.passed} passed, ${all.failed} failed, ${all.skipped} skipped`)
+  const failed = results.filter(({ passed }) => !passed).map(({ name }) => name)
+  if (failed.length > 0) throw new Error(`these files failed, and their output is above:\n  ${failed.join('\n  ')}`)
 }

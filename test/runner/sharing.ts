@@ -6,18 +6,14 @@ import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { codeOf, pathOf, suiteOf } from './files.ts'
-import { tierOf } from './tiers.ts'
+import type { Job } from './job.ts'
 
 /** Code that measures or changes its process, and would disturb other files or be disturbed by them. */
 const NEEDS_PROCESS = /\bprocess\.(?!pid\b|platform\b|execPath\b)|\bmock\.|\bglobalThis\b|syncBuiltinESMExports/
 
-/** What runs in one process. */
-export type Job = { name: string; path: string }
-
 export const alone = (name: string): Job => ({ name, path: pathOf(name) })
 
-export const mayShare = (name: string): boolean =>
-  suiteOf(name) === 'unit' && tierOf(name) === 'quick' && !NEEDS_PROCESS.test(codeOf(name))
+export const mayShare = (name: string): boolean => suiteOf(name) === 'unit' && !NEEDS_PROCESS.test(codeOf(name))
 
 /** @param folder where to write the files that import the others */
 export function share(names: readonly string[], folder: string): Job[] {
@@ -28,7 +24,7 @@ export function share(names: readonly string[], folder: string): Job[] {
     writeFileSync(path, importAll(files.map(alone)))
     return files.length === 1 ? alone(files[0]!) : { name: `${group}/* (${files.length} small files)`, path }
   })
-  return [...names.filter((name) => !small.includes(name)).map(alone), ...groups]
+  return [...groups, ...names.filter((name) => !small.includes(name)).map(alone)]
 }
 
 /** A test file with a suite for each job, so that a file's hooks apply only to its own tests. */

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runSeed } from '../../sim/cluster/cluster.ts'
-import { leftToSoak } from '../support/soak.ts'
 
 const PROFILES = [
   'calm, queues',
@@ -27,7 +26,7 @@ const CASES = [
 
 test('compactions keep their promises under faults, and their usual cases happen', () => {
   const missing = new Set(CASES)
-  for (let seed = 1; seed <= (leftToSoak ? 1 : 2) || (seed <= 10 && missing.size > 0); seed++)
+  for (let seed = 1; seed <= 2 || (seed <= 10 && missing.size > 0); seed++)
     for (const profile of PROFILES) {
       const { failures, faults } = runSeed(seed, { profile, cuts: true })
       assert.deepEqual(failures, [], `npm run sim -- --seed ${seed} --profile '${profile}, cuts'`)

@@ -1,11 +1,10 @@
-/** `npm run soak`: the tests that CI leaves out, and then the simulator, the fuzzer and chaos with new seeds. */
+/** `npm run soak`: the simulator, the fuzzer and chaos with new seeds. */
 import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
-import { availableParallelism } from 'node:os'
 import { InvalidArgumentError, Command as Program } from 'commander'
 import { ROOT } from '../runner/files.ts'
-import { type Command, SEARCHES, testSteps } from './plan.ts'
+import { type Command, SEARCHES } from './plan.ts'
 import { soak } from './soak.ts'
 
 const DEFAULT_MINUTES = 60
@@ -14,7 +13,7 @@ const MAX_MINUTES = 24 * 60
 const SEEDS = [10_000_000, 2_000_000_000] as const
 
 const { minutes, from } = new Program('npm run soak --')
-  .description('Runs the tests that CI leaves out, and then the simulator, the fuzzer and chaos with new seeds.')
+  .description('Runs the simulator, the fuzzer and chaos with new seeds.')
   .option('--minutes <n>', 'the time for everything together', readMinutes, DEFAULT_MINUTES)
   .option('--from <seed>', 'the first seed (default: a new one)', readSeed)
   .parse()
@@ -36,9 +35,7 @@ console.log(`a soak of ${minutes} min, from seed ${seed}`)
 const repeats = await soak({
   minutes,
   seed,
-  tests: testSteps(seed),
   searches: SEARCHES,
-  atOnce: availableParallelism(),
   signal: stop.signal,
   run,
   now: () => process.uptime() / 60,

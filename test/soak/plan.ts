@@ -1,50 +1,10 @@
 /** What a soak does with its time. */
-import { PROFILE_NAMES } from '../../sim/weather/weather.ts'
-import { suiteOf, testFiles } from '../runner/files.ts'
-import { hasSoakTests } from '../runner/tiers.ts'
 
 /** The words after `npm run`. */
 export type Command = readonly string[]
 
-/** A test file, or a part of one. */
-export type TestStep = {
-  command: Command
-  /** It begins only if this much time is left for tests. */
-  minutes: number
-  /** Real clusters under load would starve each other. */
-  isAlone?: boolean
-}
-
 /** A program that takes all cores for as long as it is told. */
 export type Search = { share: number; command(minutes: number, seed: number): Command }
-
-/** The part of the budget that the tests may take. What they do not need goes to the searches. */
-export const TESTS_SHARE = 0.5
-
-/** This file alone would take a quarter of an hour, so each profile is a step. */
-const WEATHER = 'sim/weather'
-/** Only this file tests the manifests, so every soak that has the time begins with it. */
-const KUBERNETES = 'docker/kubernetes'
-const KUBERNETES_MINUTES = 12
-const FILE_MINUTES = 3
-const PROFILE_MINUTES = 0.4
-
-/** The tests that CI leaves out. @param seed turns the list, so that short soaks do not always reach the same ones */
-export function testSteps(seed: number): TestStep[] {
-  const turned = <T>(list: readonly T[]): T[] => list.map((_, index) => list[(index + seed) % list.length]!)
-  const files = testFiles().filter((name) => name !== WEATHER && name !== KUBERNETES && hasSoakTests(name))
-  return [
-    ...[KUBERNETES, ...turned(files)].map((name) => ({
-      command: [suiteOf(name) === 'docker' ? 'test:docker' : 'test:all', '--', `${name}.test`],
-      minutes: name === KUBERNETES ? KUBERNETES_MINUTES : FILE_MINUTES,
-      isAlone: true,
-    })),
-    ...turned(PROFILE_NAMES).map((profile) => ({
-      command: ['test:all', '--', `${WEATHER}.test`, `--test-name-pattern="${profile}"`],
-      minutes: PROFILE_MINUTES,
-    })),
-  ]
-}
 
 const simulate =
   (...options: string[]): Search['command'] =>
@@ -72,20 +32,11 @@ export const SEARCHES: readonly Search[] = [
 export const typed = (command: Command): string =>
   ['npm run', ...command.map((word) => (/^[\w:./=-]+$/.test(word) ? word : `'${word}'`))].join(' ')
 
-/** The commands for single seeds that the simulator, the fuzzer and their tests print with each failure. */
+/** The commands for single seeds that the simulator and the fuzzer print with each failure. */
 export const repeatsIn = (output: string): string[] => [
   ...new Set(output.match(/npm run (?:sim|fuzz) -- [^\n]*--seed \d+[^\n]*/g)),
 ]
 
-/** The tests and suites that Node's runner has skipped, each with its reason. A filter by name does not count. */
-export const skipsIn = (output: string): string[] =>
-  [...output.matchAll(/^ *[﹣▶✔] (.*) \([\d.]+ms\) # (?!test name does not match|TODO)(.*)$/gm)].map(
-    ([, name, why]) => `${name}: ${why}`,
-  )
-
-/**
- * Whether a step that was interrupted had found a failure by then. Chaos still gives its verdict, and Node's runner has
- * printed each failed test with its time.
- */
+/** Whether a search that was interrupted had found a failure by then. Chaos still gives its verdict. */
 export const hasFailure = (output: string): boolean =>
-  repeatsIn(output).length > 0 || /^verdict: NOT CLEAN|^ *✖ (?!.*\.test\.js).*\([\d.]+ms\)$/m.test(output)
+  repeatsIn(output).length > 0 || /^verdict: NOT CLEAN/m.test(output)

@@ -46,7 +46,7 @@ test('every package has a known licence', () => {
 test('only packages that are known to work without it have an install script', () => {
   assert.deepEqual(
     packagesThat(({ hasInstallScript }) => hasInstallScript === true),
-    ['node_modules/msgpackr-extract', 'node_modules/zeromq'],
+    ['node_modules/esbuild', 'node_modules/msgpackr-extract', 'node_modules/zeromq'],
   )
 })
 

@@ -138,7 +138,7 @@ def application(environ, start):
 
 class Threads(Case):
     def test_more_handlers_and_callers_run_at_once_than_files_may_be_open(self) -> None:
-        count = int(os.environ["MANY_THREADS"])
+        count = 1000
         self.fill()
         source = f"""
             from concurrent.futures import ThreadPoolExecutor

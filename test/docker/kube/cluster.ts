@@ -15,8 +15,11 @@ const LIMIT_MS = 6 * 60_000
 const run = promisify(execFile)
 
 /** For the option `skip`. */
+/** In CI, the test runs and fails. */
 export const hasNoKubernetes: string | false =
-  !(existsSync(TOOLS) && process.getuid?.() === 0) && 'this needs root, and what .ci/kubernetes installs'
+  !process.env.CI &&
+  !(existsSync(TOOLS) && process.getuid?.() === 0) &&
+  'this needs root, and what .ci/kubernetes installs'
 
 export type Kubernetes = {
   folder: string

@@ -15,7 +15,6 @@ import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../su
 import { freePorts } from '../../support/cluster/ports.ts'
 import { type Rabbit, rabbitIsMissing, startRabbit } from '../../support/cluster/rabbitmq.ts'
 import { AWKWARD } from '../../support/payloads.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import {
   historyOf,
   idsIn,
@@ -352,9 +351,7 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
     assert.deepEqual(idsIn(await ask('usuarios_queue', historyOf('teo'))), upTo(40))
   })
 
-  test('answers all requests and records each play once, despite kills of a server, itself and RabbitMQ', {
-    skip: leftToSoak,
-  }, async (t) => {
+  test('answers all requests and records each play once, despite kills of a server, itself and RabbitMQ', async (t) => {
     const players = ['p1', 'p2', 'p3'].map((user) => ({ user, ask: startPika(t, rabbit.url), count: 0 }))
     /** Each player goes on for a limited number of plays, and the fault comes in the middle of them. */
     const playDuring = async (fault: () => Promise<void>): Promise<void> => {

@@ -17,7 +17,6 @@ import { tracesIn } from '../../support/clients/storage.ts'
 import { type Cluster, type ClusterOptions, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { TEST_KEY } from '../../support/cluster/keys.ts'
 import { contentsIn, modesIn } from '../../support/files.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 async function start(t: TestContext, options: ClusterOptions) {
@@ -83,7 +82,7 @@ test('a second run copies only what is new, repairs damage, and drops erased lin
   assert.match(await succeeds(['verify', '--data', folder]), /is whole/)
 })
 
-test('folders that are not for this backup stay as they are', { skip: leftToSoak }, async (t) => {
+test('folders that are not for this backup stay as they are', async (t) => {
   const { cluster, env, say } = await start(t, { servers: 1 })
   const refuses = async (folder: string, why: RegExp, variables = env): Promise<void> => {
     const before = contentsIn(folder)
@@ -110,7 +109,7 @@ test('folders that are not for this backup stay as they are', { skip: leftToSoak
   await refuses(own, /has lines that the cluster no longer has/, setBack.env)
 })
 
-test('an inventory that needs several replies arrives whole', { skip: leftToSoak }, async (t) => {
+test('an inventory that needs several replies arrives whole', async (t) => {
   const { cluster, env } = await start(t, { servers: 1 })
   const [folder, removed] = [temporaryFolder(t), join(cluster.config.keysDir, 'removed')]
   fs.mkdirSync(removed)
@@ -119,7 +118,7 @@ test('an inventory that needs several replies arrives whole', { skip: leftToSoak
   assert.equal((await openBackup(folder)).head.keys.length, 10_000)
 })
 
-test('faults during a copy', { skip: leftToSoak }, async (t) => {
+test('faults during a copy', async (t) => {
   const { cluster, env, fill } = await start(t, { servers: 3 })
   const folder = temporaryFolder(t)
   await succeeds(['backup', folder], env)
@@ -174,7 +173,7 @@ test('faults during a copy', { skip: leftToSoak }, async (t) => {
   })
 })
 
-test('a backup under load has all jobs of a list, or none', { skip: leftToSoak }, async (t) => {
+test('a backup under load has all jobs of a list, or none', async (t) => {
   const { cluster } = await start(t, {})
   const [client, folder] = [connect({ broker: cluster.config.brokerUrls }), temporaryFolder(t)]
   t.after(() => client.close(0))

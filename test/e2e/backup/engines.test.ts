@@ -8,7 +8,6 @@ import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { storedLines, untilSame } from '../../support/clients/storage.ts'
 import { startCluster } from '../../support/cluster/cluster.ts'
 import { ENGINES, type TestEngine } from '../../support/cluster/engines.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const [builtin, etcd, rabbitmq] = ENGINES as [TestEngine, TestEngine, TestEngine]
@@ -21,7 +20,7 @@ const STATIONS = [
 ] as const
 
 test('a backup of any engine and size restores into another', {
-  skip: leftToSoak || etcd.isMissing() || rabbitmq.isMissing(),
+  skip: etcd.isMissing() || rabbitmq.isMissing(),
 }, async (t) => {
   const root = temporaryFolder(t)
   const said: string[] = []

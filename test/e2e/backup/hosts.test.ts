@@ -12,7 +12,6 @@ import { startLoad } from '../../support/clients/load.ts'
 import { ENGINES } from '../../support/cluster/engines.ts'
 import { planNodes, type TestNode } from '../../support/cluster/nodes.ts'
 import { publicFilesIn } from '../../support/files.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { waitFor } from '../../support/wait.ts'
 
 const shows = (node: TestNode, pattern: RegExp, from = 0) =>
@@ -74,7 +73,7 @@ test('a backup restores in every order of starts', async (t) => {
   ] as const)
     await t.test(
       `hosts ${[...order]} with the backup on ${holder}`,
-      { skip: order !== '132' && leftToSoak },
+
       async () => {
         await wipe()
         await restoreOn(nodes[holder - 1]!)
@@ -94,7 +93,7 @@ test('a backup restores in every order of starts', async (t) => {
     assert.match(await succeeds(['verify'], nodes[1].env), /the files of servers 1, 2 and 3 are identical/)
   })
 
-  await t.test('verify names what it cannot compare, and a change on another host', { skip: leftToSoak }, async () => {
+  await t.test('verify names what it cannot compare, and a change on another host', async () => {
     await nodes[2].end('SIGKILL')
     assert.match(await succeeds(['verify'], nodes[1].env), /NOT COMPARED: server 3 does not answer/)
     await nodes[1].end()
@@ -110,7 +109,7 @@ test('a backup restores in every order of starts', async (t) => {
   })
 })
 
-test('a restored cluster never mixes with other data', { skip: leftToSoak }, async (t) => {
+test('a restored cluster never mixes with other data', async (t) => {
   const { nodes, folder, backup, start, kill, wipe, restoreOn, assertRestored } = await backUpUnderLoad(t)
   const [first, second, third] = nodes
   const [newer, survivor] = [join(folder, 'newer'), join(folder, 'survivor')]
@@ -175,7 +174,7 @@ test('a restored cluster never mixes with other data', { skip: leftToSoak }, asy
 
 for (const engine of ENGINES.slice(1))
   test(`on ${engine.name}, two hosts restore one backup, and another backup is refused`, {
-    skip: leftToSoak || engine.isMissing(),
+    skip: engine.isMissing(),
   }, async (t) => {
     let log = await engine.startLog(1)
     t.after(() => log.stop())

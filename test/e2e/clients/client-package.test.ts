@@ -26,7 +26,6 @@ import { promisify } from 'node:util'
 import * as library from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { freeOffset } from '../../support/cluster/ports.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const root = join(import.meta.dirname, '..', '..', '..', '..')
 const run = promisify(execFile)
@@ -58,7 +57,7 @@ before(async () => {
   }
   // The examples read what they have just written. With one server, such a read is never stale.
   cluster = await startCluster({ asShipped: true, servers: 1 })
-  await Promise.all([cluster.ready, installFromFile(), installClient(), leftToSoak || installFromGit()])
+  await Promise.all([cluster.ready, installFromFile(), installClient(), installFromGit()])
   // There the client finds its optional peers, which came with the cluster's package.
   cpSync(join(light, 'node_modules/compasso-client'), join(project, 'node_modules/compasso-client'), {
     recursive: true,
@@ -77,7 +76,7 @@ async function installFromFile(): Promise<void> {
   const [packed] = JSON.parse(stdout) as [{ filename: string; files: { path: string }[] }]
   files = packed.files.map(({ path }) => path)
   await install(project, join(home, packed.filename))
-  if (!leftToSoak) await install(elsewhere, '--global', '--prefix', prefix, join(home, packed.filename))
+  await install(elsewhere, '--global', '--prefix', prefix, join(home, packed.filename))
 }
 
 async function installClient(): Promise<void> {
@@ -216,9 +215,9 @@ test('a program that is bundled as CommonJS calls and subscribes', async () => {
     client.subscribe('samba')
     client.call('channels', {}).then(({ channels }) => console.log(Array.isArray(channels))).finally(() => client.close())`
   writeFileSync(join(project, 'unbundled.js'), here(program))
-  const esbuild = join(root, 'node_modules/esbuild-wasm/bin/esbuild')
+  const esbuild = join(root, 'node_modules/esbuild/bin/esbuild')
   const flags = ['--bundle', '--platform=node', '--format=cjs', '--outfile=bundled.cjs']
-  await run(process.execPath, [esbuild, 'unbundled.js', ...flags], { cwd: project })
+  await run(esbuild, ['unbundled.js', ...flags], { cwd: project })
   const { stdout } = await run(process.execPath, ['bundled.cjs'], { cwd: project, timeout: LIMIT_MS })
   assert.equal(stdout, 'true\n')
 })
@@ -272,7 +271,7 @@ test("the README's job needs only the client, in both languages", async () => {
 })
 
 for (const [name, cwd] of Object.entries({
-  'compasso-cluster': leftToSoak ? project : fromGit,
+  'compasso-cluster': fromGit,
   'compasso-client': light,
 }))
   test(`require('${name}') gives the library, or advice if Node cannot require an ES module`, async () => {
@@ -302,9 +301,7 @@ const WAYS = [
 ]
 
 for (const { way, cwd, command, links } of WAYS)
-  test(`installed ${way}, it starts a cluster, gives hints that work, and keeps its data out of git`, {
-    skip: cwd !== project && leftToSoak,
-  }, async (t) => {
+  test(`installed ${way}, it starts a cluster, gives hints that work, and keeps its data out of git`, async (t) => {
     const size = { REPLICAS: '1', BOTS: '0' }
     const offset = await freeOffset(size)
     // npx too runs the command with its links in PATH.

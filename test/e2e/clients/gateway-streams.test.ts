@@ -10,7 +10,6 @@ import { prepareChat, retrying, startWriter } from '../../support/clients/client
 import { type EventReader, type Received, readEvents } from '../../support/clients/events.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { peakOf } from '../../support/memory.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 let cluster: Cluster
 let client: Client
@@ -38,9 +37,7 @@ const got = ({ received }: EventReader): string[] =>
     return brief({ n: id, message: data.message })
   })
 
-test('readers that reconnect miss no event and get none twice while processes are killed', {
-  skip: leftToSoak,
-}, async (t) => {
+test('readers that reconnect miss no event and get none twice while processes are killed', async (t) => {
   const ask = retrying(client)
   const writers = [
     startWriter({ ask, user: 'ana', channel: 'samba' }),

@@ -8,7 +8,6 @@ import { assertSettled } from '../../support/clients/history.ts'
 import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { type Cluster, linesOf, waitFor } from '../../support/cluster/cluster.ts'
 import { onEachEngine } from '../../support/cluster/engines.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 type Item = Data & { n: number }
 type Page = { items: Item[]; next: number | null }
@@ -90,7 +89,7 @@ const questions: [what: string, question: Data, log: string, matches: (line: Ite
   ['a user and herself', { user: 'eva', with: 'eva' }, 'messages', ({ src, dst }) => src === 'eva' && dst === 'eva'],
 ]
 
-onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
+onEachEngine({ prepare }, () => {
   after(() => client?.close(0))
 
   for (const [what, question, log, matches] of questions)

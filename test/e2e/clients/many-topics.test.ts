@@ -9,7 +9,6 @@ import { decode } from '../../../src/protocol/msgpack/codec.ts'
 import { plainClient, prepareChat, retrying } from '../../support/clients/clients.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { assertPeaks } from '../../support/memory.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { pythonIsMissing, root, watch } from '../processes/broker-harness.ts'
 import { collect } from '../processes/proxy-parts.ts'
 
@@ -165,7 +164,7 @@ test('the subscriber in Python serves 3,000 topics', { skip: pythonIsMissing() }
   await waitFor(() => python.output().includes('[python-02999] ana: oi'), 'the publication')
 })
 
-test('100,000 topics are served after a restart of each server and of the proxy', { skip: leftToSoak }, async (t) => {
+test('100,000 topics are served after a restart of each server and of the proxy', async (t) => {
   const client = reader(t)
   const names = namesOf('topic', 100_000)
   const subscriptions = new Map<string, Subscription>(names.map((name) => [name, client.subscribe(name)]))

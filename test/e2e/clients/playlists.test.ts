@@ -16,7 +16,6 @@ import { random } from '../../support/clients/garbage.ts'
 import { atFullSpeed, nextTurn } from '../../support/clients/pace.ts'
 import { areEqual, type Cluster, type PublicFiles, waitFor } from '../../support/cluster/cluster.ts'
 import { onEachEngine } from '../../support/cluster/engines.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const CLIENTS = 10
 const SERVERS = ['server-1', 'server-2', 'server-3']
@@ -126,7 +125,7 @@ function prepare(started: Cluster): void {
   cluster = started
 }
 
-onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
+onEachEngine({ prepare }, () => {
   test('ten clients change playlists while servers are killed, and every answer is correct', async (t) => {
     const clients = Array.from({ length: CLIENTS }, () => connect({ broker: cluster.config.brokerUrls }))
     t.after(() => Promise.all(clients.map((client) => client.close(0))))

@@ -8,7 +8,6 @@ import { test } from 'node:test'
 import { compasso } from '../../support/clients/command.ts'
 import { CHECKOUT, PYTHON, PYTHON_ENV, packageIsMissing } from '../../support/clients/python-package.ts'
 import { startCluster } from '../../support/cluster/cluster.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { watch } from '../processes/broker-harness.ts'
 import { crossLargeValues } from './python-large.ts'
@@ -41,9 +40,7 @@ test('the Python package passes its tests', { skip: packageIsMissing(), concurre
   const cwd = join(CHECKOUT, 'clients/python/tests')
   const run = (file: string) =>
     t.test(file, async (t) => {
-      // The largest concurrency needs more CPU time than the other tests of CI leave.
-      const MANY_THREADS = leftToSoak ? '150' : '1000'
-      const env = { ...PYTHON_ENV, ...files, MANY_THREADS, HELD_BROKER: held.config.brokerUrls[0] }
+      const env = { ...PYTHON_ENV, ...files, HELD_BROKER: held.config.brokerUrls[0] }
       const options = { cwd, env, timeout: 300_000 }
       const { child, output } = watch(spawn(PYTHON, ['-m', 'unittest', '--verbose', file], options))
       const [code] = await once(child, 'close')

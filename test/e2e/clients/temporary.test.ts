@@ -10,7 +10,6 @@ import { startCluster } from '../../../src/testing/testing.ts'
 import { endProcess } from '../../support/child.ts'
 import { plainClient } from '../../support/clients/clients.ts'
 import { compasso, PROGRAM } from '../../support/clients/command.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { waitFor } from '../../support/wait.ts'
 
@@ -167,7 +166,7 @@ test('a start that fails says why', async (t) => {
   await limited.leavesNothing()
 })
 
-test('a cluster that dies says so, and can still be stopped', { skip: leftToSoak }, async (t) => {
+test('a cluster that dies says so, and can still be stopped', async (t) => {
   const code = `const cluster = await startCluster()
     console.log('ready')
     process.stdin.on('end', cluster.stop).resume()`
@@ -181,9 +180,7 @@ test('a cluster that dies says so, and can still be stopped', { skip: leftToSoak
 })
 
 for (const signal of ['SIGTERM', 'SIGINT', 'SIGKILL'] as const)
-  test(`start --temporary prints only its addresses, and leaves nothing after ${signal}`, {
-    skip: signal !== 'SIGTERM' && leftToSoak,
-  }, async (t) => {
+  test(`start --temporary prints only its addresses, and leaves nothing after ${signal}`, async (t) => {
     const command = run(t, COMMAND, { PORT_OFFSET: 'wrong', ACCESS: 'keys' })
     const client = connect(JSON.parse(await command.line()))
     t.after(() => client.close(0))
@@ -198,16 +195,14 @@ for (const signal of ['SIGTERM', 'SIGINT', 'SIGKILL'] as const)
 
 const quoted = COMMAND.map((word) => `'${word}'`).join(' ')
 for (const [how, line] of Object.entries({ directly: quoted, 'through npx': `npx --offline -c "${quoted}"` }))
-  test(`start --temporary, run ${how}, ends when its caller is killed`, {
-    skip: how !== 'directly' && leftToSoak,
-  }, async (t) => {
+  test(`start --temporary, run ${how}, ends when its caller is killed`, async (t) => {
     const caller = run(t, ['sh', '-c', `${line} & wait`])
     assert.match(await caller.line(), ONE_LINE)
     caller.child.kill('SIGKILL')
     await caller.leavesNothing()
   })
 
-test('start --temporary exits with 1 if its cluster dies', { skip: leftToSoak }, async (t) => {
+test('start --temporary exits with 1 if its cluster dies', async (t) => {
   const command = run(t, COMMAND)
   await command.line()
   process.kill(await command.clusterPid(), 'SIGKILL')

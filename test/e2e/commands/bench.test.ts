@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import type { Row } from '../../../bench/report.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const program = join(import.meta.dirname, '../../../bench/main.js')
 const WORKS = ['publish', 'sum-1', 'fanout-3', 'memory', 'recover']
@@ -39,9 +38,7 @@ test('--json has a row for each workload, with every round', async () => {
   }
 })
 
-test('the workloads with queues run without a failure, and have what they are compared with', {
-  skip: leftToSoak,
-}, async () => {
+test('the workloads with queues run without a failure, and have what they are compared with', async () => {
   const works = 'jobs-1,publish-queue,pipeline'
   const args = [program, '--json', '--quick', '--seconds', '1', '--servers', '1', '--work', works]
   const { stdout } = await promisify(execFile)(process.execPath, args, { maxBuffer: 1 << 24 })
@@ -61,7 +58,7 @@ test('the workloads with queues run without a failure, and have what they are co
   }
 })
 
-test('urgent jobs, idle schedules and the temporary cluster are measured', { skip: leftToSoak }, async () => {
+test('urgent jobs, idle schedules and the temporary cluster are measured', async () => {
   const works = 'start-temporary,idle-schedules,backlog-urgent'
   const args = [program, '--json', '--quick', '--seconds', '1', '--servers', '1', '--work', works]
   const { stdout } = await promisify(execFile)(process.execPath, args, { maxBuffer: 1 << 24 })

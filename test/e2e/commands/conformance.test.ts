@@ -7,7 +7,6 @@ import { join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { compasso } from '../../support/clients/command.ts'
 import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { startSpoiler } from '../../support/spoiler.ts'
 import { FULL_FAULTS, oftenUnavailable } from '../../support/spoiler-faults.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
@@ -74,9 +73,7 @@ test('a Compasso cluster keeps every rule', async () => {
   assert.equal(new Set(rules.map(({ id }) => id)).size, rules.length, 'every rule has an id of its own')
 })
 
-test("conformance leaves the user's cluster alone, and removes its temporary cluster", {
-  skip: leftToSoak,
-}, async (t) => {
+test("conformance leaves the user's cluster alone, and removes its temporary cluster", async (t) => {
   const env = { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir, TMPDIR: temporaryFolder(t) }
   const channels = (await compasso(['channels'], env)).out
   const refused = await compasso(['conformance', cluster.config.brokerUrls[0]!], env)
@@ -145,7 +142,7 @@ const FAULTS: Record<string, { failed: string[]; skipped?: string[] }> = {
 }
 
 // Some tests mostly wait for messages that never come, so several run at the same time.
-suite('servers that break a rule', { skip: leftToSoak || skip, concurrency: 3 }, () => {
+suite('servers that break a rule', { skip, concurrency: 3 }, () => {
   test('the report at the full level is complete, although some requests kill the server', async (t) => {
     const [broker, proxy] = await student(t)
     const result = await report(broker, '--proxy', proxy)
@@ -198,7 +195,7 @@ test('a broker that sometimes answers "unavailable" breaks no rule', async (t) =
   assert.deepEqual(idsOf(await report(spoiler.url), 'failed'), [])
 })
 
-suite('brokers that break one rule of the full level', { skip: leftToSoak, concurrency: 3 }, () => {
+suite('brokers that break one rule of the full level', { concurrency: 3 }, () => {
   for (const [name, { fault, failed, skipped = [] }] of Object.entries(FULL_FAULTS)) {
     test(`exactly the broken rules fail: ${name}`, async (t) => {
       const spoiler = await startSpoiler(cluster.config.brokerUrls[0]!, fault)

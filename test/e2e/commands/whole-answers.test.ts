@@ -10,7 +10,6 @@ import { createProgram } from '../../../src/cli/program.ts'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
 import { compasso, startCommand } from '../../support/clients/command.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const PLUGIN = `export const plugin = ({ z, statelessService }) => ({
   services: [
@@ -96,7 +95,7 @@ test('all channels are followed from a position in one pass, new channels includ
   assert.deepEqual([seen, [...services]], [['x;=1+1', 'heard', 'last'], ['publications']])
 })
 
-test('history and the menu find a message behind more lines than one page may scan', { skip: leftToSoak }, async () => {
+test('history and the menu find a message behind more lines than one page may scan', async () => {
   for (let sent = 0; sent < BULK; sent += 20)
     await Promise.all(Array.from({ length: 20 }, () => publish('bulk', 'x'.repeat(65_536))))
   await publish('2024', 'newest')

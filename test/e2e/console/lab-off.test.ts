@@ -11,7 +11,6 @@ import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../..
 import { labUrl, postLab } from '../../support/clients/lab.ts'
 import { crossedLabels } from '../../support/clients/score.ts'
 import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const ROOT = join(import.meta.dirname, '../../../..')
 
@@ -57,7 +56,7 @@ describe('without the Lab', { skip: hasNoBrowser() }, () => {
     assert.equal(await page.getByText('Take the first lesson').count(), 0)
   })
 
-  test('the page plays a simulated run and marks its broken promise', { skip: leftToSoak }, async (t) => {
+  test('the page plays a simulated run and marks its broken promise', async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'compasso-run-'))
     t.after(() => rmSync(folder, { recursive: true }))
     const [good, bad] = [join(folder, 'good.json'), join(folder, 'bad.json')]

@@ -10,7 +10,6 @@ import type { ChallengeState } from '../../../src/protocol/console/lab.ts'
 import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../../support/clients/browser.ts'
 import { useLab } from '../../support/clients/lab.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const press = (page: Page, name: string | RegExp) => page.getByRole('button', { name }).press('Enter')
 
@@ -88,7 +87,7 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
   /** Together these lessons show every kind of element. */
   const LOOKED_AT = [2, 10]
 
-  test('each lesson is passed only with the right prediction', { skip: leftToSoak }, async (t) => {
+  test('each lesson is passed only with the right prediction', async (t) => {
     const page = await openConsole(t, browser, cluster, 'lab/1')
     for (const [index, answer] of ANSWERS.entries()) {
       const lesson = index + 1
@@ -141,7 +140,7 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
     await waitFor(async () => (await count()) > before + 20, 'more messages with an OK')
   }
 
-  test('the promise holds against a kill, in Portuguese', { skip: leftToSoak }, async (t) => {
+  test('the promise holds against a kill, in Portuguese', async (t) => {
     const page = await openConsole(t, browser, cluster, 'lab/challenge', { locale: 'pt-BR' })
     await press(page, 'Começar os três minutos')
     await press(page, /^Matar/)

@@ -19,7 +19,6 @@ import { useLab } from '../../support/clients/lab.ts'
 import { readFresh } from '../../support/clients/patient-client.ts'
 import { crossedLabels, isMarkInView } from '../../support/clients/score.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const skip = hasNoBrowser()
 let cluster: Cluster
@@ -266,7 +265,7 @@ test('the page reports a failed logout, and writes as guest after a successful o
 })
 
 test('Clocks matches `compasso clocks`, and wrong clocks make arrows run backwards', {
-  skip: leftToSoak || skip,
+  skip,
 }, async (t) => {
   const page = await openConsole(t, browser, cluster, 'clocks')
   await traced(page)

@@ -15,7 +15,6 @@ import {
 } from '../../support/clients/browser.ts'
 import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const QUEUE = '<b>mail</b> #1/ç'
 const ERROR = '<img src=x> no such mailbox'
@@ -463,7 +462,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await page.locator('.notice', { hasText: 'Nobody' }).waitFor({ state: 'detached' })
     })
 
-    test('the open jobs that an earlier server lists are not shown as finished', { skip: leftToSoak }, async (t) => {
+    test('the open jobs that an earlier server lists are not shown as finished', async (t) => {
       const page = await openConsole(t, browser, cluster, 'queues/w-rate')
       await page.route('**/rpc', (route) => {
         const request = route.request().postDataJSON()
@@ -476,7 +475,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await shows(page, '.queue-jobs tr', 'done')
     })
 
-    test('the page works with all limits reached', { skip: leftToSoak }, async (t) => {
+    test('the page works with all limits reached', async (t) => {
       const inTurns = async (count: number, atOnce: number, call: (index: number) => Promise<unknown>) => {
         for (let first = 0; first < count; first += atOnce)
           await Promise.all(Array.from({ length: Math.min(atOnce, count - first) }, (_, i) => call(first + i)))

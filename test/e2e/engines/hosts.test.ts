@@ -3,10 +3,9 @@ import { test } from 'node:test'
 import { ENGINES } from '../../support/cluster/engines.ts'
 import { runOnHosts } from '../../support/cluster/hosts.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 for (const engine of ENGINES) {
-  const skip = leftToSoak || isMissing('namespaces', 'disks') || engine.isMissing()
+  const skip = isMissing('namespaces', 'disks') || engine.isMissing()
   test(`three hosts on the engine ${engine.name} keep their promises`, { skip }, (t) =>
     runOnHosts(t, 'hosts-main.js', engine.name),
   )

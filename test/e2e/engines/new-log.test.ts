@@ -19,7 +19,6 @@ import { freeOffset, freePorts } from '../../support/cluster/ports.ts'
 import { contentsIn, modesIn, publicFilesIn } from '../../support/files.ts'
 import { answer, connectTo, unpackData } from '../../support/fixtures/old-data.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const EVENTS = Number(process.env.MOVE_EVENTS ?? 2000)
@@ -135,7 +134,7 @@ test('a killed cluster moves to three etcd nodes with TLS, and the server that w
 })
 
 test('a cluster moves to RabbitMQ, from there to etcd, and survives the loss of that', {
-  skip: leftToSoak || skip || rabbitmq.isMissing(),
+  skip: skip || rabbitmq.isMissing(),
 }, async (t) => {
   const { dataDir, start, newLog } = await newPlace(t, { ACCESS: 'keys' })
   const known = unpackData('format-4-killed', dataDir)
@@ -178,7 +177,7 @@ test('a cluster moves to RabbitMQ, from there to etcd, and survives the loss of 
 })
 
 test('a wrong log or a missing answer changes nothing, and an interrupted move is finished', {
-  skip: leftToSoak || skip,
+  skip,
 }, async (t) => {
   const { dataDir, start, newLog } = await newPlace(t)
   unpackData('format-4-stopped', dataDir)

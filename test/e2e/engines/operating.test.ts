@@ -9,7 +9,6 @@ import { areEqual, type Cluster, startCluster, waitFor } from '../../support/clu
 import { askEtcd, type Etcd, startEtcd } from '../../support/cluster/etcd.ts'
 import { modesIn } from '../../support/files.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const skip = isMissing('etcd')
 const folders = mkdtempSync(join(tmpdir(), 'compasso-log-'))
@@ -51,7 +50,7 @@ const says = (cluster: Cluster, line: RegExp): Promise<unknown> =>
   )
 
 test('after etcd is compacted, two servers repair each other and resume, and an empty one copies', {
-  skip: leftToSoak || skip,
+  skip,
 }, async (t) => {
   const { url, nodes } = await etcdFor(t)
   const first = await start(t, url, 3)

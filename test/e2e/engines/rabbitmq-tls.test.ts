@@ -17,13 +17,12 @@ import { expectProblem, openReader } from '../../support/cluster/drivers.ts'
 import { freePorts } from '../../support/cluster/ports.ts'
 import { type Rabbit, rabbitIsMissing, startRabbit } from '../../support/cluster/rabbitmq.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const PASSWORD = 'sécret@:/%#'
 const LOGIN = `ana:${encodeURIComponent(PASSWORD)}`
 
 suite('RabbitMQ with TLS and client certificates', {
-  skip: leftToSoak || rabbitIsMissing() || isMissing('openssl'),
+  skip: rabbitIsMissing() || isMissing('openssl'),
 }, () => {
   let folder: string
   let certificates: Certificates

@@ -13,7 +13,6 @@ import { ENGINES, type TestLog } from '../../support/cluster/engines.ts'
 import { askEtcd, startEtcd } from '../../support/cluster/etcd.ts'
 import { createDisks } from '../../support/hostile/disks.ts'
 import { isMissing, tool } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const SERVERS = ['server-1', 'server-2', 'server-3']
 const LIMIT_MS = 90_000
@@ -29,7 +28,7 @@ const keep = (cluster: Cluster, channel: string, bytes: number): Promise<unknown
   patiently(async () => askStorage(await peerOf(cluster, 'server-1'), 'keep', { channel, bytes }))
 
 for (const engine of ENGINES.filter(({ name }) => name !== 'built-in'))
-  suite(`on ${engine.name}`, { skip: (engine.name === 'rabbitmq' && leftToSoak) || engine.isMissing() }, () => {
+  suite(`on ${engine.name}`, { skip: engine.isMissing() }, () => {
     let log: TestLog
     let cluster: Cluster
     let backup: string

@@ -9,13 +9,12 @@ import { prepareChat, retrying } from '../../support/clients/clients.ts'
 import { compasso } from '../../support/clients/command.ts'
 import { areEqual, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { ENGINES } from '../../support/cluster/engines.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const NO_COPY = 'no server has a good copy of publications.jsonl'
 
 for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
   test(`${engine.name}: changed files are repaired, and a backup helps if all copies are changed`, {
-    skip: (engine.name !== 'built-in' && leftToSoak) || engine.isMissing(),
+    skip: engine.isMissing(),
   }, async (t) => {
     const log = await engine.startLog(1)
     const env = { LOG_URL: log.url }

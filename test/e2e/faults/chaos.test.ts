@@ -5,7 +5,6 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { type TestContext, test } from 'node:test'
-import { leftToSoak } from '../../support/soak.ts'
 import { waitFor } from '../../support/wait.ts'
 
 const PROGRAM = join(import.meta.dirname, '..', '..', '..', 'chaos', 'main.js')
@@ -19,7 +18,7 @@ function chaos(t: TestContext, ...words: string[]) {
   return { child, lines, text: () => lines.join('\n'), code: async () => (await closed)[0] }
 }
 
-test('a short chaos run with several kinds of faults passes', { skip: leftToSoak }, async (t) => {
+test('a short chaos run with several kinds of faults passes', async (t) => {
   const run = chaos(
     t,
     '--minutes',
@@ -44,7 +43,7 @@ test('a short chaos run with several kinds of faults passes', { skip: leftToSoak
   t.diagnostic(`${ok} OK; ${injected}`)
 })
 
-test('a short chaos run with retention policies and erasures passes', { skip: leftToSoak }, async (t) => {
+test('a short chaos run with retention policies and erasures passes', async (t) => {
   const run = chaos(t, '--minutes', '0.2', '--seed', '7', '--faults', 'kill,pause,kill all servers')
   assert.equal(await run.code(), 0, run.text())
   assert.match(run.text(), /^cuts [1-9]\d*, rebases \d+, rules [1-9]\d*, erasures ([1-9]\d*) \(\1 complete\)$/m)
@@ -62,7 +61,7 @@ test('a short chaos run with AMQP clients passes', async (t) => {
   assert.match(run.text(), /^violations: A1 0, A2 0, A3 0, A4 0, A5 0\nverdict: clean$/m)
 })
 
-test('Ctrl-C ends all faults and prints a verdict on the run so far', { skip: leftToSoak }, async (t) => {
+test('Ctrl-C ends all faults and prints a verdict on the run so far', async (t) => {
   const run = chaos(t, '--minutes', '60', '--faults', 'pause')
   await waitFor(
     () => /pause: server-\d/.test(run.text()),

@@ -7,7 +7,6 @@ import { random } from '../../support/clients/garbage.ts'
 import { waitFor } from '../../support/cluster/cluster.ts'
 import { damage, type Target, type Way } from '../../support/hostile/damage.ts'
 import { startTrial } from '../../support/hostile/trial.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const CASES: readonly (readonly [Target, Way])[] = [
   ['journal', 'flipped bit'],
@@ -20,7 +19,7 @@ const CASES: readonly (readonly [Target, Way])[] = [
 /** A journal that ends early looks like one with a torn write, so it is not reported as damage. */
 const NO_DAMAGE: Way = 'cut off'
 
-test('a server repairs its damaged files, or copies everything again', { skip: leftToSoak }, async (t) => {
+test('a server repairs its damaged files, or copies everything again', async (t) => {
   const { hostile, load, finish } = await startTrial(t)
   const { cluster, servers } = hostile
   const next = random(3)

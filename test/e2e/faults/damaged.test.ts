@@ -11,7 +11,6 @@ import { retrying } from '../../support/clients/clients.ts'
 import { type Cluster, waitFor } from '../../support/cluster/cluster.ts'
 import { startLives } from '../../support/cluster/lives.ts'
 import { contentsIn } from '../../support/files.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 function flip(path: string, at: number): void {
   const bytes = readFileSync(path)
@@ -87,9 +86,7 @@ const DAMAGES: [string, RegExp, (folder: string) => void][] = [
   ['server.json', /server\.json is damaged/, (folder) => flip(join(folder, 'private/server.json'), 40)],
 ]
 
-test('a single server refuses to start, reports what is damaged and where, and changes nothing', {
-  skip: leftToSoak,
-}, async (t) => {
+test('a single server refuses to start, reports what is damaged and where, and changes nothing', async (t) => {
   const one = await startLives(t, 1)
   await one.running.ready
   await one.write(30)

@@ -5,7 +5,6 @@ import { waitFor } from '../../support/cluster/cluster.ts'
 import { injectFsync } from '../../support/hostile/syscalls.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { startTrial } from '../../support/hostile/trial.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const skip = isMissing('strace')
 
@@ -26,7 +25,7 @@ test('each server in turn exits after a failed fsync, and recovers', { skip }, a
   await finish()
 })
 
-test('a slow disk slows the cluster down, but breaks nothing', { skip: leftToSoak || skip }, async (t) => {
+test('a slow disk slows the cluster down, but breaks nothing', { skip }, async (t) => {
   const { hostile, load, finish } = await startTrial(t)
   const { cluster, directory } = hostile
   const slow = await injectFsync(directory, cluster.pid('server-1')!, { delayMs: 100 })

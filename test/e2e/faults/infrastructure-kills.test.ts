@@ -9,7 +9,6 @@ import { connect } from '../../../src/client/client.ts'
 import { prepareChat, retrying, startWriter } from '../../support/clients/clients.ts'
 import { assertSettled } from '../../support/clients/history.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const ROUNDS = 2
 const LOOK_MS = 10
@@ -51,9 +50,7 @@ async function isGone(cluster: Cluster, name: string): Promise<void> {
   await waitFor(() => !existsSync(`/proc/${pid}`), `${name} to be gone`)
 }
 
-test('no write of a retrying client is lost or doubled while broker, proxy and ref are killed in turn', {
-  skip: leftToSoak,
-}, async (t) => {
+test('no write of a retrying client is lost or doubled while broker, proxy and ref are killed in turn', async (t) => {
   const { cluster, client, ask } = await start(t)
   const users = ['ana', 'rui', 'eva']
   await prepareChat(ask, 'samba', users)

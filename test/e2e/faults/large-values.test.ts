@@ -11,7 +11,6 @@ import { tracesIn, untilSame } from '../../support/clients/storage.ts'
 import { startCluster } from '../../support/cluster/cluster.ts'
 import { ENGINES, type TestEngine } from '../../support/cluster/engines.ts'
 import { startActiveListener } from '../../support/cluster/listener.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const PATIENT = { deadlineMs: 120_000 }
 const MARK = 'confidential'
@@ -112,6 +111,6 @@ test('large messages arrive whole despite kills, and an erasure leaves none of t
 const SIZES = Array.from({ length: 100 }, (_, index) => Math.min(16, 16 ** ((((index * 37) % 100) / 96) ** 3)))
 
 for (const engine of ENGINES)
-  test(`so do 100 of up to 16 MiB on the engine ${engine.name}`, { skip: leftToSoak || engine.isMissing() }, (t) =>
+  test(`so do 100 of up to 16 MiB on the engine ${engine.name}`, { skip: engine.isMissing() }, (t) =>
     run(t, engine, SIZES, 10),
   )

@@ -8,11 +8,10 @@ import { prepareChat, retrying, startWriter } from '../../support/clients/client
 import { assertOrder, assertSettled } from '../../support/clients/history.ts'
 import { atFullSpeed } from '../../support/clients/pace.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const BOT_RATE = '20'
 
-test('data deleted while the cluster is down is copied again while bots chat', { skip: leftToSoak }, async (t) => {
+test('data deleted while the cluster is down is copied again while bots chat', async (t) => {
   let cluster = await startCluster({ bots: 2, env: { BOT_RATE } })
   const { dataDir, portOffset } = cluster
   t.after(async () => {
@@ -77,7 +76,7 @@ test('data deleted while the other servers run is copied again', async (t) => {
   )
 })
 
-test('every server loses its data in turn, so copied data is copied again', { skip: leftToSoak }, async (t) => {
+test('every server loses its data in turn, so copied data is copied again', async (t) => {
   const cluster = await startCluster()
   t.after(() => cluster.stop())
   await cluster.ready

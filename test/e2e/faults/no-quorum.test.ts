@@ -8,7 +8,6 @@ import { CallError, connect } from '../../../src/client/client.ts'
 import { plainClient, prepareChat, startWriter } from '../../support/clients/clients.ts'
 import { assertSettled, type Operation } from '../../support/clients/history.ts'
 import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 /** A server gives up 5 s after the last attempt, the broker after 10 s, and a client after 15 s. */
 const ANSWER_LIMIT_MS = 15_000
@@ -72,9 +71,7 @@ test('without a quorum, publish is answered `unavailable`, never OK, and takes e
   t.diagnostic(`${operations.length} messages, ${unknown} unavailable, files equal after ${settledMs} ms`)
 })
 
-test('a client that retries gets `unavailable` at its deadline, and can repeat the request with the same id later', {
-  skip: leftToSoak,
-}, async (t) => {
+test('a client that retries gets `unavailable` at its deadline, and can repeat the request with the same id later', async (t) => {
   const cluster = await startCluster()
   t.after(() => cluster.stop())
   await cluster.ready

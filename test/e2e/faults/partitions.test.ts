@@ -6,7 +6,6 @@ import { type LogRecord, waitFor } from '../../support/cluster/cluster.ts'
 import { between, type Direction } from '../../support/hostile/network.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { startTrial, type Trial } from '../../support/hostile/trial.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const skip = isMissing('proc')
 
@@ -42,7 +41,7 @@ test('one server is cut off from all processes, in both directions and in one', 
 })
 
 test('single links are cut: from a server to ref, to the broker, to the proxy, and to another server', {
-  skip: leftToSoak || skip,
+  skip,
 }, async (t) => {
   const trial = await startTrial(t, { network: true })
   const { cluster } = trial.hostile
@@ -66,7 +65,7 @@ test('single links are cut: from a server to ref, to the broker, to the proxy, a
 })
 
 test('if two servers have no route to each other, ref excludes one and ordering continues', {
-  skip: leftToSoak || skip,
+  skip,
 }, async (t) => {
   const trial = await startTrial(t, { network: true })
   const { cluster } = trial.hostile

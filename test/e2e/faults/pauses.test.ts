@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { waitFor } from '../../support/cluster/cluster.ts'
 import { startTrial } from '../../support/hostile/trial.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 /** Longer than the 3 s after which `ref` declares a server dead. */
 const STOPPED_MS = 5000
@@ -29,7 +28,7 @@ test('a paused server is excluded and rejoins; a short pause has no effect', asy
   await finish()
 })
 
-test('ref, proxy and broker are paused in turn, then all servers at once', { skip: leftToSoak }, async (t) => {
+test('ref, proxy and broker are paused in turn, then all servers at once', async (t) => {
   const { hostile, load, finish } = await startTrial(t)
   const { cluster, servers } = hostile
   for (const name of ['ref', 'proxy']) {

@@ -8,7 +8,6 @@ import { waitFor } from '../../support/cluster/cluster.ts'
 import { cutPower } from '../../support/hostile/power.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { startTrial } from '../../support/hostile/trial.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const skip = isMissing('disks')
 
@@ -31,7 +30,7 @@ test('all servers lose power at the same moment, three times', { skip }, async (
   await finish()
 })
 
-test('the servers lose power one after the other, while the others go on', { skip: leftToSoak || skip }, async (t) => {
+test('the servers lose power one after the other, while the others go on', { skip }, async (t) => {
   const { hostile, load, finish } = await startTrial(t, { disks: true })
   for (const server of hostile.servers) {
     await load.more(10)

@@ -13,7 +13,6 @@ import { ask } from '../../support/cluster/keys.ts'
 import { between, type Direction } from '../../support/hostile/network.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { startTrial } from '../../support/hostile/trial.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { diskProbe, healthProbe, repeatIfStalled } from '../../support/stalls.ts'
 
 type Heard = { topic: string; body: Buffer }
@@ -52,7 +51,7 @@ const ALL_ROUTED = '2,3|1,3|1,2'
 const isRouted = ({ topic }: Heard): boolean => topic.startsWith('replica/to/')
 
 test('servers go on through the proxy while their links are cut', {
-  skip: leftToSoak || isMissing('proc'),
+  skip: isMissing('proc'),
 }, async (t) => {
   const { hostile, load, finish } = await startTrial(t, { network: true })
   const { cluster, network, servers } = hostile

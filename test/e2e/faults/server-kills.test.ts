@@ -8,7 +8,6 @@ import { plainClient, prepareChat, startWriter, type Writer } from '../../suppor
 import { assertSettled, type Operation } from '../../support/clients/history.ts'
 import { startPythonPublisher } from '../../support/clients/python.ts'
 import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { pythonIsMissing } from '../processes/broker-harness.ts'
 
 const SERVERS = ['server-1', 'server-2', 'server-3']
@@ -44,7 +43,7 @@ async function checkAnswers(cluster: Cluster, operations: Operation[], users: st
   assert.ok(longest < WAIT_LIMIT_MS, `the longest wait was ${longest} ms`)
 }
 
-test('plain REQ clients get every answer while servers are killed in turn', { skip: leftToSoak }, async (t) => {
+test('plain REQ clients get every answer while servers are killed in turn', async (t) => {
   const cluster = await startCluster()
   t.after(() => cluster.stop())
   await cluster.ready
@@ -66,7 +65,7 @@ test('plain REQ clients get every answer while servers are killed in turn', { sk
 })
 
 test('a client in Python gets every answer while servers are killed in turn', {
-  skip: leftToSoak || pythonIsMissing(),
+  skip: pythonIsMissing(),
 }, async (t) => {
   const cluster = await startCluster()
   t.after(() => cluster.stop())

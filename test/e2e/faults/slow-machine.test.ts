@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { startTrial } from '../../support/hostile/trial.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const STOPPED_MS = 1500
 const EVERY_MS = 4000
@@ -29,9 +28,7 @@ async function startSlowMachine(t: TestContext) {
   return { hostile, stall, count, finish }
 }
 
-test('servers that were alive when they were left out make the others wait for them, and the log says so once', {
-  skip: leftToSoak,
-}, async (t) => {
+test('servers that were alive when they were left out make the others wait for them, and the log says so once', async (t) => {
   const { hostile, stall, count, finish } = await startSlowMachine(t)
   const views = [await stall(1)]
   const isCalm = (): boolean => views.some((issued) => issued > 0) && views.slice(-3).join() === '0,0,0'
@@ -42,7 +39,7 @@ test('servers that were alive when they were left out make the others wait for t
   await finish()
 })
 
-test('after ten stalls, the next ten cause at most two views', { skip: leftToSoak }, async (t) => {
+test('after ten stalls, the next ten cause at most two views', async (t) => {
   const { stall, finish } = await startSlowMachine(t)
   const [first, second] = [await stall(10), await stall(10)]
   t.diagnostic(`${first} views, and then ${second}`)

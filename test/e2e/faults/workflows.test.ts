@@ -1,4 +1,4 @@
-/** Schedules and workflows while processes are killed. `npm run soak` runs them at their full size. */
+/** Schedules and workflows while processes are killed. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
@@ -10,7 +10,6 @@ import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { startHostile } from '../../support/hostile/hostile.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const FAULTS_MS = 300_000
 const WORKFLOWS = 1000
@@ -18,7 +17,7 @@ const PATIENT = { deadlineMs: 120_000 }
 const HOUR_S = 3600
 
 test('each time of a schedule is one job or is missed, through kills and wrong clocks', {
-  skip: leftToSoak || isMissing('faketime'),
+  skip: isMissing('faketime'),
 }, async (t) => {
   const hostile = await startHostile({ clocks: true })
   t.after(() => hostile.stop())
@@ -60,9 +59,7 @@ test('each time of a schedule is one job or is missed, through kills and wrong c
   )
 })
 
-test('workflows end with the right results while their workers are killed, and each step is one job', {
-  skip: leftToSoak,
-}, async (t) => {
+test('workflows end with the right results while their workers are killed, and each step is one job', async (t) => {
   const cluster = await startCluster()
   t.after(() => cluster.stop())
   await cluster.ready

@@ -1,4 +1,4 @@
-/** RabbitMQ's behaviour is the specification. `SEEDS=FIRST-LAST` chooses other sequences. CI runs fewer than the soak. */
+/** RabbitMQ's behaviour is the specification. `SEEDS=FIRST-LAST` chooses other sequences. */
 
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
@@ -7,12 +7,11 @@ import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { startCluster } from '../../support/cluster/cluster.ts'
 import { rabbitIsMissing, startRabbit } from '../../support/cluster/rabbitmq.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { definitionsFor, tryPermissions } from './definitions.ts'
 import { clearSequence, hasVhost, runSequence } from './sequences.ts'
 
-const [FIRST, LAST] = (process.env.SEEDS ?? (leftToSoak ? '1-8' : '1-100')).split('-').map(Number) as [number, number]
+const [FIRST, LAST] = (process.env.SEEDS ?? '1-100').split('-').map(Number) as [number, number]
 const AT_ONCE = 8
 const MAX_ATTEMPTS = 20
 

@@ -14,7 +14,6 @@ import { LIMITS } from '../../../src/protocol/limits.ts'
 import { connectPatiently } from '../../support/clients/patient-client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { startActiveListener, type TestListener } from '../../support/cluster/listener.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { rpc } from '../amqp/clients.ts'
 import { open, openRaw } from './connecting.ts'
 
@@ -202,9 +201,7 @@ for (const [what, most, taken, frame] of COUNTED)
     await gets('ConnectionCloseOk')
   })
 
-test('a replicated queue beyond the limit of the cluster is refused, until another is deleted', {
-  skip: leftToSoak,
-}, async (t) => {
+test('a replicated queue beyond the limit of the cluster is refused, until another is deleted', async (t) => {
   const client = connectPatiently(cluster)
   t.after(() => client.close(0))
   const { queues } = await client.call('queues', {})

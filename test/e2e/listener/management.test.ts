@@ -7,7 +7,6 @@ import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { startListener } from '../../support/cluster/listener.ts'
 import { freePorts } from '../../support/cluster/ports.ts'
 import { rabbitIsMissing, startRabbit } from '../../support/cluster/rabbitmq.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { open } from './connecting.ts'
 
@@ -84,7 +83,7 @@ async function ask(port: number, path: string, user = 'guest'): Promise<string |
   return response.ok ? body : `${response.status} ${body.error ?? body.status}`
 }
 
-test('both management APIs give the same values', { skip: leftToSoak || rabbitIsMissing() }, async (t) => {
+test('both management APIs give the same values', { skip: rabbitIsMissing() }, async (t) => {
   const [theirs, ours] = (await freePorts(2)) as [number, number]
   const file = join(temporaryFolder(t), 'definitions.json')
   writeFileSync(file, JSON.stringify(DEFINITIONS))

@@ -3,16 +3,15 @@ import { test } from 'node:test'
 import { ENGINES } from '../../support/cluster/engines.ts'
 import { runOnHosts } from '../../support/cluster/hosts.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 for (const { name, isMissing: lacksEngine } of ENGINES) {
-  const skip = leftToSoak || isMissing('namespaces', 'disks') || lacksEngine()
+  const skip = isMissing('namespaces', 'disks') || lacksEngine()
   test(`on the engine ${name}, each node is killed, wiped and started again, and nothing is lost`, { skip }, (t) =>
     runOnHosts(t, 'node-hosts-main.js', name),
   )
 }
 
-const skip = leftToSoak || isMissing('namespaces', 'disks')
+const skip = isMissing('namespaces', 'disks')
 test('separate processes of an older release become nodes, one host at a time', { skip }, (t) =>
   runOnHosts(t, 'node-hosts-main.js', 'built-in', '2730a8fb'),
 )

@@ -11,7 +11,6 @@ import { compasso } from '../../support/clients/command.ts'
 import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { makeCertificates } from '../../support/cluster/certificates.ts'
 import { planNodes, type TestNode } from '../../support/cluster/nodes.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { waitFor } from '../../support/wait.ts'
 
 /** Runs a command that knows only the node's offset. */
@@ -130,7 +129,7 @@ test("each node's broker gives publications to its own server, and reads see the
   }
 })
 
-test('a node whose AMQP port is taken says so, and ends', { skip: leftToSoak }, async (t) => {
+test('a node whose AMQP port is taken says so, and ends', async (t) => {
   const { nodes, remove } = await planNodes(1)
   const other = createServer().listen(nodes[0]!.config.amqpPort!, '127.0.0.1')
   t.after(() => Promise.all([other.close(), remove()]))
@@ -139,7 +138,7 @@ test('a node whose AMQP port is taken says so, and ends', { skip: leftToSoak }, 
   assert.match(nodes[0]!.log(), /is in use, perhaps by RabbitMQ/)
 })
 
-test('nodes name a mistyped secret, and have keys, TLS and commands on every host', { skip: leftToSoak }, async (t) => {
+test('nodes name a mistyped secret, and have keys, TLS and commands on every host', async (t) => {
   const { nodes, folder, remove } = await planNodes(3, { ACCESS: 'keys' })
   t.after(remove)
   const { ca, server } = makeCertificates(folder)
@@ -173,7 +172,7 @@ test('nodes name a mistyped secret, and have keys, TLS and commands on every hos
   assert.match(elsewhere.out + elsewhere.errors, /members 1, 2, 3 of 3/)
 })
 
-test('a single node grows to three, and shrinks to two', { skip: leftToSoak }, async (t) => {
+test('a single node grows to three, and shrinks to two', async (t) => {
   const { nodes, remove, start } = await planNodes(3, { CLUSTER_SECRET: '' })
   t.after(remove)
   const [first, second, third] = nodes as [TestNode, TestNode, TestNode]

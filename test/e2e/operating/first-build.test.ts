@@ -5,10 +5,9 @@ import { cpSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { packageRoot } from '../../../src/platform/base/version.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
-test('the first start compiles only the product, and a tool adds the rest once', { skip: leftToSoak }, (t) => {
+test('the first start compiles only the product, and a tool adds the rest once', (t) => {
   const cwd = temporaryFolder(t)
   for (const name of ['package.json', 'package-lock.json', 'tsconfig.json', 'bin', 'scripts', 'src'])
     cpSync(join(packageRoot(), name), join(cwd, name), { recursive: true })

@@ -14,7 +14,6 @@ import { type Apart, planApart } from '../../support/cluster/apart.ts'
 import type { TestLog } from '../../support/cluster/engines.ts'
 import { startEtcd } from '../../support/cluster/etcd.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { diskProbe, healthProbe, repeatIfStalled } from '../../support/stalls.ts'
 import { waitFor } from '../../support/wait.ts'
 
@@ -213,7 +212,7 @@ suite('on the built-in engine', () => {
   })
 })
 
-suite('on a log, with ACCESS=keys', { skip: leftToSoak || isMissing('etcd') }, () => {
+suite('on a log, with ACCESS=keys', { skip: isMissing('etcd') }, () => {
   let log: TestLog
   before(async () => {
     log = await startEtcd(1)

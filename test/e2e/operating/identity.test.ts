@@ -7,7 +7,6 @@ import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { retrying } from '../../support/clients/clients.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { freePorts, local, type Running, startRole, until, withCleanup } from '../processes/broker-harness.ts'
 
 type AtEnd = Parameters<Parameters<typeof withCleanup>[0]>[0]
@@ -74,9 +73,7 @@ async function createOnAll(site: Site, channel: string): Promise<void> {
   await until(() => MACHINES.map(site.folder).every(hasChannel), `${channel} on every disk`)
 }
 
-test('if ref loses its state while all servers are down, each server finds its data again', {
-  skip: leftToSoak,
-}, async () => {
+test('if ref loses its state while all servers are down, each server finds its data again', async () => {
   await withCleanup(async (atEnd) => {
     const site = await startSite(atEnd)
     for (const machine of MACHINES) site.start(machine)

@@ -13,10 +13,9 @@ import { type Cluster, startCluster, waitFor } from '../../support/cluster/clust
 import { DEPLOY } from '../../support/cluster/hosts.ts'
 import { freePorts } from '../../support/cluster/ports.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
-const skip = leftToSoak || isMissing('nginx', 'openssl') || hasNoBrowser()
+const skip = isMissing('nginx', 'openssl') || hasNoBrowser()
 const NAME = 'chat.example.org'
 const PASSWORD = 'hush-hush one'
 /** These stand for the host's own address, and for that of a client. */

@@ -19,7 +19,6 @@ import {
   WITH_FEATURES,
   workflowOf,
 } from '../../support/fixtures/old-features.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const BACKUP = 'backup-1'
@@ -34,9 +33,7 @@ async function restoreData(t: TestContext, dataDir: string): Promise<Known> {
 }
 
 for (const name of [...oldData().filter((one) => one.startsWith('level-')), BACKUP])
-  test(`${name}: its work goes on, and nothing is done twice`, {
-    skip: !name.endsWith('-killed') && leftToSoak,
-  }, async (t) => {
+  test(`${name}: its work goes on, and nothing is done twice`, async (t) => {
     const dataDir = temporaryFolder(t)
     const { reads } = name === BACKUP ? await restoreData(t, dataDir) : unpackData(name, dataDir)
     const cluster = await startCluster({ dataDir, env: WITH_FEATURES })

@@ -9,7 +9,6 @@ import { DEPLOY } from '../../support/cluster/hosts.ts'
 import { type Nodes, planNodes } from '../../support/cluster/nodes.ts'
 import { freePorts } from '../../support/cluster/ports.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { waitFor } from '../../support/wait.ts'
 
 type Sample = { metric: Record<string, string>; value: [time: number, value: string] }
@@ -46,7 +45,7 @@ async function untilFiring(...expected: string[]): Promise<void> {
   await waitFor(isExpected, () => `${expected}; firing: ${firing}`, LIMIT_MS, 500)
 }
 
-suite('Prometheus on three nodes', { skip: leftToSoak || isMissing('prometheus') }, () => {
+suite('Prometheus on three nodes', { skip: isMissing('prometheus') }, () => {
   before(async () => {
     cluster = await planNodes(3)
     await cluster.start()

@@ -28,7 +28,6 @@ import { ENGINES, type TestLog } from '../../support/cluster/engines.ts'
 import { buildCommit, lacksCommit, RELEASE } from '../../support/fixtures/old-build.ts'
 import { type Hostile, startHostile } from '../../support/hostile/hostile.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const WAITS = 'level 6 is in force, and level 7 waits: '
 const RISEN = `level ${NEWEST_LEVEL} is in force`
@@ -127,8 +126,7 @@ async function untilGivesUp(server: string, why: RegExp): Promise<void> {
 }
 
 for (const engine of ENGINES) {
-  const skip =
-    (engine.name !== 'built-in' && leftToSoak) || isMissing('proc') || lacksCommit(RELEASE) || engine.isMissing()
+  const skip = isMissing('proc') || lacksCommit(RELEASE) || engine.isMissing()
 
   suite(`on the engine ${engine.name}`, { skip }, () => {
     let log: TestLog | undefined

@@ -8,7 +8,6 @@ import { plainClient } from '../../support/clients/clients.ts'
 import { assertOrder, assertSettled } from '../../support/clients/history.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { ask } from '../../support/cluster/keys.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const SERVER = join(import.meta.dirname, '..', '..', '..', 'src', 'server', 'main.js')
 
@@ -53,9 +52,7 @@ async function untilMembers(cluster: Cluster, wanted: readonly number[], log: ()
   )
 }
 
-test('a fourth and a fifth server join while bots chat, get all files, and leave again', {
-  skip: leftToSoak,
-}, async (t) => {
+test('a fourth and a fifth server join while bots chat, get all files, and leave again', async (t) => {
   const cluster = await startCluster({ bots: 2, env: { BOT_RATE: '20' } })
   t.after(() => cluster.stop())
   await cluster.ready

@@ -8,7 +8,6 @@ import { stateCachePath } from '../../../src/store/directory/state-cache-file.ts
 import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { ENGINES } from '../../support/cluster/engines.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 /** Enough for a checkpoint after more than 16 MiB. The built-in engine makes its first one at 32 MiB. */
 const jobsFor = (engine: string): number => (engine === 'built-in' ? 140 : 100)
@@ -19,7 +18,7 @@ const PATIENT = { deadlineMs: 60_000 }
 // RabbitMQ's servers keep their directories as etcd's do.
 for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
   test(`on the engine ${engine.name}, a start goes on from the snapshot`, {
-    skip: (engine.name !== 'built-in' && leftToSoak) || engine.isMissing(),
+    skip: engine.isMissing(),
   }, async (t) => {
     const log = await engine.startLog(1)
     const options = { servers: 1, env: { LOG_URL: log.url } }

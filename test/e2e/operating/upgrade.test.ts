@@ -23,19 +23,12 @@ import {
   unpackData,
 } from '../../support/fixtures/old-data.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const isOnLog = (name: string): boolean => name.endsWith('-etcd')
-/** Other directories have the formats of these too. */
-const VARIANTS = ['base-1-etcd', 'format-4-etcd']
-/** The data of a killed cluster has the same formats as that of a stopped one, and a journal besides. */
-const skipOf = (name: string): string | false => (name.endsWith('-stopped') || VARIANTS.includes(name)) && leftToSoak
 
 for (const name of oldData().filter((one) => !isOnLog(one)))
-  test(`${name}: this build continues with its data`, { skip: skipOf(name) }, (t) =>
-    continueWith(t, name, (cluster) => cluster.ready),
-  )
+  test(`${name}: this build continues with its data`, (t) => continueWith(t, name, (cluster) => cluster.ready))
 
 // Servers whose write services have changed wait for 20 s before they join a log (L7). These tests share that wait, but
 // take turns for all their work, so that they load the machine no more than one test does.
@@ -48,7 +41,7 @@ suite('on a log', { skip: isMissing('etcd'), concurrency: true }, () => {
     })
 
   for (const name of oldData().filter(isOnLog))
-    test(`${name}: this build continues with its data`, { skip: skipOf(name) }, async (t) => {
+    test(`${name}: this build continues with its data`, async (t) => {
       let endTurn = await takeTurn()
       await continueWith(t, name, async (cluster) => {
         const areLoaded = (): boolean =>
@@ -134,7 +127,7 @@ function withoutNewFields(now: unknown, then: unknown): unknown {
 /** The order in docs/operate/upgrades.md. */
 const IN_TURN = ['server-1', 'server-2', 'server-3', 'ref', 'broker', 'proxy', 'console']
 
-test('every process is stopped and restarted in turn, and clients notice nothing', { skip: leftToSoak }, async (t) => {
+test('every process is stopped and restarted in turn, and clients notice nothing', async (t) => {
   const cluster = await startCluster()
   t.after(() => cluster.stop())
   await cluster.ready

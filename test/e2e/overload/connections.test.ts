@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import { openPeer, type RawPeer, requestFrames } from '../../support/clients/zmtp.ts'
 import { peakOf } from '../../support/memory.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { waitFor } from '../../support/wait.ts'
 import { until, withCleanup } from '../processes/broker-harness.ts'
 import { dealerWorker, echo, plainClient, request, startBroker } from '../processes/broker-parts.ts'
@@ -72,9 +71,7 @@ test('a proxy works with two thousand idle subscribers', async (t) => {
   })
 })
 
-test('the broker stays small, disconnects clients that never read large replies, and serves others', {
-  skip: leftToSoak,
-}, async (t) => {
+test('the broker stays small, disconnects clients that never read large replies, and serves others', async (t) => {
   await withCleanup(async (atEnd) => {
     const { ports, broker } = await startBroker(atEnd)
     const large = encode({ service: 'large', data: { status: 'OK', items: 'x'.repeat(500_000) } })

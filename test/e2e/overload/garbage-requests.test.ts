@@ -12,7 +12,6 @@ import { MALFORMED, MISTAKEN, sendTo } from '../../support/clients/garbage.ts'
 import { assertSettled } from '../../support/clients/history.ts'
 import { optionsFor } from '../../support/cluster/keys.ts'
 import { startTarget, type Target } from '../../support/cluster/target.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const COUNT = 3000
 
@@ -92,9 +91,7 @@ function strayFiles(): string[] {
   return paths.filter((path) => !OWN_FILES.has(path.replace(/\d+/g, '')) && !basename(path).startsWith('lock-'))
 }
 
-test('names that look like paths or code are ordinary names: they create no files and survive a restart', {
-  skip: leftToSoak,
-}, async (t) => {
+test('names that look like paths or code are ordinary names: they create no files and survive a restart', async (t) => {
   const passwd = readFileSync('/etc/passwd', 'utf8')
   const client = plainClient(target.cluster.config.brokerUrls[0]!)
   t.after(client.close)

@@ -10,7 +10,6 @@ import { bodies, greetings, noise, random, writeRaw } from '../../support/client
 import { waitFor } from '../../support/cluster/cluster.ts'
 import { ask, INSIDER, optionsFor } from '../../support/cluster/keys.ts'
 import { NAMES, startTarget, type Target } from '../../support/cluster/target.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const COUNT = 3000
 
@@ -20,7 +19,7 @@ before(async () => {
 })
 after(() => target?.cluster.stop())
 
-test('the cluster survives a worker that answers with garbage', { skip: leftToSoak }, async (t) => {
+test('the cluster survives a worker that answers with garbage', async (t) => {
   const socket = new Dealer({ ...INSIDER, linger: 0, sendTimeout: 20_000 })
   t.after(() => socket.close())
   socket.connect(target.cluster.config.brokerBackUrls[0]!)

@@ -11,7 +11,6 @@ import { type Ask, prepareChat, retrying, startWriter } from '../../support/clie
 import { assertSettled } from '../../support/clients/history.ts'
 import { startCluster } from '../../support/cluster/cluster.ts'
 import { peakOf } from '../../support/memory.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 /** From docs/internals/overload.md. */
 const BOUND_MIB = 512
@@ -54,9 +53,7 @@ function askOver(port: number, signal: AbortSignal): Ask {
 }
 type Reply = { result?: Record<string, unknown>; error?: { data?: { code: string; retriable: boolean } } }
 
-test('the gateway survives unread batch replies, endless bodies and unread streams', {
-  skip: leftToSoak,
-}, async (t) => {
+test('the gateway survives unread batch replies, endless bodies and unread streams', async (t) => {
   const cluster = await startCluster({ asShipped: true })
   const { httpPort } = cluster.config
   const client = connect({ broker: cluster.config.brokerUrls })

@@ -5,7 +5,6 @@ import { type CallError, type Client, connect, JobError } from '../../../src/cli
 import { reportOf, until, untilErased, useTool } from '../../support/clients/operator.ts'
 import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 import { peakOf } from '../../support/memory.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const BOUND_MIB = 450
 const MANY_QUEUES_MIB = 480
@@ -64,20 +63,19 @@ async function fill(t: TestContext, fieldsOf: (i: number) => object, prepare?: (
   assertPeak(t, cluster, 'after a start')
 }
 
-test('delayed jobs with keys and dedupes of their own', { skip: leftToSoak }, (t) =>
-  fill(t, (i) => ({ delay_ms: 86_400_000, key: `key ${i}`, dedupe: `job ${i}` })),
-)
+test('delayed jobs with keys and dedupes of their own', (t) =>
+  fill(t, (i) => ({ delay_ms: 86_400_000, key: `key ${i}`, dedupe: `job ${i}` })))
 
-test('jobs behind one key', { skip: leftToSoak }, (t) => fill(t, () => ({ key: 'one' })))
+test('jobs behind one key', (t) => fill(t, () => ({ key: 'one' })))
 
-test('dead jobs', { skip: leftToSoak }, (t) => {
+test('dead jobs', (t) => {
   const error = new JobError('no', { final: true })
   const kill = (client: Client) =>
     client.work('jobs', { concurrency: 10_000, onError() {} }, () => Promise.reject(error))
   return fill(t, (i) => ({ key: `key ${i}`, dedupe: `job ${i}` }), kill)
 })
 
-test('jobs in a thousand queues', { skip: leftToSoak }, (t) => {
+test('jobs in a thousand queues', (t) => {
   const names = Array.from({ length: 998 }, (_, i) => `queue-${i}`)
   const make = (client: Client) => Promise.all(names.map((queue) => client.call('queue.set', { queue }, PATIENT)))
   // The queues with even numbers get backlogs, and then the others get delayed jobs.
@@ -88,7 +86,7 @@ test('jobs in a thousand queues', { skip: leftToSoak }, (t) => {
   return fill(t, (i) => fieldsOf(i, i >= 750_000), make)
 })
 
-test('1.5 GB of backlog in 10,000 queues, with an erasure and a restart', { skip: leftToSoak }, async (t) => {
+test('1.5 GB of backlog in 10,000 queues, with an erasure and a restart', async (t) => {
   const cluster = await startCluster({ servers: 1, asShipped: true })
   const client = connect({ broker: `tcp://127.0.0.1:${cluster.config.brokerPort}` })
   t.after(() => client.close(0).then(() => cluster.stop()))

@@ -6,11 +6,10 @@ import { sendLargestAtOnce } from '../../support/clients/large-senders.ts'
 import { SERVERS } from '../../support/clients/operator.ts'
 import { startCluster } from '../../support/cluster/cluster.ts'
 import { peakOf } from '../../support/memory.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const BOUND_MIB = 450
 
-test('50 messages of 16 MiB at once are stored or may be retried', { skip: leftToSoak }, async (t) => {
+test('50 messages of 16 MiB at once are stored or may be retried', async (t) => {
   const cluster = await startCluster({ bots: 0, asShipped: true })
   t.after(() => cluster.stop())
   await cluster.ready

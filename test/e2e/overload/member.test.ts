@@ -8,14 +8,11 @@ import { operationsOf, startFlood } from '../../support/clients/flood.ts'
 import { assertSettled } from '../../support/clients/history.ts'
 import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { assertPeaks, peaksOf } from '../../support/memory.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const BOUND_MIB = 512
 const STOPPED_MS = 10_000
 
-test('a server that is paused under load costs the others limited memory, and comes back', {
-  skip: leftToSoak,
-}, async (t) => {
+test('a server that is paused under load costs the others limited memory, and comes back', async (t) => {
   const cluster = await startCluster({ asShipped: true })
   const broker = `tcp://127.0.0.1:${cluster.config.brokerPort}`
   const client = connect({ broker })

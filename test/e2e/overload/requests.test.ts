@@ -10,7 +10,6 @@ import { type Flood, type FloodPlan, operationsOf, startFlood } from '../../supp
 import { assertSettled } from '../../support/clients/history.ts'
 import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { assertPeaks, peaksOf } from '../../support/memory.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 /** From docs/internals/overload.md. */
 const BOUND_MIB = 512
@@ -79,7 +78,7 @@ test('the cluster survives tenfold overload from clients that never slow down or
   t.diagnostic(told)
 })
 
-test('the cluster survives a flood of messages of the largest size', { skip: leftToSoak }, async (t) => {
+test('the cluster survives a flood of messages of the largest size', async (t) => {
   const { okay, told } = await endure([
     { kind: 'library', connections: 4, inFlight: 200, bytes: 65_000, seconds: 3 },
     { kind: 'pipeline', connections: 4, inFlight: 200, bytes: 65_000, seconds: 3 },

@@ -9,7 +9,6 @@ import { paddedText, textOf } from '../../support/clients/flood.ts'
 import { openPeer } from '../../support/clients/zmtp.ts'
 import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { assertPeaks, peaksOf } from '../../support/memory.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { withCleanup } from '../processes/broker-harness.ts'
 import { collect } from '../processes/proxy-parts.ts'
 
@@ -53,9 +52,7 @@ async function readHistory(client: Client): Promise<Set<string>> {
   return texts
 }
 
-test('stalled subscribers do not affect the others, and one that resumes finds the rest in the history', {
-  skip: leftToSoak,
-}, async (t) => {
+test('stalled subscribers do not affect the others, and one that resumes finds the rest in the history', async (t) => {
   await withCleanup(async (atEnd) => {
     const cluster = await startCluster({ asShipped: true })
     atEnd(() => cluster.stop())

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const BOTS = 3
 const BOT_NAMES = Array.from({ length: BOTS }, (_, index) => `bot-${index + 1}`)
@@ -35,9 +34,7 @@ test('bots log in, create channels, subscribe, publish, write to each other, and
   cluster.assertPrefixes()
 })
 
-test('bots continue when a server, the broker or the proxy dies; a restarted bot keeps its name', {
-  skip: leftToSoak,
-}, async (t) => {
+test('bots continue when a server, the broker or the proxy dies; a restarted bot keeps its name', async (t) => {
   const cluster = await startCluster({ bots: 2, env: { BOT_RATE: '20' } })
   t.after(() => cluster.stop())
   await cluster.ready

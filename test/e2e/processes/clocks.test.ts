@@ -7,7 +7,6 @@ import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { areWithin, createWatch, type ReadClock, readClocks, sayWithin } from '../../support/cluster/times.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const describe = (clocks: readonly ReadClock[]): string =>
   clocks
@@ -42,9 +41,7 @@ async function until(
   )
 }
 
-test('three clocks that are seconds apart converge, and neither clocks nor event times go back', {
-  skip: leftToSoak,
-}, async (t) => {
+test('three clocks that are seconds apart converge, and neither clocks nor event times go back', async (t) => {
   const cluster = await startCluster({ env: { CLOCK_SKEW_MS: '1:+3000,2:-2000,3:+500' } })
   try {
     await cluster.ready

@@ -13,7 +13,6 @@ import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { untilCertain } from '../../support/clients/clients.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { TEST_KEY } from '../../support/cluster/keys.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 type Reply = { service: string; id?: string; data: Record<string, unknown> }
 
@@ -182,9 +181,7 @@ test('the peer channel answers status, clock and election', async () => {
   })
 })
 
-test('servers are killed and stopped under load, and no acknowledged write is lost or doubled', {
-  skip: leftToSoak,
-}, async () => {
+test('servers are killed and stopped under load, and no acknowledged write is lost or doubled', async () => {
   await withCluster(async (cluster) => {
     const client = connect({ broker: cluster.config.brokerUrls })
     await client.call('login', { user: 'ana' })
@@ -234,7 +231,7 @@ async function assertKept(cluster: Cluster, acknowledged: readonly string[]): Pr
   assert.equal(new Set(published()).size, published().length)
 }
 
-test('all processes are killed, one disk is damaged, and no data is lost', { skip: leftToSoak }, async () => {
+test('all processes are killed, one disk is damaged, and no data is lost', async () => {
   const first = await startCluster()
   const acknowledged: string[] = []
   try {

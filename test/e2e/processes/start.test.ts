@@ -12,7 +12,6 @@ import { areEqual, linesOf, startCluster, waitFor } from '../../support/cluster/
 import { seemingly } from '../../support/cluster/container.ts'
 import { freeOffset } from '../../support/cluster/ports.ts'
 import { publicFilesIn } from '../../support/files.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const project = join(import.meta.dirname, '..', '..', '..', '..')
 const root = mkdtempSync(join(tmpdir(), 'compasso-start-'))
@@ -47,9 +46,7 @@ test('the launcher starts nothing and ends if the process that started it is alr
   assert.equal(cluster.starts('ref'), 0)
 })
 
-test('while bots chat, each file is a prefix of the longest copy; after Ctrl-C all are equal', {
-  skip: leftToSoak,
-}, async (t) => {
+test('while bots chat, each file is a prefix of the longest copy; after Ctrl-C all are equal', async (t) => {
   const cluster = await startCluster({ asShipped: true, servers: 3, bots: 2 })
   t.after(() => cluster.stop())
   await cluster.ready

@@ -20,7 +20,6 @@ import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { tracesIn } from '../../support/clients/storage.ts'
 import { type Cluster, waitFor } from '../../support/cluster/cluster.ts'
 import { onEachEngine } from '../../support/cluster/engines.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 let cluster: Cluster
 let client: Client
@@ -56,7 +55,7 @@ const command = (...words: string[]) => compasso(words, variablesOf(cluster))
 const shows = (pattern: RegExp, ...words: string[]) =>
   waitFor(async () => pattern.test((await command(...words)).out), `${pattern} from ${words.join(' ')}`)
 
-onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
+onEachEngine({ prepare }, () => {
   after(() => client.close(0))
 
   test('names end with their jobs, keys take turns, and a dead job is reported, retried and cancelled', async (t) => {
@@ -512,9 +511,7 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     await waitFor(async () => String(await open()) === String(other.n), 'only the other job to be open')
   })
 
-  test('two queues have a schedule with one name, and the commands ask which one is meant', {
-    skip: leftToSoak,
-  }, async () => {
+  test('two queues have a schedule with one name, and the commands ask which one is meant', async () => {
     for (const name of ['east', 'west']) {
       await made(name)
       await command('schedule', 'set', 'sync', name, `"to the ${name}"`, '--every', '1', '--dedupe-until', 'closed')

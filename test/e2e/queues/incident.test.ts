@@ -6,7 +6,6 @@ import { keepAndCut, untilErased, useTool } from '../../support/clients/operator
 import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { type Cluster, waitFor } from '../../support/cluster/cluster.ts'
 import { onEachEngine } from '../../support/cluster/engines.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -62,7 +61,7 @@ async function startWorkflow(queue: string) {
   }
 }
 
-onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
+onEachEngine({ prepare }, () => {
   after(() => client.close(0))
 
   test('a leased job is listed with its preview and progress, and its lease has an age', async () => {
@@ -105,13 +104,12 @@ onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
     assert.deepEqual(await lists(), { finished: kept, steps: [...earlier, ...kept] })
     assert.deepEqual(await found(), kept)
     // So far the lines were only hidden. It takes some seconds until they are gone.
-    if (leftToSoak) return
     await untilErased(cluster, erasure)
     assert.deepEqual(await found(), kept)
     assert.deepEqual(await lists(), { finished: kept, steps: [...earlier, ...kept] })
   })
 
-  test('these lists leave out the jobs that have expired', { skip: leftToSoak }, async () => {
+  test('these lists leave out the jobs that have expired', async () => {
     const queue = 'expired'
     const { finish, found, lists } = await startWorkflow(queue)
     const ns = [...(await finish(60)), ...(await finish(2))]

@@ -7,7 +7,6 @@ import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import { assertSettled } from '../../support/clients/history.ts'
 import { type Cluster, linesOf, waitFor } from '../../support/cluster/cluster.ts'
 import { onEachEngine } from '../../support/cluster/engines.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 let cluster: Cluster
 let client: ReturnType<typeof connect>
@@ -40,7 +39,7 @@ const done = (queue: string, { lease, jobs }: { lease: number; jobs: { n: number
 const view = async (name: string) => (await fresh('queues', {})).queues.find(({ queue }: never) => queue === name)
 const payloadsOf = (list: { payload: unknown }[]) => list.map(({ payload }) => payload)
 
-onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
+onEachEngine({ prepare }, () => {
   after(() => client.close(0))
 
   test('a waiting worker gets a job, and a waiting caller its result', async () => {

@@ -6,13 +6,12 @@ import { SERVERS, until, useTool } from '../../support/clients/operator.ts'
 import { storedLines, tracesIn, untilSame } from '../../support/clients/storage.ts'
 import { startCluster } from '../../support/cluster/cluster.ts'
 import { ENGINES } from '../../support/cluster/engines.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const SECRET = 'the-card-of-maria'
 const PATIENT = { deadlineMs: 90_000 }
 
 for (const engine of ENGINES) {
-  const skip = engine.name !== 'built-in' && (leftToSoak || engine.isMissing())
+  const skip = engine.isMissing()
   test(`each death is reported once, and erased with its job, on ${engine.name}`, { skip }, async (t) => {
     const log = await engine.startLog(1)
     const cluster = await startCluster({ env: { LOG_URL: log.url } })

@@ -3,9 +3,8 @@ import { test } from 'node:test'
 import { runOnHosts } from '../../support/cluster/hosts.ts'
 import { lacksCommit, RELEASE } from '../../support/fixtures/old-build.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
-const skip = leftToSoak || isMissing('namespaces', 'disks') || lacksCommit(RELEASE)
+const skip = isMissing('namespaces', 'disks') || lacksCommit(RELEASE)
 
 test('a change of keys reaches all hosts, and no older release grants more than a key has', { skip }, (t) =>
   runOnHosts(t, 'key-hosts-main.js'),

@@ -18,7 +18,6 @@ import { ENGINES, type TestLog } from '../../support/cluster/engines.ts'
 import { contentsIn } from '../../support/files.ts'
 import { startHostile } from '../../support/hostile/hostile.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const password = 'hush-hush one'
@@ -45,7 +44,7 @@ async function relay(url: string): Promise<string> {
 // RabbitMQ has the same engine as etcd.
 for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
   suite(`on the engine ${engine.name}`, {
-    skip: (engine.name !== 'built-in' && leftToSoak) || engine.isMissing(),
+    skip: engine.isMissing(),
   }, () => {
     let log: TestLog
     let cluster: Cluster

@@ -14,7 +14,6 @@ import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { type Cluster, waitFor } from '../../support/cluster/cluster.ts'
 import { onEachEngine } from '../../support/cluster/engines.ts'
 import { callOverHttp, makeKey, makeToken } from '../../support/cluster/limited.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { root } from '../processes/broker-harness.ts'
 
 /** A valid request of each service that a right opens. All name the channel or queue `mine`. */
@@ -145,7 +144,7 @@ const prepare = async (started: Cluster): Promise<void> => {
   await client.close()
 }
 
-onEachEngine({ prepare, env: { ACCESS: 'keys' }, skipsLogs: leftToSoak }, () => {
+onEachEngine({ prepare, env: { ACCESS: 'keys' } }, () => {
   for (const [key, rights, covering] of KEYS)
     test(`the key ${key} is allowed exactly what the manual says`, async () => {
       for (const [way, ask] of Object.entries(waysOf(key, rights))) {

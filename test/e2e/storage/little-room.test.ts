@@ -8,7 +8,6 @@ import { askStorage } from '../../../src/platform/net/ask-storage.ts'
 import { patiently, peerOf, storedLines, tracesIn, untilSame } from '../../support/clients/storage.ts'
 import { startHostile } from '../../support/hostile/hostile.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { waitFor } from '../../support/wait.ts'
 
 const OTHERS = ['server-1', 'server-2']
@@ -21,7 +20,7 @@ const KEPT = LARGE.slice(-54)
 const FREE_BYTES = 17e6
 
 test('a server without room for a compaction keeps its files and says why, and is clean only after it has room', {
-  skip: leftToSoak || isMissing('disks'),
+  skip: isMissing('disks'),
 }, async (t) => {
   const hostile = await startHostile({ disks: true, env: { LOG_TEXTS: '0' } })
   t.after(() => hostile.stop())

@@ -13,7 +13,6 @@ import { patiently, peerOf, tracesIn, untilSame } from '../../support/clients/st
 import { areEqual, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { startEtcd } from '../../support/cluster/etcd.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const SERVERS = ['server-1', 'server-2', 'server-3']
@@ -21,7 +20,7 @@ const SERVERS = ['server-1', 'server-2', 'server-3']
 const QUOTES = `${'"'.repeat(59)}x`.repeat(20_000)
 
 test('pieces survive repairs, a full disk, a backup and a new log, and go with their messages', {
-  skip: leftToSoak || isMissing('etcd'),
+  skip: isMissing('etcd'),
 }, async (t) => {
   let cluster = await startCluster()
   let client = withFreshReads(connect({ broker: cluster.config.brokerUrls }))

@@ -25,10 +25,9 @@ import { startEtcd } from '../../support/cluster/etcd.ts'
 import { startHostile } from '../../support/hostile/hostile.ts'
 import { restartServers } from '../../support/hostile/restart.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
-import { leftToSoak } from '../../support/soak.ts'
 
 const DAY_MS = 86_400_000
-const skip = leftToSoak || isMissing('proc')
+const skip = isMissing('proc')
 
 const times = <T>(length: number, act: (index: number) => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length }, (_, index) => act(index)))

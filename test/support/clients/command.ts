@@ -1,13 +1,11 @@
 /** Runs the command `compasso` as a process, as a person would, and collects its output and exit code. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { bundledProgram, hasBundles } from '../programs/paths.ts'
 import { waitFor } from '../wait.ts'
 
 export const PROGRAM = join(import.meta.dirname, '..', '..', '..', '..', 'bin', 'compasso.mjs')
-/** It starts sooner. The runner has bundle-main.ts make it before a long run. */
-const BUNDLED = join(import.meta.dirname, '..', '..', '..', 'bundles', 'cli', 'main.js')
 
 /** On a busy machine any command may say these lines, so `Ended` leaves them out. `printed` sees them. */
 const SLOW = /^compasso: (no answer yet|this answer is stale): .*\n/gm
@@ -27,7 +25,7 @@ export function startCommand(args: readonly string[], env: Readonly<Record<strin
   const { CI: _, ...inherited } = process.env
   // Plug-ins must share their packages with the command, and NODE_DEBUG is for seeing which modules it loads.
   const isShipped = env.SERVICES_DIR !== undefined || env.NODE_DEBUG !== undefined
-  const program = isShipped || !existsSync(BUNDLED) ? PROGRAM : BUNDLED
+  const program = isShipped || !hasBundles() ? PROGRAM : bundledProgram('cli')
   const child = spawn(process.execPath, [program, ...args], {
     env: { ...inherited, NO_COLOR: '1', ...env },
     timeout: 120_000,

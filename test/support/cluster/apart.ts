@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { planCluster } from '../../../src/cluster/plan.ts'
 import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
 import { endProcess, startProcess } from '../child.ts'
+import { programOf } from '../programs/paths.ts'
 import { waitFor } from '../wait.ts'
 import { plantKey } from './keys.ts'
 import { freeOffset } from './ports.ts'
@@ -38,7 +39,7 @@ export async function planApart(variables: Record<string, string>): Promise<Apar
   const log = (name: string): string => logs.get(name) ?? ''
   const start = (name: string): void => {
     const { role, env } = plans.get(name)!
-    const program = join(import.meta.dirname, '../../../src', role, 'main.js')
+    const program = programOf(role)
     const child = startProcess([process.execPath, program], { ...env, PATH: process.env.PATH, LOG_FORMAT: 'pretty' })
     child.stdout!.setEncoding('utf8').on('data', (text) => logs.set(name, log(name) + text))
     running.set(name, child)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { planCluster } from '../../../src/cluster/plan.ts'
 import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
 import { assertPrefixes, type PublicFiles, publicFilesIn } from '../files.ts'
+import { programOf, shippedProgram } from '../programs/paths.ts'
 import { waitFor } from '../wait.ts'
 import { plantKey } from './keys.ts'
 import { freeOffset } from './ports.ts'
@@ -79,9 +80,6 @@ export type Cluster = {
   killAll(): Promise<void>
 }
 
-const LAUNCHER = join(import.meta.dirname, '..', '..', '..', 'src', 'cluster', 'main.js')
-/** It starts sooner. The runner has bundle-main.ts make it before a long run. */
-const BUNDLED = join(import.meta.dirname, '..', '..', '..', 'bundles', 'cluster', 'main.js')
 const READY_LIMIT_MS = 60_000
 const STOP_LIMIT_MS = 10_000
 /** After this time the launcher is considered to hang. */
@@ -97,9 +95,9 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   const config = loadConfig(env)
   if (options.ownKey !== true) plantKey(config.keysDir)
   const preloaded = options.preload === undefined ? [] : ['--import', options.preload]
-  // Plug-ins may import packages, and must share them with the server. Benchmarks and chaos runs are not tests.
-  const isShipped = options.asShipped === true || config.servicesDir !== null || !process.env.NODE_TEST_CONTEXT
-  const own = isShipped || !existsSync(BUNDLED) ? LAUNCHER : BUNDLED
+  // Plug-ins may import packages, and must share them with the server.
+  const isShipped = options.asShipped === true || config.servicesDir !== null
+  const own = isShipped ? shippedProgram('cluster') : programOf('cluster')
   const program = options.root === undefined ? own : join(options.root, 'dist/src/cluster/main.js')
   const launcher = spawn(process.execPath, [...preloaded, program], {
     env: { ...process.env, ...env },

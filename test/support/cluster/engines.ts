@@ -36,15 +36,12 @@ type Setting = {
   /** Receives an engine's cluster when it is ready, before the tests run. */
   prepare(cluster: Cluster): unknown
   env?: Record<string, string>
-  /** Why the tests run only on the built-in engine. */
-  skipsLogs?: string | false
 }
 
 /** Defines the same tests once for each engine. The tests of an engine share one cluster. */
-export function onEachEngine({ prepare, env, skipsLogs }: Setting, define: (engine: TestEngine) => void): void {
-  const skipOf = ({ name, isMissing }: TestEngine): string | false => (name !== 'built-in' && skipsLogs) || isMissing()
+export function onEachEngine({ prepare, env }: Setting, define: (engine: TestEngine) => void): void {
   for (const engine of ENGINES)
-    suite(`on the engine ${engine.name}`, { skip: skipOf(engine) }, () => {
+    suite(`on the engine ${engine.name}`, { skip: engine.isMissing() }, () => {
       let log: TestLog | undefined
       let cluster: Cluster | undefined
       before(async () => {

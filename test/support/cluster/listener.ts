@@ -1,13 +1,11 @@
 /** A listener beside a cluster, as a process of its own that no launcher starts again. */
 import type { ChildProcess } from 'node:child_process'
-import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { endProcess, hasEnded, startProcess } from '../child.ts'
+import { programOf } from '../programs/paths.ts'
 import { waitFor } from '../wait.ts'
 import type { Cluster } from './cluster.ts'
 import { freePorts } from './ports.ts'
-
-const PROGRAM = join(import.meta.dirname, '..', '..', '..', 'src', 'listener', 'main.js')
 
 export type TestListener = {
   port: number
@@ -45,7 +43,7 @@ export async function startListener(
   const [port, healthPort] = (await freePorts(2)) as [number, number]
   const lines: string[] = []
   const spawn = (): ChildProcess => {
-    const child = startProcess([process.execPath, PROGRAM], {
+    const child = startProcess([process.execPath, programOf('listener')], {
       PATH: process.env.PATH,
       HOME: config.dataDir,
       ACCESS: config.access ?? '',

@@ -8,10 +8,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
 import { HEALTH_OFFSETS } from '../../../src/protocol/ports.ts'
+import { programOf } from '../programs/paths.ts'
 import { waitFor } from '../wait.ts'
 import { freeOffset } from './ports.ts'
 
-export const PROGRAM = join(import.meta.dirname, '..', '..', '..', 'src', 'cli', 'main.js')
+export const PROGRAM = programOf('cli')
 const READY_LIMIT_MS = 90_000
 
 export type TestNode = {

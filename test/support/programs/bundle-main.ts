@@ -1,5 +1,5 @@
 /**
- * Bundles each program into one script, for `startCluster` and `startCommand`, and stores V8's compiled code beside it.
+ * Bundles each program into one script, for `programOf` (paths.ts), and stores V8's compiled code beside it.
  * Node spends most of a process's start on finding, linking and compiling hundreds of modules, and the e2e tests start
  * more than a thousand processes.
  */
@@ -7,7 +7,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { build, type Plugin } from 'esbuild-wasm'
+import { build, type Plugin } from 'esbuild'
 import { compasso } from '../clients/command.ts'
 import { startCluster } from '../cluster/cluster.ts'
 

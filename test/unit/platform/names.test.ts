@@ -6,7 +6,6 @@ import { ipv4Of } from '../../../src/platform/net/names.ts'
 import { readUrl } from '../../../src/platform/net/zmtp/address.ts'
 import { dial, listen } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { fakeDns } from '../../support/fake-dns.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import { waitFor } from '../../support/wait.ts'
 
 test('a name has one lookup at a time, and keeps its address while DNS fails, but not when it is deleted', async (t) => {
@@ -40,7 +39,7 @@ test("a socket of the library reaches a late name's living address, beside a nam
   assert.deepEqual(counts, [1, 0])
 })
 
-test("a server's connections follow a name, although its old address answers", { skip: leftToSoak }, async (t) => {
+test("a server's connections follow a name, although its old address answers", async (t) => {
   const { names } = fakeDns(t)
   const reached = new Set<string>()
   let [peerPort, proxyPort]: (number | string)[] = ['*', '*']

@@ -4,32 +4,16 @@ import { test } from 'node:test'
 import { affected } from '../../runner/changed.ts'
 import { testFiles } from '../../runner/files.ts'
 import { mayShare } from '../../runner/sharing.ts'
-import { hasSoakTests, LISTED, tierOf } from '../../runner/tiers.ts'
 
 const names = testFiles()
 const always = affected(names, [])
 const chosenFor = (...paths: string[]): string[] =>
   affected(names, paths).filter((name) => !always.includes(name) && !name.startsWith('unit/runner/'))
 
-test('the tiers list only files that exist', () => {
-  assert.deepEqual(
-    LISTED.filter((name) => !names.includes(name)),
-    [],
-  )
-})
-
-test('npm test does a job on a real cluster, and leaves the faults to CI', () => {
-  assert.deepEqual(['e2e/first-job', 'e2e/faults/kills'].map(tierOf), ['quick', 'ci'])
-})
-
-test('the soak finds the files that leave tests to it', () => {
-  assert.deepEqual(['sim/weather', 'sim/seeds'].map(hasSoakTests), [true, false])
-})
-
 test('a change to the core chooses the unit files that import it, directly or not, and a seed of each weather', () => {
   const chosen = chosenFor('src/core/ref/detector.ts')
   for (const name of ['unit/core/detector', 'unit/ref/ref', 'sim/profiles']) assert.ok(chosen.includes(name), name)
-  for (const name of ['unit/cli/csv', 'sim/weather', 'e2e/faults/kills']) assert.ok(!chosen.includes(name), name)
+  for (const name of ['unit/cli/csv', 'sim/weather/1', 'e2e/faults/kills']) assert.ok(!chosen.includes(name), name)
 })
 
 test('a program that a test starts counts as its import', () => {
@@ -46,7 +30,7 @@ test('a file that is no module chooses the unit files that name it or its folder
   assert.ok(affected(names, ['docs/reference/commands.md']).includes('unit/documents'))
 })
 
-test('a file that measures its process, or is slow, shares it with no other', () => {
-  const files = ['unit/cli/csv', 'unit/protocol/codec', 'unit/store/store-bytes', 'e2e/first-job']
-  assert.deepEqual(files.map(mayShare), [true, false, false, false])
+test('a file that measures its process shares it with no other', () => {
+  const files = ['unit/cli/csv', 'unit/protocol/codec', 'e2e/first-job']
+  assert.deepEqual(files.map(mayShare), [true, false, false])
 })

@@ -16,7 +16,6 @@ import { readSaved } from '../../../src/store/directory/format.ts'
 import { type Loaded, loadDirectory } from '../../../src/store/directory/load.ts'
 import { closeFiles } from '../../../src/store/files/check.ts'
 import { readJournal } from '../../../src/store/journal/load.ts'
-import { leftToSoak } from '../../support/soak.ts'
 import {
   copyOf,
   fill,
@@ -139,7 +138,7 @@ function acknowledged({ recovery, journal }: Loaded): Map<string, number> {
   return most
 }
 
-test('a change to any byte of the journal is reported or harmless', { skip: leftToSoak }, async (t) => {
+test('a change to any byte of the journal is reported or harmless', async (t) => {
   const { journal } = savedIn(directory)
   const good = await readJournal(directory, journal)
   assert.equal(good.damage, null)
@@ -182,7 +181,7 @@ test('a missing journal file is reported as damage', async () => {
   }
 })
 
-test('a change to any byte of a public file is reported or harmless', { skip: leftToSoak }, async (t) => {
+test('a change to any byte of a public file is reported or harmless', async (t) => {
   const { text, loaded } = await load(directory)
   const expected = acknowledged(loaded)
   const { files } = savedIn(directory)

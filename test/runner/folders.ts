@@ -1,0 +1,53 @@
+/** Chooses the long tests for a change. Imports do not show which programs a test starts, so a table says it. */
+import { dirname } from 'node:path'
+import { mutatedBy, suiteOf } from './files.ts'
+
+/** The beginnings of changed paths, each with the beginnings of its tests' names. */
+export const TESTS_OF: Readonly<Record<string, readonly string[]>> = {
+  'src/amqp/': ['e2e/amqp/', 'e2e/listener/', 'sim/listener/', 'sim/amqp'],
+  'src/backup/': ['e2e/backup/', 'docker/backup'],
+  'src/broker/': ['e2e/processes/', 'e2e/overload/'],
+  'src/cli/': ['e2e/commands/', 'e2e/queues/command'],
+  'src/client/': ['e2e/clients/', 'e2e/queues/', 'sim/workflows/'],
+  'src/cluster/': ['e2e/processes/'],
+  'src/compaction/': ['e2e/storage/', 'sim/cuts'],
+  'src/conformance/': ['e2e/commands/conformance'],
+  'src/console/': ['e2e/console/', 'docker/lab'],
+  'src/core/': ['sim/', 'e2e/faults/'],
+  'src/gateway/': ['e2e/clients/gateway', 'e2e/overload/gateway', 'e2e/security/'],
+  'src/listener/': ['e2e/listener/'],
+  'src/new-log/': ['e2e/engines/new-log', 'sim/new-log'],
+  'src/node/': ['e2e/nodes/', 'docker/nodes', 'docker/container'],
+  'src/platform/': ['e2e/security/', 'e2e/operating/'],
+  'src/protocol/': ['e2e/clients/', 'e2e/overload/'],
+  'src/proxy/': ['e2e/processes/', 'e2e/overload/'],
+  'src/ref/': ['e2e/processes/'],
+  'src/rpc/': ['e2e/clients/', 'e2e/amqp/'],
+  'src/server/': ['e2e/faults/', 'e2e/engines/', 'e2e/queues/'],
+  'src/services/': ['e2e/queues/', 'e2e/operating/old-features', 'sim/queues', 'sim/workflows/'],
+  'src/store/': ['e2e/storage/', 'e2e/faults/', 'e2e/operating/upgrade'],
+  'src/testing/': ['e2e/clients/temporary'],
+  'chaos/': ['e2e/faults/chaos'],
+  'clients/': ['e2e/clients/python', 'e2e/clients/client-package'],
+  'deploy/': ['docker/', 'e2e/operating/alerts', 'e2e/operating/nginx', 'e2e/operating/prometheus'],
+  'docs/guide/': ['e2e/clients/guide'],
+  'examples/': ['e2e/clients/examples', 'e2e/queues/orders', 'docker/orders'],
+  'scripts/': ['e2e/operating/first-build', 'e2e/clients/client-package', 'docker/container'],
+  'sim/': ['sim/', 'mutants/'],
+  'test/vectors/': ['e2e/operating/upgrade', 'e2e/operating/old-features'],
+  Dockerfile: ['docker/'],
+  'docker-compose.yml': ['docker/'],
+}
+
+/** The file in the checkout that has these tests, or that these mutants change. */
+export const sourceOf = (name: string): string =>
+  suiteOf(name) === 'mutants' ? `src/${mutatedBy(name).replace(/js$/, 'ts')}` : `test/${name}.test.ts`
+
+/** The tests of the folders in which a file has changed, and the mutants of those folders. */
+export function ofFolders(names: readonly string[], paths: readonly string[]): string[] {
+  const folders = new Set(paths.filter((path) => !path.endsWith('.test.ts')).map(dirname))
+  const beginnings = Object.entries(TESTS_OF).flatMap(([changed, tests]) =>
+    paths.some((path) => path.startsWith(changed)) ? tests : [],
+  )
+  return names.filter((name) => folders.has(dirname(sourceOf(name))) || beginnings.some((one) => name.startsWith(one)))
+}

@@ -1,0 +1,3 @@
+import { testWeathersOf } from './seeds.ts'
+
+testWeathersOf(import.meta.filename)

@@ -1,0 +1,15 @@
+/** Where tests find the product's programs. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+
+const DIST = join(import.meta.dirname, '..', '..', '..')
+
+export const shippedProgram = (name: string): string => join(DIST, 'src', name, 'main.js')
+export const bundledProgram = (name: string): string => join(DIST, 'bundles', name, 'main.js')
+
+/** The runner has bundle-main.ts make them before a long run, and the next compilation removes them. */
+export const hasBundles = (): boolean => existsSync(bundledProgram('cli'))
+
+/** A bundle starts sooner. Benchmarks and chaos runs are not tests, and get the files that users get. */
+export const programOf = (name: string): string =>
+  process.env.NODE_TEST_CONTEXT && hasBundles() ? bundledProgram(name) : shippedProgram(name)
