@@ -36,8 +36,8 @@ export async function runTests(names: readonly string[], { options = [], onPasse
     const small = options.length === 0 ? names.filter((name) => partOf(table, name) === 'quick') : []
     const jobs = [...share(small, folder), ...names.filter((name) => !small.includes(name)).map(alone)]
       .map((job) => ({ ...job, needs: needsOf(job.name), cost: costOfAll(table, [job.name]) }))
-      // Those that take turns, and then the longest, begin first, so that none is left to run alone at the end.
-      .sort((a, b) => (b.needs.network ?? 0) - (a.needs.network ?? 0) || b.cost - a.cost)
+      // The largest, and then the longest, begin first, so that none is left to run alone at the end.
+      .sort((a, b) => (b.needs.processor ?? 0) - (a.needs.processor ?? 0) || b.cost - a.cost)
     const isShown = jobs.length === 1
     const hasForeground = jobs.some(({ needs }) => needs.processor !== undefined)
     await schedule(jobs, async (job) => {

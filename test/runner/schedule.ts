@@ -1,22 +1,20 @@
 /** Decides which jobs run at the same time. */
 import { availableParallelism } from 'node:os'
-import { join } from 'node:path'
-import { DIST, modulesOf, suiteOf } from './files.ts'
+import { suiteOf } from './files.ts'
 import type { Result } from './job.ts'
 
 /** The shares of the machine's resources that a job holds while it runs. 1 is all of a resource. */
-export type Needs = { processor?: number; idleTime?: number; network?: number }
+export type Needs = { processor?: number; idleTime?: number }
 
 /** These files take all the processor that they can get, and would starve three others. */
 const HEAVY =
   /^e2e\/(overload\/|clients\/(client-package|many-|gateway-streams|python-package)|commands\/bench|faults\/(chaos|large-values|slow-machine))/
-const BROWSER = join(DIST, 'test', 'support', 'clients', 'browser.js')
 /** Shares such as a third do not add up exactly. */
 const ALL = 1.001
 
 /**
- * An e2e test waits for half of its time, so four fill two cores, and the simulator fills the gaps. Chromium aborts its
- * requests when Docker adds a network, so those tests take turns.
+ * An e2e test waits for half of its time, so four fill two cores, and the simulator fills the gaps. All containers
+ * together get no more CPU time than one process of an e2e test, so only the simulator runs beside them.
  */
 export function needsOf(name: string): Needs {
   switch (suiteOf(name)) {
@@ -26,9 +24,9 @@ export function needsOf(name: string): Needs {
     case 'mutants':
       return { idleTime: 1 / availableParallelism() }
     case 'e2e':
-      return { processor: HEAVY.test(name) ? 0.5 : 0.25, network: modulesOf(name).has(BROWSER) ? 0.5 : 0 }
+      return { processor: HEAVY.test(name) ? 0.5 : 0.25 }
     case 'docker':
-      return { processor: 0.5, network: 1 }
+      return { processor: 1 }
   }
 }
 
@@ -44,7 +42,7 @@ export async function schedule<T extends { needs: Needs }>(
   const waiting = new Set(jobs)
   const running = new Map<T, Promise<unknown>>()
   const fits = (job: T): boolean =>
-    (['processor', 'idleTime', 'network'] as const).every(
+    (['processor', 'idleTime'] as const).every(
       (resource) => [job, ...running.keys()].reduce((sum, { needs }) => sum + (needs[resource] ?? 0), 0) <= ALL,
     )
   while (waiting.size + running.size > 0) {
