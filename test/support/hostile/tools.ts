@@ -17,6 +17,7 @@ export type Tool =
   | 'nginx'
   | 'zsh'
   | 'fish'
+  | 'git'
 
 const run = promisify(execFile)
 
@@ -46,6 +47,7 @@ const WHY_NOT: Readonly<Record<Tool, () => string | null>> = {
   nginx: () => canRun('nginx', '-v'),
   zsh: () => canRun('zsh', '--version'),
   fish: () => canRun('fish', '--version'),
+  git: () => canRun('git', '--version'),
   namespaces: () => canRun('ip', '-V') ?? canRun('nsenter', '-V') ?? notRoot('creating network namespaces'),
   proc: () => (existsSync('/proc/net/tcp') ? null : 'this system has no /proc/net/tcp'),
 }

@@ -9,6 +9,7 @@ import { adaptHelp, findInstallation, resetCommand } from '../../../src/platform
 import { packageRoot } from '../../../src/platform/base/version.ts'
 import { clusterKeyFile, makeClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { ignoreClusterKey, isSeenByGit } from '../../../src/platform/keys/git.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 /** Makes a folder with one file, and links to that file. */
@@ -88,7 +89,9 @@ test('every document that the sources name exists, and no README runs the comman
   for (const name of ['README.md', 'README.pt-BR.md']) assert.doesNotMatch(read(name), /npx compasso/)
 })
 
-test("git ignores the cluster's key wherever it is, and still sees the user's files beside it", (t) => {
+test("git ignores the cluster's key wherever it is, and still sees the user's files beside it", {
+  skip: isMissing('git'),
+}, (t) => {
   const home = layOut(t, 'mine/notes.txt')
   const notes = join(home, 'mine/notes.txt')
   assert.equal(isSeenByGit(notes), false)

@@ -6,6 +6,7 @@ import { ipv4Of } from '../../../src/platform/net/names.ts'
 import { readUrl } from '../../../src/platform/net/zmtp/address.ts'
 import { dial, listen } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { fakeDns } from '../../support/fake-dns.ts'
+import { hasOneLoopback } from '../../support/loopback.ts'
 import { waitFor } from '../../support/wait.ts'
 
 test('a name has one lookup at a time, and keeps its address while DNS fails, but not when it is deleted', async (t) => {
@@ -39,7 +40,7 @@ test("a socket of the library reaches a late name's living address, beside a nam
   assert.deepEqual(counts, [1, 0])
 })
 
-test("a server's connections follow a name, although its old address answers", async (t) => {
+test("a server's connections follow a name, although its old address answers", { skip: hasOneLoopback }, async (t) => {
   const { names } = fakeDns(t)
   const reached = new Set<string>()
   let [peerPort, proxyPort]: (number | string)[] = ['*', '*']

@@ -1,9 +1,11 @@
 /** Disk errors from real devices: /dev/full has no room, /dev/null cannot be fsynced, and a closed file fails. */
 import assert from 'node:assert/strict'
-import { closeSync, openSync } from 'node:fs'
+import { closeSync, existsSync, openSync } from 'node:fs'
 import { test } from 'node:test'
 import { createWriter } from '../../../src/store/journal/writer.ts'
 import { waitFor } from '../../support/wait.ts'
+
+const skip = !existsSync('/dev/full') && "this needs Linux's devices"
 
 function writerTo(path: string) {
   const seen = { failures: [] as string[], full: 0, done: 0 }
@@ -17,7 +19,7 @@ function writerTo(path: string) {
 }
 
 for (const bytes of [100, 100_000]) {
-  test(`a write of ${bytes} bytes to a full disk is retried and never reported as durable`, (t) => {
+  test(`a write of ${bytes} bytes to a full disk is retried and never reported as durable`, { skip }, (t) => {
     // The writer never gives up. A real timer would outlive the test, and write to the next file with this descriptor.
     t.mock.timers.enable({ apis: ['setTimeout'] })
     const { seen, put, close } = writerTo('/dev/full')
@@ -27,7 +29,7 @@ for (const bytes of [100, 100_000]) {
     assert.deepEqual([seen.done, seen.full, seen.failures], [0, 2, []])
   })
 
-  test(`a failed fsync of ${bytes} bytes ends the writer`, async () => {
+  test(`a failed fsync of ${bytes} bytes ends the writer`, { skip }, async () => {
     const { seen, put, close } = writerTo('/dev/null')
     assert.equal(put(bytes), false)
     await waitFor(() => seen.failures.length > 0, 'the journal')
