@@ -14,7 +14,7 @@ import { readChecked, showChecked } from '../../src/platform/disk/checked-json.t
 import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { formatKeyFile, readKeyFile } from '../../src/platform/keys/key-file.ts'
 import { KeyList } from '../../src/platform/keys/list.ts'
-import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
+import { LEVELS, NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import { loadState, saveState } from '../../src/ref/state-file.ts'
 import { loadSaved, readSaved } from '../../src/server/log-engine/directory.ts'
 import { FORMAT } from '../../src/store/directory/format.ts'
@@ -22,6 +22,7 @@ import { pledgeOf } from '../../src/store/directory/marker.ts'
 import { loadWindow } from '../../src/store/directory/window.ts'
 import { filesOf } from '../support/files.ts'
 import { ETCD_FOLDER, KEY_FILE, oldData, unpackData } from '../support/fixtures/old-data.ts'
+import { NEWEST_RELEASE } from '../support/fixtures/releases.ts'
 import { logger, newDirectory, open, removeDirectories } from './store/store-harness.ts'
 
 after(removeDirectories)
@@ -93,9 +94,10 @@ test('every format of server.json has a fixture', () => {
   assertCovered('server.json', formats, FORMAT)
 })
 
-test('the marker has a fixture with a level of rules, and one without', () => {
+test('every released level of rules has a whole directory', () => {
   const levels = [...fixtures.values()].map((folder) => pledgeOf(join(folder, 'server-1')))
-  for (const level of [6, 7, 8, 9, 10]) assert.ok(levels.includes(level), `level ${level} has no fixture`)
+  for (const level of Object.values(LEVELS).filter((one) => one <= NEWEST_RELEASE.level!))
+    assert.ok(levels.includes(level), `level ${level} has no fixture`)
   assert.ok(filesNamed('_rules.jsonl').length > 0, 'no fixture has a level that rose')
 })
 

@@ -71,23 +71,19 @@ test('a backup restores in every order of starts', async (t) => {
     ['312', 2],
     ['321', 1],
   ] as const)
-    await t.test(
-      `hosts ${[...order]} with the backup on ${holder}`,
-
-      async () => {
-        await wipe()
-        await restoreOn(nodes[holder - 1]!)
-        const from = nodes[0].log().length
-        for (const [index, host] of [...order].entries()) {
-          // ref is on the first host. The last one starts when it has decided not to go on with two.
-          if (index === 2 && host !== '1') await shows(nodes[0], new RegExp(`waiting for server-${host}:`), from)
-          const node = nodes[Number(host) - 1]!
-          void node.start()
-          await waitFor(() => fetch(`${node.health}/healthz`).catch(() => null), 'a node to start')
-        }
-        await assertRestored()
-      },
-    )
+    await t.test(`hosts ${[...order]} with the backup on ${holder}`, async () => {
+      await wipe()
+      await restoreOn(nodes[holder - 1]!)
+      const from = nodes[0].log().length
+      for (const [index, host] of [...order].entries()) {
+        // ref is on the first host. The last one starts when it has decided not to go on with two.
+        if (index === 2 && host !== '1') await shows(nodes[0], new RegExp(`waiting for server-${host}:`), from)
+        const node = nodes[Number(host) - 1]!
+        void node.start()
+        await waitFor(() => fetch(`${node.health}/healthz`).catch(() => null), 'a node to start')
+      }
+      await assertRestored()
+    })
 
   await t.test('verify compares the hosts', async () => {
     assert.match(await succeeds(['verify'], nodes[1].env), /the files of servers 1, 2 and 3 are identical/)

@@ -2,6 +2,8 @@
 import { test } from 'node:test'
 import { ENGINES } from '../../support/cluster/engines.ts'
 import { runOnHosts } from '../../support/cluster/hosts.ts'
+import { lacksCommit } from '../../support/fixtures/old-build.ts'
+import { releaseAt } from '../../support/fixtures/releases.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 
 for (const { name, isMissing: lacksEngine } of ENGINES) {
@@ -11,7 +13,9 @@ for (const { name, isMissing: lacksEngine } of ENGINES) {
   )
 }
 
-const skip = isMissing('namespaces', 'disks')
+/** The last release without nodes. */
+const { commit } = releaseAt(10)
+const skip = isMissing('namespaces', 'disks') || lacksCommit(commit)
 test('separate processes of an older release become nodes, one host at a time', { skip }, (t) =>
-  runOnHosts(t, 'node-hosts-main.js', 'built-in', '2730a8fb'),
+  runOnHosts(t, 'node-hosts-main.js', 'built-in', commit),
 )

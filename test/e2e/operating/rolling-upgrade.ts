@@ -1,5 +1,5 @@
 /**
- * Replaces the processes of a running cluster of the previous release one at a time under load, takes them back, and
+ * Replaces the processes of a running cluster of an earlier release one at a time under load, takes them back, and
  * replaces them again. The tests of an engine share one cluster, and each goes on from the one before.
  */
 import assert from 'node:assert/strict'
@@ -24,12 +24,12 @@ import { connectPatiently, type PatientClient } from '../../support/clients/pati
 import { type Shop, startShop } from '../../support/clients/shop.ts'
 import { filesBelow, storedLines, tracesIn } from '../../support/clients/storage.ts'
 import type { Cluster } from '../../support/cluster/cluster.ts'
-import { ENGINES, type TestLog } from '../../support/cluster/engines.ts'
-import { buildCommit, lacksCommit, RELEASE } from '../../support/fixtures/old-build.ts'
+import type { TestEngine, TestLog } from '../../support/cluster/engines.ts'
+import { buildCommit, lacksCommit } from '../../support/fixtures/old-build.ts'
+import type { Release } from '../../support/fixtures/releases.ts'
 import { type Hostile, startHostile } from '../../support/hostile/hostile.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 
-const WAITS = 'level 6 is in force, and level 7 waits: '
 const RISEN = `level ${NEWEST_LEVEL} is in force`
 /** They follow the servers, as in docs/operate/upgrades.md. */
 const OTHERS = ['ref', 'broker', 'proxy']
@@ -125,14 +125,31 @@ async function untilGivesUp(server: string, why: RegExp): Promise<void> {
   await until(cluster, hasGivenUp, `${server} to give up with ${why}`)
 }
 
-for (const engine of ENGINES) {
-  const skip = isMissing('proc') || lacksCommit(RELEASE) || engine.isMissing()
+export function testUpgrade(release: Release, engines: readonly TestEngine[]): void {
+  let built: Promise<string[]> | undefined
+  const build = (): Promise<string[]> => (built ??= buildCommit(release.commit, mkdtempSync(join(oldFolder, 'build-'))))
+  for (const engine of engines) defineSuite(release, engine, build)
+}
 
-  suite(`on the engine ${engine.name}`, { skip }, () => {
+function defineSuite(release: Release, engine: TestEngine, build: () => Promise<string[]>): void {
+  const level = release.level!
+  const waits = `level ${level} is in force, and level ${level + 1} waits: `
+  const skip = isMissing('proc') || lacksCommit(release.commit) || engine.isMissing()
+  // A release with only the first level knows nothing of levels.
+  const tooNew = new RegExp(`needs level \\d+ of the rules, and this version knows levels up to ${level}`)
+  const [refusesFolder, refusesCluster] =
+    level === LEVELS.first
+      ? [/format 6/, /rules \d+/]
+      : [
+          new RegExp(`server-3: the cluster ${tooNew.source}`),
+          new RegExp(`(?<!server-3: the cluster )${tooNew.source}`),
+        ]
+
+  suite(`from ${release.name}, on the engine ${engine.name}`, { skip }, () => {
     let log: TestLog | undefined
 
     before(async () => {
-      old ??= await buildCommit(RELEASE, oldFolder)
+      old = await build()
       log = await engine.startLog(1)
       const names = [...SERVERS, ...OTHERS]
       hostile = await startHostile({
@@ -159,14 +176,14 @@ for (const engine of ENGINES) {
 
     test('with HOLD_RULES=1, each process is replaced, and mixed versions compact and erase alike', async () => {
       await replace(['server-1'], HOLDING)
-      await untilAllSay(`${WAITS}servers 2, 3 have an older version; server 1 has HOLD_RULES=1`)
+      await untilAllSay(`${waits}servers 2, 3 have an older version; server 1 has HOLD_RULES=1`)
       await cutTogether()
       await eraseThrough('server-1', 'erased-by-the-new')
       await replace(['server-2'], HOLDING)
       await eraseThrough('server-3', 'erased-by-the-old')
       await replace(['server-3', ...OTHERS], HOLDING)
       await cutTogether()
-      await untilLogSays(`${WAITS}servers 1, 2, 3 have HOLD_RULES=1`)
+      await untilLogSays(`${waits}servers 1, 2, 3 have HOLD_RULES=1`)
     })
 
     test('each process is taken back, and the old version goes on from what the new one has stored', async () => {
@@ -177,7 +194,7 @@ for (const engine of ENGINES) {
 
     test('without HOLD_RULES, the level rises once the last server is replaced', async () => {
       await replace(['server-1', 'server-2'], NEW)
-      await untilLogSays(`${WAITS}server 3 has an older version`)
+      await untilLogSays(`${waits}server 3 has an older version`)
       await replace(['server-3'], NEW)
       await untilAllSay(RISEN)
       await replace(OTHERS, NEW)
@@ -202,12 +219,12 @@ for (const engine of ENGINES) {
       const contents = new Map(filesBelow(folder))
       hostile.prefix('server-3', old)
       hostile.bringUp('server-3')
-      await untilGivesUp('server-3', /format 6/)
+      await untilGivesUp('server-3', refusesFolder)
       assert.deepEqual(new Map(filesBelow(folder)), contents)
 
       renameSync(folder, join(hostile.directory, 'lost'))
-      await untilGivesUp('server-3', /rules \d+/)
-      assert.deepEqual(tracesIn(folder, ['"level":7']), [])
+      await untilGivesUp('server-3', refusesCluster)
+      assert.deepEqual(tracesIn(folder, [`"level":${level + 1}`]), [])
       await shop.more()
 
       await start('server-3', NEW)
@@ -218,7 +235,7 @@ for (const engine of ENGINES) {
       const { entries, jobs } = await shop.finish()
       assert.deepEqual(
         storedLines(cluster, 'server-3', '_rules').map(({ level }) => level),
-        Object.values(LEVELS).slice(1),
+        Object.values(LEVELS).filter((one) => one > level),
       )
       const { code, out, errors } = await compasso(['verify'], variablesOf(cluster))
       assert.equal(code, 0, out + errors)

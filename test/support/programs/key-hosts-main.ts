@@ -15,7 +15,8 @@ import { readEvents } from '../clients/events.ts'
 import { createSite, DEPLOY, type Host } from '../cluster/hosts.ts'
 import { plantKey } from '../cluster/keys.ts'
 import { makeKey } from '../cluster/limited.ts'
-import { buildCommit, RELEASE } from '../fixtures/old-build.ts'
+import { buildCommit } from '../fixtures/old-build.ts'
+import { releaseAt } from '../fixtures/releases.ts'
 import { waitFor } from '../wait.ts'
 
 const LIMIT_MS = 120_000
@@ -78,7 +79,7 @@ async function timed(what: string, ...steps: Promise<unknown>[]): Promise<void> 
 async function deploy(): Promise<string[]> {
   const old = join(third.home, 'old')
   mkdirSync(old)
-  await buildCommit(RELEASE, old)
+  await buildCommit(releaseAt(6).commit, old)
   const files = hosts.map((host) => {
     host.write('.env', host.deployed('compasso.env'))
     plantKey(keysOf(host))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { scryptSync } from 'node:crypto'
-import { cpSync, writeFileSync } from 'node:fs'
+import { chmodSync, cpSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
@@ -42,6 +42,22 @@ test('a weak, missing or double secret is refused', (t) => {
     [{ PEERS: 'a,b' }, /need a common secret/],
   ] as const)
     assert.throws(() => installKey(loadConfig({ DATA_DIR: folder, ...env })), why)
+})
+
+test('a stored note on an unused key holds only for the file that it names', (t) => {
+  const KEYS_DIR = temporaryFolder(t)
+  cpSync(join(import.meta.dirname, '../../../../test/vectors/keys-unused-1'), KEYS_DIR, { recursive: true })
+  const key = join(KEYS_DIR, 'cluster.json')
+  chmodSync(key, 0o600)
+  const replaceKey = () => installKey(loadConfig({ KEYS_DIR, CLUSTER_SECRET: HEX }))
+  assert.throws(replaceKey, /not that of the key/)
+  const { ino, birthtimeMs, mtimeMs } = statSync(key)
+  const own = [ino, birthtimeMs, mtimeMs]
+  writeFileSync(
+    `${key}.unused`,
+    readFileSync(`${key}.unused`, 'utf8').replace(/[\d.]+/g, () => `${own.shift()}`),
+  )
+  assert.doesNotThrow(replaceKey)
 })
 
 test('another secret replaces a key only until a cluster has used it, and never a copy', (t) => {

@@ -1,0 +1,6 @@
+/** The upgrade from the newest release, on etcd and RabbitMQ. */
+import { ENGINES } from '../../support/cluster/engines.ts'
+import { NEWEST_RELEASE } from '../../support/fixtures/releases.ts'
+import { testUpgrade } from './rolling-upgrade.ts'
+
+testUpgrade(NEWEST_RELEASE, ENGINES.slice(1))
