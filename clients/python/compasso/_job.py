@@ -44,6 +44,7 @@ class Origin(NamedTuple):
     warn_of_last: Task
     on_step_wait: Task
     on_step_failure: Callable[[CallError], None]
+    strict_steps: bool
 
 
 class BaseJob(Generic[Payload]):
@@ -162,7 +163,7 @@ class BaseJob(Generic[Payload]):
             self._check_running("begin a step")
             if self._steps is None:
                 inherit = _given(**{name: self._item.get(name) for name in INHERITED}) if origin.is_linked else None
-                parent = Parent(origin.brokers, origin.queue, self.n, self.lease, inherit, Flag())
+                parent = Parent(origin.brokers, origin.queue, self.n, self.lease, inherit, Flag(), origin.strict_steps)
                 self._steps = Steps(parent, self._over, origin.on_step_wait, origin.on_step_failure)
             return self._steps
 

@@ -38,6 +38,7 @@ class QueueClient(Protocol):
         on_error: Callable[[BaseException, Job], None] | None,
         on_done: Callable[[Any, Job], None] | None,
         wait_for_queue: bool,
+        strict_steps: bool,
     ) -> Worker: ...
 
     def result(self, queue: str, n: int, *, deadline_ms: float | timedelta) -> Any: ...
@@ -80,6 +81,7 @@ class Queue(BaseQueue[Payload, Result]):
         on_error: Callable[[BaseException, Job[Payload]], None] | None = None,
         on_done: Callable[[Result, Job[Payload]], None] | None = None,
         wait_for_queue: bool = False,
+        strict_steps: bool = False,
     ) -> Worker:
         """See `Client.work`."""
         return self._client.work(
@@ -92,6 +94,7 @@ class Queue(BaseQueue[Payload, Result]):
             on_error=on_error,
             on_done=on_done,
             wait_for_queue=wait_for_queue,
+            strict_steps=strict_steps,
         )
 
     def result(self, n: int, *, deadline_ms: float | timedelta = math.inf) -> Result:

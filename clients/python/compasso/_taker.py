@@ -51,6 +51,7 @@ class Taker:
         *,
         ahead: bool,
         wait_for_queue: bool,
+        strict_steps: bool,
         on_lease: Callable[[Lease], None],
         make_job: MakeJob,
         on_settled: Callable[[Lease], None],
@@ -66,6 +67,7 @@ class Taker:
         self._brokers = brokers
         self._queue = request["queue"]
         self._waits_for_queue = wait_for_queue
+        self._strict_steps = strict_steps
         # A worker gives each of these warnings once.
         self._warn_of_queue = cache(partial(brokers.loop.warn, NO_QUEUE, self._queue))
         self._warn_of_last = cache(partial(log.warning, NO_LAST, self._queue, FEATURES["fair_jobs"].level))
@@ -220,7 +222,7 @@ class Taker:
         else:
             may_run = self._suspects.isdisjoint(self.leases)
         lease = Lease(
-            self._brokers, self._queue, taken, self._make_job, self._warn_of_last, self._end_polls, self._on_settled
+            self._brokers, self._queue, taken, self._make_job, self._warn_of_last, self._end_polls, self._on_settled, self._strict_steps
         )
         if len(taken["jobs"]) > self._batch:
             lease.limit_waiting()

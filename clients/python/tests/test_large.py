@@ -116,7 +116,7 @@ class Values(Gated):
             raise JobError("again")
 
         steps.work(lambda _: None)
-        self.client.work(self.name, handle)
+        self.client.work(self.name, handle, strict_steps=True)
         with self.refused("job_dead", "step_changed"):
             self.result(n)
         self.assertEqual(len(payloads), 0)

@@ -75,7 +75,7 @@ function deploy(scene: Scene, name: string, queues: readonly string[]): void {
     for (let client = first; ; client = stage.cluster.connect()) {
       for (const queue of queues) {
         const options = { name: 'w', concurrency: stage.random.pick([1, 4, 16]), ahead: client !== first, onError }
-        client.work<Task>(queue, options, (job) => handle(scene, client, job))
+        client.work<Task>(queue, { ...options, strictSteps: true }, (job) => handle(scene, client, job))
       }
       await sleep(stage.random.between(500, 10_000))
       if (!stage.isBusy) return

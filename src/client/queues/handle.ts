@@ -50,6 +50,7 @@ const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
   'onError',
   'onDone',
   'waitForQueue',
+  'strictSteps',
 ]
 
 type Calls = Pick<Requests, 'call'> & Pick<Client, 'work' | 'result'> & { adding: Adding }

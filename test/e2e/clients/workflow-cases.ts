@@ -85,8 +85,8 @@ export async function runWorkflowCase(given: Case, client: Client, broker: strin
   const script: Commands = {
     add: (queue: string, payload: unknown = null, options = {}) => client.queue(prefix + queue).add(payload, options),
     /** Only Python has the option `batch`. */
-    work: (queue: string, { concurrency = 1 }: { concurrency?: number } = {}) =>
-      workers.push(working.work(prefix + queue, { concurrency }, (job) => handle(job, given.handlers[queue]!))),
+    work: (queue: string, { concurrency = 1, strict_steps: strictSteps = false }  = {}) =>
+      workers.push(working.work(prefix + queue, { concurrency, strictSteps }, (job) => handle(job, given.handlers[queue]!))),
     drop: manage('queue.drop'),
     retry: manage('queue.retry'),
     release() {

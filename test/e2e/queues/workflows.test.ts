@@ -34,9 +34,9 @@ const fateOf = (queue: string, n: number) =>
   client.call('queue.job', { queue, n }).then(({ state, attempt }) => `${state} ${attempt}`)
 
 /** Runs one job with a script in which "$@" is the command. */
-async function runScript(t: TestContext, queue: string, script: string) {
+async function runScript(t: TestContext, queue: string, script: string, flags: string[] = []) {
   const job = await (await made(queue)).add(null)
-  const worker = startCommand(['work', queue, '--', 'sh', '-c', script, 'sh', process.execPath, PROGRAM], {
+  const worker = startCommand(['work', queue, ...flags, '--', 'sh', '-c', script, 'sh', process.execPath, PROGRAM], {
     PORT_OFFSET: String(cluster.portOffset),
   })
   t.after(() => worker.child.kill('SIGKILL'))
@@ -47,6 +47,19 @@ test('a script that uses a name for two payloads is dead at once, although it ig
   const { job } = await runScript(t, 'loop', 'for i in 1 2; do "$@" step mail echo $i; done; true')
   await assert.rejects(job.result(), /step_changed: .*"mail" already with another payload/)
   assert.equal(await fateOf('loop', job.n), 'dead 1')
+})
+
+const CHANGING = `"$@" step charge echo '{"at":'$COMPASSO_ATTEMPT'}' 2>&1; test $COMPASSO_ATTEMPT -gt 1`
+
+test('a script whose replay changes a payload gets the stored result, and a warning', async (t) => {
+  const { job } = await runScript(t, 'lenient', CHANGING)
+  assert.match(String(await job.result()), /step "charge", field "payload\.at"\n\{"at":1\}/)
+})
+
+test('with --strict-steps, a script whose replay changes a payload is dead at once', async (t) => {
+  const { job } = await runScript(t, 'strict', CHANGING, ['--strict-steps'])
+  await assert.rejects(job.result(), /step_changed/)
+  assert.equal(await fateOf('strict', job.n), 'dead 2')
 })
 
 test('a script that passes on the exit code of a dead step is dead at once', async (t) => {

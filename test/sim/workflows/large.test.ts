@@ -63,7 +63,7 @@ workflowTest('a replay finds its large step, and notices a change', async ({ clu
   const [parents, steps] = [await queue('parents', { attempts: 5 }), await queue('steps')]
   const results: unknown[] = []
   steps.work(() => BYTES)
-  parents.work(async ({ step, attempt }) => {
+  parents.work({ strictSteps: true }, async ({ step, attempt }) => {
     results.push(
       await step(
         's',

@@ -3,16 +3,16 @@ import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { numbers, workflowTest } from './scene.ts'
 
-for (const [what, second, to] of [
-  ['another payload', { id: 2n ** 60n + 1n }, 'pay'],
-  ['another queue', { id: 2n ** 60n }, 'other'],
+for (const [what, second, to, strictSteps] of [
+  ['another payload', { id: 2n ** 60n + 1n }, 'pay', true],
+  ['another queue', { id: 2n ** 60n }, 'other', false],
 ] as const)
   workflowTest(
-    `a replay with ${what} is final, even if the handler catches it`,
+    `a replay with ${what} is final with strictSteps ${strictSteps}, even if the handler catches it`,
     async ({ client, queue, fate, messages }) => {
       const [bills, pay] = [await queue('bills'), await queue('pay')]
       for (const one of [pay, await queue('other')]) one.work(() => 'paid')
-      bills.work(async (job) => {
+      bills.work({ strictSteps }, async (job) => {
         if (job.attempt > 1) return job.step('charge', client.queue(to), second).catch(() => 'caught')
         await job.step('charge', pay, { id: 2n ** 60n })
         throw new Error('a passing failure')

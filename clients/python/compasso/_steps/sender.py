@@ -5,13 +5,15 @@ step waits.
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
-from .._codec import Data, encode, join_list
+from .._codec import Data, decode, encode, encode_fields, join_list, join_map, split_map
 from .._errors import CallError
 from .._handle import PART_JOBS, parts_of
 from .._loop import Timer
 from .._threads import Task
+from .changed import OTHER_PAYLOAD, VAGUE, changed_field
 from .step import Parent, Step
 
 OF_SOME = ("bad_request", "too_large", "full", "already_exists")
@@ -68,7 +70,40 @@ class Sender:
         self._parent.ask(service, {**fields, "jobs": join_list(jobs)}, partial(self._hear, self.unsent[: len(jobs)]))
 
     def _hear(self, part: list[Step], reply: Data | CallError) -> None:
-        must_pause = self._handle_refusal(part, reply) if isinstance(reply, CallError) else self._store(part, reply)
+        if not isinstance(reply, CallError):
+            self._go_on(self._store(part, reply))
+        elif reply.code != "already_exists" or len(part) > 1 or self._parent.strict_steps:
+            self._go_on(self._handle_refusal(part, reply))
+        elif changed := OTHER_PAYLOAD.search(reply.description):
+            self._use_stored(part[0], int(changed[1]))
+        else:
+            self._go_on(VAGUE.search(reply.description) is not None or self._handle_refusal(part, reply))
+
+    def _use_stored(self, step: Step, n: int) -> None:
+        """Lets a step with a changed payload stand for job `n`.
+
+        It is sent again with the stored payload, because only the reply to that has its cursor. Failing that, its
+        result is sought among all results of the parent.
+        """
+        if step.has_changed:
+            self._go_on(self._store([step], {"ns": [n], "after": 0}))
+        else:
+            step.has_changed, self.is_full, self._most = True, False, 1
+            fields = encode_fields({"channel": self._queue, "before": n + 1, "limit": 1})
+            self._parent.ask("history", fields, partial(self._hear_stored, step, n))
+
+    def _hear_stored(self, step: Step, n: int, page: Data | CallError) -> None:
+        field = None
+        if not isinstance(page, CallError) and [item["n"] for item in page["items"]] == [n]:
+            fields, stored = split_map(step.encoded), page["items"][0].get("payload")
+            field = changed_field(stored, decode(fields["payload"]))
+            with suppress(CallError):
+                step.encoded = join_map({**fields, "payload": encode(stored)})
+        text = "a replay has changed the payload of a step, and gets the result of the stored one"
+        self._parent.warn(f"{text}: step {step.name!r}, field {field or 'payload'!r}")
+        self._send()
+
+    def _go_on(self, must_pause: bool) -> None:
         if must_pause:
             self._pausing = self._loop.after(self._pause, self._end_pause)
         elif self.unsent:

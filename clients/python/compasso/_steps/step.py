@@ -30,6 +30,8 @@ class Parent(NamedTuple):
     """None if the cluster knows steps only by their `dedupe`."""
     ended: Flag
     """Set when its steps need no further request."""
+    strict_steps: bool
+    """Whether a step is refused if an earlier attempt has stored it with another payload."""
 
     def fields(self, **more: Any) -> Fields:
         return encode_fields({"queue": self.queue, "n": self.n, "lease": self.lease, **more})
@@ -60,6 +62,8 @@ class Step:
         self.encoded = b""
         self.n = 0
         """0 until it is stored."""
+        self.has_changed = False
+        """Whether an earlier attempt is known to have stored it with another payload."""
         self.result: Any = None
         self.error: BaseException | None = None
         self.settled = Flag()

@@ -81,6 +81,7 @@ class Client(BaseClient):
         on_error: Callable[[BaseException, Job], Awaitable[None] | None] | None = None,
         on_done: Callable[[Any, Job], Awaitable[None] | None] | None = None,
         wait_for_queue: bool = False,
+        strict_steps: bool = False,
     ) -> Worker:
         """Runs `handler` for the jobs of a queue, in up to `concurrency` tasks of the running event loop.
 
@@ -99,6 +100,7 @@ class Client(BaseClient):
             wait_for_queue,
             Tasks,
             Job,
+            strict_steps,
         )
         self._workers.append(worker)
         return worker

@@ -7,6 +7,7 @@ import type { CallError } from '../../../client/error.ts'
 import type { Attempt } from '../../../client/queues/job.ts'
 import type { Parent } from '../../../client/queues/steps/step.ts'
 import { commandName } from '../../../platform/base/installation.ts'
+import { quote } from '../../../protocol/errors.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import { hasOutlivedCommand } from '../../child/processes.ts'
 import { STEP_TITLES } from '../../child/step-processes.ts'
@@ -18,7 +19,7 @@ import { onlyPayloadOfInput, readPayload } from '../../terminal/payloads.ts'
 /** EX_DATAERR of sysexits.h: the input is wrong, so another attempt would not help. */
 export const FINAL = 65
 
-export const environmentOf = (queue: string, job: Job): Record<string, string> => ({
+export const environmentOf = (queue: string, job: Job, strictSteps: boolean): Record<string, string> => ({
   COMPASSO_QUEUE: queue,
   COMPASSO_CHANNEL: job.channel,
   COMPASSO_JOB: String(job.n),
@@ -29,6 +30,7 @@ export const environmentOf = (queue: string, job: Job): Record<string, string> =
   COMPASSO_LEASE: String(job.lease),
   COMPASSO_META: stringify(job.meta ?? {}),
   COMPASSO_INHERIT: JSON.stringify((job as Attempt).inherit),
+  COMPASSO_STRICT_STEPS: String(Number(strictSteps)),
 })
 
 function ownJob(): Pick<Job, 'channel' | 'n' | 'lease'> & { queue: string } {
@@ -48,7 +50,8 @@ Examples:
 const STEP_HELP = `
 It works in a command that "work" runs. It adds a job to the queue, waits for it, and prints its result as JSON.
 The next attempt of the same job finds the step by its name, so a finished step never runs again.
-If the job has used the name for another payload or queue, the job is dead at once.
+If that attempt gives another payload, it gets the stored step's result and a warning; under "work --strict-steps", the
+job is dead at once. So it is if it uses a name for two queues, or for two payloads in the attempt that adds the step.
 If the step is dead or dropped, the exit code is ${FINAL}; pass it on, as "set -e" does, and the job is dead at once too.
 
 Examples:
@@ -113,7 +116,8 @@ async function runStep(parent: Parent, name: string, queue: string, payload: unk
     async (client) => {
       const steps = new Steps(parent, {
         call: client.call as Requests['call'],
-        warn: (text, fields) => say(`${text}: ${fields?.why}`),
+        warn: (text, { why, field } = {}) => say(`${text}: ${why ?? `step ${quote(name)}, field ${quote(field)}`}`),
+        strictSteps: process.env.COMPASSO_STRICT_STEPS === '1',
       })
       const result = steps.begin(name, queue, payload, {})
       if (await steps.stored()) process.title = STEP_TITLES.waiting

@@ -17,7 +17,7 @@ import { withClient } from '../../cluster/session.ts'
 import { say } from '../../terminal/output.ts'
 import { environmentOf, FINAL } from './in-job.ts'
 
-type Options = { concurrency: number; name?: string; send?: string; waitForQueue?: true }
+type Options = { concurrency: number; name?: string; send?: string; waitForQueue?: true; strictSteps?: true }
 
 const HELP = `
 The command gets the job's payload as one line of JSON on its standard input, and COMPASSO_QUEUE, COMPASSO_CHANNEL,
@@ -46,6 +46,7 @@ export function addWork(program: Command): void {
     .option('--name <name>', "the worker's name (default: the machine's name and the process id)")
     .option('--send <channel>', 'also publish the output there, exactly once for each job')
     .option('--wait-for-queue', 'wait while the queue does not exist, instead of ending with an error')
+    .option('--strict-steps', 'a job is dead if a later attempt gives one of its steps another payload')
     .addHelpText('after', HELP)
     .action((queue: string, command: string[], options: Options) =>
       work(queue, command, options).catch(rethrowWithFlag),
@@ -64,7 +65,7 @@ const isNoQueue = (error: unknown): error is CallError => error instanceof CallE
 async function work(
   queue: string,
   command: string[],
-  { concurrency, name, send, waitForQueue }: Options,
+  { concurrency, name, send, waitForQueue, strictSteps }: Options,
 ): Promise<void> {
   const runner = new Runner(command, 'job')
   // A wrong name would otherwise show only later, or fail every job.
@@ -76,7 +77,7 @@ async function work(
     if (rights !== null) await checkRightToSend(client, queue, send)
   })
   const handle = async (job: Job): Promise<unknown> => {
-    const result = await run(runner, queue, job)
+    const result = await run(runner, job, environmentOf(queue, job, strictSteps === true))
     if (send !== undefined && result !== undefined) job.send(send, result, { key: job.key })
     say(`job ${job.n} has ended well`)
     return result
@@ -103,9 +104,8 @@ async function checkRightToSend(client: Client, queue: string, channel: string):
   })
 }
 
-async function run(runner: Runner, queue: string, job: Job): Promise<unknown> {
+async function run(runner: Runner, job: Job, env: Record<string, string>): Promise<unknown> {
   const { n, attempt, payload, message, signal } = job
-  const env = environmentOf(queue, job)
   const onStart = (): void => say(`job ${n} begins${attempt > 1 ? `, attempt ${attempt}` : ''}`)
   const warn = (text: string): void => say(`job ${n}: ${text}`)
   try {

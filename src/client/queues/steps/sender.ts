@@ -8,6 +8,7 @@ import { CallError } from '../../error.ts'
 import type { Warn } from '../../warnings.ts'
 import { partsOf } from '../parts.ts'
 import { BUSY_MS } from '../polling.ts'
+import { isVague, numberOfChanged, readStored } from './changed.ts'
 import type { Ask, Parent, Step } from './step.ts'
 
 const PER_JOB_CODES: readonly string[] = ['bad_request', 'too_large', 'full', 'already_exists']
@@ -18,6 +19,8 @@ export type SenderHost = {
   parent: Parent
   ask: Ask
   warn: Warn
+  /** Whether a step is refused if an earlier attempt has stored it with another payload. */
+  strictSteps: boolean
   /** Aborted when the attempt has ended. */
   signal: AbortSignal
   /** @param after the cursor for `step:wait`, or null if the steps have no links */
@@ -105,7 +108,34 @@ export class StepSender {
       if (this.#pauseMs === LONGEST_PAUSE_MS) warn('a job waits, because the queue of its step is full', about)
     } else {
       this.isFull = false
+      if (code === 'already_exists' && !this.#host.strictSteps && (await this.#useStored(part[0]!, why!))) return
       for (const step of this.#unsent.splice(0, part.length)) this.#host.onRefused(step, error)
     }
+  }
+
+  /**
+   * Lets a step with a changed payload stand for the stored one. It is sent again with the stored payload, because only
+   * the reply to that has its cursor. Failing that, its result is sought among all results of the parent.
+   * @returns false if the refusal stands
+   */
+  async #useStored(step: Step, refusal: string): Promise<boolean> {
+    const { ask, parent, signal, warn } = this.#host
+    if (isVague(refusal)) return pause(BUSY_MS, signal).then(() => true)
+    const n = numberOfChanged(refusal)
+    if (n === 0) return false
+    const stored = step.hasChanged ? null : await readStored(ask, step, n)
+    if (signal.aborted) return true
+    // This is no replay: a script has used one name twice, which its separate commands cannot know.
+    if (stored?.lease === parent.lease) return false
+    const about = { queue: parent.queue, n: parent.n, step: step.name, field: stored?.field ?? 'payload' }
+    if (!step.hasChanged) warn('a replay has changed the payload of a step, and gets the result of the stored one', about)
+    step.hasChanged = true
+    this.#most = 1
+    if (stored !== null) step.fields = { ...step.fields, payload: stored.payload }
+    else {
+      Object.assign(step, { n, fields: {} })
+      this.#host.onStored(this.#unsent.splice(0, 1), 0)
+    }
+    return true
   }
 }

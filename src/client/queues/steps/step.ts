@@ -68,6 +68,8 @@ export class Step implements Packed {
   bytes = 0
   /** 0 until it is stored. */
   n = 0
+  /** Whether an earlier attempt is known to have stored it with another payload. */
+  hasChanged = false
   /** Whether the handler would see its error, and whether the handler waits for it. */
   isHandled = false
   isAwaited = false

@@ -29,6 +29,7 @@ const STORING_MS = 15_000
 export type StepsHost = {
   call: Requests['call']
   warn: Warn
+  strictSteps: boolean
   /** Called when the attempt cannot go on: its lease is lost, a step has changed, or there is a deadlock. */
   onFailure?(error: unknown): void
 }
@@ -75,6 +76,7 @@ export class Steps {
       ask,
       signal,
       warn: host.warn,
+      strictSteps: host.strictSteps,
       onStored: (steps, after) => {
         if (!signal.aborted) results.add(steps, after)
         this.#onChange()
