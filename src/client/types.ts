@@ -183,7 +183,11 @@ export type Client = {
   /**
    * Ends all subscriptions, stops the workers and waits for their handlers. Then it accepts no more calls, waits up to
    * 5 s for those in flight, and closes all connections. After that, the client does not keep the process alive.
+   *
+   * After 5 s, it aborts the handlers' signals and rejects their waits for results. The job of a handler that notices
+   * this is given back when the handler has ended. Inside a handler, it waits for that handler only for those 5 s.
    * @param graceMs a limit for all of this, after which running jobs are given back. A later call can shorten it.
+   * Until that limit, no signal is aborted.
    */
   close(graceMs?: number): Promise<void>
 }

@@ -21,8 +21,8 @@ from ._wire import Wire
 Kind = TypeVar("Kind", bound=BaseSubscription)
 Endpoints = str | Sequence[str]
 
-# A `close` without a limit says what it waits for after this time.
-NOTICE_SECONDS = 5
+# A `close` without a limit interrupts the running handlers after this time.
+PATIENCE_SECONDS = 5
 ENDPOINT = re.compile(r"tcp://[A-Za-z0-9\[:][\w.:%;*\[\]-]*:\d+|ipc://.+", re.ASCII)
 CURVE = {"serverkey": zmq.CURVE_SERVERKEY, "publickey": zmq.CURVE_PUBLICKEY, "secretkey": zmq.CURVE_SECRETKEY}
 
@@ -88,8 +88,11 @@ class BaseClient:
         # A child that has only its parent's workers is told so.
         return wait_for_all(self._workers or [one for _, workers in self._processes.values() for one in workers])
 
-    def _close(self, grace_ms: float | None) -> Plan[None]:
-        """The connections stay open until the workers and the `Writes` have ended."""
+    def _close(self, grace_ms: float | None, cancels: bool = False) -> Plan[None]:
+        """The connections stay open until the workers and the `Writes` have ended.
+
+        With `cancels`, the interruption also cancels the tasks of handlers.
+        """
         brokers, workers = self._own()
         drained = brokers.writes.drain(grace_ms)
 
@@ -97,17 +100,22 @@ class BaseClient:
             if (left := next((worker for worker in workers if not worker._ended.is_set), None)) is not None:
                 left._begin_stop(None)
                 left._ended.listen(close_after_workers)
+            elif cleaning := [worker for worker in workers if not worker._cleaned_up.is_set]:
+                cleaning[0]._cleaned_up.listen(close_after_workers)
             elif not drained.is_set:
                 drained.listen(close_after_workers)
             else:
                 brokers.close()
 
-        def announce() -> None:
+        def interrupt() -> None:
             if titles := ", ".join(worker._title for worker in workers if not worker._is_over):
                 brokers.loop.warn("close() is waiting for %s; close(grace_ms) limits that wait", titles)
+            for worker in workers:
+                if not worker._is_over:
+                    worker._interrupt(cancels)
 
         if workers and grace_ms is None:
-            brokers.loop.soon(partial(brokers.loop.after, NOTICE_SECONDS, announce))
+            brokers.loop.soon(partial(brokers.loop.after, PATIENCE_SECONDS, interrupt))
         for worker in workers:
             worker._begin_stop(grace_ms)
         # This also ends the work of a caller that is interrupted, or cannot wait.
@@ -116,6 +124,8 @@ class BaseClient:
         if not any(worker._needs_caller() for worker in workers):
             for worker in workers:
                 yield from worker._stop_and_wait(None)
+                if worker._is_over and not worker._cleaned_up.is_set:
+                    yield Until(worker._cleaned_up)
             if not drained.is_set:
                 yield Until(drained)
             brokers.close()

@@ -15,6 +15,7 @@ from ._errors import CallError, FinalStepError, JobError, forked, log, text_of, 
 from ._flag import Flag
 from ._generics import Next, NextResult, Payload, PayloadOf
 from ._handle import BaseQueue
+from ._interruption import Interruption
 from ._options import JobOptions, StepOptions, job_fields
 from ._plans import Invoke, Plan, Until, block
 from ._progress import Progress, plain_progress
@@ -45,6 +46,7 @@ class Origin(NamedTuple):
     on_step_wait: Task
     on_step_failure: Callable[[CallError], None]
     strict_steps: bool
+    interruption: Interruption
 
 
 class BaseJob(Generic[Payload]):
@@ -165,6 +167,7 @@ class BaseJob(Generic[Payload]):
                 inherit = _given(**{name: self._item.get(name) for name in INHERITED}) if origin.is_linked else None
                 parent = Parent(origin.brokers, origin.queue, self.n, self.lease, inherit, Flag(), origin.strict_steps)
                 self._steps = Steps(parent, self._over, origin.on_step_wait, origin.on_step_failure)
+            self._steps.is_withholding = origin.interruption.is_noticed
             return self._steps
 
     def _end_handler(self, raised: BaseException | None) -> Plan[BaseException | None]:
@@ -186,7 +189,7 @@ class Job(BaseJob[Payload]):
     def __init__(self, item: Data, lease: int, signal: threading.Event, origin: Origin | None = None) -> None:
         super().__init__(item, lease, origin)
         self.signal = signal
-        """Set when the attempt ends early: by the time limit, a drop, a lost lease, or a stop that gives it back."""
+        """Set by the time limit, a drop, a lost lease, a stop that gives the job back, and 5 s after `close()`."""
 
     def step(
         self, name: str, queue: BaseQueue[Next, NextResult], payload: PayloadOf[Next], **options: "Unpack[StepOptions]"

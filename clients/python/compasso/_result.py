@@ -13,6 +13,7 @@ from ._codec import Data, Fields, encode_fields
 from ._connection import OnReply
 from ._errors import CallError
 from ._flag import Flag
+from ._interruption import Interruption, current_interruption
 from ._large.call import WholeCall
 from ._loop import Timer
 from ._plans import Ask, Plan, Until
@@ -66,13 +67,19 @@ def _wait(brokers: Brokers, queue: str, n: int, seconds: float) -> Plan[Data | N
             timer.cancel()
 
     reader = Reader(queue, n, on_end)
+    interruption = current_interruption.get()
+    if interruption is None or interruption.is_over:
+        interruption = Interruption()
     try:
         brokers.loop.soon(begin)
-        yield Until(ended)
+        with interruption.asked.listening(ended.set):
+            yield Until(ended)
     finally:
         if not ends:
             brokers.loop.soon(leave)
     end = ends.pop() if ends else None
+    if end is None and interruption.asked.is_set:
+        raise interruption.refuse_wait()
     if isinstance(end, CallError):
         raise end
     return end

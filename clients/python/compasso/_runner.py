@@ -15,6 +15,9 @@ OnEnd = Callable[[BaseException | None], None]
 class Runner(Protocol):
     """Only the loop uses `run`, `widen` and `close`."""
 
+    can_cancel: bool
+    """Whether a handler is made to end when its work is given back."""
+
     def check(self, handler: object) -> None:
         """Raises TypeError if calling the handler would not run its body."""
 
@@ -31,6 +34,8 @@ class Runner(Protocol):
 
 
 class Threads:
+    can_cancel = False
+
     def __init__(self, size: int) -> None:
         self._pool = Pool(size)
 

@@ -15,6 +15,8 @@ from ._signals import catching
 from ._threads import Task, make_hub
 
 TICK_SECONDS = 0.25
+# How long `close` waits for cancelled handlers. One that suppresses its cancellation might never end.
+CLEANUP_SECONDS = 30
 
 
 class Running:
@@ -31,6 +33,8 @@ class Running:
         self._is_ticking = False
         self._is_over = False
         self._ended = Flag()
+        self._cleaned_up = Flag()
+        """Set when the worker is over, and its cancelled handlers have run their `finally` blocks."""
         self._timers: list[Timer] = []
         self._failure: BaseException | None = None
 
@@ -76,6 +80,8 @@ class Running:
                 self._fail(error)
             self._started -= 1
             then()
+            if self._is_over and not self._started:
+                self._cleaned_up.set()
 
         self._started += 1
         try:
@@ -97,8 +103,17 @@ class Running:
         for timer in self._timers:
             timer.cancel()
         self._runner.close()
+        if self._started and self._runner.can_cancel:
+            self._loop.after(CLEANUP_SECONDS, self._give_up_cleanup)
+        else:
+            self._cleaned_up.set()
         # The program may exit then, so the warnings come first.
         self._loop.notices.run(self._ended.set)
+
+    def _give_up_cleanup(self) -> None:
+        if not self._cleaned_up.is_set:
+            self._loop.warn("%s no longer waits for its cancelled handlers", self._title)
+            self._loop.notices.run(self._cleaned_up.set)
 
     def _wind_down(self) -> None:
         """Takes no more work, and calls `_end` when none is left. It may be called again."""
@@ -106,6 +121,10 @@ class Running:
 
     def _watch_stop(self, seconds: float) -> None:
         """Ends the waits that might never end. It is called again and again, with the time since the stop."""
+        raise NotImplementedError
+
+    def _interrupt(self, cancels: bool) -> None:
+        """Sets the signals of the running handlers, and ends their waits for results. It may cancel their tasks too."""
         raise NotImplementedError
 
     def _cut(self) -> None:

@@ -10,6 +10,7 @@ from ._codec import Data, Fields, encode, encode_fields
 from ._connection import Connection
 from ._errors import CallError, cut, log, text_of
 from ._flag import Flag
+from ._interruption import CLOSING, Interruption, current_interruption
 from ._outage import Outage
 from ._plans import Invoke, Plan, give_way
 from ._runner import Runner
@@ -44,6 +45,7 @@ class BaseServing(Running):
         super().__init__(brokers.loop, f"the worker of {name}", handler, make_runner(concurrency))
         self._ready = Flag()
         self._closed = Flag()
+        self._interrupted = Flag()
         self._wire = brokers.wire
         self._name = name
         self._handler = handler
@@ -128,9 +130,16 @@ class BaseServing(Running):
         """Completes `answer`."""
         yield from give_way(self._loop)
         # The broker has given the calls of a lost connection to other workers.
-        if connection.ended_by is not None:
+        if connection.ended_by is not None or self._interrupted.is_set:
             return
-        reply, error = yield Invoke(self._handler, request, self._closed)
+        interruption = Interruption()
+        current_interruption.set(interruption)
+        with self._interrupted.listening(interruption.asked.set):
+            reply, error = yield Invoke(self._handler, request, self._closed)
+        interruption.is_over = True
+        if interruption.is_noticed:
+            answer["error"] = _encode_error("unavailable", CLOSING)
+            return
         if error is None:
             try:
                 answer["reply"] = encode(reply)
@@ -171,6 +180,11 @@ class BaseServing(Running):
             self._busy_seconds = seconds
         elif seconds - self._busy_seconds > LAST_ANSWERS_SECONDS:
             self._cut()
+
+    def _interrupt(self, cancels: bool) -> None:
+        if cancels:
+            self._cut()
+        self._interrupted.set()
 
     def _cut(self) -> None:
         """The broker gives a running call to another worker when its connection closes."""

@@ -129,6 +129,8 @@ class Threads(Scene):
                     self.notes.append(f"caught {getattr(error, 'code', error)}")
             case "if", wanted, *inner:
                 return self.handle(inner, job) if self.holds(job, wanted) else None
+            case ["persist"]:
+                self.until(lambda: self.is_released)
             case ["hold"]:
                 self.until(lambda: self.is_released or job.signal.is_set())
                 if job.signal.is_set():
@@ -177,7 +179,7 @@ class Tasks(Scene):
                     self.notes.append(f"caught {getattr(error, 'code', error)}")
             case "if", wanted, *inner:
                 return await self.handle(inner, job) if self.holds(job, wanted) else None
-            case ["hold"]:
+            case ["hold" | "persist"]:
                 try:
                     while not self.is_released:
                         await asyncio.sleep(0.1)

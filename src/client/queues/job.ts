@@ -8,6 +8,7 @@ import type { Large } from '../../protocol/large.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Inherited } from '../../protocol/lineage.ts'
 import { encodeExactly } from '../../protocol/msgpack/codec.ts'
+import { HandlerRun } from '../closing/run.ts'
 import { CallError } from '../error.ts'
 import { textOf } from '../error-text.ts'
 import { captureValue } from '../large/value.ts'
@@ -104,7 +105,10 @@ export class Attempt implements Job {
   payload: unknown
   message: string
   readonly user: string
+  readonly handlerRun = new HandlerRun()
   #controller: AbortController | null = null
+  /** Set when the attempt is aborted. An interruption aborts only the signal. */
+  #aborted: { reason: unknown } | null = null
   #send: FollowUp[] | null = null
   /** Why a follow-up cannot be stored. The handler is not interrupted for that, because it will not run again. */
   #unsendable: Unstorable | null = null
@@ -195,12 +199,12 @@ export class Attempt implements Job {
 
   get step(): Job['step'] {
     return (name, queue, payload, options = {}) => {
-      const signal = this.#controller?.signal
-      if (this.#hasEnded && !signal?.aborted) return this.#refuseLateStep(name)
+      if (this.#hasEnded && this.#aborted === null) return this.#refuseLateStep(name)
       if (this.#steps === null) {
         this.#steps = this.#host.createSteps(this)
-        if (signal?.aborted) this.#steps.abort(signal.reason)
+        if (this.#aborted !== null) this.#steps.abort(this.#aborted.reason)
       }
+      if (this.handlerRun.isCutShort) this.#steps.withhold()
       return this.#steps.begin(name, queue?.name, payload, options, this.#trace) as Promise<never>
     }
   }
@@ -219,7 +223,8 @@ export class Attempt implements Job {
 
   run(queue: string, handler: Handler): unknown {
     if (isTracing()) this.#span = startAttemptSpan(queue, this)
-    return this.#span === null ? handler(this) : runInSpan(this.#span, () => handler(this))
+    const start = (): unknown => this.handlerRun.start(() => handler(this))
+    return this.#span === null ? start() : runInSpan(this.#span, start)
   }
 
   /** The trace for its steps and follow-ups, if the cluster is known to accept a `meta`. */
@@ -232,7 +237,14 @@ export class Attempt implements Job {
     this.#span = null
   }
 
+  /** Asks the handler to end. Its lease and its steps go on. */
+  interrupt(): void {
+    this.#controller ??= new AbortController()
+    this.handlerRun.interrupt(this.#controller)
+  }
+
   abort(reason: unknown): void {
+    this.#aborted ??= { reason }
     this.#controller ??= new AbortController()
     this.#controller.abort(reason)
     this.#steps?.abort(reason)

@@ -77,7 +77,7 @@ export type Job<Payload = unknown> = {
   readonly user: string
   /**
    * Aborted when the worker learns that the job was dropped or has lost its lease, at the queue's time limit, after
-   * `step_changed` or `deadlock`, and when a stop gives the job back.
+   * `step_changed` or `deadlock`, when a stop gives the job back, and 5 s after `client.close()`.
    */
   readonly signal: AbortSignal
   /**

@@ -18,6 +18,8 @@ import { memberAt, valueAt } from '../../protocol/payload/text.ts'
 import { isServedName, SERVED_LIMITS, SERVED_NAME_FORM, type WorkerError } from '../../protocol/served.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { LONGEST_TIMER_MS } from '../calls/waits.ts'
+import type { RunningHandler, RunningHandlers } from '../closing/handlers.ts'
+import { CLOSING, HandlerRun } from '../closing/run.ts'
 import { CallError, errorIn, keyRefused } from '../error.ts'
 import { textOf } from '../error-text.ts'
 import type { Warn } from '../warnings.ts'
@@ -29,6 +31,7 @@ export type ServeContext = {
   credentials: Credentials | undefined
   clock: Clock
   warn: Warn
+  running: RunningHandlers
 }
 
 const WAIT_MS = 20_000
@@ -41,7 +44,7 @@ const ABANDONED = new CallError('unavailable', 'no caller waits for the reply an
 
 /** @throws {TypeError} if an argument is invalid */
 export function startServing(
-  { brokers, credentials, clock, warn }: ServeContext,
+  { brokers, credentials, clock, warn, running: handlers }: ServeContext,
   name: string,
   options: ServeOptions,
   handler: ServeHandler,
@@ -58,6 +61,10 @@ export function startServing(
   const running = new Set<Promise<void>>()
   /** The calls without an outcome, by their tokens. */
   const held = new Map<unknown, { session: Session; isWanted(): boolean; abort(reason: unknown): void }>()
+  /** The calls whose handlers have begun, and not ended. */
+  const begun = new Set<RunningHandler>()
+  let isInterrupted = false
+  const unlist = handlers.addWorker(() => [...begun])
   const refusing = new Set<string>()
   let isReady = false
   let settle: { resolve(): void; reject(error: unknown): void }
@@ -104,17 +111,31 @@ export function startServing(
     }
     const entry = { session, isWanted: () => !isAborted, abort }
     held.set(data.call, entry)
+    const handlerRun = new HandlerRun()
+    const own: RunningHandler = {
+      handlerRun,
+      interrupt() {
+        isInterrupted = true
+        handlerRun.interrupt(ending)
+      },
+    }
     try {
       const reply = await withSlot(() => {
         if (session.signal.aborted) abort(session.signal.reason)
         if (isAborted) throw ending.signal.reason
-        return replyOf(handler(requestOf(body, data), call))
+        if (isInterrupted) throw CLOSING
+        begun.add(own)
+        return replyOf(handlerRun.start(() => handler(requestOf(body, data), call)))
       })
+      if (handlerRun.isCutShort) throw CLOSING
       return { call: data.call, reply }
     } catch (error) {
+      if (handlerRun.isCutShort || error === CLOSING) return { call: data.call, error: errorOf(CLOSING) }
       if (!isAborted) warn(`the handler of ${name} has failed`, { why: textOf(error) })
       return { call: data.call, error: errorOf(isAborted ? ending.signal.reason : error) }
     } finally {
+      handlerRun.end()
+      begun.delete(own)
       // After a lost connection, the same call may have come again.
       if (held.get(data.call) === entry) held.delete(data.call)
     }
@@ -197,6 +218,7 @@ export function startServing(
     clearTimeout(timer)
     clearInterval(watch)
     clearInterval(alive)
+    unlist()
     for (const line of lines.splice(0)) line.close()
     settle.resolve()
   }

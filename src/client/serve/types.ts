@@ -14,7 +14,10 @@ export type ServeOptions = {
 export type ServedCall = {
   /** The id of the caller's request, if it has one. A call that runs again has the same. */
   id: string | undefined
-  /** Aborted when nobody can get the reply: the caller has given up, the broker is lost, or a stop's time is over. */
+  /**
+   * Aborted when nobody can get the reply: the caller has given up, the broker is lost, or a stop's time is over. Also
+   * aborted 5 s after `client.close()`.
+   */
   signal: AbortSignal
   /** The request as JSON, in which floats are still floats and integers have all their digits. */
   readonly json: string

@@ -62,6 +62,8 @@ export async function runWorkflowCase(given: Case, client: Client, broker: strin
       fail: () => Promise.reject(new Error('a failure')),
       note: (text: string) => notes.push(text),
       payload: () => job.payload,
+      /** Works until the script says `release`, and ignores its signal. */
+      persist: () => until('release', () => released),
       /** Works until the script says `release`, or the job gets its signal. */
       async hold() {
         await until('release', () => released || job.signal.aborted)

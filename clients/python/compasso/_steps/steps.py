@@ -33,6 +33,8 @@ class Steps:
     def __init__(self, parent: Parent, over: Flag, on_wait: Task, on_failure: Callable[[CallError], None]) -> None:
         self.refused: list[tuple[Step, BaseException]] = []
         """The steps that were never stored, each with the reason."""
+        self.is_withholding = False
+        """For a job that will be given back: its further steps are not stored, and wait until it is."""
         self._parent = parent
         self._loop = parent.brokers.loop
         self._over = over
@@ -79,7 +81,7 @@ class Steps:
         elif self._reason is not None:
             self._abort(self._reason)
         self._abort_if_over()
-        if self._parent.ended.is_set:
+        if self._parent.ended.is_set or self.is_withholding:
             return
         if step.queue not in self._senders:
             self._senders[step.queue] = Sender(self._parent, step.queue, self._follow, self._refuse, self._conclude)

@@ -130,12 +130,16 @@ class Client(BaseClient):
     async def close(self, grace_ms: float | None = None) -> None:
         """Stops the workers, as `Worker.stop` does. The adds that have begun get `grace_ms`, from 2 s to a minute.
 
-        Then it ends all calls and subscriptions.
+        Then it ends all calls and subscriptions. Without `grace_ms`, it ends the handlers' waits for results after 5 s,
+        but cancels no handler. It waits up to 30 s for the `finally` blocks of handlers that are cancelled.
         """
         await follow(self._close(grace_ms))
 
     async def __aenter__(self) -> "Client":
         return self
 
-    async def __aexit__(self, *_: object) -> None:
+    async def __aexit__(self, _kind: object = None, error: object = None, *_: object) -> None:
+        # A task cannot ignore a cancellation as a thread ignores its signal, so only a program that has failed cancels.
+        if isinstance(error, Exception):
+            await follow(self._close(None, cancels=True))
         await self.close()

@@ -25,6 +25,8 @@ def spawn(coroutine: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
 
 
 class Tasks:
+    can_cancel = True
+
     def __init__(self, size: int) -> None:
         try:
             self._loop = asyncio.get_running_loop()

@@ -53,6 +53,7 @@ export class Steps {
   readonly #ended = new AbortController()
   #failure: Failure | null = null
   #isSuspended = false
+  #isWithholding = false
   /** When the handler has ended. Its promises are no longer settled one by one then. */
   #closedAt: number | null = null
   #onChange = (): void => {}
@@ -105,7 +106,7 @@ export class Steps {
     if (this.#isSuspended) return step.promise
     this.#pending.add(step)
     if (signal.aborted) this.abort(signal.reason)
-    else
+    else if (!this.#isWithholding)
       try {
         this.#prepare(step, payload, options, trace)
         if (!this.#senders.has(queue)) this.#senders.set(queue, new StepSender(queue, this.#senderHost))
@@ -142,7 +143,7 @@ export class Steps {
     const [unseen] = this.#refused.values()
     const failure = this.#failure ?? thrown ?? (unseen === undefined ? null : { error: unseen })
     const awaited = [...this.#pending].find(({ isAwaited }) => isAwaited)
-    if (failure === null && awaited !== undefined)
+    if (failure === null && !this.#isWithholding && awaited !== undefined)
       this.#host.warn('a handler has ended before a step; the step runs, but not the code that awaits it', {
         queue,
         n,
@@ -161,6 +162,11 @@ export class Steps {
     for (const step of this.#pending) step.interrupt(reason)
     this.#pending.clear()
     this.#onChange()
+  }
+
+  /** For a job that will be given back: its further steps are not stored, and stay pending. */
+  withhold(): void {
+    this.#isWithholding = true
   }
 
   /** Ends all requests, and leaves those steps pending for ever. */

@@ -1,0 +1,51 @@
+/** The running handlers of all workers of one client, as `close()` sees them. */
+import { pause } from '../../platform/base/waiting.ts'
+import { currentRun, type HandlerRun } from './run.ts'
+
+export type RunningHandler = { readonly handlerRun: HandlerRun; interrupt(): void }
+
+/** How often a `close()` inside a handler looks whether the other handlers have ended. */
+const LOOK_MS = 100
+
+export class RunningHandlers {
+  readonly #workers = new Set<() => RunningHandler[]>()
+
+  /** @returns the function that removes the worker */
+  addWorker(list: () => RunningHandler[]): () => void {
+    this.#workers.add(list)
+    return () => void this.#workers.delete(list)
+  }
+
+  interrupt(): void {
+    for (const handler of this.#list()) handler.interrupt()
+  }
+
+  /**
+   * What the caller of `close()` waits for. A handler that awaited `closing` would wait for itself.
+   * @param patienceMs a handler has so long to end, because one that does not await may end the process in a `then`
+   */
+  forCaller(closing: Promise<void>, patienceMs: number): Promise<void> {
+    const run = currentRun()
+    if (run === undefined || !this.#has(run)) return closing
+    run.hasCalledClose = true
+    return this.#waitForOthers(run, closing, patienceMs)
+  }
+
+  async #waitForOthers(run: HandlerRun, closing: Promise<void>, patienceMs: number): Promise<void> {
+    const closed = new AbortController()
+    const onClosed = (): void => closed.abort()
+    closing.then(onClosed, onClosed)
+    await pause(patienceMs, closed.signal)
+    for (; this.#has(run) && !closed.signal.aborted; await pause(LOOK_MS, closed.signal))
+      if (this.#list().every(({ handlerRun }) => handlerRun.hasCalledClose)) return
+    return closing
+  }
+
+  #has(run: HandlerRun): boolean {
+    return this.#list().some(({ handlerRun }) => handlerRun === run)
+  }
+
+  #list(): RunningHandler[] {
+    return [...this.#workers].flatMap((list) => list())
+  }
+}

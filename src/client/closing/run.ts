@@ -1,0 +1,68 @@
+/** One run of a handler, for a job or an RPC call. README.md has the rules of an interruption. */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { onAbort } from '../../platform/base/waiting.ts'
+import { CallError } from '../error.ts'
+import { abortAndWatch } from './watch-signal.ts'
+
+/** It is retriable, so the caller of an RPC worker gets another run. */
+export const CLOSING = new CallError('unavailable', "the worker's client is closing", true)
+
+const storage = new AsyncLocalStorage<HandlerRun | undefined>()
+
+/** The run of the handler that has called this, also through promises and timers. */
+export const currentRun = (): HandlerRun | undefined => storage.getStore()
+
+/** For a worker's hooks, which may otherwise inherit the context of any handler. */
+export const outsideRuns = (hook: () => void): void => storage.run(undefined, hook)
+
+/** Each socket or timer that the handler makes keeps this alive, so it must not refer to the payload. */
+export class HandlerRun {
+  /** Whether the handler may have noticed an interruption, so that its outcome must not count. */
+  isCutShort = false
+  hasCalledClose = false
+  #hasEnded = false
+  #waits: AbortController | null = null
+
+  start<Result>(handler: () => Result): Result {
+    return storage.run(this, handler)
+  }
+
+  /** @param thrown the handler's error, which may come from a wait that it shares with another handler */
+  end(thrown?: unknown): void {
+    this.isCutShort ||= thrown === CLOSING
+    this.#hasEnded = true
+  }
+
+  /** @param controller that of the handler's signal */
+  interrupt(controller: AbortController): void {
+    if (this.#hasEnded) return
+    if (!controller.signal.aborted) abortAndWatch(controller, CLOSING, () => this.#notice())
+    this.#waits ??= new AbortController()
+    this.#waits.abort()
+  }
+
+  /** Runs a wait that ends at the caller's signal, or at an interruption. */
+  async wait<Result>(
+    signal: AbortSignal | undefined,
+    begin: (signal: AbortSignal | undefined) => Promise<Result>,
+  ): Promise<Result> {
+    if (this.#hasEnded) return begin(signal)
+    this.#waits ??= new AbortController()
+    const ended = new AbortController()
+    const forgetSignal = onAbort(signal, () => ended.abort(signal!.reason))
+    const forgetRun = onAbort(this.#waits.signal, () => {
+      this.#notice()
+      ended.abort(CLOSING)
+    })
+    try {
+      return await begin(ended.signal)
+    } finally {
+      forgetSignal()
+      forgetRun()
+    }
+  }
+
+  #notice(): void {
+    this.isCutShort ||= !this.#hasEnded
+  }
+}

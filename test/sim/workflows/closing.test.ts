@@ -1,0 +1,130 @@
+/** The invariants in src/client/closing/README.md. */
+import '../../../sim/virtual/seam.ts'
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Job, JobError, type Queue } from '../../../src/client/client.ts'
+import { aborted } from '../../../src/platform/base/waiting.ts'
+import { workflowTest } from './scene.ts'
+
+const LONG_MS = 20_000
+
+async function poll(signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) await sleep(500)
+}
+
+const CUT_SHORT: Record<string, (job: Job, idle: Queue) => Promise<unknown>> = {
+  'throws on its signal': ({ signal }) => sleep(10 * LONG_MS, null, { signal }),
+  'returns on its signal': ({ signal }) => aborted(signal),
+  'polls its signal': ({ signal }) => poll(signal),
+  'polls a derived signal': ({ signal }) => poll(AbortSignal.any([signal])),
+  'derives a signal late': (job) => sleep(LONG_MS).then(() => poll(AbortSignal.any([job.signal]))),
+  'checks its signal late': (job) => sleep(LONG_MS).then(() => job.signal.throwIfAborted()),
+  'fails for good on its signal': ({ signal }) => aborted(signal).then(() => Promise.reject(new JobError('no', { final: true }))),
+  'awaits a result': async (_, idle) => (await idle.add(null)).result(),
+  'catches the end of a late wait': (_, idle) => sleep(LONG_MS).then(async () => (await idle.add(null)).result().catch(() => 'half')),
+}
+
+for (const [what, handler] of Object.entries(CUT_SHORT))
+  workflowTest(`close gives back the job of a handler that ${what}`, async ({ cluster, queue, fate, messages }) => {
+    const [mails, old] = [await queue('mails', { attempts: 1 }), cluster.connect()]
+    await Promise.all([queue('idle'), queue('next')])
+    old.work('mails', (job) => {
+      job.send('next', null)
+      return handler(job, old.queue('idle'))
+    })
+    const { n } = await mails.add(null)
+    await sleep(100)
+    await old.close()
+    assert.deepEqual([await fate('mails', n), await messages('next')], ['waiting 0', []])
+  })
+
+workflowTest('close keeps the outcomes of the handlers that do not notice it', async ({ cluster, queue, fate }) => {
+  const [mails, idle, old] = [await queue('mails', { attempts: 1 }), await queue('idle'), cluster.connect()]
+  const jobs = await mails.addMany(['returns', 'throws', 'waits'].map((payload) => ({ payload })))
+  old.work('mails', { concurrency: 3 }, async ({ payload, signal, step }) => {
+    if (payload === 'waits') return (await old.queue('idle').add(null)).result()
+    signal.throwIfAborted()
+    await sleep(10, null, { signal })
+    await sleep(LONG_MS)
+    void step('late', idle, null)
+    return assert.equal(payload, 'returns')
+  })
+  await sleep(100)
+  await old.close()
+  assert.deepEqual(await Promise.all(jobs.map(({ n }) => fate('mails', n))), ['done 1', 'dead 1', 'waiting 0'])
+  assert.equal((await idle.counts()).waiting, 3)
+})
+
+workflowTest('a handler keeps its lease while it cleans up, and a serial queue its order', async ({ cluster, queue }) => {
+  const [mails, old] = [await queue('mails', { leaseMs: 3000, serial: true }), cluster.connect()]
+  const seen: unknown[] = []
+  const jobs = await mails.addMany([{ payload: 'a' }, { payload: 'b' }])
+  old.work('mails', { concurrency: 2 }, async ({ signal }) => {
+    await aborted(signal)
+    seen.push(await sleep(LONG_MS, 'cleaned up'))
+  })
+  await sleep(100)
+  mails.work(({ payload, attempt }) => seen.push(`${payload} ${attempt}`))
+  await Promise.all([old.close(), jobs[1]!.result()])
+  assert.deepEqual(seen, ['cleaned up', 'a 1', 'b 1'])
+})
+
+workflowTest('a handler that is cut short adds no step', async ({ cluster, queue, fate, messages }) => {
+  const [orders, refunds, old] = [await queue('orders'), await queue('refunds'), cluster.connect()]
+  old.work('orders', ({ signal, step }) => sleep(LONG_MS, null, { signal }).catch(() => step('refund', refunds, null)))
+  const { n } = await orders.add(null)
+  await sleep(100)
+  await old.close()
+  assert.deepEqual([await fate('orders', n), await messages('refunds')], ['waiting 0', []])
+})
+
+workflowTest('handlers that close their client wait for the others, and are done', async ({ cluster, queue }) => {
+  const [mails, old] = [await queue('mails'), cluster.connect()]
+  const jobs = await mails.addMany(['closes', 'closes', 'works'].map((payload) => ({ payload })))
+  const ended: unknown[] = []
+  old.work('mails', { concurrency: 3 }, async ({ payload, attempt }) => {
+    await sleep(100)
+    await (payload === 'closes' ? old.close() : sleep(LONG_MS))
+    ended.push(payload)
+    return attempt
+  })
+  await sleep(1000)
+  await old.close()
+  assert.deepEqual(ended, ['works', 'closes', 'closes'])
+  assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), [1, 1, 1])
+})
+
+workflowTest('a close that a handler does not await resolves after its outcome', async ({ cluster, queue, fate }) => {
+  const [mails, old] = [await queue('mails'), cluster.connect()]
+  const { n } = await mails.add(null)
+  await new Promise((resolve) => old.work('mails', () => sleep(1000, resolve(old.close()))))
+  assert.equal(await fate('mails', n), 'done 1')
+})
+
+for (const how of ['a stop', 'a close with a limit'])
+  workflowTest(`${how} waits without a signal`, async ({ cluster, queue, fate }) => {
+    const [mails, old] = [await queue('mails'), cluster.connect()]
+    const worker = old.work('mails', ({ signal }) => sleep(LONG_MS, null, { signal }))
+    const { n } = await mails.add(null)
+    await sleep(100)
+    await (how === 'a stop' ? worker.stop() : old.close(2 * LONG_MS))
+    assert.equal(await fate('mails', n), 'done 1')
+    await old.close()
+  })
+
+workflowTest('an RPC call that close cuts short goes to another worker', async ({ cluster, client }) => {
+  const old = cluster.connect()
+  await old.serve('slow', {}, (_, { signal }) => aborted(signal).then(() => 'half')).ready
+  const reply = client.call('slow', {}, { deadlineMs: LONG_MS })
+  await sleep(100)
+  client.serve('slow', {}, () => 'whole')
+  await old.close()
+  assert.equal((await reply).result, 'whole')
+})
+
+workflowTest('an RPC handler that closes its client still replies', async ({ cluster, client }) => {
+  const old = cluster.connect()
+  await old.serve('quit', {}, () => old.close().then(() => 'bye')).ready
+  assert.equal((await client.call('quit', {})).result, 'bye')
+  await old.close()
+})
