@@ -1,10 +1,12 @@
 /**
- * `compasso-cluster/testing`: a real cluster for a test.
+ * `compasso-cluster/testing`: a real cluster for a test, and jobs for tests without one.
  *
  *     const cluster = await startCluster()
  *     const client = connect(cluster)
  */
 import { launchTemporary } from '../cluster/temporary/cluster.ts'
+
+export { type JobFields, makeJob } from './job.ts'
 
 export type TemporaryCluster = {
   /** The endpoint for requests. */

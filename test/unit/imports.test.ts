@@ -30,7 +30,7 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   listener: ['platform', 'amqp'],
   cluster: [...SHARED, 'core'],
   node: [...SHARED, 'cluster', 'ref', 'broker', 'proxy', 'server', 'console', 'amqp'],
-  testing: [...SHARED, 'cluster', 'node', 'amqp'],
+  testing: [...SHARED, 'client', 'cluster', 'node', 'amqp'],
   conformance: SHARED,
   'new-log': [...SHARED, ...STORAGE, 'server', 'ref'],
   backup: [...SHARED, ...STORAGE, 'server', 'new-log'],
