@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contentsIn } from '../support/files.ts'
 import { REPORT_FOLDER, readSurface } from '../support/surface/facts.ts'
-import { compare, explainAdded, explainLost, record } from '../support/surface/report.ts'
+import { compare, explainAdded, explainLost, explainRequired, record } from '../support/surface/report.ts'
 import { temporaryFolder } from '../support/temporary.ts'
 
 const surface = await readSurface()
@@ -11,6 +11,11 @@ const surface = await readSurface()
 test('the build keeps every promise in api/', () => {
   const { lost } = compare(REPORT_FOLDER, surface)
   assert.ok(lost.length === 0, explainLost(lost))
+})
+
+test('no exported type has a new required member', () => {
+  const { required } = compare(REPORT_FOLDER, surface)
+  assert.ok(required.length === 0, explainRequired(required))
 })
 
 test('api/ lists everything that the build offers', () => {
@@ -23,7 +28,7 @@ test('recording adds a new fact to the report', (t) => {
   record(folder, surface)
   const more = { ...surface, variables: [...surface.variables!, 'TEMPO'] }
   assert.deepEqual(record(folder, more), ['api/variables.txt: TEMPO'])
-  assert.deepEqual(compare(folder, more), { lost: [], added: [] })
+  assert.deepEqual(compare(folder, more), { lost: [], added: [], required: [] })
 })
 
 test('recording refuses to drop a fact or a whole part, and then changes nothing', (t) => {
@@ -35,4 +40,33 @@ test('recording refuses to drop a fact or a whole part, and then changes nothing
   const { routes: _, ...withoutRoutes } = surface
   assert.throws(() => record(folder, withoutRoutes), /^ {2}api\/routes\.txt: HTTP port: POST \/rpc$/m)
   assert.deepEqual(contentsIn(folder), before)
+})
+
+/** The surface of an earlier build, which lacks some facts of the library. */
+const without = (facts: RegExp): typeof surface => ({
+  ...surface,
+  library: surface.library!.filter((fact) => !facts.test(fact)),
+})
+
+for (const [what, facts, required] of [
+  ['a new required field', /^Job\b.*\bisLast\b/, 'Job requires isLast'],
+  ['a new required field that may be undefined', /^Job(\.| requires )key\b/, 'Job requires key'],
+  ['a new method', /^Queue\b.*\bpurge\b/, 'Queue requires purge'],
+  ['a new field of an inner type', /^JobStatus\.history\b.*\bevent\b/, 'JobStatus.history[] requires event'],
+  ['a field that is no longer optional', /^Job requires meta$/, 'Job requires meta'],
+] as const)
+  test(`${what} fails the check, and cannot be recorded`, (t) => {
+    const folder = temporaryFolder(t)
+    record(folder, without(facts))
+    const before = contentsIn(folder)
+    assert.deepEqual(compare(folder, surface).required, [`api/library.txt: ${required}`])
+    assert.throws(() => record(folder, surface), /a new type that extends the old one/)
+    assert.deepEqual(contentsIn(folder), before)
+  })
+
+test('an optional member can be recorded, and so can a new type that stands in for the one that it extends', (t) => {
+  const folder = temporaryFolder(t)
+  record(folder, without(/strictSteps|NewJob/))
+  assert.ok(record(folder, surface).includes('api/library.txt: NewJob requires payload'))
+  assert.ok(surface.library!.includes('Queue.addMany(1)[]: SendOptions'))
 })

@@ -1,25 +1,31 @@
 /** The report of the public surface: one file for each part, with one fact on each line. */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import { tightens } from './required.ts'
 
 /** The facts of each part. */
 export type Surface = Readonly<Record<string, readonly string[]>>
 
-/** Facts, each after the name of its file. `lost` ones are only in the report, `added` ones only in the build. */
-export type Difference = { lost: string[]; added: string[] }
+/**
+ * Facts, each after the name of its file. `lost` ones are only in the report, `added` ones only in the build.
+ * `required` ones are only in the build too, but cannot be added: they require a further member of an existing type.
+ */
+export type Difference = { lost: string[]; added: string[]; required: string[] }
 
 const fileOf = (folder: string, part: string): string => join(folder, `${part}.txt`)
 const sorted = (facts: readonly string[]): string[] => [...new Set(facts)].sort()
 
 export function compare(folder: string, surface: Surface): Difference {
   const parts = readdirSync(folder).flatMap((name) => (name.endsWith('.txt') ? basename(name, '.txt') : []))
-  const difference: Difference = { lost: [], added: [] }
+  const difference: Difference = { lost: [], added: [], required: [] }
   for (const part of sorted([...parts, ...Object.keys(surface)])) {
     const file = fileOf(folder, part)
     const promised = new Set(existsSync(file) ? readFileSync(file, 'utf8').match(/[^\r\n]+/g) : [])
     const found = new Set(sorted(surface[part] ?? []))
     for (const fact of promised) if (!found.has(fact)) difference.lost.push(`api/${part}.txt: ${fact}`)
-    for (const fact of found) if (!promised.has(fact)) difference.added.push(`api/${part}.txt: ${fact}`)
+    for (const fact of found)
+      if (!promised.has(fact))
+        difference[tightens(fact, promised) ? 'required' : 'added'].push(`api/${part}.txt: ${fact}`)
   }
   return difference
 }
@@ -27,11 +33,12 @@ export function compare(folder: string, surface: Surface): Difference {
 /**
  * Adds the new facts to the report.
  * @returns these facts
- * @throws before it writes anything, if the report has a fact that the build lacks
+ * @throws before it writes anything, if the report has a fact that the build lacks, or a type requires more
  */
 export function record(folder: string, surface: Surface): string[] {
-  const { lost, added } = compare(folder, surface)
+  const { lost, added, required } = compare(folder, surface)
   if (lost.length > 0) throw new Error(explainLost(lost))
+  if (required.length > 0) throw new Error(explainRequired(required))
   for (const [part, facts] of Object.entries(surface))
     writeFileSync(fileOf(folder, part), `${sorted(facts).join('\n')}\n`)
   return added
@@ -42,6 +49,10 @@ const listed = (facts: readonly string[]): string => facts.map((fact) => `  ${fa
 export const explainLost = (lost: readonly string[]): string =>
   `A program written against a release must keep working, but this build breaks these promises:\n${listed(lost)}` +
   'Bring them back, and add what is new beside them.'
+
+export const explainRequired = (required: readonly string[]): string =>
+  `A program that makes its own value of an exported type would no longer compile:\n${listed(required)}` +
+  'Put each new member on a new type that extends the old one, or make it optional.'
 
 export const explainAdded = (added: readonly string[]): string =>
   `This build offers more than its report promises:\n${listed(added)}` +

@@ -13,6 +13,7 @@ import {
   TypeFlags,
   type Symbol as TypeSymbol,
 } from 'typescript/unstable/sync'
+import { isRequirement, requirementOf } from './required.ts'
 
 export type TypeFacts = { library: string[]; testing: string[]; kit: string[]; services: string[] }
 
@@ -54,14 +55,16 @@ function describeEntry(checker: Checker, entry: TypeSymbol): TypeFacts {
   return {
     library: describeExports(library),
     testing: describeExports(testing),
-    kit: describe('kit', declared('Kit')),
+    // Programs implement only the types that they can import.
+    kit: describe('kit', declared('Kit')).filter((fact) => !isRequirement(fact)),
     services: checker
       .getPropertiesOfType(declared('Services'))
       .flatMap((service) =>
         checker
           .getPropertiesOfType(checker.getTypeOfSymbol(service)!)
           .flatMap((side) => describe(`${service.name} ${side.name}`, checker.getTypeOfSymbol(side)!)),
-      ),
+      )
+      .filter((fact) => !isRequirement(fact)),
   }
 }
 
@@ -79,10 +82,16 @@ function createDescriber(
   /** Gives the name of an exported type, which has its own facts, and writes out any other. */
   function refer(path: string, type: Type): string[] {
     const alias = publicNames.get(type.getAliasSymbol()?.id ?? -1)
-    if (alias !== undefined) return named(path, alias, type.getAliasTypeArguments())
+    if (alias !== undefined) return [...named(path, alias, type.getAliasTypeArguments()), ...bases(path, type)]
     const name = publicNames.get(type.isClassOrInterface() ? type.getSymbol()!.id : -1)
     return name === undefined ? describe(path, type) : [`${path}: ${name}`]
   }
+
+  /** A type that extends an exported one keeps the promises that name the latter. */
+  const bases = (path: string, type: Type): string[] =>
+    (type.isIntersectionType() ? type.getTypes() : [])
+      .filter((one) => publicNames.has(one.getAliasSymbol()?.id ?? -1))
+      .flatMap((one) => refer(path, one))
 
   const named = (path: string, name: string, typeArguments: readonly Type[]): string[] => [
     `${path}: ${name}`,
@@ -114,7 +123,10 @@ function createDescriber(
     ...checker
       .getPropertiesOfType(type)
       .filter((member) => !isForeign(member) && !(member.flags & SymbolFlags.Prototype))
-      .flatMap((member) => refer(`${path}.${member.name}`, checker.getTypeOfSymbol(member)!)),
+      .flatMap((member) => [
+        ...(member.flags & SymbolFlags.Optional ? [] : [requirementOf(path, member.name)]),
+        ...refer(`${path}.${member.name}`, checker.getTypeOfSymbol(member)!),
+      ]),
     ...checker.getIndexInfosOfType(type).flatMap(({ valueType }) => refer(`${path}.*`, valueType)),
   ]
 
