@@ -32,7 +32,7 @@ export type QueueErrorCode =
   | 'job_dead'
   /** The awaited job or step was dropped. */
   | 'job_dropped'
-  /** A workflow has used the name of an earlier step with another queue or payload. */
+  /** A workflow has used the name of an earlier step with another queue, or under `strictSteps` another payload. */
   | 'step_changed'
   /** A workflow waits for a step that needs the workflow's own slot, key, or position in a serial queue. */
   | 'deadlock'

@@ -222,7 +222,14 @@ class Taker:
         else:
             may_run = self._suspects.isdisjoint(self.leases)
         lease = Lease(
-            self._brokers, self._queue, taken, self._make_job, self._warn_of_last, self._end_polls, self._on_settled, self._strict_steps
+            self._brokers,
+            self._queue,
+            taken,
+            self._make_job,
+            self._warn_of_last,
+            self._end_polls,
+            self._on_settled,
+            self._strict_steps,
         )
         if len(taken["jobs"]) > self._batch:
             lease.limit_waiting()

@@ -9,6 +9,7 @@ import { CHECKOUT } from '../../support/clients/python-package.ts'
 
 type Command = [name: string, ...values: unknown[]]
 type Commands = Record<string, (...values: never[]) => unknown>
+type WorkerOptions = { concurrency?: number; strict_steps?: boolean }
 type Case = {
   name: string
   /** Threads cannot begin a step without waiting for it. */
@@ -87,8 +88,10 @@ export async function runWorkflowCase(given: Case, client: Client, broker: strin
   const script: Commands = {
     add: (queue: string, payload: unknown = null, options = {}) => client.queue(prefix + queue).add(payload, options),
     /** Only Python has the option `batch`. */
-    work: (queue: string, { concurrency = 1, strict_steps: strictSteps = false }  = {}) =>
-      workers.push(working.work(prefix + queue, { concurrency, strictSteps }, (job) => handle(job, given.handlers[queue]!))),
+    work: (queue: string, { concurrency = 1, strict_steps: strictSteps = false }: WorkerOptions = {}) =>
+      workers.push(
+        working.work(prefix + queue, { concurrency, strictSteps }, (job) => handle(job, given.handlers[queue]!)),
+      ),
     drop: manage('queue.drop'),
     retry: manage('queue.retry'),
     release() {

@@ -55,19 +55,25 @@ workflowTest('changed, unchanged and new steps of one replay each get their own 
   assert.deepEqual([await (await parents.add(null)).result(), (await counts('steps')).done], [numbers(30), 30])
 })
 
-workflowTest('a replay gets its result after a vague refusal, and without the stored payload', async ({ client, queue }) => {
-  const [parents, steps] = [await queue('parents', { attempts: 2 }), await queue('steps')]
-  const vague = 'job 1 has its step "a" already with another payload or queue; a name must stand for the same'
-  let requests = 0
-  const call: Requests['call'] = async (service, ...rest) => {
-    if (++requests === 1) throw new CallError('already_exists', vague, false)
-    return service === 'history' ? { items: [] } : (client.call as Requests['call'])(service, ...rest)
-  }
-  steps.work(({ payload }) => payload)
-  parents.work(async ({ attempt, step, n, lease, channel }) => {
-    if (attempt === 1) throw await step('a', steps, 'first')
-    const replay = new Steps({ queue: channel, channel, n, lease, inherit: {} }, { call, warn() {}, strictSteps: false })
-    return replay.begin('a', 'steps', 'second', {})
-  })
-  assert.equal(await (await parents.add(null)).result(), 'first')
-})
+workflowTest(
+  'a replay gets its result after a vague refusal, and without the stored payload',
+  async ({ client, queue }) => {
+    const [parents, steps] = [await queue('parents', { attempts: 2 }), await queue('steps')]
+    const vague = 'job 1 has its step "a" already with another payload or queue; a name must stand for the same'
+    let requests = 0
+    const call: Requests['call'] = async (service, ...rest) => {
+      if (++requests === 1) throw new CallError('already_exists', vague, false)
+      return service === 'history' ? { items: [] } : (client.call as Requests['call'])(service, ...rest)
+    }
+    steps.work(({ payload }) => payload)
+    parents.work(async ({ attempt, step, n, lease, channel }) => {
+      if (attempt === 1) throw await step('a', steps, 'first')
+      const replay = new Steps(
+        { queue: channel, channel, n, lease, inherit: {} },
+        { call, warn() {}, strictSteps: false },
+      )
+      return replay.begin('a', 'steps', 'second', {})
+    })
+    assert.equal(await (await parents.add(null)).result(), 'first')
+  },
+)

@@ -3,25 +3,30 @@ import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Job, JobError, type Queue } from '../../../src/client/client.ts'
-import { aborted } from '../../../src/platform/base/waiting.ts'
+import { aborted, pause } from '../../../src/platform/base/waiting.ts'
 import { workflowTest } from './scene.ts'
 
 const LONG_MS = 20_000
+
+/** The virtual `sleep` takes no signal. */
+const obey = (ms: number, signal: AbortSignal): Promise<void> => pause(ms, signal).then(() => signal.throwIfAborted())
 
 async function poll(signal: AbortSignal): Promise<void> {
   while (!signal.aborted) await sleep(500)
 }
 
 const CUT_SHORT: Record<string, (job: Job, idle: Queue) => Promise<unknown>> = {
-  'throws on its signal': ({ signal }) => sleep(10 * LONG_MS, null, { signal }),
+  'throws on its signal': ({ signal }) => obey(LONG_MS, signal),
   'returns on its signal': ({ signal }) => aborted(signal),
   'polls its signal': ({ signal }) => poll(signal),
   'polls a derived signal': ({ signal }) => poll(AbortSignal.any([signal])),
   'derives a signal late': (job) => sleep(LONG_MS).then(() => poll(AbortSignal.any([job.signal]))),
   'checks its signal late': (job) => sleep(LONG_MS).then(() => job.signal.throwIfAborted()),
-  'fails for good on its signal': ({ signal }) => aborted(signal).then(() => Promise.reject(new JobError('no', { final: true }))),
+  'fails for good on its signal': ({ signal }) =>
+    aborted(signal).then(() => Promise.reject(new JobError('no', { final: true }))),
   'awaits a result': async (_, idle) => (await idle.add(null)).result(),
-  'catches the end of a late wait': (_, idle) => sleep(LONG_MS).then(async () => (await idle.add(null)).result().catch(() => 'half')),
+  'catches the end of a late wait': (_, idle) =>
+    sleep(LONG_MS).then(async () => (await idle.add(null)).result().catch(() => 'half')),
 }
 
 for (const [what, handler] of Object.entries(CUT_SHORT))
@@ -44,7 +49,7 @@ workflowTest('close keeps the outcomes of the handlers that do not notice it', a
   old.work('mails', { concurrency: 3 }, async ({ payload, signal, step }) => {
     if (payload === 'waits') return (await old.queue('idle').add(null)).result()
     signal.throwIfAborted()
-    await sleep(10, null, { signal })
+    await obey(10, signal)
     await sleep(LONG_MS)
     void step('late', idle, null)
     return assert.equal(payload, 'returns')
@@ -55,23 +60,26 @@ workflowTest('close keeps the outcomes of the handlers that do not notice it', a
   assert.equal((await idle.counts()).waiting, 3)
 })
 
-workflowTest('a handler keeps its lease while it cleans up, and a serial queue its order', async ({ cluster, queue }) => {
-  const [mails, old] = [await queue('mails', { leaseMs: 3000, serial: true }), cluster.connect()]
-  const seen: unknown[] = []
-  const jobs = await mails.addMany([{ payload: 'a' }, { payload: 'b' }])
-  old.work('mails', { concurrency: 2 }, async ({ signal }) => {
-    await aborted(signal)
-    seen.push(await sleep(LONG_MS, 'cleaned up'))
-  })
-  await sleep(100)
-  mails.work(({ payload, attempt }) => seen.push(`${payload} ${attempt}`))
-  await Promise.all([old.close(), jobs[1]!.result()])
-  assert.deepEqual(seen, ['cleaned up', 'a 1', 'b 1'])
-})
+workflowTest(
+  'a handler keeps its lease while it cleans up, and a serial queue its order',
+  async ({ cluster, queue }) => {
+    const [mails, old] = [await queue('mails', { leaseMs: 3000, serial: true }), cluster.connect()]
+    const seen: unknown[] = []
+    const jobs = await mails.addMany([{ payload: 'a' }, { payload: 'b' }])
+    old.work('mails', { concurrency: 2 }, async ({ signal }) => {
+      await aborted(signal)
+      seen.push(await sleep(LONG_MS, 'cleaned up'))
+    })
+    await sleep(100)
+    mails.work(({ payload, attempt }) => seen.push(`${payload} ${attempt}`))
+    await Promise.all([old.close(), jobs[1]!.result()])
+    assert.deepEqual(seen, ['cleaned up', 'a 1', 'b 1'])
+  },
+)
 
 workflowTest('a handler that is cut short adds no step', async ({ cluster, queue, fate, messages }) => {
   const [orders, refunds, old] = [await queue('orders'), await queue('refunds'), cluster.connect()]
-  old.work('orders', ({ signal, step }) => sleep(LONG_MS, null, { signal }).catch(() => step('refund', refunds, null)))
+  old.work('orders', ({ signal, step }) => obey(LONG_MS, signal).catch(() => step('refund', refunds, null)))
   const { n } = await orders.add(null)
   await sleep(100)
   await old.close()
@@ -104,7 +112,7 @@ workflowTest('a close that a handler does not await resolves after its outcome',
 for (const how of ['a stop', 'a close with a limit'])
   workflowTest(`${how} waits without a signal`, async ({ cluster, queue, fate }) => {
     const [mails, old] = [await queue('mails'), cluster.connect()]
-    const worker = old.work('mails', ({ signal }) => sleep(LONG_MS, null, { signal }))
+    const worker = old.work('mails', ({ signal }) => obey(LONG_MS, signal))
     const { n } = await mails.add(null)
     await sleep(100)
     await (how === 'a stop' ? worker.stop() : old.close(2 * LONG_MS))

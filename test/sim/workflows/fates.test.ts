@@ -193,7 +193,9 @@ workflowTest(
     const [parents, steps] = [await queue('parents'), await queue('steps')]
     let runs = 0
     steps.work(({ payload }) => payload)
-    parents.work({ strictSteps: true }, async (job) => ((await job.step('a', steps, ++runs)) === 1 ? assert.fail() : runs))
+    parents.work({ strictSteps: true }, async (job) =>
+      (await job.step('a', steps, ++runs)) === 1 ? assert.fail() : runs,
+    )
     const parent = await parents.add(null)
     await assert.rejects(parent.result(), /step_changed/)
     await askServer(cluster.servers[0]!, '(erase)', { kind: 'message', message: (await messages('steps'))[0]!.n })

@@ -128,7 +128,8 @@ export class StepSender {
     // This is no replay: a script has used one name twice, which its separate commands cannot know.
     if (stored?.lease === parent.lease) return false
     const about = { queue: parent.queue, n: parent.n, step: step.name, field: stored?.field ?? 'payload' }
-    if (!step.hasChanged) warn('a replay has changed the payload of a step, and gets the result of the stored one', about)
+    if (!step.hasChanged)
+      warn('a replay has changed the payload of a step, and gets the result of the stored one', about)
     step.hasChanged = true
     this.#most = 1
     if (stored !== null) step.fields = { ...step.fields, payload: stored.payload }

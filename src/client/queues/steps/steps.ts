@@ -91,7 +91,9 @@ export class Steps {
   get isWaiting(): boolean {
     if (this.#closedAt !== null)
       return performance.now() - this.#closedAt > STORING_MS || [...this.#senders.values()].some(({ isFull }) => isFull)
-    for (const { isAwaited } of this.#pending) if (isAwaited) return true
+    // A step that is withheld never ends, so any `then` counts as a wait for it.
+    for (const { isAwaited, derived } of this.#pending)
+      if (isAwaited || (this.#isWithholding && derived.length > 0)) return true
     return false
   }
 
