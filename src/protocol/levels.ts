@@ -42,6 +42,11 @@ export const LEVELS = {
   manyQueues: 15,
   /** Q45 and the later ones: `dedupe_until`, `dead_to` and `per_key`. */
   fairJobs: 16,
+  /**
+   * The retry of a step revives the parent that has died of it. All new rules of version 0.4.0 share this level, so it
+   * may change until that version is released.
+   */
+  revivals: 17,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

@@ -6,8 +6,11 @@ import { fail } from './records.ts'
 /** The payload of every job. A step repeats who has asked for it, so that the ledger need not trust its link. */
 export type Task = { kind: string; parent?: number; name?: string; lease?: number }
 
-/** What a handler has done under one lease. `isWorking` is false while it awaits steps. */
-export type Run = { begun: Set<string>; isWorking: boolean; hasLinks: boolean }
+/**
+ * What a handler has done under one lease. `isWorking` is false while it awaits steps, and `deadStep` is the first step
+ * that has thrown `job_dead`.
+ */
+export type Run = { begun: Set<string>; isWorking: boolean; hasLinks: boolean; deadStep?: JobRecord | undefined }
 
 export type JobRecord = {
   n: number

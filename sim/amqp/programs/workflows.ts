@@ -8,7 +8,8 @@ import { type Process, running } from '../../virtual/scheduler.ts'
 import { askServer } from '../cluster/compaction.ts'
 import { skipAhead } from '../faults.ts'
 import { fail } from '../ledger/records.ts'
-import { type Task, WorkflowLedger } from '../ledger/workflows.ts'
+import { RevivalLedger } from '../ledger/revivals.ts'
+import { type JobRecord, type Task, WorkflowLedger } from '../ledger/workflows.ts'
 import type { Program, Stage } from '../stage.ts'
 
 const QUEUES = ['trips', 'legs', 'seats']
@@ -20,6 +21,7 @@ const SETTLE_SECONDS = 150
 type Scene = {
   stage: Stage
   ledger: WorkflowLedger
+  revivals: RevivalLedger
   /** What must end by itself, with the process that waits for it. */
   waits: Map<string, Process>
 }
@@ -45,7 +47,13 @@ async function handle(scene: Scene, client: Client, job: Job<Task>): Promise<Tas
   }
   const step = async (name: string, queue: string, more?: Partial<Task>): Promise<void> => {
     const [task, promise] = begin(name, queue, more)
-    const result = await promise
+    let result: Task
+    try {
+      result = await promise
+    } catch (error) {
+      if ((error as CallError).code === 'job_dead') run.deadStep ??= ledger.jobs.get(job.n)!.steps.get(name)
+      throw error
+    }
     if (!isDeepStrictEqual(result, task)) fail('wrong', `${JSON.stringify(task)} got ${JSON.stringify(result)}`)
     stage.ledger.count('step done')
   }
@@ -103,8 +111,14 @@ async function operate({ stage, ledger }: Scene, client: Client): Promise<void> 
   else await client.call(action, { queue, jobs: [job.n] }).catch(unlessClosed)
 }
 
-/** Retries dead jobs whose parents are closed, and drops those that can never be done, until nothing is left. */
-async function settle({ stage, ledger, waits }: Scene, client: Client): Promise<void> {
+const retry = (client: Client, { queue, n }: JobRecord): Promise<unknown> =>
+  client.call('queue.retry', { queue, jobs: [n] }).catch(unlessClosed)
+
+/**
+ * Retries dead jobs whose parents are closed, or the steps of which they have died, and drops those that can never be
+ * done, until nothing is left.
+ */
+async function settle({ stage, ledger, revivals, waits }: Scene, client: Client): Promise<void> {
   for (let second = 0; ; second++, await sleep(1000)) {
     const stored = stage.cluster.servers[0]!.state.queues
     const steps = new Set(ledger.open.flatMap((job) => [...job.steps.values()].filter(({ isLinked }) => isLinked)))
@@ -113,9 +127,13 @@ async function settle({ stage, ledger, waits }: Scene, client: Client): Promise<
         const job = ledger.jobs.get(n)!
         if (job.kind === 'endless' || (job.kind === 'changing' && state === 'dead'))
           await client.call('queue.drop', { queue, jobs: [n] }).catch(unlessClosed)
+        // If the servers have not revived it, it never ends.
+        else if (revivals.revived.has(job)) continue
+        else if (state === 'dead' && n % 2 === 0 && revivals.causeOf(job) !== job)
+          await retry(client, revivals.causeOf(job))
         // A dead step that nobody awaits may fill its queue, and no retry of a parent would come for it.
         else if (state === 'dead' && (!steps.has(job) || stored.byName.get('seats')!.settings.limit > 0))
-          await client.call('queue.retry', { queue, jobs: [n] }).catch(unlessClosed)
+          await retry(client, job)
       }
     const [left] = [
       ...[...waits].flatMap(([what, { isDead }]) => (isDead ? [] : what)),
@@ -132,11 +150,13 @@ async function settle({ stage, ledger, waits }: Scene, client: Client): Promise<
 
 export const workflows: Program = async (stage) => {
   const { cluster, random } = stage
-  const scene: Scene = { stage, ledger: new WorkflowLedger(QUEUES, () => !stage.isUpgrading), waits: new Map() }
+  const ledger = new WorkflowLedger(QUEUES, () => !stage.isUpgrading)
+  const scene: Scene = { stage, ledger, revivals: new RevivalLedger(ledger.jobs), waits: new Map() }
   const [own, { onLine }] = [cluster.connect(), cluster.log]
   cluster.log.onLine = (line) => {
     if (!QUEUES.includes(line.channel as string)) onLine(line)
-    scene.ledger.take(line)
+    ledger.take(line)
+    if (QUEUES.includes(line.queue as string)) scene.revivals.take(line)
   }
   for (const queue of QUEUES) {
     const limit = queue === 'seats' ? stage.maybe(0.3, 5) : undefined

@@ -17,6 +17,7 @@ import { type Job, LEASED, type Queue, type QueueEvent, type QueueState, type Qu
 import { isDead } from './view.ts'
 import { hasDied, retrySteps } from './workflows/cascade.ts'
 import { noteDeleted } from './workflows/links.ts'
+import { reviveAncestors } from './workflows/revival.ts'
 
 const schema = z.object({
   queue: queueField,
@@ -71,7 +72,8 @@ const forJobs = <const Op extends 'retry' | 'drop'>(op: Op, summary: string) =>
 /**
  * @contract queue.retry
  * If one of the jobs is not open, or is too far back in a backlog to be in memory, the answer is `not_found`, and
- * nothing changes.
+ * nothing changes. The retry also reaches a job's dead steps, and the ancestors that have
+ * [died of it](workflows.md#retrying-a-step).
  */
 export const retry = forJobs('retry', 'Makes open jobs due at once, with all their attempts.')
 /**
@@ -102,6 +104,8 @@ export function applyRetry(event: QueueEvent, queue: Queue, all: Queues, level: 
     restartJob(queue, job, event)
     retrySteps(all, queue, job, event)
   }
+  // This comes last, because `retrySteps` would pass over a revived job.
+  for (const { n } of jobs) if (queue.steps.has(n)) reviveAncestors(all, n, event)
   return null
 }
 

@@ -168,6 +168,11 @@ export type Step = {
 }
 
 export type Workflow = {
+  /** The parent's queue and number. */
+  queue: string
+  parent: number
+  /** While the parent is dead: the numbers of the steps of which it has died (workflows/revival.ts). */
+  diedOf: number[] | undefined
   /** By `name`. */
   steps: Map<number, Step>
   /** Those that have not ended, by their queue. No event may depend on their order. */

@@ -52,6 +52,22 @@ workflowTest(
   },
 )
 
+for (const how of ['has failed', 'has lost its worker'])
+  workflowTest(`the retry of a step that ${how} completes its dead ancestors`, async ({ client, queue, retry }) => {
+    const [top, middle] = [await queue('top'), await queue('middle')]
+    const cards = await queue('cards', { attempts: 1, leaseMs: 1000 })
+    middle.work((job) => job.step('charge', cards, null))
+    top.work((job) => job.step('pay', middle, null))
+    const parent = await top.add(null)
+    const { lease, jobs } = await client.call('queue.take', { queue: 'cards', wait_ms: 5000 })
+    const { n } = jobs[0]!
+    if (how === 'has failed') await client.call('queue.finish', { queue: 'cards', lease, failed: [{ n, error: 'no' }] })
+    await assert.rejects(parent.result(), { code: 'job_dead' })
+    await retry('cards', n)
+    cards.work(() => 'paid')
+    assert.equal(await parent.result(), 'paid')
+  })
+
 for (const how of ['purged', 'erased', 'deleted with its queue'])
   for (const backlog of [0, 10])
     workflowTest(

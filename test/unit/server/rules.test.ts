@@ -20,6 +20,7 @@ import { createAheadBench } from '../queues/ahead-state.ts'
 import { createFairBench } from '../queues/fair-state.ts'
 import { createBench } from '../queues/harness.ts'
 import { createLinkedBench } from '../queues/linked-state.ts'
+import { createRevivalBench } from '../queues/revival-state.ts'
 import { createFilledUploadBench } from '../queues/uploading.ts'
 
 const app = createApplication()
@@ -127,6 +128,7 @@ function effects(level: number): unknown {
   if (level >= LEVELS.fewerCommits) outcomes.push(stateBytes(createAheadBench(level).state).toString('hex'))
   if (level >= LEVELS.largeValues) outcomes.push(stateBytes(createFilledUploadBench(level).state).toString('hex'))
   if (level >= LEVELS.fairJobs) outcomes.push(stateBytes(createFairBench(level).state).toString('hex'))
+  if (level >= LEVELS.revivals) outcomes.push(revivals(level))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
@@ -272,6 +274,16 @@ function links(level: number): unknown {
   const { call, lines, parent, state } = createLinkedBench(level)
   return ['queue.retry', 'queue.drop'].map((service) => {
     call(service, { queue: 'parents', jobs: [parent.n] })
+    return [lines, stateBytes(state).toString('hex')]
+  })
+}
+
+/** The lines of parents that die of a step, and what the retry of another step and of that one does to them. */
+function revivals(level: number): unknown {
+  const { first, second, killParents, retry, lines, state } = createRevivalBench(level)
+  killParents()
+  return [second, first].map((step) => {
+    retry(step)
     return [lines, stateBytes(state).toString('hex')]
   })
 }

@@ -73,7 +73,7 @@ export function addToHistory(job: JobHistory, line: Data): void {
   const entry = done ?? entryOf(line.failed, job.n)
   if (entry !== undefined) {
     const attempt = (entry.attempt as number | undefined) ?? 1
-    // The line that retries a step's parent does not name the step.
+    // The line that retries a job's parent or step does not name the job.
     if (line.term === undefined && attempt <= attemptsIn(job)) add(job, { event: 'retried' })
     addExpired(job, attempt - 1)
     if (done === undefined)

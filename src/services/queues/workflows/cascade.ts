@@ -44,9 +44,14 @@ export function retrySteps(all: Queues, own: Queue, parent: Job, event: QueueEve
       const job = queue?.steps.has(step.n) ? queue.jobs.get(step.n) : undefined
       if (queue === undefined || job === undefined || !hasDied(queue, job, event.now)) continue
       noteExpiry(queue, job, event.now)
-      restartJob(queue, job, event)
-      Object.assign(queue, { lastEventAt: event.n, lastEventBy: event.rank })
-      noteChange(all, queue)
+      restartLinked(all, queue, job, event)
       retried.push(queue.workflows.get(job.n))
     }
+}
+
+/** Restarts a job whose queue the event need not name, so that the queue's workers are woken. */
+export function restartLinked(all: Queues, queue: Queue, job: Job, event: QueueEvent): void {
+  restartJob(queue, job, event)
+  Object.assign(queue, { lastEventAt: event.n, lastEventBy: event.rank })
+  noteChange(all, queue)
 }

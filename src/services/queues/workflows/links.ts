@@ -15,8 +15,9 @@ export function countLinks(all: Queues): number {
   return count
 }
 
-export function workflowOf({ workflows }: Queue, parent: number): Workflow {
-  if (!workflows.has(parent)) workflows.set(parent, { steps: new Map(), open: new Map(), ends: [] })
+export function workflowOf({ name: queue, workflows }: Queue, parent: number): Workflow {
+  if (!workflows.has(parent))
+    workflows.set(parent, { queue, parent, diedOf: undefined, steps: new Map(), open: new Map(), ends: [] })
   return workflows.get(parent)!
 }
 
@@ -57,6 +58,8 @@ export function setState(step: Step, state: Step['state']): void {
 export function noteDeath(queue: Queue, { n }: Job, isDead: boolean): void {
   const step = queue.steps.get(n)
   if (step !== undefined) setState(step, isDead ? 'dead' : 'open')
+  const workflow = queue.workflows.get(n)
+  if (workflow !== undefined) workflow.diedOf = undefined
 }
 
 export function closeStep(queue: Queue, n: number, state: 'done' | 'dropped', line = 0): void {

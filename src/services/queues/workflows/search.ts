@@ -40,7 +40,9 @@ export class LeasedSpans {
 
   /** @param attempt that of an open job; otherwise 0  @param lease its current one, or 0 */
   all(attempt: number, lease: number, position: number): Span[] {
-    return attempt > this.#attempts ? [...this.#spans, [this.#beginning(attempt, lease), position]] : this.#spans
+    // The line that retries a job's parent or step does not name the job, so its attempts may have begun anew.
+    const hasRun = attempt > this.#attempts || lease > this.#end
+    return hasRun ? [...this.#spans, [this.#beginning(attempt, lease), position]] : this.#spans
   }
 
   /** A lease that ran out has left no line, so it may have begun anywhere after the last one. */

@@ -6,14 +6,17 @@ const STATES: readonly Step['state'][] = ['open', 'done', 'dead', 'dropped', 'er
 
 /** Each queue that has any links, with the counts of what follows for it among the numbers. */
 type StoredQueue = [name: string, parents: number, unloaded: number, cancelled: number]
-export type StoredWorkflows = { firstStep: number; targets: string[]; queues: StoredQueue[] }
+/** `fatal` has the steps of which a parent has died. */
+export type StoredWorkflows = { firstStep: number; targets: string[]; queues: StoredQueue[]; fatal?: number[] }
 
 export function storeWorkflows({ workflows, byName }: Queues): { head?: StoredWorkflows; numbers: Float64Array } {
   const [queues, targets, numbers] = [[] as StoredQueue[], new Map<string, number>(), [] as number[]]
+  const fatal: number[] = []
   for (const { name, workflows: parents, unloadedSteps, cancelled } of byName.values()) {
     if (parents.size + unloadedSteps.size + cancelled.size === 0) continue
     queues.push([name, parents.size, unloadedSteps.size, cancelled.size])
-    for (const [parent, { steps, ends }] of parents) {
+    for (const [parent, { steps, ends, diedOf }] of parents) {
+      if (diedOf !== undefined) fatal.push(...diedOf)
       numbers.push(parent, ends.length, steps.size)
       for (const { n, name, digest, queue, state, line, end } of steps.values()) {
         if (!targets.has(queue)) targets.set(queue, targets.size)
@@ -22,7 +25,12 @@ export function storeWorkflows({ workflows, byName }: Queues): { head?: StoredWo
     }
     for (const n of [...unloadedSteps, ...cancelled]) numbers.push(n)
   }
-  const head = { firstStep: workflows.firstStep, targets: [...targets.keys()], queues }
+  const head = {
+    firstStep: workflows.firstStep,
+    targets: [...targets.keys()],
+    queues,
+    ...(fatal.length > 0 && { fatal }),
+  }
   return { ...(queues.length + head.firstStep > 0 && { head }), numbers: new Float64Array(numbers) }
 }
 
@@ -41,5 +49,9 @@ export function restoreWorkflows(all: Queues, stored: StoredWorkflows, next: () 
     }
     own.unloadedSteps = new Set(Array.from({ length: unloaded }, next))
     own.cancelled = new Set(Array.from({ length: cancelled }, next))
+  }
+  for (const n of stored.fatal ?? []) {
+    const { workflow } = all.workflows.steps.get(n)!
+    workflow.diedOf = [...(workflow.diedOf ?? []), n]
   }
 }

@@ -1,0 +1,49 @@
+/**
+ * Q53, Q54: the retry of a step revives the parent that has died of it.
+ *
+ * A dead step does not show why its parent has died, because the handler may have caught its error. Only the parent's
+ * error does. The server that makes a `finish` reads that text and writes `dead_steps`, so no event depends on wording.
+ */
+import { splitError } from '../../../protocol/job-error.ts'
+import type { Job, Queue, QueueEvent, Queues, Step } from '../types.ts'
+import { hasDied, restartLinked } from './cascade.ts'
+
+/** Every release of both libraries, and of `compasso step`, describes `job_dead` in these words. */
+const DEAD_JOB = /\bjob (\d{1,15}) of queue (?:(?!job \d+ of queue ).)+? is dead/g
+
+/** The jobs that an error names as dead. This server may lag, so only `apply` decides which of them are steps. */
+export function deadStepsIn(error: string): number[] | undefined {
+  const numbers = Array.from(splitError(error).error.matchAll(DEAD_JOB), ([, n]) => Number(n))
+  return numbers.length > 0 ? [...new Set(numbers)] : undefined
+}
+
+/** Call this when a `finish` has made a job dead, while the job still has the number of its lease. */
+export function noteCauses(all: Queues, queue: Queue, parent: Job, deadSteps: unknown, event: QueueEvent): void {
+  const workflow = queue.workflows.get(parent.n)
+  if (workflow === undefined || !Array.isArray(deadSteps)) return
+  const causes = deadSteps.flatMap((n) => all.workflows.steps.get(n) ?? []).filter((step) => step.workflow === workflow)
+  if (causes.length === 0) return
+  workflow.diedOf = causes.map(({ n }) => n)
+  // The retry may have overtaken the parent's failure.
+  const retried = causes.find((step) => hasRecovered(all, step, parent.lease, event.now))
+  if (retried !== undefined) reviveAncestors(all, retried.n, event)
+}
+
+/** Only a change during the parent's attempt counts. So a handler that repeats an old error does not run for ever. */
+function hasRecovered({ byName }: Queues, step: Step, takenAt: number, now: number): boolean {
+  if (step.state !== 'open') return step.state === 'done' && step.line > takenAt
+  const queue = byName.get(step.queue)!
+  const job = queue.jobs.get(step.n)
+  return job !== undefined && job.namedAt > takenAt && !hasDied(queue, job, now)
+}
+
+/** Restarts the parent of a step if it has died of that step, and so on upwards. */
+export function reviveAncestors(all: Queues, n: number, event: QueueEvent): void {
+  let step = all.workflows.steps.get(n)
+  while (step?.workflow.diedOf?.includes(step.n)) {
+    const queue = all.byName.get(step.workflow.queue)!
+    const parent = queue.jobs.get(step.workflow.parent)!
+    restartLinked(all, queue, parent, event)
+    step = queue.steps.get(parent.n)
+  }
+}

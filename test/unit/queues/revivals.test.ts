@@ -1,0 +1,118 @@
+/** Q53, Q54: what the retry of a step does to its ancestors. */
+import assert from 'node:assert/strict'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { LEVELS } from '../../../src/protocol/levels.ts'
+import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import type { QueueState } from '../../../src/services/queues/types.ts'
+import { deadStepsIn } from '../../../src/services/queues/workflows/revival.ts'
+import { LeasedSpans } from '../../../src/services/queues/workflows/search.ts'
+import { createBench } from './harness.ts'
+import { createRevivalBench, deathOf } from './revival-state.ts'
+
+const dead = ({ queues }: QueueState): number[] =>
+  ['top', 'middle', 'leaves'].map((name) => queues.byName.get(name)!.dead)
+
+test('the errors of both libraries name their dead steps, but a stack does not', () => {
+  const python = `job_dead: step 'a': job 7 of queue 'my cards' is dead: no`
+  assert.deepEqual(deadStepsIn(python), [7])
+  assert.deepEqual(deadStepsIn('job 5 of queue "a" was dropped; 2 of 2: job 6 of queue "a" is dead: no'), [6])
+  assert.equal(deadStepsIn(`other\n--- stack ---\n${python}`), undefined)
+})
+
+test('a retry revives the ancestors but no sibling, and each death is reported', () => {
+  const { state, call, first, second, killParents, kill, take, retry } = createRevivalBench()
+  call('channel', { channel: 'reports' })
+  call('queue.set', { queue: 'middle', dead_to: 'reports' })
+  killParents()
+  retry(first)
+  assert.deepEqual(dead(state), [0, 0, 1])
+  kill(take('middle'), deathOf(second))
+  retry(first)
+  assert.deepEqual(dead(state), [0, 1, 1])
+  retry(second)
+  assert.deepEqual(dead(state), [0, 0, 0])
+  assert.equal(state.queues.byName.get('middle')!.deaths!.unreported.length, 2)
+})
+
+test('the retry of a job in the middle reaches both its steps and its parent', () => {
+  const { state, middle, killParents, retry } = createRevivalBench()
+  killParents()
+  retry(middle)
+  assert.deepEqual(dead(state), [0, 0, 0])
+})
+
+test('a parent that has since died of something else stays dead', () => {
+  const { state, first, killParents, kill, take, retry } = createRevivalBench()
+  killParents()
+  retry(first)
+  kill(take('leaves'), 'no')
+  kill(take('middle'), 'the fallback has failed')
+  retry(first)
+  assert.deepEqual(dead(state), [0, 1, 1])
+})
+
+test('a dropped parent stays dropped, and its own parent dead', () => {
+  const { state, call, first, middle, killParents, retry } = createRevivalBench()
+  killParents()
+  call('queue.drop', { queue: 'middle', jobs: [middle.n] })
+  state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
+  retry(first)
+  assert.deepEqual([dead(state), state.queues.entries], [[1, 0, 0], 1])
+})
+
+test("a retry in another queue of the step's channel revives nothing", () => {
+  const { state, call, first, killParents } = createRevivalBench()
+  killParents()
+  assert.equal(call('queue.retry', { queue: 'audit', jobs: [first.n] }).status, 'OK')
+  assert.deepEqual(dead(state), [1, 1, 2])
+})
+
+for (const isDone of [false, true])
+  test(`a retry that overtakes the parent's failure revives it once, with the step ${isDone ? 'done' : 'running'}`, () => {
+    const { state, call, first, killParents, kill, take, retry } = createRevivalBench()
+    retry(first)
+    const { queue, lease, n } = take('leaves')
+    if (isDone) call('queue.finish', { queue, lease, done: [{ n }] })
+    killParents()
+    assert.deepEqual(dead(state), [0, 0, 1])
+    kill(take('middle'), deathOf(first))
+    assert.deepEqual(dead(state), [0, 1, 1])
+  })
+
+test('a parent that has died below level 17 needs a retry of its own', () => {
+  const { state, call, lines, first, top, killParents, retry } = createRevivalBench(LEVELS.fairJobs)
+  killParents()
+  assert.doesNotMatch(lines.join(), /dead_steps/)
+  call('(rules)', { level: LEVELS.revivals })
+  retry(first)
+  assert.deepEqual(dead(state), [1, 1, 1])
+  retry(top)
+  assert.deepEqual(dead(state), [0, 0, 0])
+})
+
+test('the search for steps covers the running attempt of a revived parent', () => {
+  const spans = new LeasedSpans(1)
+  spans.add({ n: 5, op: 'finish', lease: 2, failed: [{ n: 1, attempt: 1 }] })
+  assert.deepEqual(spans.all(1, 8, 12).at(-1), [5, 12])
+})
+
+test('the stored lines of level 17 give the stored state, in which a retry revives the ancestors', () => {
+  const fixture = (ending: string): URL =>
+    new URL(`../../../../test/vectors/revivals-level-17.${ending}`, import.meta.url)
+  const { state, lines, first, second, killParents, retry } = createRevivalBench()
+  killParents(`${deathOf(first)}; ${deathOf(second)}`)
+  if (process.env.UPDATE) {
+    writeFileSync(fixture('jsonl'), lines.join(''))
+    writeFileSync(fixture('bin'), Buffer.concat(showQueues(state.queues)))
+  }
+  const [replay, stored] = [createBench({}, LEVELS.revivals), readFileSync(fixture('bin'))]
+  for (const line of readFileSync(fixture('jsonl'), 'utf8').trimEnd().split('\n')) {
+    const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
+    replay.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
+  }
+  state.queues = readQueues([stored])
+  for (const { queues } of [replay.state, state]) assert.deepEqual(Buffer.concat(showQueues(queues)), stored)
+  retry(second)
+  assert.deepEqual(dead(state), [0, 0, 1])
+})
