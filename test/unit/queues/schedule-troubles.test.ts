@@ -62,13 +62,29 @@ function setUp(level: number = NEWEST_LEVEL, sizes: Partial<Sizes> = {}) {
 
 const seconds = (count: number): number[] => Array.from({ length: count + 1 }, (_, second) => 1000 * second)
 
-test('zones and expressions with several meanings are refused, and their plain forms are accepted', () => {
+test('zones and expressions that would be misread are refused', () => {
   const { set } = setUp()
-  for (const timezone of ['BST', 'ast', 'ART', 'IST', 'PST', '-03:00', '+0530', 'SystemV/EST5', 'GMT+3'])
+  for (const timezone of ['BST', 'ast', 'ART', 'NST', 'GMT+3'])
     assert.match(String(set({ ...DAILY, timezone }).description), /must be an IANA name/, timezone)
+  for (const cron of ['0 12 * * ? *', '0 12 ? * 2 *'])
+    assert.match(String(set({ ...DAILY, cron }).description), /EventBridge/, cron)
+})
+
+test('zones and expressions with several meanings are accepted with a problem, and their plain forms without', () => {
+  const { set } = setUp()
+  const outcome = (timing: Data): unknown[] => {
+    const { times, problem } = set({ ...DAILY, ...timing })
+    return [times?.length, problem?.reason]
+  }
+  for (const timezone of ['JST', 'IST', 'PST', 'EST', 'mst'])
+    assert.deepEqual(outcome({ timezone }), [3, 'ambiguous'], timezone)
+  // Only some versions of Node.js know these.
+  for (const timezone of ['-03:00', '+0530', 'SystemV/EST5']) {
+    const reply = set({ ...DAILY, timezone })
+    assert.match((reply.problem ?? reply).description, /or an offset|Node.js knows/, timezone)
+  }
   for (const cron of [
-    '0 12 * * ? *',
-    '0 12 ? * 2 *',
+    '0 0 9 ? ? *',
     '? 9 * * *',
     '0 0 9 ? * 2-6',
     '0 0 9 ? * 6#3',
@@ -77,11 +93,11 @@ test('zones and expressions with several meanings are refused, and their plain f
     '0 9 1-7 * */7',
     ' 0 0\t9 */2 * MON',
   ])
-    assert.match(String(set({ ...DAILY, cron }).description), /is ambiguous/, cron)
+    assert.deepEqual(outcome({ cron }), [3, 'ambiguous'], cron)
   for (const timezone of ['utc', 'CET', 'GB', 'US/Eastern', 'Asia/Kolkata', 'Etc/GMT+3', 'EST5EDT'])
-    assert.equal(set({ ...DAILY, timezone }).status, 'OK', timezone)
+    assert.deepEqual(outcome({ timezone }), [3, undefined], timezone)
   for (const cron of ['0 0 9 ? * FRI#3', '0 0 9 15 * ?', '0 9 */2 * *', '0 9 */2 * +1', '0 9 1-31/2 * 1', '@weekly'])
-    assert.equal(set({ ...DAILY, cron }).status, 'OK', cron)
+    assert.deepEqual(outcome({ cron }), [3, undefined], cron)
 })
 
 test('a stored schedule that is ambiguous fires, says so, and can be set again and paused from its listing', () => {

@@ -138,6 +138,9 @@ async function set(
   if ((reply.times as number[] | undefined)?.length === 0)
     print('  it has no next time: it is paused, or its last time has passed')
   for (const time of (reply.times ?? []) as number[]) print(`  ${showTime(time, options.timezone ?? 'UTC')}`)
+  const problem = reply.problem as ScheduleView['problem']
+  if (problem !== undefined)
+    say(`the schedule is ambiguous, so check its times: ${escapeControls(problem.description)}`)
 }
 
 /** The weekday and the offset show a mistake in the expression or the zone. */

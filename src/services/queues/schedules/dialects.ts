@@ -1,7 +1,18 @@
 /** Zones and expressions that `Intl` and croner accept, although their authors may mean other times. */
 import { quote } from '../../../protocol/errors.ts'
 
-/** `Intl` also takes Java's abbreviations, in which BST is Dhaka, and some versions take offsets. */
+/** `Intl` reads these abbreviations as Java does, and so as other places than most people mean. */
+const MISREAD_ZONES = new Map([
+  ['ACT', 'Australia/Darwin'],
+  ['ART', 'Africa/Cairo'],
+  ['AST', 'America/Anchorage'],
+  ['BST', 'Asia/Dhaka'],
+  ['ECT', 'Europe/Paris'],
+  ['MIT', 'Pacific/Apia'],
+  ['NST', 'Pacific/Auckland'],
+  ['SST', 'Pacific/Guadalcanal'],
+])
+/** `Intl` also takes Java's other abbreviations, and some versions take offsets. */
 const NOT_IANA = /^(?:[a-z]{3}$|SystemV\/|[^a-z])/i
 const SHORT_IANA = /^(?:UTC|UCT|GMT|CET|EET|MET|WET|HST|PRC|ROC|ROK)$/i
 /** These are IANA names, but of fixed offsets, and people also use them for the zones that have summer time. */
@@ -28,7 +39,7 @@ const isRestricted = (field: string): boolean => !/^[*?](?:\/1)?$/.test(field)
 function doubtOf(cron: string): string | null {
   const { second, minute, hour, day, month, weekday } = fieldsOf(cron)
   if ([second, minute, hour, month].some((field) => field.includes('?')))
-    return '? stands only for the day or the weekday, and six fields begin with the seconds; leave out the year of an EventBridge expression'
+    return 'outside the day and the weekday, ? means * here, and the time of the start in some schedulers; write *'
   if (day.includes('?') && /\d/.test(weekday.replace(/[#/]\d+/g, '')))
     return 'Sunday is 1 in Quartz and EventBridge, and 0 here; name the weekdays, as in MON-FRI or FRI#3'
   if (weekday.startsWith('+')) return null
@@ -40,12 +51,32 @@ function doubtOf(cron: string): string | null {
     : null
 }
 
+/** EventBridge has no seconds, a ? for either the day or the weekday, and then the year. */
+function isOfEventBridge(cron: string): boolean {
+  const words = wordsOf(cron)
+  const marks = words.flatMap((word, index) => (word === '?' ? index : []))
+  return words.length === 6 && marks.length === 1 && [2, 4].includes(marks[0]!) && words[5]!.startsWith('*')
+}
+
+/** Why a schedule would fire at other times than its author means, or null. Such a schedule is refused. */
+export function whyMisread(cron: string, timezone: string): string | null {
+  const city = MISREAD_ZONES.get(timezone.toUpperCase())
+  if (city !== undefined)
+    return `timezone: must be an IANA name such as America/Sao_Paulo, got ${quote(timezone)}, which is read as ${city}`
+  return isOfEventBridge(cron)
+    ? `cron: ${quote(cron)} is misread: six fields begin with the seconds; leave out the year of an EventBridge expression`
+    : null
+}
+
+/** Why the author of a schedule should check its times, or null. */
 export function whyAmbiguous(cron: string, timezone: string): string | null {
+  const misread = whyMisread(cron, timezone)
+  if (misread !== null) return misread
   const cities = WITHOUT_SUMMER.get(timezone.toUpperCase())
   if (cities !== undefined)
     return `timezone: ${quote(timezone)} has no summer time; use the IANA name of a city, such as ${cities}`
   if (NOT_IANA.test(timezone) && !SHORT_IANA.test(timezone))
-    return `timezone: must be an IANA name such as America/Sao_Paulo, not an abbreviation or an offset, got ${quote(timezone)}`
+    return `timezone: ${quote(timezone)} is an abbreviation or an offset; use an IANA name such as America/Sao_Paulo`
   const doubt = doubtOf(cron)
   return doubt === null ? null : `cron: ${quote(cron)} is ambiguous: ${doubt}`
 }

@@ -8,7 +8,7 @@ import { standingOf } from './owners.ts'
 import { isAhead, JUMP_MS } from './rewind.ts'
 import { awaitedQueue, backlogIn, dedupeOf, queuesOf } from './runs.ts'
 import { type Schedule, UNPLACED } from './state.ts'
-import { whyUnreadable } from './times.ts'
+import { type Timing, whyUnreadable } from './times.ts'
 
 export type Problem = {
   reason:
@@ -24,6 +24,8 @@ export type Problem = {
     | 'ambiguous'
   description: string
 }
+
+export type Ambiguity = { reason: 'ambiguous'; description: string }
 
 const LATE_MS = 60_000
 const NOTABLE_BACKLOG = 3
@@ -56,6 +58,11 @@ export function problemOf(state: QueueState, schedule: Schedule, now: number): P
   if (ofJobs !== undefined) return ofJobs
   if (next !== null && now - (next === UNPLACED ? setAt : next) > LATE_MS)
     return { reason: 'late', description: 'its time has passed, and a majority of the servers has not fired it yet' }
+  return ambiguityOf(timing)
+}
+
+/** @internal */
+export function ambiguityOf(timing: Timing): Ambiguity | undefined {
   const description = 'cron' in timing ? whyAmbiguous(timing.cron, timing.timezone) : null
   return description === null ? undefined : { reason: 'ambiguous', description }
 }

@@ -15,6 +15,7 @@ import { QUEUES_LOG } from '../logs.ts'
 import { channelField, job, untilField } from '../message.ts'
 import type { QueueEvent, QueueState } from '../types.ts'
 import { authorOf, authorSchema, mayChange, notYours, ownerAfter } from './owners.ts'
+import { type Ambiguity, ambiguityOf } from './problems.ts'
 import { JUMP_MS } from './rewind.ts'
 import {
   channelsWith,
@@ -156,6 +157,7 @@ function comingTimes({ paused, timing, next, local, last, setAt }: Schedule): nu
  * @contract schedule.set
  * Send either `cron` or `every_ms`. `times` has the first three times that have no job yet, in ms since 1970, and is
  * empty while the schedule is paused. A repeated request gets the schedule's current times.
+ * The reply has a `problem` if the expression or the zone means other times in other schedulers.
  * [Schedules](schedules.md) has the details.
  */
 export const setSchedule = orderedService({
@@ -187,9 +189,11 @@ export const setSchedule = orderedService({
     const refusal = checkChain('the payload and the settings', body, [])
     return refusal === null ? { body } : { refusal }
   },
-  successAt(_, { schedule, channel }, state: QueueState) {
+  successAt(_, { schedule, channel }, state: QueueState): { status: 'OK'; times: number[]; problem?: Ambiguity } {
     const found = findRequested(state, schedule, channelOf(state, channel))
-    return { status: 'OK' as const, times: found === undefined ? [] : comingTimes(found) }
+    if (found === undefined) return { status: 'OK', times: [] }
+    const problem = ambiguityOf(found.timing)
+    return { status: 'OK', times: comingTimes(found), ...(problem && { problem }) }
   },
   reasons: REASONS,
   describe,
