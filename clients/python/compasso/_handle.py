@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from ._calls import DEADLINE_MS, Brokers
 from ._codec import Data, Fields, encode, encode_fields, join_list
-from ._errors import CallError
+from ._errors import CallError, log
 from ._generics import Payload, Result
 from ._large.call import WholeCall
 from ._level import has_feature
@@ -136,7 +136,11 @@ class BaseQueue(Generic[Payload, Result]):
         fields = {"schedule": name, "channel": self.name, **schedule_fields(options), "payload": payload}
         reply = yield from self._call("schedule.set", fields)
         # Servers of older releases name no times.
-        return [datetime.fromtimestamp(time / 1000, timezone.utc) for time in reply.get("times", [])]
+        times = [datetime.fromtimestamp(time / 1000, timezone.utc) for time in reply.get("times", [])]
+        if problem := reply.get("problem"):
+            shown = " ".join(time.isoformat() for time in times)
+            log.warning("schedule %r is ambiguous, so check its times (%s): %s", name, shown, problem["description"])
+        return times
 
     def _unschedule(self, name: str) -> Plan[Data]:
         return self._call("schedule.delete", {"schedule": name, "channel": self.name})

@@ -5,6 +5,7 @@ import { asRefusal } from '../calls/fields.ts'
 import type { Requests } from '../calls/requests.ts'
 import { CallError } from '../error.ts'
 import type { Client } from '../types.ts'
+import type { Warn } from '../warnings.ts'
 import type { Adding } from './adding.ts'
 import { checkIsNotJob, checkOptions, JOB_OPTIONS } from './options.ts'
 import { type Added, addPart, type Packed, pack, partsOf } from './parts.ts'
@@ -53,7 +54,7 @@ const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
   'strictSteps',
 ]
 
-type Calls = Pick<Requests, 'call'> & Pick<Client, 'work' | 'result'> & { adding: Adding }
+type Calls = Pick<Requests, 'call'> & Pick<Client, 'work' | 'result'> & { adding: Adding; warn: Warn }
 
 export function createQueue<Payload, Result>(client: Calls, name: string, more?: unknown): Queue<Payload, Result> {
   if (typeof name !== 'string') throw new TypeError(`queue needs a name, as in queue('emails'), got ${quote(name)}`)
@@ -140,7 +141,14 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
         dedupe_until: dedupeUntil,
         payload: payload ?? null,
       })
-      return { times: ((reply.times ?? []) as number[]).map((time) => new Date(time)) } as SetSchedule
+      const dates = ((reply.times ?? []) as number[]).map((time) => new Date(time))
+      if (reply.problem != null)
+        client.warn('a schedule is ambiguous, so check its times', {
+          schedule,
+          times: dates.map((date) => date.toISOString()).join(' '),
+          why: (reply.problem as Data).description,
+        })
+      return { times: dates } as SetSchedule
     },
     async unschedule(schedule) {
       await call('schedule.delete', { schedule, channel: name })

@@ -73,3 +73,10 @@ test('isLast warns once if the cluster cannot say it, and onDone hears only of s
   await waitFor(() => done.length >= 4, 'the results')
   assert.deepEqual(done, ['1 false 0', '2 true 0', '3 true 0', '5 false 1'])
 })
+
+test('an ambiguous schedule gives its times and a warning', async (t) => {
+  const problem = { reason: 'ambiguous', description: 'it has no summer time' }
+  const { client, warnings } = await connectToFake(t, () => ({ status: 'OK', times: [1000], problem }))
+  const { times } = await client.queue('q').schedule('s', { cron: '@daily', timezone: 'EST' }, 1)
+  assert.deepEqual([times, warnings], [[new Date(1000)], ['a schedule is ambiguous, so check its times']])
+})
