@@ -22,7 +22,7 @@ export function createRevivalBench(level: number = LEVELS.revivals) {
     call('queue.finish', { queue, lease, failed: [{ n, error, final: true }] })
   const retry = ({ queue, n }: Running): void => call('queue.retry', { queue, jobs: [n] })
   for (const queue of ['top', 'middle', 'leaves']) call('queue.set', { queue })
-  call('queue.set', { queue: 'audit', channel: 'leaves' })
+  call('queue.set', { queue: 'audit', channel: 'leaves', from: 'last' })
   call('enqueue', { channel: 'top', payload: 0 })
   const top = take('top')
   const middle = step(top, 'middle', 'm')

@@ -58,7 +58,7 @@ test('a dropped parent stays dropped, and its own parent dead', () => {
   call('queue.drop', { queue: 'middle', jobs: [middle.n] })
   state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
   retry(first)
-  assert.deepEqual([dead(state), state.queues.entries], [[1, 0, 0], 1])
+  assert.deepEqual([dead(state), state.queues.byName.get('middle')!.jobs.size], [[1, 0, 0], 0])
 })
 
 test("a retry in another queue of the step's channel revives nothing", () => {
