@@ -541,7 +541,7 @@ onEachEngine({ prepare }, () => {
   test('the commands set, list and delete a schedule, and say what is wrong with one', async () => {
     await made('digests')
     const set = (...words: string[]) => command('schedule', 'set', 'digest', 'digests', '{"size": 21.0}', ...words)
-    assert.match((await set('--cron', '0 7 29 2 *', '--timezone', 'JST')).err, /ambiguous.*"JST"/)
+    assert.match((await set('--cron', '0 7 29 2 *', '--timezone', 'JST')).errors, /ambiguous.*"JST"/)
     assert.match((await set('--cron', '0 0 31 2 *')).errors, /"0 0 31 2 \*" matches no time in the future/)
     assert.match((await set()).errors, /give either --cron or --every/)
     const { out } = await set('--cron', '0 7 29 2 *', '--timezone', 'America/Sao_Paulo', '--no-overlap')
