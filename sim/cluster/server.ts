@@ -6,6 +6,7 @@ import { createReplica, step } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
 import { levelOf, NEWEST_LEVEL, type Offer } from '../../src/protocol/levels.ts'
 import { countOf, type Instance, NO_CLUSTER } from '../../src/protocol/replica.ts'
+import type { RefusedLine } from '../../src/protocol/service.ts'
 import { Slack } from '../../src/protocol/slack.ts'
 import { createApplication } from '../../src/services/index.ts'
 import { withOperator } from '../cuts/plan.ts'
@@ -56,7 +57,9 @@ function run(cluster: Cluster, server: SimServer): void {
     countFault(world, 'old version refused by its folder')
     server.version = NEWEST
   }
-  const version = { ...createApplication(), rules: server.version }
+  const onRefusedLine = ({ log, n, code }: RefusedLine): void =>
+    cluster.check.fail(`${server.name} refuses the stored line ${n} of ${log}.jsonl with ${code}`)
+  const version = { ...createApplication(), rules: server.version, onRefusedLine }
   const app = withMoods(withOperator(withSizes(version, world.weather.queues), world.weather), world)
   const { recovery, damaged } = loadDisk(app, server.disk, world.weather.options.windowPositions)
   const restored = { ...recovery.restored, pledged: server.disk.pledged }

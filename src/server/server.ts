@@ -50,6 +50,7 @@ import { connectLink } from './ref/asking.ts'
 import { createMending, createRepairSource, readServers, type Server } from './ref/mending.ts'
 import { findRankedDirectory } from './ref/rank.ts'
 import { RegistryFile } from './registry.ts'
+import { logRefusedLines } from './storage/refused-lines.ts'
 import { type ServerStorage, startStorage } from './storage/storage.ts'
 import { createTime } from './time.ts'
 
@@ -76,7 +77,11 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   const { name } = config
   const host = describeHost(name)
   const loaded = await loadServices(config.servicesDir, (modules) => withInternal(createApplication(host, modules)))
-  const app = { ...loaded, rules: { ...loaded.rules, holds: config.holdRules } } as Application
+  const app = {
+    ...loaded,
+    rules: { ...loaded.rules, holds: config.holdRules },
+    onRefusedLine: logRefusedLines(logger),
+  } as Application
   for (const why of app.switchedOff ?? []) logger.warn(why)
   const instance = `${name}-${randomBytes(8).toString('hex')}` as Instance
   let lamport = { clock: 0 }

@@ -1,12 +1,12 @@
 /** The limits that depend on the level of rules. Events check them, so all servers must have the same ones. */
+
+import { FROZEN } from '../protocol/frozen.ts'
 import { LEVELS, type LevelState } from '../protocol/levels.ts'
-import { LIMITS } from '../protocol/limits.ts'
-import { STORAGE_LIMITS } from '../protocol/storage.ts'
 
 type Capacity = Record<'queues' | 'policies' | 'askedPolicies', number>
 
 export const EARLIER_CAPACITY: Capacity = { queues: 1000, policies: 10_000, askedPolicies: 9000 }
-const CAPACITY: Capacity = { ...STORAGE_LIMITS, queues: LIMITS.queues }
+const CAPACITY: Capacity = { ...FROZEN.storage, queues: FROZEN.queues }
 
 export const capacityOf = ({ level }: LevelState): Capacity => (level < LEVELS.manyQueues ? EARLIER_CAPACITY : CAPACITY)
 

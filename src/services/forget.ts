@@ -1,6 +1,6 @@
 /** Removes the subject of an erasure from the state. A compaction removes it from the files. */
 
-import { LIMITS } from '../protocol/limits.ts'
+import { FROZEN } from '../protocol/frozen.ts'
 import { BELONGINGS, type Belonging, type Subject } from '../protocol/storage.ts'
 import type { ChatState } from './chat/state.ts'
 import { isAscii, skeletonOf } from './look-alikes.ts'
@@ -64,7 +64,7 @@ function isNeeded({ users, passwords }: ChatState, skeleton: string): boolean {
   for (const user of passwords.keys()) if (skeletonOf(user) === skeleton) return true
   for (let index = 0; index < users.size; index++) {
     const user = users.at(index)
-    if (!isAscii(user) && user.length <= LIMITS.nameLength && skeletonOf(user) === skeleton) return true
+    if (!isAscii(user) && user.length <= FROZEN.nameLength && skeletonOf(user) === skeleton) return true
   }
   return false
 }

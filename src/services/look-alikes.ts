@@ -6,7 +6,7 @@
  * fixed ranges, and never `\p{…}`.
  */
 import confusables from 'unhomoglyph'
-import { LIMITS } from '../protocol/limits.ts'
+import { FROZEN } from '../protocol/frozen.ts'
 import { Names, Texts } from './names.ts'
 
 // The package's types describe an ES module, but it is CommonJS.
@@ -99,7 +99,7 @@ export class SpeltNames extends Names {
   }
 
   #noteLook(name: string): void {
-    if (name.length > LIMITS.nameLength || isPlain(name)) return
+    if (name.length > FROZEN.nameLength || isPlain(name)) return
     const spelling = this.#spellings.add(spellingOf(name))
     if (spelling === this.#spelt.size) this.#spelt.set(spelling, name)
     this.#looks.add(lookOf(name))

@@ -2,11 +2,10 @@
 
 import { viewOf } from '../../protocol/bytes.ts'
 import { type Data, isDeeper, parseJson } from '../../protocol/envelope.ts'
+import { FROZEN, isStoredId } from '../../protocol/frozen.ts'
 import { type Hash, hashText } from '../../protocol/hash.ts'
 import { sentId } from '../../protocol/id-scope.ts'
-import { LIMITS } from '../../protocol/limits.ts'
 import { asBuffer } from '../../protocol/msgpack/values.ts'
-import { checkId } from '../../protocol/names.ts'
 import { isCount, type Origin } from '../../protocol/replica.ts'
 import { type ParsedLine, parseLine, type Span, startOf, textOf } from './lines.ts'
 import { found, originPart, readEventOrFollowUp } from './plain.ts'
@@ -89,13 +88,13 @@ function parseHead(text: string, origin: Origin, seq: number): { clock: number; 
   // `addLine` replaces the closing brace to append to the line, so the line must end with it.
   if (typeof line !== 'object' || line === null || !text.endsWith('}')) return null
   const { clock, id, time } = line
-  if (!isCount(clock) || typeof id !== 'string' || checkId(sentId(id)) !== null) return null
+  if (!isCount(clock) || typeof id !== 'string' || !isStoredId(sentId(id))) return null
   if (typeof time !== 'number' || Math.abs(time) > MAX_TIME) return null
   // If a key occurs twice, JSON.parse takes the last one. The line must begin with the same values, for readers that
   // take the first.
   if (line.origin !== origin || line.seq !== seq || !text.startsWith(startOf({ clock, origin, seq, id }))) return null
   // Only public lines have these keys.
   if (line.n !== undefined || line.log !== undefined || line.skipped !== undefined) return null
-  for (const key in line) if (typeof line[key] === 'object' && isDeeper(line[key], LIMITS.depth)) return null
+  for (const key in line) if (typeof line[key] === 'object' && isDeeper(line[key], FROZEN.depth)) return null
   return { clock, id }
 }

@@ -4,7 +4,7 @@
  */
 
 import { after, fixed, unescapedUpTo } from '../../protocol/bytes.ts'
-import { LIMITS } from '../../protocol/limits.ts'
+import { FROZEN } from '../../protocol/frozen.ts'
 
 const QUOTE = 0x22
 const COMMA = 0x2c
@@ -13,7 +13,7 @@ const BACKSLASH = 0x5c
 const [NULL, TRUE, FALSE] = [fixed('null'), fixed('true'), fixed('false')]
 
 /** Something must follow the value. @param levels how deeply it may be nested */
-export function readValue(view: DataView, start: number, end: number, levels: number = LIMITS.depth): number {
+export function readValue(view: DataView, start: number, end: number, levels: number = FROZEN.depth): number {
   const byte = start < end ? view.getUint8(start) : 0
   if (byte === QUOTE) return readText(view, start + 1, end)
   if (byte === 0x7b || byte === 0x5b) return levels === 0 ? -1 : readItems(view, start + 1, end, byte + 2, levels - 1)

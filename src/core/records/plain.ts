@@ -7,8 +7,8 @@
  */
 
 import { after, type Fixed, fixed, plainUpTo } from '../../protocol/bytes.ts'
+import { FROZEN } from '../../protocol/frozen.ts'
 import { hashAscii } from '../../protocol/hash.ts'
-import { LIMITS } from '../../protocol/limits.ts'
 import type { Origin } from '../../protocol/replica.ts'
 import { readValue, tableOf } from './json.ts'
 
@@ -59,7 +59,7 @@ function readFromClock(view: DataView, start: number, origin: Fixed): number {
   found.seq = number
   if (idAt < 0) return -1
   const idEnd = plainUpTo(view, idAt, view.byteLength)
-  if (idEnd === idAt || idEnd - idAt > LIMITS.idLength) return -1
+  if (idEnd === idAt || idEnd - idAt > FROZEN.idLength) return -1
   found.isFollowUp = view.getUint8(idAt) === TILDE && idEnd > idAt + MARK_AT && view.getUint8(idAt + MARK_AT) === MARK
   found.idAt = idAt
   found.idEnd = idEnd

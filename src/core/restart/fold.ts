@@ -7,7 +7,7 @@
 
 import type { Application } from '../../protocol/service.ts'
 import { NEWLINE, parseLine, textBeforePayload } from '../records/lines.ts'
-import { foldWatched, isWatched } from '../writes/applying.ts'
+import { isWatched, replayLine, replayWatched } from '../writes/applying.ts'
 
 /**
  * What is needed next of a public file. `from`: its bytes from there on, with at least one whole line, or none at the
@@ -46,13 +46,13 @@ export function* foldFiles(
     let first: Reader | null = watched
     for (const reader of readers) if (first === null || reader.n < first.n) first = reader
     if (first === null || first.n === Number.POSITIVE_INFINITY) return state
-    if (first === watched) foldWatched(r, first.log, first.n, rankAt(first), first)
+    if (first === watched) replayWatched(r, first.log, first.n, rankAt(first), first)
     else {
       const { log, blob, start, end } = first
       const head = app.folds.get(log)?.skipsPayload && parseLine(textBeforePayload(blob, start, end), log)
       const line = head || parseLine(blob.toString('utf8', start, end), log)
       if (line === null) throw unreadable(first)
-      app.folds.get(line.log)?.apply?.(line, state)
+      replayLine(r, line)
     }
     last = Math.max(last, first.n)
     if (first.end === first.blob.length) yield* readOn(first)

@@ -168,6 +168,8 @@ function order(r: Replay, events: OriginEvents, seq: number): void {
   const isKnown = event.log === REFUSALS || r.app.logs.includes(event.log)
   const decide = isKnown ? foldEvent : () => readCode(findLine(r.tails, n, events.origin, seq)?.skipped)
   const { reason } = takePlace(r, event, events.rank, seq, decide)
+  if (reason !== null && findLine(r.tails, n, events.origin, seq)?.skipped === null)
+    r.app.onRefusedLine?.({ log: event.log, n, code: reason })
   if (event.log === REFUSALS) events.refusals.delete(idOf(event))
   const skipped = reason === null ? undefined : { log: event.log, reason }
   addLine(r.writer, n, event.blob, event.start, event.end, skipped)

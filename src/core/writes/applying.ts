@@ -4,7 +4,7 @@ import type { ErrorCode } from '../../protocol/errors.ts'
 import type { Application } from '../../protocol/service.ts'
 import { type HeldEvent, lineOf } from '../records/event.ts'
 import { readHead } from '../records/head.ts'
-import { codeOfRefusal, parseLine, REFUSALS, type Span, textBeforePayload } from '../records/lines.ts'
+import { codeOfRefusal, type ParsedLine, parseLine, REFUSALS, type Span, textBeforePayload } from '../records/lines.ts'
 import { isOrphan, ORPHAN } from './chains.ts'
 import type { Window } from './window.ts'
 
@@ -28,6 +28,18 @@ export function foldEvent(
     (service.skipsPayload && parseLine(textBeforePayload(event.blob, event.start, event.end), log)) || lineOf(event)
   line.n = r.position + 1
   return service.apply(line, r.state) ?? null
+}
+
+/** Applies a line that has had an effect before. */
+export function replayLine({ app, state }: Stateful, line: ParsedLine): void {
+  const code = app.folds.get(line.log)?.apply?.(line, state)
+  if (code != null) app.onRefusedLine?.({ log: line.log, n: line.n, code })
+}
+
+/** The same for a line whose log may be watched. */
+export function replayWatched(r: Stateful, log: string, n: number, rank: number, line: Span): void {
+  const code = foldWatched(r, log, n, rank, line)
+  if (code !== null) r.app.onRefusedLine?.({ log, n, code })
 }
 
 /** Applies a line if its log is being watched. */

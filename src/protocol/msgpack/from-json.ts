@@ -1,6 +1,7 @@
 /** Turns a payload's JSON into MessagePack, with the shortest form of each value. to-json.ts is the way back. */
 import { hasEscape, viewOf } from '../bytes.ts'
 import { type ErrorCode, quote } from '../errors.ts'
+import { FROZEN } from '../frozen.ts'
 import { LIMITS } from '../limits.ts'
 import { BIN, MSGPACK } from '../payload/payload.ts'
 import { ARRAY, BYTES, insertHeader, MAP, TEXT, writeFloat, writeInteger } from './headers.ts'
@@ -72,8 +73,8 @@ function convert(depth: number): void {
   if (byte === QUOTE) return convertText()
   if (byte === 0x2d || (byte >= 0x30 && byte <= 0x39)) return convertNumber()
   if (byte === 0x7b || byte === 0x5b) {
-    if (depth > LIMITS.payloadDepth)
-      throw new PayloadError(`must be nested at most ${LIMITS.payloadDepth} deep`, 'too_large')
+    if (depth > FROZEN.payloadDepth)
+      throw new PayloadError(`must be nested at most ${FROZEN.payloadDepth} deep`, 'too_large')
     return byte === 0x7b ? convertObject(depth + 1) : convertArray(depth + 1)
   }
   if (byte !== 0x6e && byte !== 0x66 && byte !== 0x74) throw new PayloadError('is not valid JSON')

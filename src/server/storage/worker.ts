@@ -8,11 +8,12 @@ import { survey } from '../../compaction/survey.ts'
 import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import { freeBuffersIfTight } from '../../platform/process/v8.ts'
-import { firstLine } from '../../protocol/service.ts'
+import { firstLine, type RefusedLine } from '../../protocol/service.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { DamagedFile, withFileAccess } from '../../store/archive/file-access.ts'
 import { digestCode, OTHER_CODE } from './own-code.ts'
 import { followPace, type Pace } from './pacing.ts'
+import { firstOfEachKind } from './refused-lines.ts'
 import { type SurveySummary, summarise } from './summary.ts'
 import type { BuildTask, FromThread, SurveyTask, ThreadResult, ThreadTask, ToThread } from './threads.ts'
 
@@ -32,14 +33,15 @@ function paced(access: FileAccess, pace: Pace): FileAccess {
   }
 }
 
-async function runBuild({ plan, options }: BuildTask, pace: Pace): Promise<LocalSnapshot> {
+async function runBuild({ plan, options }: BuildTask, pace: Pace, refused: RefusedLine[]): Promise<LocalSnapshot> {
   // A survey needs no services, and they take long to load.
   const [{ build }, { createApplication }] = await Promise.all([
     import('../../compaction/build.ts'),
     import('../../services/index.ts'),
   ])
   const all = { ...options, previous: plan.previous, windowPositions: WINDOW_POSITIONS }
-  const manifest = withFileAccess(plan, (access) => build(createApplication(), paced(access, pace), all))
+  const app = { ...createApplication(), onRefusedLine: firstOfEachKind((line) => refused.push(line)) }
+  const manifest = withFileAccess(plan, (access) => build(app, paced(access, pace), all))
   return { manifest, sha256: sha256Of(showManifest(manifest)) }
 }
 
@@ -48,9 +50,9 @@ const runSurvey = ({ plan, options, named }: SurveyTask, pace: Pace): SurveySumm
     summarise(survey(paced(access, pace), { ...options, catalog: CATALOG, previous: plan.previous }), named),
   )
 
-async function run(job: ThreadTask, pace: Pace): Promise<ThreadResult> {
+async function run(job: ThreadTask, pace: Pace, refused: RefusedLine[]): Promise<ThreadResult> {
   try {
-    return { result: job.type === 'build' ? await runBuild(job, pace) : runSurvey(job, pace) }
+    return { result: job.type === 'build' ? await runBuild(job, pace, refused) : runSurvey(job, pace) }
   } catch (error) {
     return { error: firstLine(error), damaged: error instanceof DamagedFile ? error.path : null }
   }
@@ -59,8 +61,14 @@ async function run(job: ThreadTask, pace: Pace): Promise<ThreadResult> {
 const LOADED = digestCode()
 
 parentPort!.on('message', async ({ job, pace, code }: ToThread) => {
-  const ended = code === LOADED ? await run(job, pace) : { error: OTHER_CODE, damaged: null }
+  const refused: RefusedLine[] = []
+  const ended = code === LOADED ? await run(job, pace, refused) : { error: OTHER_CODE, damaged: null }
   // A build loads further modules, and the disk may have changed by then.
   const used = job.type === 'build' ? digestCode() : LOADED
-  parentPort!.postMessage({ ended, heapBytes: process.memoryUsage().heapUsed, code: used } satisfies FromThread)
+  parentPort!.postMessage({
+    ended,
+    heapBytes: process.memoryUsage().heapUsed,
+    code: used,
+    refused,
+  } satisfies FromThread)
 })

@@ -1,6 +1,7 @@
 import { z } from 'zod'
+import { isStoredName } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { checkName, PASSWORDS_LOG, STORE_HASH } from '../../protocol/names.ts'
+import { PASSWORDS_LOG, STORE_HASH } from '../../protocol/names.ts'
 import { BELONGINGS, type StorageState } from '../../protocol/storage.ts'
 import { noteHash } from '../claims.ts'
 import { readService, writeService } from '../define.ts'
@@ -42,7 +43,7 @@ export const storeHash = writeService({
   prepare: (body, _: ChatState & StorageState) => ({ body }),
   apply(event, state) {
     const { user, hash, replaces } = event.body
-    if (checkName(user, 'user') !== null || (hash !== null && typeof hash !== 'string')) return 'bad_request'
+    if (!isStoredName(user) || (hash !== null && typeof hash !== 'string')) return 'bad_request'
     // The loser of a race gets no error code: its login looks at the hash that has won.
     if (!state.users.has(user) || (state.passwords.get(user) ?? null) !== replaces) return null
     if (state.level >= LEVELS.safeDeletion) {

@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { refuse } from '../../protocol/errors.ts'
+import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { noteLogin } from '../claims.ts'
@@ -69,7 +70,7 @@ export const login = writeService({
     if (first === true && checkLook(user, state) !== null) return 'already_exists'
     if (!state.passwords.has(user)) noteLogin(state, user, event.n, claim === true, !state.users.has(user))
     state.users.add(user)
-    if (!isAscii(user) && user.length <= LIMITS.nameLength) state.skeletons.add(skeletonOf(user))
+    if (!isAscii(user) && user.length <= FROZEN.nameLength) state.skeletons.add(skeletonOf(user))
     return null
   },
   describe: (code, { user }) => (code === 'already_exists' ? looksTaken(user) : code),

@@ -4,7 +4,7 @@
  * servers never accept conflicting operations.
  */
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
-import { LIMITS } from '../../protocol/limits.ts'
+import { FROZEN } from '../../protocol/frozen.ts'
 import type { AppliedEvent, OutputOf, Refused } from '../../protocol/service.ts'
 import { noteChange } from '../claims.ts'
 import { type RequestSchema, writeService } from '../define.ts'
@@ -98,7 +98,7 @@ function refusalOf(body: PlaylistBody, { playlists }: MusicState, checksTwins: b
   const list = lists?.get(body.name)
   if (body.operation === 'create') {
     if (list !== undefined || (checksTwins && hasTwinAmong(lists?.keys() ?? [], body.name))) return 'already_exists'
-    return (lists?.size ?? 0) >= LIMITS.playlistsOfUser ? 'too_large' : null
+    return (lists?.size ?? 0) >= FROZEN.playlistsOfUser ? 'too_large' : null
   }
   if (list === undefined) return 'not_found'
   switch (body.operation) {
@@ -108,7 +108,7 @@ function refusalOf(body: PlaylistBody, { playlists }: MusicState, checksTwins: b
       return list.tracks.has(body.track) ? null : 'not_found'
     case 'add':
       if (list.tracks.has(body.track)) return 'already_exists'
-      return list.tracks.size >= LIMITS.playlistTracks ? 'too_large' : null
+      return list.tracks.size >= FROZEN.playlistTracks ? 'too_large' : null
   }
 }
 
@@ -143,7 +143,7 @@ export function describePlaylist(code: ErrorCode, body: PlaylistBody): string {
   switch (body.operation) {
     case 'create':
       if (code === 'already_exists') return `${playlist} already exists${orTwin(body.name)}`
-      return `${quote(body.user)} has ${LIMITS.playlistsOfUser} playlists, which is the maximum`
+      return `${quote(body.user)} has ${FROZEN.playlistsOfUser} playlists, which is the maximum`
     case 'delete':
       return `there is no ${playlist}`
     case 'remove':
@@ -151,6 +151,6 @@ export function describePlaylist(code: ErrorCode, body: PlaylistBody): string {
     case 'add':
       if (code === 'already_exists') return `track ${quote(body.track)} is already in ${playlist}`
       if (code === 'not_found') return `there is no ${playlist}`
-      return `${playlist} has ${LIMITS.playlistTracks} tracks, which is the maximum`
+      return `${playlist} has ${FROZEN.playlistTracks} tracks, which is the maximum`
   }
 }

@@ -3,7 +3,8 @@
  * `playlists.jsonl`, `profiles.jsonl` and `plays.jsonl`. The size of a user's data is limited (protocol/limits.ts), and
  * only tracks of the catalogue are counted. So the state grows with the number of users, not with the number of plays.
  */
-import { LIMITS } from '../../protocol/limits.ts'
+
+import { FROZEN } from '../../protocol/frozen.ts'
 import type { ClaimState } from '../../protocol/storage.ts'
 import { isPlain, SpeltNames, visible } from '../look-alikes.ts'
 import { Names, Texts } from '../names.ts'
@@ -44,7 +45,7 @@ export const createMusic = (): Omit<MusicState, keyof ClaimState> => ({
 })
 
 export function noteWriter({ writers }: MusicState, user: unknown): void {
-  if (typeof user === 'string' && user.length <= LIMITS.nameLength && !isPlain(user)) writers.add(user)
+  if (typeof user === 'string' && user.length <= FROZEN.nameLength && !isPlain(user)) writers.add(user)
 }
 
 /** Whether a name is known to have written to one of these files. */

@@ -2,8 +2,9 @@
  * Q40: which jobs a take gets *ahead*, that is, beyond its `max`. Such a job waits in its worker for a moment, and so
  * needs no commit of its own.
  */
+
+import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { LIMITS } from '../../protocol/limits.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { isLikeListenerPolicy, type StorageState } from '../../protocol/storage.ts'
 import type { Job, Queue, QueueEvent } from './types.ts'
@@ -16,7 +17,7 @@ export function countAhead({ body: { ahead, max, term } }: QueueEvent, { setting
   if (serial || timeoutMs !== undefined || rate !== undefined || concurrency !== undefined) return 0
   // A listener's death costs these jobs an attempt, and its clients have not asked for that.
   if (term !== undefined && attempts > 0) return 0
-  return Math.min(ahead, LIMITS.leaseJobs - (max as number))
+  return Math.min(ahead, FROZEN.leaseJobs - (max as number))
 }
 
 /**

@@ -6,6 +6,7 @@
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
+import { FROZEN } from '../../protocol/frozen.ts'
 import { hashOf } from '../../protocol/hash.ts'
 import { checkJson } from '../../protocol/json-values.ts'
 import { LEVELS, type LevelState } from '../../protocol/levels.ts'
@@ -114,7 +115,7 @@ export const keyOf = (key: unknown): number => (typeof key === 'string' ? hashOf
 
 /** Q5: a key outweighs a priority. */
 export const priorityOf = ({ key, priority }: Data): number =>
-  key === undefined && isCount(priority) && priority <= LIMITS.priority ? priority : 0
+  key === undefined && isCount(priority) && priority <= FROZEN.priority ? priority : 0
 
 const withPriority = (message: Message, priority: number): Message =>
   priority > 0 ? { ...message, priority } : message
@@ -135,7 +136,7 @@ export function rowTailOf(fields: Data): number[] {
 
 export function messageOfRow(n: number, time: number, row: readonly number[]): Message {
   const [, bytes, , key = 0, due = 0, priority = 0] = row
-  return withPriority({ n, bytes: bytes!, time, key, due }, key === 0 ? Math.min(priority, LIMITS.priority) : 0)
+  return withPriority({ n, bytes: bytes!, time, key, due }, key === 0 ? Math.min(priority, FROZEN.priority) : 0)
 }
 
 /** How many numbers a message has in a state file. snapshot.ts puts a job's priority beside its place. */

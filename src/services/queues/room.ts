@@ -1,12 +1,13 @@
 /** Q10: how many jobs and messages the queues keep in memory. `e2e/overload/jobs` measures what these numbers cost. */
+
+import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { LIMITS } from '../../protocol/limits.ts'
 import { EARLIER_CAPACITY } from '../capacity.ts'
 import type { Queue, QueueState } from './types.ts'
 
 export type MemoryState = Pick<QueueState, 'queues' | 'level'>
 
-const FULL = LIMITS.jobsInMemory
+const FULL = FROZEN.jobsInMemory
 /** The queues load so many more, so that jobs which can run still pass. */
 const HEADROOM = 20_000
 /** Short queues may exceed the limit by so many jobs together, and then share as many again, up to SHORTEST each. */

@@ -27,6 +27,7 @@ import { findQueue, flag, mapOf, queueField } from './fields.ts'
 import { addQueue } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { changeSettings, checkSettings, DEFAULTS, merged, OPTIONAL, resetsAt, settingsOf } from './settings.ts'
+import { queueEvent } from './stored-events.ts'
 import type { Queue, QueueEvent, QueueState } from './types.ts'
 
 const schema = z.object({
@@ -237,7 +238,7 @@ export function withoutPolicies<State>(service: Service<State>): Service<State> 
 }
 
 export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState): Queue | ErrorCode {
-  const { data: request } = schema.safeParse(body)
+  const { data: request } = queueEvent.safeParse(body)
   if (request === undefined) return 'bad_request'
   const existing = state.queues.byName.get(request.queue)
   const channel = request.channel ?? existing?.channel.name ?? request.queue

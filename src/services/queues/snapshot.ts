@@ -3,7 +3,7 @@
  * have added takes no bytes until it is used, so a state without it has those of earlier releases (Q17).
  */
 
-import { LIMITS } from '../../protocol/limits.ts'
+import { FROZEN } from '../../protocol/frozen.ts'
 import { createActivity } from './activity.ts'
 import { Dedupe } from './dedupe.ts'
 import { addJob, addLease, addQueue, put } from './jobs.ts'
@@ -68,7 +68,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     dedupe: null,
     uploads: restoreUploads(),
     swept: 0,
-    accepted: LIMITS.jobsInMemory,
+    accepted: FROZEN.jobsInMemory,
     activity: createActivity(),
     uptime: createUptime(),
   }

@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { FROZEN, isStoredServiceName } from '../../protocol/frozen.ts'
 import { checkJson } from '../../protocol/json-values.ts'
 import { isServedName, RECORDED, SERVE, SERVED_LIMITS, SERVED_NAME_FORM } from '../../protocol/served.ts'
 import { NOTHING, orderedService } from '../define.ts'
@@ -13,6 +14,15 @@ const SUCCESS: Data = { status: 'OK', [RECORDED]: true }
 
 const checkServedName = (name: unknown): Refusal | null =>
   isServedName(name) ? null : refuse('bad_request', `name must be ${SERVED_NAME_FORM}; got ${quote(name)}`)
+
+const isStoredSchema = (schema: unknown): boolean =>
+  isMap(schema) &&
+  checkJson(
+    'schema',
+    schema,
+    { bytes: FROZEN.served.schemaBytes, depth: FROZEN.served.schemaDepth },
+    JSON.stringify,
+  ) === null
 
 function checkSchema(schema: unknown): Refusal | null {
   if (schema == null) return null
@@ -86,10 +96,11 @@ export const serve = orderedService({
     return isSame ? { data: SUCCESS } : { body: { name, summary, schema } }
   },
   apply({ body: { name, summary, schema } }, state) {
-    if (!isServedName(name) || typeof summary !== 'string' || summary.length > summaryLength) return 'bad_request'
-    if (checkSchema(schema) !== null) return 'bad_request'
+    if (!isStoredServiceName(name) || typeof summary !== 'string' || summary.length > FROZEN.served.summaryLength)
+      return 'bad_request'
+    if (schema != null && !isStoredSchema(schema)) return 'bad_request'
     const others = state.served.filter((entry) => entry.name !== name)
-    if (others.length >= names) return 'too_large'
+    if (others.length >= FROZEN.served.names) return 'too_large'
     // Through JSON, the state is the same as after a start, which reads it from the file.
     const entry = JSON.parse(JSON.stringify({ name, summary, schema: schema ?? null }))
     state.served = [...others, entry].sort((a, b) => (a.name < b.name ? -1 : 1))

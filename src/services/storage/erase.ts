@@ -3,15 +3,14 @@
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../protocol/errors.ts'
+import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { LIMITS } from '../../protocol/limits.ts'
 import { noRight } from '../../protocol/rights.ts'
 import type { Refused } from '../../protocol/service.ts'
 import {
   CUTS_LOG,
   type Erasure,
   type Receipt,
-  STORAGE_LIMITS,
   type Storage,
   type StorageState,
   type Subject,
@@ -21,13 +20,12 @@ import { NOTHING, orderedService, readService } from '../define.ts'
 import { type ErasableState, forget, forgetUploads } from '../forget.ts'
 import { untilLevel } from '../levels.ts'
 import { whole } from '../schema.ts'
+import { storedWhole } from '../stored-fields.ts'
 import { isOfOldTerm } from '../terms.ts'
 
 /** The files may have names that are no longer allowed, and those can be erased too. */
-const text = z.string().min(1).max(Math.max(LIMITS.nameLength, LIMITS.keyLength))
-const position = (description: string) => whole(1, Number.MAX_SAFE_INTEGER, description)
+const text = z.string().min(1).max(Math.max(FROZEN.nameLength, FROZEN.keyLength))
 
-const message = z.object({ kind: z.literal('message'), message: position("the message's position") })
 const others = [
   z.object({ kind: z.literal('key'), channel: text, key: text }),
   z.object({ kind: z.literal('channel'), channel: text }),
@@ -37,20 +35,25 @@ const user = z.object({ kind: z.literal('user'), user: text })
 const own = z.object({ from: z.int().min(0), since: z.int().min(0) })
 
 /** A subject as a tool names it. */
-export const namedSubject = z.discriminatedUnion('kind', [message, ...others, user])
+export const namedSubject = z.discriminatedUnion('kind', [
+  z.object({ kind: z.literal('message'), message: whole(1, Number.MAX_SAFE_INTEGER, "the message's position") }),
+  ...others,
+  user,
+])
+/** Only servers send `(erase)`, so its request is its event. */
 const subject = z.discriminatedUnion('kind', [
-  message.extend({ request: z.string().exactOptional() }),
+  z.object({ kind: z.literal('message'), message: storedWhole(1), request: z.string().exactOptional() }),
   ...others,
   user.extend({ own: own.exactOptional() }),
 ])
 
 /** K13: users cannot use up the room of operators. */
 export const hasRoomFor = ({ open }: Storage, isByUser: boolean): boolean =>
-  open.filter(({ byUser = false }) => byUser === isByUser).length < STORAGE_LIMITS.openErasures
+  open.filter(({ byUser = false }) => byUser === isByUser).length < FROZEN.storage.openErasures
 
 export const describeErase = (code: ErrorCode): string =>
   code === 'full'
-    ? `${STORAGE_LIMITS.openErasures} erasures are open; wait until some are done`
+    ? `${FROZEN.storage.openErasures} erasures are open; wait until some are done`
     : 'the cluster has not reached that position'
 
 export const eraseEvent = (what: Subject, now: number): Data => ({ op: 'erase', now, ...what })
@@ -151,13 +154,13 @@ function statusOfErasure({ open, receipts }: Storage, n: number): ErasureStatus 
 export const erasure = readService({
   name: 'erasure',
   summary: 'Reports the progress of an erasure.',
-  schema: z.object({ erasure: position("the erasure's number") }),
+  schema: z.object({ erasure: whole(1, Number.MAX_SAFE_INTEGER, "the erasure's number") }),
   needs: NOTHING,
   read({ erasure: n }, { storage }: StorageState, _now, rights) {
     const data = statusOfErasure(storage, n)
     if (rights !== undefined && data !== null && (data.kind !== 'channel' || rights.manage.length === 0))
       return { refusal: noRight('a limited key may read only the receipts of channels, and needs --manage for that') }
-    const why = `there is no erasure ${n}; the last ${STORAGE_LIMITS.receipts} receipts are kept`
+    const why = `there is no erasure ${n}; the last ${FROZEN.storage.receipts} receipts are kept`
     return data === null ? { refusal: refuse('not_found', why) } : { data: { ...data } }
   },
 })

@@ -8,6 +8,7 @@ import { capacityOf, describeCapacity } from '../capacity.ts'
 import { orderedService } from '../define.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import { name, shown } from '../schema.ts'
+import { storedName, storedWhole } from '../stored-fields.ts'
 
 type State = StorageState & { channels: SpeltNames }
 
@@ -17,7 +18,7 @@ const amount = (unit: string) =>
     .min(0)
     .default(0)
 
-const event = z
+const schema = z
   .object({
     channel: name('channel', 'the channel').optional(),
     default: z.literal(true).optional(),
@@ -30,8 +31,18 @@ const event = z
     ({ channel, default: other, file }) => [channel, other, file].filter((one) => one !== undefined).length === 1,
     'give one of channel, default and file',
   )
+  .refine(({ ms }) => ms === 0 || ms >= STORAGE_LIMITS.leastMs, 'an age must be at least an hour')
 
-const schema = event.refine(({ ms }) => ms === 0 || ms >= STORAGE_LIMITS.leastMs, 'an age must be at least an hour')
+const event = z
+  .object({
+    channel: storedName.optional(),
+    default: z.literal(true).optional(),
+    file: z.enum(POLICY_FILES).optional(),
+    ms: storedWhole(0).default(0),
+    bytes: storedWhole(0).default(0),
+    unset: z.literal(true).optional(),
+  })
+  .refine((line) => [line.channel, line.default, line.file].filter((one) => one !== undefined).length === 1)
 
 function check(
   { channels, level, storage: { policies } }: State,

@@ -2,7 +2,8 @@
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
-import { type PendingCompaction, type Receipt, STORAGE_LIMITS, type StorageState } from '../../protocol/storage.ts'
+import { FROZEN } from '../../protocol/frozen.ts'
+import type { PendingCompaction, Receipt, StorageState } from '../../protocol/storage.ts'
 
 type Counts = ReadonlyMap<number, number>
 
@@ -29,7 +30,7 @@ export function giveReceipts(
   storage.open = storage.open.filter(({ n }) => !lines.has(n))
   // K13: the receipts of users do not push those of operators out.
   const oldest = (byUser?: true): Receipt[] =>
-    storage.receipts.filter((receipt) => receipt.byUser === byUser).slice(0, -STORAGE_LIMITS.receipts)
+    storage.receipts.filter((receipt) => receipt.byUser === byUser).slice(0, -FROZEN.storage.receipts)
   const dropped = new Set([...oldest(), ...oldest(true)])
   storage.receipts = storage.receipts.filter((receipt) => !dropped.has(receipt))
 }

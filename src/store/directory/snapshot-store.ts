@@ -23,7 +23,7 @@ import { syncPath } from '../../platform/disk/atomic.ts'
 import { isFull } from '../../platform/disk/full.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import { readSpace } from '../../platform/disk/space.ts'
-import type { Application } from '../../protocol/service.ts'
+import type { Application, RefusedLine } from '../../protocol/service.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
 import type { Archive, SnapshotId } from '../archive/archive.ts'
 import { fetchSnapshot } from '../archive/fetch.ts'
@@ -175,6 +175,11 @@ export class SnapshotStore {
       await prepared.commit(write, this.#options.onFull)
       this.#isUnclean = existsSync(uncleanPath(this.archive.directory))
     }
+  }
+
+  /** For a line that a build has refused in its own thread. */
+  reportRefused(line: RefusedLine): void {
+    this.#options.app.onRefusedLine?.(line)
   }
 
   /** For an installation, after `enter`: the snapshot's checkpoint, id window and state, with that of the plug-ins. */

@@ -6,6 +6,7 @@
 
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
+import { FROZEN } from '../../../protocol/frozen.ts'
 import { hashOf } from '../../../protocol/hash.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -32,7 +33,7 @@ const viewOf = ({ n, name, address, challengedAt }: Term): ActiveListener =>
 
 /** Q21. The time of the challenge may come from a clock that was far ahead. */
 function mayBegin({ n, name, challengedAt }: Term, asker: unknown, now: number): boolean {
-  const isUnanswered = challengedAt !== 0 && Math.abs(now - challengedAt) >= LIMITS.challengeMs
+  const isUnanswered = challengedAt !== 0 && Math.abs(now - challengedAt) >= FROZEN.challengeMs
   return n === 0 || name === asker || isUnanswered
 }
 

@@ -2,6 +2,7 @@
 import { z } from 'zod'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../../protocol/errors.ts'
+import { FROZEN } from '../../../protocol/frozen.ts'
 import { checkJson } from '../../../protocol/json-values.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -16,7 +17,7 @@ import { bytesOf, type ListenerState, removeRoute } from './state.ts'
 
 const { routes: MOST } = LIMITS
 
-const FULL = `a cluster keeps at most ${MOST.count} routes, with ${MOST.bytes} bytes together; nothing was changed`
+const FULL = `a cluster keeps at most ${FROZEN.routes.count} routes, with ${FROZEN.routes.bytes} bytes together; nothing was changed`
 
 const value = z
   .unknown()
@@ -39,7 +40,7 @@ function fits({ routes, routeBytes }: RouteState, changed: ReadonlyMap<string, s
     count += Number(json !== null) - Number(old !== undefined)
     bytes += (json === null ? 0 : bytesOf(name, json)) - (old === undefined ? 0 : bytesOf(name, old))
   }
-  return count <= MOST.count && bytes <= MOST.bytes
+  return count <= FROZEN.routes.count && bytes <= FROZEN.routes.bytes
 }
 
 /**

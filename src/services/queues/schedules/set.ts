@@ -1,8 +1,9 @@
 /** Makes, changes and deletes schedules. */
 
 import { z } from 'zod'
-import { type Data, parseJson } from '../../../protocol/envelope.ts'
+import type { Data } from '../../../protocol/envelope.ts'
 import { describeNamesakes, type ErrorCode, quote, type Reason, refuse } from '../../../protocol/errors.ts'
+import { FROZEN } from '../../../protocol/frozen.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { allows, noRight, type Rights } from '../../../protocol/rights.ts'
@@ -13,6 +14,7 @@ import { checkChain } from '../chain.ts'
 import { flag } from '../fields.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { channelField, job, untilField } from '../message.ts'
+import { scheduleEvent } from '../stored-events.ts'
 import type { QueueEvent, QueueState } from '../types.ts'
 import { authorOf, authorSchema, mayChange, notYours, ownerAfter } from './owners.ts'
 import { type Ambiguity, ambiguityOf } from './problems.ts'
@@ -29,7 +31,8 @@ import {
 } from './state.ts'
 import { nextTime, type Time, timesAfter, whyNoTimes, whyUnreadable } from './times.ts'
 
-const { schedules: MOST, scheduleBytes, everyMs } = LIMITS
+const { schedules: MOST, scheduleBytes } = FROZEN
+const { everyMs } = LIMITS
 const scheduleField = name('schedule', 'the schedule')
 
 const settings = {
@@ -72,20 +75,11 @@ const schema = z
       wrong('a job with a key keeps its place, so it cannot have a priority')
   })
 
-/** The payload is a text in the line, because `apply` gets a parsed line, in which it would not be exact. */
-const lineSchema = z.object({
-  ...settings,
-  overlap,
-  ...naming,
-  ...authorSchema.shape,
-  json: z.string().refine((text) => parseJson(text) !== undefined),
-})
-
-type Line = z.output<typeof lineSchema>
+type Line = z.output<typeof scheduleEvent>
 
 function planOf(line: Line, old: Schedule | undefined): Plan {
   const { channel, cron, every_ms, timezone, json, key, priority, overlap, dedupe, dedupe_until: until, paused } = line
-  const timing = cron == null ? { every_ms: every_ms ?? everyMs.most } : { cron, timezone: timezone ?? 'UTC' }
+  const timing = cron == null ? { every_ms: every_ms ?? FROZEN.everyMs.most } : { cron, timezone: timezone ?? 'UTC' }
   return {
     channel,
     timing,
@@ -204,7 +198,7 @@ export const setSchedule = orderedService({
  * @internal
  */
 export function applySchedule({ n, now, body }: QueueEvent, state: QueueState): ErrorCode | null {
-  const { data: line } = lineSchema.safeParse(body)
+  const { data: line } = scheduleEvent.safeParse(body)
   if (line === undefined) return 'bad_request'
   const { schedules } = state.queues
   const old = findSchedule(schedules, line)

@@ -2,6 +2,7 @@
 import { z } from 'zod'
 import type { Data } from '../../../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../../protocol/errors.ts'
+import { FROZEN } from '../../../protocol/frozen.ts'
 import { describeTooLarge, LARGE_FORMS, PIECES_LOG } from '../../../protocol/large.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -13,6 +14,7 @@ import { NOTHING, orderedService } from '../../define.ts'
 import { name, omissible, optionalText, refusing, shown, whole } from '../../schema.ts'
 import { awaitsSweep, SWEEPING } from '../erased.ts'
 import { findQueue, jobField, lacksQueue, leaseField } from '../fields.ts'
+import { uploadEvent } from '../stored-events.ts'
 import type { QueueState, Upload, Uploads } from '../types.ts'
 import { describeLostParent } from '../workflows/add.ts'
 import { holdsParent } from '../workflows/line.ts'
@@ -180,15 +182,15 @@ export function applyToUploads(
 }
 
 function applyBegin({ open }: Uploads, n: number, body: Data): ErrorCode | null {
-  const { data } = opening.safeParse(body)
-  if (data?.channel == null) return 'bad_request'
+  const { data } = uploadEvent.safeParse(body)
+  if (data === undefined) return 'bad_request'
   if (open.has(data.upload)) return 'already_exists'
   open.set(data.upload, { ...withoutNils(data), began: n, stored: 0, pieces: [], isClaimed: false } as Upload)
   return null
 }
 
 function applyPiece(uploads: Uploads, n: number, { began, index, size }: Data): ErrorCode | null {
-  if (!isCount(index) || index >= LIMITS.large.pieces || !isCount(size) || size === 0) return 'bad_request'
+  if (!isCount(index) || index >= FROZEN.large.pieces || !isCount(size) || size === 0) return 'bad_request'
   const upload = uploadAt(uploads, began)
   const code = whyNoPiece(upload, index, size)
   if (upload === undefined || code !== null) return code
