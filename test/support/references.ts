@@ -3,7 +3,7 @@
  * and no local variable has the name of a top-level one, so a search for names is enough.
  */
 import { join } from 'node:path'
-import { build, stop } from 'esbuild-wasm'
+import { build, stop } from 'esbuild'
 
 /** `file` is relative to `src`, and has no ending. The bundler may have appended digits to `name`. */
 export type Declaration = { file: string; name: string; code: string }
