@@ -30,7 +30,8 @@ export async function runScript(
   script: string,
   { prefix = [], input, ...options }: ScriptOptions = {},
 ): Promise<string> {
-  const [program, ...words] = [...prefix, 'bash', '-e', '-o', 'pipefail', '-c', script]
+  // Bash takes an input that is a socket for a remote login, and would read the user's .bashrc.
+  const [program, ...words] = [...prefix, 'bash', '--norc', '-e', '-o', 'pipefail', '-c', script]
   const running = promisify(execFile)(program!, words, { ...options, timeout: LIMIT_MS, maxBuffer: 64 << 20 })
   running.child.stdin!.on('error', () => {}).end(input)
   return (await running).stdout.trim()
