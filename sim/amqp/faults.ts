@@ -147,8 +147,8 @@ export async function upgrade(stage: Stage): Promise<void> {
 }
 
 /** A native worker's lease or retry ends by the clock that has set it (docs/reference/queues.md). This saves the wait. */
-export function skipAhead({ cluster, furthestJumpMs }: Stage): void {
-  const ms = Math.max(HOUR_MS, furthestJumpMs)
+export function skipAhead({ cluster, furthestJumpMs }: Stage, moreMs = 0): void {
+  const ms = Math.max(HOUR_MS, furthestJumpMs) + moreMs
   for (const { process } of cluster.servers) process.skewMs = ms
   cluster.note(`${ms} ms have passed on the servers`)
 }

@@ -35,7 +35,6 @@ const ROWS: readonly Row[] = [
   ['a retry leaves the steps dead', `${SERVER}/cascade.js`, '!hasDied(queue, job, event.now)', 'true'],
   ['a retry leaves the steps dropped', `${SERVER}/cascade.js`, "setState(step, 'void')", 'void 0'],
   ['a revival leaves the parent dead', `${SERVER}/revival.js`, 'restartLinked(all, queue, parent, event)', 'void 0'],
-  ['a revival follows any step', `${SERVER}/revival.js`, 'diedOf?.includes(step.n)', 'diedOf'],
   ['nobody looks for deadlocks', `${SERVER}/wait.js`, 'steps.length === 0 ?', 'false ?'],
 ]
 

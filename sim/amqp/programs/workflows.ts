@@ -17,6 +17,8 @@ const ROOTS = ['chain', 'fan', 'nested', 'unawaited', 'changing', 'cycle', 'long
 /** Longer than the time for which `close` waits for calls. */
 const LONG_MS = 6500
 const SETTLE_SECONDS = 150
+/** A clock that is ahead may end many leases of one job, whose back-off then begins by that clock. */
+const LONGEST_BACKOFF_MS = 75 * 60_000
 
 type Scene = {
   stage: Stage
@@ -144,7 +146,7 @@ async function settle({ stage, ledger, revivals, waits }: Scene, client: Client)
     ]
     if (left === undefined) return
     if (second === SETTLE_SECONDS) fail('stuck', `${left} never ends`)
-    if (second === SETTLE_SECONDS / 3 && stage.ledger.cases.has('clock is wrong')) skipAhead(stage)
+    if (second === SETTLE_SECONDS / 3 && stage.ledger.cases.has('clock is wrong')) skipAhead(stage, LONGEST_BACKOFF_MS)
   }
 }
 
