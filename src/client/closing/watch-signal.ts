@@ -3,12 +3,19 @@ import { getEventListeners } from 'node:events'
 
 const countKeys = (signal: AbortSignal): number => Reflect.ownKeys(signal).length
 
-/** `AbortSignal.any` adds no listener to its sources, but a property. If a runtime hides that, the answer is yes. */
+/**
+ * `AbortSignal.any` adds no listener to its sources, but a property. If a runtime hides that, the answer is yes.
+ * Node 24.16 adds it only once the derived signal has a listener. Until then, each read of that signal reads its sources.
+ */
 function mayHaveDependants(signal: AbortSignal): boolean {
   const probe = new AbortController().signal
   const plain = countKeys(probe)
-  AbortSignal.any?.([probe])
-  return countKeys(probe) === plain || countKeys(signal) !== plain
+  const derived = AbortSignal.any?.([probe])
+  const listener = (): void => {}
+  derived?.addEventListener('abort', listener)
+  const isHidden = countKeys(probe) === plain
+  derived?.removeEventListener('abort', listener)
+  return isHidden || countKeys(signal) !== plain
 }
 
 /** @param onNoticed called at once if anything listens to the signal, and whenever its state is read later */
