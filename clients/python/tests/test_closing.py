@@ -6,10 +6,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from unittest.mock import patch
 
-from support import KEY, LIMIT_MS, LIMIT_SECONDS, Case
+from support import KEY, LIMIT_MS, LIMIT_SECONDS, Case, worker_key
 from support_aio import until
 
-from compasso import CallError, Job, aio
+from compasso import CallError, Data, Job, aio
 
 
 class Closing(Case):
@@ -140,3 +140,47 @@ class Tasks(Closing):
         with patch("compasso._running.CLEANUP_SECONDS", 0):
             asyncio.run(main())
         self.assertEqual(self.log.count("no longer waits for its cancelled handlers"), 1)
+
+
+class Calls(Closing):
+    def serve_next(self) -> None:
+        serving = self.connect(key=worker_key("closing")).serve("closing", lambda _: {"by": "the next worker"})
+        serving.ready.wait(LIMIT_SECONDS)
+
+    def test_a_call_goes_to_another_worker_only_if_its_handler_is_cut_short(self) -> None:
+        n = self.idle.add(0).n
+
+        def handle(request: Data) -> Data:
+            client.close()
+            self.until(lambda: serving._interrupted.is_set)
+            if request["waits"]:
+                self.serve_next()
+                with suppress(CallError):
+                    client.result(self.idle.name, n, deadline_ms=LIMIT_MS)
+            return {"by": "the first worker"}
+
+        for waits, by in ((False, "the first worker"), (True, "the next worker")):
+            client = self.connect(key=worker_key("closing"))
+            serving = client.serve("closing", handle)
+            serving.ready.wait(LIMIT_SECONDS)
+            self.assertEqual(self.client.call("closing", {"waits": waits}, deadline_ms=LIMIT_MS)["by"], by)
+            client.close()
+
+    def test_a_program_that_fails_cancels_its_handler_and_gives_the_call_back(self) -> None:
+        async def handle(_: Data) -> Data:
+            self.begun.set()
+            with suppress(asyncio.CancelledError):
+                await asyncio.sleep(LIMIT_SECONDS)
+            return {"by": "the first worker"}
+
+        async def main() -> Data:
+            with suppress(ZeroDivisionError):
+                async with aio.Client(key=worker_key("closing")) as client:
+                    await client.serve("closing", handle).ready.wait()
+                    reply = asyncio.create_task(asyncio.to_thread(self.client.call, "closing", deadline_ms=LIMIT_MS))
+                    await until(self.begun.is_set)
+                    self.serve_next()
+                    raise ZeroDivisionError
+            return await reply
+
+        self.assertEqual(asyncio.run(main())["by"], "the next worker")

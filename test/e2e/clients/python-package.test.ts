@@ -34,7 +34,7 @@ test('the Python package passes its tests', { skip: packageIsMissing(), concurre
   await keys('add', 'removed', '--out', files.REMOVED_KEY)
   await keys('remove', 'removed')
   await keys('add', 'client', '--out', files.KEY)
-  for (const name of ['halve', 'process', 'away', 'mirror', 'tasks', 'stopping'])
+  for (const name of ['halve', 'process', 'away', 'mirror', 'tasks', 'stopping', 'closing'])
     await keys('add', name, '--out', join(folder, `${name}.key`), '--worker', name)
 
   const cwd = join(CHECKOUT, 'clients/python/tests')
