@@ -18,19 +18,34 @@ function mayHaveDependants(signal: AbortSignal): boolean {
   return isHidden || countKeys(signal) !== plain
 }
 
+/** Node's own functions may read a signal's state from its symbols, without the public getters. */
+function watchReads(signal: AbortSignal, onRead: () => void): void {
+  const keys = ['aborted', 'reason', 'throwIfAborted', ...Object.getOwnPropertySymbols(signal)]
+  const values = new Map<string | symbol, unknown>(keys.map((key) => [key, Reflect.get(signal, key)]))
+  for (const key of keys)
+    Object.defineProperty(signal, key, {
+      configurable: true,
+      get(): unknown {
+        onRead()
+        return values.get(key)
+      },
+      set: (value: unknown): void => void values.set(key, value),
+    })
+}
+
+/** Whether this runtime can derive a signal from an aborted one without a read that `watchReads` sees. */
+function hidesReads(): boolean {
+  const probe = AbortSignal.abort()
+  let isHidden = true
+  watchReads(probe, () => (isHidden = false))
+  AbortSignal.any?.([probe])
+  return isHidden
+}
+
 /** @param onNoticed called at once if anything listens to the signal, and whenever its state is read later */
 export function abortAndWatch(controller: AbortController, reason: unknown, onNoticed: () => void): void {
   const { signal } = controller
-  if (getEventListeners(signal, 'abort').length > 0 || mayHaveDependants(signal)) onNoticed()
+  if (getEventListeners(signal, 'abort').length > 0 || mayHaveDependants(signal) || hidesReads()) onNoticed()
   controller.abort(reason)
-  for (const name of ['aborted', 'reason', 'throwIfAborted'] as const) {
-    const value = signal[name]
-    Object.defineProperty(signal, name, {
-      configurable: true,
-      get(): unknown {
-        onNoticed()
-        return value
-      },
-    })
-  }
+  watchReads(signal, onNoticed)
 }
