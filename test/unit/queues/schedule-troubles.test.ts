@@ -78,6 +78,7 @@ test('zones and expressions with several meanings are accepted with a problem, a
   }
   for (const timezone of ['JST', 'IST', 'PST', 'EST', 'mst'])
     assert.deepEqual(outcome({ timezone }), [3, 'ambiguous'], timezone)
+  assert.match(set({ ...DAILY, cron: '0 0 9 ? * 1-5', timezone: 'JST' }).problem.description, /abbreviation.*Quartz/)
   // Only some versions of Node.js know these.
   for (const timezone of ['-03:00', '+0530', 'SystemV/EST5']) {
     const reply = set({ ...DAILY, timezone })
@@ -85,6 +86,8 @@ test('zones and expressions with several meanings are accepted with a problem, a
   }
   for (const cron of [
     '0 0 9 ? ? *',
+    '0 30 9 * ? *',
+    '0 0 0 * ? *',
     '? 9 * * *',
     '0 0 9 ? * 2-6',
     '0 0 9 ? * 6#3',

@@ -54,6 +54,8 @@ function doubtOf(cron: string): string | null {
 /** EventBridge has no seconds, a ? for either the day or the weekday, and then the year. */
 function isOfEventBridge(cron: string): boolean {
   const words = wordsOf(cron)
+  const [, hour = '', day = ''] = words
+  if (Number.parseInt(hour, 10) > 23 || Number.parseInt(day, 10) === 0) return false
   const marks = words.flatMap((word, index) => (word === '?' ? index : []))
   return words.length === 6 && marks.length === 1 && [2, 4].includes(marks[0]!) && words[5]!.startsWith('*')
 }
@@ -68,15 +70,21 @@ export function whyMisread(cron: string, timezone: string): string | null {
     : null
 }
 
+function doubtOfZone(timezone: string): string | null {
+  const cities = WITHOUT_SUMMER.get(timezone.toUpperCase())
+  if (cities !== undefined) return `has no summer time; use the IANA name of a city, such as ${cities}`
+  return NOT_IANA.test(timezone) && !SHORT_IANA.test(timezone)
+    ? 'is an abbreviation or an offset; use an IANA name such as America/Sao_Paulo'
+    : null
+}
+
 /** Why the author of a schedule should check its times, or null. */
 export function whyAmbiguous(cron: string, timezone: string): string | null {
-  const misread = whyMisread(cron, timezone)
-  if (misread !== null) return misread
-  const cities = WITHOUT_SUMMER.get(timezone.toUpperCase())
-  if (cities !== undefined)
-    return `timezone: ${quote(timezone)} has no summer time; use the IANA name of a city, such as ${cities}`
-  if (NOT_IANA.test(timezone) && !SHORT_IANA.test(timezone))
-    return `timezone: ${quote(timezone)} is an abbreviation or an offset; use an IANA name such as America/Sao_Paulo`
-  const doubt = doubtOf(cron)
-  return doubt === null ? null : `cron: ${quote(cron)} is ambiguous: ${doubt}`
+  const ofZone = doubtOfZone(timezone)
+  const ofCron = doubtOf(cron)
+  const doubts = [
+    ofZone && `timezone: ${quote(timezone)} ${ofZone}`,
+    ofCron && `cron: ${quote(cron)} is ambiguous: ${ofCron}`,
+  ]
+  return whyMisread(cron, timezone) ?? (doubts.filter(Boolean).join('; ') || null)
 }
