@@ -75,11 +75,25 @@ export async function runJob(job: Job, { options, isBackground, isShown, signal 
   signal.removeEventListener('abort', interrupt)
   for (const stream of child.stdio) stream?.destroy()
 
-  const hasSummary = countsIn(output) !== null
-  if (!hasSummary && !signal.aborted)
-    add(`${job.name} ended without a summary (${child.signalCode ?? `code ${child.exitCode}`})\n`)
+  const doubt = whyNotPassed(output, options.length > 0)
+  if (child.exitCode !== 0) add(`${job.name} ended with ${child.signalCode ?? `code ${child.exitCode}`}\n`)
+  else if (doubt !== null) add(`${job.name} ${doubt}\n`)
   const seconds = (performance.now() - begun) / 1000
-  return { name: job.name, passed: child.exitCode === 0 && hasSummary, output, seconds, cpuSeconds: secondsIn(times) }
+  return {
+    name: job.name,
+    passed: child.exitCode === 0 && doubt === null,
+    output,
+    seconds,
+    cpuSeconds: secondsIn(times),
+  }
+}
+
+/** The exit code is not enough. A test may set it, and in Node 24 a file's last hook may fail without setting it. */
+function whyNotPassed(output: string, isFiltered: boolean): string | null {
+  const counts = countsIn(output)
+  if (counts === null) return 'ended before its summary'
+  if (counts.failed > 0 || output.includes('✖ failing tests:')) return 'has a failure'
+  return isFiltered || counts.passed + skipsIn(output).length > 0 ? null : 'has no test'
 }
 
 function wordsOf({ name, path }: Job, options: readonly string[]): string[] {

@@ -29,6 +29,8 @@ for (const [what, code] of Object.entries({
   'throws between its tests': "test('a', () => {}); throw new Error('no')",
   'fails in a last hook': "test('a', () => {}); test.after(() => { throw new Error('no') })",
   'ends early with code 0': "test('a', () => process.exit(0))",
+  'hides a failure': "test('a', () => { throw 1 }); process.on('exit', () => { process.exitCode = 0 })",
+  'has no test': '',
   'is killed': "test('a', () => process.kill(process.pid, 'SIGKILL'))",
 }))
   test(`a file that ${what} has not passed`, async (t) => assert.equal((await run(t, code)).passed, false))
