@@ -87,12 +87,13 @@ test('the broker stays small, disconnects clients that never read large replies,
     const ask = plainClient(ports.front, atEnd)
     await waitFor(() => ask(request('sum')).then(() => served >= 3000), 'everything to be served', WAIT_TIMEOUT_MS)
     const before = peakOf(broker.child.pid!)
-    await until(async () => {
+    const areAllGone = async () => {
       // If many of a client's replies were dropped or given up, the rest fits into the kernel's buffers, and it may stay.
       for (const peer of mute) if (peer.connected()) peer.socket.write(asks)
       await ask(request('sum'))
       return mute.every((peer) => !peer.connected())
-    }, 'those that do not read to be disconnected')
+    }
+    await waitFor(areAllGone, 'those that do not read to be disconnected', WAIT_TIMEOUT_MS)
     const peak = peakOf(broker.child.pid!)
     t.diagnostic(`${before} MiB while they are connected, ${peak} MiB in all`)
     assert.ok(peak < BOUND_MIB, `${peak} MiB`)
