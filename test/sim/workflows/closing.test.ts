@@ -77,6 +77,45 @@ workflowTest(
   },
 )
 
+workflowTest(
+  'close names a job that runs again although its handler has returned',
+  async ({ cluster, queue, warnings }) => {
+    const [mails, old] = [await queue('mails'), cluster.connect()]
+    old.work('mails', ({ signal }) => aborted(signal))
+    const { n } = await mails.add(null)
+    await sleep(100)
+    await old.close()
+    assert.match(warnings(), new RegExp(`"n":${n},.*so its job will run again`))
+  },
+)
+
+workflowTest(
+  "the manual's lock is freed at a close, but never under a running handler",
+  async ({ cluster, queue, fate }) => {
+    const [orders, old] = [await queue('orders'), cluster.connect()]
+    const [served] = await Promise.all([queue('served'), queue('idle')])
+    served.work(() => 'paid')
+    const seen = new Set<string>()
+    old.work<string>('orders', { concurrency: 2 }, async (job) => {
+      const free = () => seen.add(`${job.payload}: freed`)
+      try {
+        job.signal.throwIfAborted()
+        job.signal.addEventListener('abort', free)
+        await job.step('charge', old.queue(job.payload), null)
+        job.signal.removeEventListener('abort', free)
+        seen.add(await sleep(LONG_MS, `${job.payload}: worked`))
+      } finally {
+        free()
+      }
+    })
+    const jobs = await orders.addMany([{ payload: 'idle' }, { payload: 'served' }])
+    await sleep(1000)
+    await old.close()
+    assert.deepEqual([...seen], ['idle: freed', 'served: worked', 'served: freed'])
+    assert.deepEqual(await Promise.all(jobs.map(({ n }) => fate('orders', n))), ['waiting 0', 'done 1'])
+  },
+)
+
 workflowTest('a handler that is cut short adds no step', async ({ cluster, queue, fate, messages }) => {
   const [orders, refunds, old] = [await queue('orders'), await queue('refunds'), cluster.connect()]
   old.work('orders', ({ signal, step }) => obey(LONG_MS, signal).catch(() => step('refund', refunds, null)))
