@@ -2,12 +2,10 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type CallError, type Client, connect, JobError } from '../../../src/client/client.ts'
-import { reportOf, until, untilErased, useTool } from '../../support/clients/operator.ts'
-import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
-import { peakOf } from '../../support/memory.ts'
+import { reportOf, until, useTool } from '../../support/clients/operator.ts'
+import { startCluster } from '../../support/cluster/cluster.ts'
+import { assertPeak } from './server-peak.ts'
 
-const BOUND_MIB = 450
-const MANY_QUEUES_MIB = 480
 const MOST_JOBS = 2_100_000
 const PATIENT = { deadlineMs: 120_000 }
 
@@ -21,12 +19,6 @@ test('JOBS_IN_MEMORY sets the limit', async (t) => {
   await Promise.all(Array.from({ length: 1000 }, add))
   await assert.rejects(add(), { code: 'full', message: /JOBS_IN_MEMORY/ })
 })
-
-function assertPeak(t: TestContext, cluster: Cluster, when: string, bound = BOUND_MIB): void {
-  const peak = peakOf(cluster.pid('server-1')!)
-  t.diagnostic(`${peak} MiB ${when}`)
-  assert.ok(peak <= bound, `${peak} MiB ${when}`)
-}
 
 async function fill(t: TestContext, fieldsOf: (i: number) => object, prepare?: (client: Client) => unknown) {
   const cluster = await startCluster({ servers: 1, asShipped: true })
@@ -84,32 +76,4 @@ test('jobs in a thousand queues', (t) => {
     delay_ms: isDelayed ? 3_600_000 : 0,
   })
   return fill(t, (i) => fieldsOf(i, i >= 750_000), make)
-})
-
-test('1.5 GB of backlog in 10,000 queues, with an erasure and a restart', async (t) => {
-  const cluster = await startCluster({ servers: 1, asShipped: true })
-  const client = connect({ broker: `tcp://127.0.0.1:${cluster.config.brokerPort}` })
-  t.after(() => client.close(0).then(() => cluster.stop()))
-  const forEachQueue = async (call: (queue: string) => Promise<unknown>) => {
-    for (let first = 0; first < 10_000; first += 200)
-      await Promise.all(Array.from({ length: 200 }, (_, i) => call(`queue-${first + i}`)))
-  }
-  await cluster.ready
-  await forEachQueue((queue) => client.call('queue.set', { queue, keep_ms: 86_400_000, keep_bytes: 1e8 }, PATIENT))
-  const payload = 'x'.repeat(1500)
-  const jobs = Array(4).fill({ payload })
-  for (let round = 0; round < 23; round++)
-    await forEachQueue((channel) => client.call('enqueue', { channel, jobs }, PATIENT))
-  assert.ok((await reportOf(cluster)).base)
-  assertPeak(t, cluster, 'with the backlog', MANY_QUEUES_MIB)
-
-  // Every segment has lines of this channel.
-  const { erasure } = (await useTool(cluster, 'erase', { kind: 'channel', channel: 'queue-0' })) as { erasure: number }
-  await untilErased(cluster, erasure)
-  assertPeak(t, cluster, 'after an erasure', MANY_QUEUES_MIB)
-
-  cluster.kill('server-1')
-  const taken = await client.call('queue.take', { queue: 'queue-9999' }, PATIENT)
-  assert.equal(taken.jobs[0]!.payload, payload)
-  assertPeak(t, cluster, 'after a start')
 })
