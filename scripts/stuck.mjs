@@ -6,7 +6,7 @@ import { after } from 'node:test'
 import { isMainThread } from 'node:worker_threads'
 
 const GRACE_MS = 10_000
-const LEFT_OPEN_MS = 60_000
+const LEFT_OPEN_SECONDS = 60
 
 function say(what) {
   const handles = process._getActiveHandles().map((handle) => {
@@ -22,10 +22,13 @@ if (process.env.NODE_TEST_CONTEXT !== undefined && isMainThread) {
   setTimeout(() => say('hangs'), Number(process.env.TEST_LIMIT_MS) - GRACE_MS).unref()
   setTimeout(() => process.exit(1), Number(process.env.TEST_LIMIT_MS) + GRACE_MS).unref()
   after(() => {
-    const end = () => {
+    // A later hook may block for long while it removes a folder. That counts as one second.
+    let seconds = 0
+    const count = () => {
+      if (++seconds < LEFT_OPEN_SECONDS) return
       say('left something open')
-      process.exit()
+      process.exit(1)
     }
-    setTimeout(end, LEFT_OPEN_MS).unref()
+    setInterval(count, 1000).unref()
   })
 }

@@ -215,7 +215,7 @@ class Stops(Case):
         self.assertEqual([(job["state"], job["attempt"]) for job in map(self.job, numbers)], [("waiting", 0)] * 2)
         self.assertEqual(self.log.count(f"given back: job {numbers[1]}"), 1)
 
-    @patch("compasso._base_client.NOTICE_SECONDS", 0.1)
+    @patch("compasso._base_client.PATIENCE_SECONDS", 0.1)
     def test_a_cancelled_block_waits_for_its_job_and_its_call(self) -> None:
         [n] = self.fill(None)
         begun: list[object] = []

@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { reportOf, untilErased, useTool } from '../../support/clients/operator.ts'
-import { startCluster } from '../../support/cluster/cluster.ts'
+import { reportOf, useTool } from '../../support/clients/operator.ts'
+import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { assertPeak } from './server-peak.ts'
 
 const MANY_QUEUES_MIB = 480
+/** The erasure waits for a running compaction, and then writes the whole backlog again. */
+const ERASURE_MS = 480_000
 const PATIENT = { deadlineMs: 120_000 }
 
 test('1.5 GB of backlog in 10,000 queues, with an erasure and a restart', async (t) => {
@@ -28,7 +30,8 @@ test('1.5 GB of backlog in 10,000 queues, with an erasure and a restart', async 
 
   // Every segment has lines of this channel.
   const { erasure } = (await useTool(cluster, 'erase', { kind: 'channel', channel: 'queue-0' })) as { erasure: number }
-  await untilErased(cluster, erasure)
+  const isComplete = async () => (await useTool(cluster, 'erasure', { erasure })).state === 'complete'
+  await waitFor(isComplete, 'the erasure to be complete', ERASURE_MS, 1000)
   assertPeak(t, cluster, 'after an erasure', MANY_QUEUES_MIB)
 
   cluster.kill('server-1')
