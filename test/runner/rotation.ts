@@ -1,7 +1,7 @@
 /** What one run of CI takes: the core, the shard in .ci/shard, and the tests of what has changed since the shard before. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { changedPaths, git } from './changed.ts'
+import { affected, changedPaths, git } from './changed.ts'
 import { ofFolders, sourceOf } from './folders.ts'
 import { BUDGETS, costOfAll, listedIn, type Table } from './shards.ts'
 
@@ -30,7 +30,9 @@ export function readRotation(root: string): Rotation {
 export function concerned(table: Table, paths: readonly string[]): string[] {
   const rotating = [...table].filter(([, { part }]) => typeof part === 'number')
   const names = rotating.sort(([, a], [, b]) => a.cost - b.cost).map(([name]) => name)
-  return [...new Set([...names.filter((name) => paths.includes(sourceOf(name))), ...ofFolders(names, paths)])]
+  const edited = names.filter((name) => paths.includes(sourceOf(name)))
+  const near = new Set([...affected(names, paths), ...ofFolders(names, paths)])
+  return [...new Set([...edited, ...names.filter((name) => near.has(name))])]
 }
 
 /** @returns the files of a run, and those that the change concerns but that exceed the run's budget */
