@@ -14,7 +14,19 @@ import { startCluster } from '../cluster/cluster.ts'
 const SOURCE = join(import.meta.dirname, '..', '..', '..', 'src')
 /** Every compilation removes the scripts, because they have no source (scripts/setup.mjs). */
 const BUNDLES = join(SOURCE, '..', 'bundles')
-const PROGRAMS = ['ref', 'broker', 'proxy', 'server', 'client', 'console', 'amqp', 'listener', 'cluster', 'cli']
+const PROGRAMS = [
+  'ref',
+  'broker',
+  'proxy',
+  'server',
+  'client',
+  'console',
+  'amqp',
+  'listener',
+  'cluster',
+  'testing',
+  'cli',
+]
 /** Packages that have binaries, or that few processes load. */
 const NOT_BUNDLED = ['zeromq', 'sodium-native', 'msgpackr', 'amqplib', 'prom-client']
 const MAIN = `import { runBundle } from '../../test/support/cluster/bundle.js'\nawait runBundle(import.meta.dirname)\n`
