@@ -5,7 +5,8 @@ const countKeys = (signal: AbortSignal): number => Reflect.ownKeys(signal).lengt
 
 /**
  * `AbortSignal.any` adds no listener to its sources, but a property. If a runtime hides that, the answer is yes.
- * Node 24.16 adds it only once the derived signal has a listener. Until then, each read of that signal reads its sources.
+ * Node 24.16 adds it only once the derived signal has a listener. Until then, each read of that signal reads its
+ * sources.
  */
 function mayHaveDependants(signal: AbortSignal): boolean {
   const probe = new AbortController().signal

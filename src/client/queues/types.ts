@@ -27,7 +27,8 @@ export type WorkOptions = {
   /** Whether the worker waits while its queue does not exist. By default, it ends with `not_found`. */
   waitForQueue?: boolean | undefined
   /**
-   * Whether a job is dead with `step_changed` if a replay gives one of its steps another payload. By default, the replay
+   * Whether a job is dead with `step_changed` if a replay gives one of its steps another payload. By default, the
+   * replay
    * gets the result of the stored step, and the worker logs a warning.
    */
   strictSteps?: boolean | undefined
@@ -93,7 +94,8 @@ export type Job<Payload = unknown> = {
   ) => void
   /**
    * Adds a job to another queue, and waits for its result. A later attempt that asks for a step of the same name gets
-   * the same job, so a finished step does not run again. Its queue must be the same; for its payload, see `strictSteps`.
+   * the same job, so a finished step does not run again. Its queue must be the same; for its payload, see
+   * `strictSteps`.
    * @throws {CallError} `job_dead`, `job_dropped`, or `expired` if the step's result is gone; unless the handler
    * catches these, the job is dead at once. After `step_changed` or `deadlock`, the attempt fails even if it catches
    * them.
