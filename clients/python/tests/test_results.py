@@ -4,9 +4,10 @@ import asyncio
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
+from unittest.mock import patch
 
 from gate import Gate
-from support import Case
+from support import LIMIT_SECONDS, Case
 from support_aio import cancel, until
 
 from compasso import CallError, aio
@@ -41,6 +42,8 @@ class Results(Case, unittest.IsolatedAsyncioTestCase):
         self.gate.unknown.add("queue:results")
         self.assertEqual(repr(await read()), repr(ends))
 
+    # On a busy machine, the last look at the job may take longer than its usual limit.
+    @patch("compasso._result.LAST_LOOK_SECONDS", LIMIT_SECONDS)
     async def test_a_deadline_or_a_cancellation_ends_only_its_own_wait(self) -> None:
         (n,) = self.fill(1)
         cancelled, *others = [asyncio.create_task(self.reader.result(self.name, n)) for _ in range(500)]
