@@ -17,6 +17,8 @@ const ROOTS = ['chain', 'fan', 'nested', 'unawaited', 'changing', 'cycle', 'long
 /** Longer than the time for which `close` waits for calls. */
 const LONG_MS = 6500
 const SETTLE_SECONDS = 150
+/** More jobs than a queue with small sizes keeps in memory. */
+const WIDE_STEPS = 60
 /** A clock that is ahead may end many leases of one job, whose back-off then begins by that clock. */
 const LONGEST_BACKOFF_MS = 75 * 60_000
 
@@ -61,6 +63,7 @@ async function handle(scene: Scene, client: Client, job: Job<Task>): Promise<Tas
   }
   if (kind === 'chain') for (const name of ['a', 'b', 'c']) await step(name, 'seats').then(() => work(50))
   else if (kind === 'fan') await Promise.all(Array.from({ length: 1 + (job.n % 50) }, (_, i) => step(`${i}`, 'seats')))
+  else if (kind === 'wide') await Promise.all(Array.from({ length: WIDE_STEPS }, (_, i) => step(`${i}`, 'seats')))
   else if (kind === 'nested') await Promise.all(['chain', 'unawaited'].map((one) => step(one, 'legs', { kind: one })))
   else if (kind === 'changing') await step('a', 'seats', { lease: job.lease })
   else if (kind === 'cycle') await step('out', 'legs', { kind: 'back' })
@@ -150,6 +153,19 @@ async function settle({ stage, ledger, revivals, waits }: Scene, client: Client)
   }
 }
 
+/** Drops a parent while some of its steps are only in the files. The operator's drops hardly ever meet that case. */
+async function dropWideParent(scene: Scene, client: Client): Promise<void> {
+  const { sizes, entries } = scene.stage.cluster.servers[0]!.state.queues
+  if (sizes.ready >= WIDE_STEPS || entries >= sizes.entries / 2 || scene.stage.isUpgrading) return
+  await client.queue('seats').set({ paused: true })
+  const { n } = await client.queue<Task>('trips').add({ kind: 'wide' })
+  await sleep(1000)
+  await client.call('queue.drop', { queue: 'trips', jobs: [n] })
+  await client.queue('seats').set({ paused: false })
+  await sleep(1000)
+  await settle(scene, client)
+}
+
 export const workflows: Program = async (stage) => {
   const { cluster, random } = stage
   const ledger = new WorkflowLedger(QUEUES, () => !stage.isUpgrading)
@@ -187,5 +203,5 @@ export const workflows: Program = async (stage) => {
     stage.native('operator', async (client) => {
       for (; stage.isBusy; await sleep(random.between(1, 2000))) await operate(scene, client)
     })
-  stage.epilogues.push(() => settle(scene, own))
+  stage.epilogues.push(() => settle(scene, own).then(() => dropWideParent(scene, own)))
 }

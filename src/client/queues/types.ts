@@ -28,8 +28,7 @@ export type WorkOptions = {
   waitForQueue?: boolean | undefined
   /**
    * Whether a job is dead with `step_changed` if a replay gives one of its steps another payload. By default, the
-   * replay
-   * gets the result of the stored step, and the worker logs a warning.
+   * replay gets the result of the stored step, and the worker logs a warning.
    */
   strictSteps?: boolean | undefined
 }
