@@ -12,7 +12,7 @@ export type Part = 'quick' | 'core' | number
 export type Table = ReadonlyMap<string, { part: Part; cost: number }>
 
 /** The most that the core, a shard, and both together with the tests of a change may cost. */
-export const BUDGETS = { core: 1100, shard: 900, run: 2400 }
+export const BUDGETS = { core: 1000, shard: 900, run: 2200 }
 
 const FILE = join(ROOT, 'test', 'shards.txt')
 const HEAD = '# The part, the cost in CPU seconds, and the file. CONTRIBUTING.md says how to change this table.\n'
