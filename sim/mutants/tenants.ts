@@ -19,4 +19,5 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
   mutant('Q57: the last timer stays packed', 'packing/policy', ' || unpackTimer(all, queue)', ''),
   mutant('Q59: a job that was dropped in the backlog is loaded', 'feed', '!isMarkedDropped(queue, message.n)', 'true'),
   mutant('Q60: packed dead jobs never expire', 'dead-expiry', 'dueBy(DEAD, time)', 'dueBy(DEAD, 0)'),
+  mutant('Q60: dead jobs expire by the wall clocks', 'dead-expiry', 'lastAsOldAs(state, ms)]', 'Infinity]'),
 ]

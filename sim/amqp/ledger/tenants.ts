@@ -1,4 +1,4 @@
-/** Q45 to Q49: follows the jobs of one queue, their names and their reports, by the lines of the log alone. */
+/** Q45 to Q49, Q60: follows the jobs of one queue, their names and their reports, by the lines of the log alone. */
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Line } from '../cluster/log.ts'
 import { fail } from './records.ts'
@@ -11,6 +11,8 @@ type Job = {
   isTouched: boolean
   isErased: boolean
   retriedAt?: number
+  /** The true time of its last take or reported failure, and the least `dead_keep_ms` since then. */
+  tried?: { at: number; keepMs: number }
   /** The beginnings of the errors of its deaths that are not reported yet. */
   owed: string[]
   /** While it is certainly ready: how many jobs of each key have been handed out before it. */
@@ -22,9 +24,11 @@ export class TenantLedger {
   /** The newest job of each name. */
   readonly named = new Map<unknown, Job>()
   readonly reported = new Set<unknown>()
+  /** The jobs that a program has asked to drop if they are dead. The servers drop any others. */
+  readonly treated = new Set<number>()
   readonly #loadsAll: boolean
   readonly #count: (what: string) => void
-  #settings = { attempts: 0, per_key: 0, dead_to: '' }
+  #settings = { attempts: 0, per_key: 0, dead_to: '', dead_keep_ms: 0 }
   #erasedAt = 0
 
   /** @param loadsAll whether the servers have all jobs in memory */
@@ -75,7 +79,10 @@ export class TenantLedger {
     const { jobs = [], released = [] } = line as { jobs?: number[]; released?: number[] }
     const jobOf = (n: unknown): Job => this.jobs.get(n as number)!
     if (op === 'set') this.#settings = { ...this.#settings, ...line }
+    const keepMs = this.#settings.dead_keep_ms || Number.POSITIVE_INFINITY
+    for (const n of [...leased, ...failed.map(({ n }) => n)]) jobOf(n).tried = { at: performance.now(), keepMs }
     for (const job of this.jobs.values()) {
+      if (job.tried !== undefined) job.tried.keepMs = Math.min(job.tried.keepMs, keepMs)
       if (job.state === 'leased' && stillLeased?.has(job.lease) === false) this.#fail(job, 'the lease ran out', false)
       if (op === 'purge' && job.state !== 'leased') job.state = 'closed'
       if (op === 'set' || job.state !== 'waiting' || job.isTouched || leased.includes(job.line.n)) job.passedBy = null
@@ -93,9 +100,11 @@ export class TenantLedger {
   }
 
   /** A job in its last lease may be dead, although no line says so. */
-  #checkDead({ line, state, attempt, retriedAt = 0 }: Job, { op, dead_since: since }: Line): void {
+  #checkDead({ line, state, attempt, retriedAt = 0, tried }: Job, { op, dead_since: since }: Line): void {
     const mayBeDead = state === 'dead' || (state === 'leased' && attempt >= this.#settings.attempts)
     if (!mayBeDead || retriedAt > Number(since)) fail('wrong', `a group's ${op} takes job ${line.n}, which has lived`)
+    const age = performance.now() - tried!.at
+    if (!this.treated.has(line.n) && age < tried!.keepMs) fail('lost', `job ${line.n} expires after ${age} ms`)
     this.#count('job of a group changed')
   }
 

@@ -66,10 +66,11 @@ const cancel: Act = async ({ random, cluster }, ledger, client) => {
 }
 
 /** Sometimes a colleague retries a job of the group first. */
-const treatGroup: Act = async ({ random }, _, client) => {
+const treatGroup: Act = async ({ random }, ledger, client) => {
   const { groups, dead_since } = await client.call('queue:dead', { queue })
   if (groups.length === 0 || random.chance(0.6)) return
   const { jobs } = random.pick(groups)
+  for (const n of jobs) ledger.treated.add(n)
   if (random.chance(0.5)) void client.call('queue.retry', { queue, jobs: [jobs[0]!] }).catch(unlessRefused)
   if (random.chance(0.5)) await sleep(500)
   return client.call(random.pick(['queue.retry', 'queue.drop'] as const), { queue, jobs, dead_since })
@@ -118,7 +119,8 @@ async function settle(stage: Stage, ledger: TenantLedger, client: Client, worker
   const unreported = (): number[] =>
     ledger.where((job) => job.state === 'leased' || (job.owed.length > 0 && !job.isErased))
   await waitForNone(unreported, 'is never reported')
-  await client.call('queue.set', { queue, dead_keep_ms: 1000 })
+  await client.call('queue.set', { queue, dead_keep_ms: stage.random.pick([1000, 10_000]) })
+  if (stage.ledger.cases.has('clock is wrong')) skipAhead(stage, 60_000)
   await waitForNone(() => ledger.where(({ state }) => state === 'dead'), 'never expires')
 }
 

@@ -1,5 +1,6 @@
-/** Drops the dead jobs that have outlived `dead_keep_ms`. services/queues/dead-expiry.ts says which they are. */
-import { deadBy, timeOfMajority } from '../../services/queues/dead-expiry.ts'
+/** Counts time while there are dead jobs that may expire, and drops those that have outlived `dead_keep_ms` (Q60). */
+import { lastCountOf } from '../../services/queues/ages.ts'
+import { deadInLeases, expiredIn } from '../../services/queues/dead-expiry.ts'
 import { changedAt, drop } from '../../services/queues/manage.ts'
 import { readClock } from '../../services/queues/schedules/fire.ts'
 import type { Job, Queue } from '../../services/queues/types.ts'
@@ -9,9 +10,12 @@ import type { QueueHost } from './loader.ts'
 
 const TICK_MS = 500
 /** A queue is visited so many times within its `dead_keep_ms`, and at least once in the longest pause. */
-const [VISITS, LONGEST_PAUSE_MS] = [20, 600_000]
+const [VISITS, LONGEST_PAUSE_MS] = [20, 3_600_000]
+/** A stop of all servers loses the time since the last count. So after a start, the pauses begin short and double. */
+const FIRST_PAUSE_MS = 60_000
 
 export type DeadExpiryOptions = QueueHost & {
+  rank: number
   ranks(): readonly number[]
   now(): number
   logger: ServerContext['logger']
@@ -23,9 +27,13 @@ export type DeadExpiry = {
   stop(): void
 }
 
-export function watchDeadExpiry({ state, ranks, now, canWrite, ask, onError, logger }: DeadExpiryOptions): DeadExpiry {
+export function watchDeadExpiry(options: DeadExpiryOptions): DeadExpiry {
+  const { state, rank, ranks, now, canWrite, ask, onError, logger } = options
   /** The queues that may have dead jobs, and when each was last visited. */
   const visitedAt = new Map<Queue, number>()
+  const startedAt = performance.now()
+  /** The last count, and when this server has seen it. */
+  let seen = { n: 0, at: startedAt }
   let timer: NodeJS.Timeout | undefined
   let isRunning = false
 
@@ -34,21 +42,29 @@ export function watchDeadExpiry({ state, ranks, now, canWrite, ask, onError, log
     queue.dead + queue.leased > 0 &&
     state.queues.byName.get(queue.name) === queue
 
-  const expiredAt = (queue: Queue, time: number): Job[] =>
-    isWatched(queue) ? deadBy(queue, time - queue.settings.dead_keep_ms!, now()) : []
+  const pauseOf = ({ settings }: Queue): number =>
+    Math.min(settings.dead_keep_ms! / VISITS, LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, seen.at - startedAt))
 
-  /** A reading from before a job's death may come from a clock that has been corrected since. */
-  const confirmedIn = (queue: Queue): Job[] => {
-    const timeAfter = (position: number): number => timeOfMajority(state.queues, ranks(), position)
-    const jobs = expiredAt(queue, Math.min(now(), timeAfter(0)))
-    const diedAt = ({ due, lease }: Job): number => queue.leases.get(lease)?.until ?? due
-    return jobs.filter((job) => diedAt(job) + queue.settings.dead_keep_ms! <= timeAfter(changedAt(queue, job)))
+  const sinceLastCount = (): number => {
+    const n = lastCountOf(state.queues.ages)
+    if (n !== seen.n) seen = { n, at: performance.now() }
+    return Math.floor(performance.now() - seen.at)
+  }
+
+  /** Each server leaves the count to those with lower ranks for a moment. */
+  const countIfDue = async (): Promise<void> => {
+    const elapsed = sinceLastCount()
+    const waited = elapsed - 2 * TICK_MS * ranks().filter((other) => other < rank).length
+    const hasDead = (queue: Queue): boolean => queue.dead > 0 || deadInLeases(queue, now(), now()).length > 0
+    const due = [...visitedAt.keys()].find((queue) => isWatched(queue) && waited >= pauseOf(queue) && hasDead(queue))
+    if (due === undefined) return
+    await ask(readClock.name, { channel: due.channel.name, since: seen.n, elapsed })
+    sinceLastCount()
   }
 
   const visit = async (queue: Queue): Promise<void> => {
-    if (expiredAt(queue, now()).length === 0) return
-    await ask(readClock.name, { channel: queue.channel.name })
-    for (let jobs = confirmedIn(queue); jobs.length > 0 && timer !== undefined; jobs = confirmedIn(queue)) {
+    const expired = (): Job[] => (isWatched(queue) && timer !== undefined ? expiredIn(state, queue, now()) : [])
+    for (let jobs = expired(); jobs.length > 0; jobs = expired()) {
       const since = Math.max(...jobs.map((job) => changedAt(queue, job)))
       await ask(drop.name, { queue: queue.name, jobs: jobs.map(({ n }) => n), dead_since: since })
       logger.info({ queue: queue.name, jobs: jobs.length }, 'dropped dead jobs that have outlived dead_keep_ms')
@@ -62,9 +78,10 @@ export function watchDeadExpiry({ state, ranks, now, canWrite, ask, onError, log
   const tick = async (): Promise<void> => {
     if (isRunning || !canWrite()) return
     isRunning = true
+    await countIfDue().catch((error: Error) => error instanceof Refused || onError(error))
     for (const [queue, at] of visitedAt) {
       if (!isWatched(queue)) visitedAt.delete(queue)
-      else if (performance.now() - at >= Math.min(queue.settings.dead_keep_ms! / VISITS, LONGEST_PAUSE_MS)) {
+      else if (performance.now() - at >= pauseOf(queue)) {
         visitedAt.set(queue, performance.now())
         await visit(queue).catch((error: Error) => {
           if (!(error instanceof Refused)) return onError(error)
@@ -80,7 +97,9 @@ export function watchDeadExpiry({ state, ranks, now, canWrite, ask, onError, log
     look(queues) {
       for (const queue of queues)
         if (isWatched(queue) && !visitedAt.has(queue)) visitedAt.set(queue, Number.NEGATIVE_INFINITY)
-      if (visitedAt.size > 0) timer ??= setInterval(tick, TICK_MS).unref()
+      if (visitedAt.size === 0) return
+      sinceLastCount()
+      timer ??= setInterval(tick, TICK_MS).unref()
     },
     stop,
   }

@@ -1,25 +1,34 @@
-/**
- * Q60: which dead jobs have outlived `dead_keep_ms`. As for a schedule, servers order readings of their clocks, and the
- * time that a majority has read decides. The jobs then go by an ordinary `queue.drop`.
- */
+/** Q60: which dead jobs have outlived `dead_keep_ms`. They go by an ordinary `queue.drop`. */
 import { LIMITS } from '../../protocol/limits.ts'
 import { heldBy } from './jobs.ts'
-import { DEAD, type Job, type Queue, type Queues } from './types.ts'
+import { changedAt } from './manage.ts'
+import { DEAD, type Job, type Queue, type QueueState } from './types.ts'
 import { isDead } from './view.ts'
 
-/** As many of the jobs that had died by a time as one `queue.drop` takes. */
-export function deadBy(queue: Queue, time: number, now: number): Job[] {
-  const { jobs: open, deadlines } = queue
-  const hasAnyInMemory = queue.dead > (open.packed?.count(DEAD) ?? 0)
-  const jobs = hasAnyInMemory ? open.inMemory().filter(({ place, due }) => place === DEAD && due <= time) : []
-  // Without workers, no event ends the lease of a last attempt.
-  deadlines.upTo(time, (lease) => jobs.push(...heldBy(lease).filter((job) => isDead(queue, job, now))))
-  for (const job of open.packed?.dueBy(DEAD, time) ?? []) if (jobs.push(job) >= LIMITS.leaseJobs) break
-  return jobs.slice(0, LIMITS.leaseJobs)
+/** The last position that is certainly so old. Retention's calendar may reach further back than the queues' ages. */
+const lastAsOldAs = ({ queues, storage }: QueueState, ms: number): number =>
+  Math.max(
+    queues.ages.findLast(([, age]) => age >= ms)?.[0] ?? 0,
+    storage.calendar.findLast(([, , age = 0]) => age >= ms)?.[0] ?? 0,
+  )
+
+/** Without workers, no event ends the lease of a last attempt. @param time the latest end of such a lease */
+export function deadInLeases(queue: Queue, time: number, now: number): Job[] {
+  const jobs: Job[] = []
+  queue.deadlines.upTo(time, (lease) => jobs.push(...heldBy(lease).filter((job) => isDead(queue, job, now))))
+  return jobs
 }
 
-/** @returns 0 unless a majority has read its clocks after this position */
-export function timeOfMajority({ schedules }: Queues, ranks: readonly number[], after: number): number {
-  const readings = ranks.flatMap((rank) => schedules.readings.get(rank) ?? []).filter(({ n }) => n > after)
-  return readings.map(({ time }) => time).sort((a, b) => b - a)[ranks.length >> 1] ?? 0
+/** As many as one `queue.drop` takes. Both the date of a job's death and its last event must be old enough. */
+export function expiredIn(state: QueueState, queue: Queue, now: number): Job[] {
+  const [{ dead_keep_ms: ms }, { packed }] = [queue.settings, queue.jobs]
+  if (ms === undefined) return []
+  const [time, last] = [now - ms, lastAsOldAs(state, ms)]
+  const isOld = (job: Job): boolean => changedAt(queue, job) <= last
+  const inMemory = queue.dead > (packed?.count(DEAD) ?? 0) ? queue.jobs.inMemory() : []
+  const dead = inMemory.filter(({ place, due }) => place === DEAD && due <= time)
+  const jobs = [...dead, ...deadInLeases(queue, time, now)].filter(isOld)
+  for (const job of packed?.dueBy(DEAD, time) ?? [])
+    if (job.n > last || (isOld(job) && jobs.push(job) >= LIMITS.leaseJobs)) break
+  return jobs.slice(0, LIMITS.leaseJobs)
 }

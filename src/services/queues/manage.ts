@@ -119,6 +119,13 @@ export function applyRetry(event: QueueEvent, queue: Queue, all: Queues, level: 
   return null
 }
 
+/** Q60: the ages end with the last dead job that may expire. An overdue lease may have one. */
+function forgetUnusedAges(all: Queues, now: number): void {
+  const needsAges = ({ settings, dead, deadlines }: Queue): boolean =>
+    settings.dead_keep_ms !== undefined && (dead > 0 || (deadlines.first?.until ?? Infinity) <= now)
+  if (all.ages.length > 0 && ![...all.byName.values()].some(needsAges)) all.ages = []
+}
+
 export function applyDrop(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
   const named = jobsOf(event, queue, level)
   if (named === null) return 'not_found'
@@ -127,6 +134,7 @@ export function applyDrop(event: QueueEvent, queue: Queue, all: Queues, level: n
   for (const n of backlog) markDropped(queue, n)
   for (const job of jobs) closeJob(all, queue, job, event.now)
   queue.dropped += jobs.length + backlog.length
+  if (queue.dead === 0 && queue.settings.dead_keep_ms !== undefined) forgetUnusedAges(all, event.now)
   return null
 }
 

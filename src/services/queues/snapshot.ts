@@ -58,6 +58,7 @@ type Head = {
   schedules?: StoredSchedules | undefined
   workflows?: StoredWorkflows | undefined
   uploads?: StoredUploads | undefined
+  ages?: Queues['ages']
 }
 
 const JOB_NUMBERS = MESSAGE_NUMBERS + 5
@@ -71,6 +72,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     channels: new Map(),
     entries: 0,
     packed: 0,
+    ages: [],
     workflows: createWorkflows(),
     schedules: createSchedules(),
     dedupe: null,
@@ -91,7 +93,10 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
   return Object.defineProperty(all, 'toJSON', { value: toJSON })
 }
 
-function headOf({ sizes, channels, byName, schedules, uploads }: Queues, workflows: StoredWorkflows | undefined): Head {
+function headOf(
+  { sizes, channels, byName, schedules, uploads, ages }: Queues,
+  workflows: StoredWorkflows | undefined,
+): Head {
   return {
     sizes,
     channels: [...channels.values()]
@@ -120,6 +125,7 @@ function headOf({ sizes, channels, byName, schedules, uploads }: Queues, workflo
     schedules: storeSchedules(schedules),
     workflows,
     uploads: storeUploads(uploads),
+    ...(ages.length > 0 && { ages }),
   }
 }
 
@@ -206,6 +212,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     return copy
   }
   const all = createQueues(head.sizes)
+  all.ages = head.ages ?? []
   all.uploads = restoreUploads(head.uploads)
   if (head.schedules !== undefined) all.schedules = restoreSchedules(head.schedules)
   const channels = new Map(

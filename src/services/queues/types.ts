@@ -4,6 +4,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import type { Large } from '../../protocol/large.ts'
 import type { StorageState } from '../../protocol/storage.ts'
 import type { SpeltNames } from '../look-alikes.ts'
+import type { Ages } from './ages.ts'
 import type { Dedupe } from './dedupe.ts'
 import type { Heap } from './heap.ts'
 import type { Job } from './job.ts'
@@ -222,6 +223,8 @@ export type Queues = {
   entries: number
   /** @internal */
   packed: number
+  /** @internal */
+  ages: Ages
   workflows: Workflows
   /** @internal */
   schedules: Schedules

@@ -1,8 +1,13 @@
 /** What an operator sees of a real cluster: `/metrics`, `/logs`, `/past` and `compasso top`. */
 import assert from 'node:assert/strict'
+import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import amqplib from 'amqplib'
 import { type Client, connect } from '../../../src/client/client.ts'
+import { showChecked } from '../../../src/platform/disk/checked-json.ts'
+import { readSpace } from '../../../src/platform/disk/space.ts'
 import { METRICS } from '../../../src/platform/metrics/catalogue.ts'
 import type { Past } from '../../../src/protocol/console/past.ts'
 import type { LogLine, Summary } from '../../../src/protocol/console/summary.ts'
@@ -14,8 +19,18 @@ const PATIENT = { deadlineMs: 60_000 }
 let cluster: Cluster
 let client: Client
 
+/** A data folder whose first server has seen its disk fill for a week, at a rate that leaves three days. */
+async function fillingFolder() {
+  const dataDir = mkdtempSync(join(tmpdir(), 'compasso-e2e-'))
+  const [{ free }, hour] = [await readSpace(dataDir), Math.floor(Date.now() / 3_600_000)]
+  const samples = Array.from({ length: 168 }, (_, i) => [hour - 168 + i, Math.round(free * (1 + (168 - i) / 72))])
+  mkdirSync(join(dataDir, 'server-1/private'), { recursive: true })
+  writeFileSync(join(dataDir, 'server-1/private/disk-history.json'), showChecked({ format: 1, samples }))
+  return dataDir
+}
+
 before(async () => {
-  cluster = await startCluster({ bots: 1, env: { AMQP_PORT: '5672' } })
+  cluster = await startCluster({ bots: 1, dataDir: await fillingFolder(), env: { AMQP_PORT: '5672' } })
   await cluster.ready
   client = connect({ broker: cluster.config.brokerUrls })
 })
@@ -60,8 +75,7 @@ test('every process serves its metrics, and the console serves every metric of t
   channel.publish('amq.topic', 'unroutable', Buffer.alloc(0))
   await channel.waitForConfirms()
   await amqp.close()
-  // A forecast takes hours of growth.
-  for (const name of Object.keys(METRICS).filter((one) => one !== 'disk_full_in_seconds'))
+  for (const name of Object.keys(METRICS))
     await counted(new RegExp(`^compasso_${name}(_count)?\\{`), Number.NEGATIVE_INFINITY)
   await client.call('queue.delete', { queue: 'limited' })
 })
@@ -149,6 +163,12 @@ test('invalid parameters are refused with the allowed values', async () => {
   }
   await waitFor(async () => (await get('/past?position=99999999')).status === 404, 'a position to be unknown')
   assert.equal((await top('--url', 'nonsense')).code, 2)
+})
+
+test('the log and doctor say days ahead when a disk will be full', async () => {
+  await waitFor(() => /the disk will be full in about \d+ days/.test(cluster.log()), 'the warning')
+  const { out } = await compasso(['doctor'], { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir })
+  assert.match(out, /the disk of server 1 will be full in about \d+ days/)
 })
 
 test('top fits 80 × 24, names a paused server, and reports a missing cluster', async () => {

@@ -1,5 +1,6 @@
 /** A state with rows in every table, for the digests of the rules and the fixture of level 17. */
 import { LEVELS } from '../../../src/protocol/levels.ts'
+import { lastCountOf } from '../../../src/services/queues/ages.ts'
 import { createBench } from './harness.ts'
 
 /** Queue `q` has three delayed jobs in its `backlog`. The first is dropped, and the second is retried. */
@@ -21,5 +22,7 @@ export function createPackedBench(level: number = LEVELS.ageing) {
   const backlog = add('q', 3, () => ({ delay_ms: 1000 }))
   for (const [i, op] of ['drop', 'retry'].entries())
     apply('queues', { op, queue: 'q', now, jobs: [backlog[i]], backlog: [backlog[i]] })
+  for (const elapsed of [0, 500])
+    call('(read clock)', { channel: 'q', since: lastCountOf(bench.state.queues.ages), elapsed })
   return { bench, backlog }
 }

@@ -12,6 +12,7 @@ import { Payload } from '../../../protocol/payload/payload.ts'
 import { isCount } from '../../../protocol/replica.ts'
 import { orderedService } from '../../define.ts'
 import { PUBLICATIONS } from '../../publication.ts'
+import { lastCountOf, withCount } from '../ages.ts'
 import { enqueue } from '../enqueue.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { holderOfName } from '../names.ts'
@@ -52,17 +53,20 @@ export function majorityFor(
   return { time: latestFirst[majority - 1]!, first }
 }
 
-/** The line names a channel so that it expires with that. */
+/** The line names a channel so that it expires with that. `since` and `elapsed` count time for dead jobs (Q60). */
 export const readClock = orderedService({
   name: '(read clock)',
   summary: "Says what this server's clock shows, for a schedule that is due or ahead.",
   since: LEVELS.fullJobs,
-  schema: z.object({ channel: z.string() }),
+  schema: z.object({ channel: z.string(), since: z.int().optional(), elapsed: z.int().optional() }),
   log: QUEUES_LOG,
-  prepare: ({ channel }, _: QueueState, { now }) => ({ body: { op: 'clock', now, channel } }),
+  prepare: (request, _: QueueState, { now }) => ({ body: { op: 'clock', now, ...request } }),
 })
 
-export function applyClock({ n, rank, now }: QueueEvent, { queues }: QueueState): null {
+export function applyClock({ n, rank, now, body }: QueueEvent, { queues, level }: QueueState): null {
+  // Of several servers that have measured the same time, only the first counts.
+  if (level >= LEVELS.ageing && body.since === lastCountOf(queues.ages) && isCount(body.elapsed))
+    queues.ages = withCount(queues.ages, n, body.elapsed)
   queues.schedules.readings.set(rank, { n, time: now })
   return null
 }
