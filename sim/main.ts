@@ -5,6 +5,8 @@
  * channels, `--large` values in pieces, and `--first` stops at the first failure.
  * `--rage MS` says how long the faults last.
  *
+ * `--careless` lets an operator make mistakes (careless/operator.ts); it is short for `--profile careless`.
+ *
  * `--amqp` runs the listener and the library instead (amqp/run.ts). `--profile P` then names its programs, as in
  * `delays+topology`.
  *
@@ -28,13 +30,14 @@ import { SHIVIZ_PARSER } from './trace.ts'
 import { FAULT_KINDS } from './weather/faults.ts'
 import { KEY_CASES } from './weather/keys.ts'
 import { VERSION_CASES } from './weather/versions.ts'
-import { drawWeather, isProfile, PROFILE_NAMES } from './weather/weather.ts'
+import { CARELESS_PROFILE, drawWeather, isProfile, PROFILE_NAMES } from './weather/weather.ts'
 import { reportYear } from './year/run.ts'
 
 const USAGE =
-  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--amqp] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--large] [--rage MS] [--first] | --seed S [--amqp] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--large] [--rage MS] [--trace FILE] | --year [--profile P] [--jobs J] [--verbose]'
+  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--amqp] [--careless] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--large] [--rage MS] [--first] | --seed S [--amqp] [--careless] [--profile P] [--queues] [--cuts] [--mixed] [--priorities] [--terms] [--large] [--rage MS] [--trace FILE] | --year [--profile P] [--jobs J] [--verbose]'
 /** After this many seeds, every kind of fault must have happened. */
 const ENOUGH_SEEDS = 1000
+const CARELESS_FLAGS = ['careless', 'seeds', 'from', 'hours', 'jobs', 'first', 'seed', 'trace']
 const TRACE_LINES = 80
 const HOUR_MS = 3_600_000
 
@@ -51,6 +54,7 @@ async function main(): Promise<number> {
       rage: text,
       trace: text,
       amqp: { type: 'boolean' },
+      careless: { type: 'boolean' },
       year: { type: 'boolean' },
       verbose: { type: 'boolean' },
       queues: { type: 'boolean' },
@@ -75,6 +79,11 @@ async function main(): Promise<number> {
   }
   if (values.verbose) throw new Error('--verbose needs --year')
   const { queues, cuts, mixed, priorities, terms, large } = values
+  if (values.careless) {
+    const other = Object.keys(values).find((name) => !CARELESS_FLAGS.includes(name))
+    if (other !== undefined) throw new Error(`--careless cannot be combined with --${other}`)
+    values.profile = CARELESS_PROFILE
+  }
   const named = values.amqp && !isAmqp(values.profile) ? `amqp ${values.profile ?? ''}`.trim() : values.profile
   const profile = isAmqp(named) && mixed ? `${named}, mixed` : named
   if (isAmqp(profile) && (queues || cuts || priorities || terms || large))

@@ -27,7 +27,7 @@ import { createViews } from './views.ts'
 /** The core's memory is checked once in this many steps. */
 const LOOK_EVERY = 32
 
-export function createCheck(note: (text: string) => void): Check {
+export function createCheck(note: (text: string) => void, failures: string[] = []): Check {
   const truth = new Map<string, SimFile>()
   const lines = new Map<number, ParsedLine>()
   /** Where each line is in its file of `truth`. */
@@ -36,7 +36,6 @@ export function createCheck(note: (text: string) => void): Check {
   /** The positions of each origin's events, by seq − 1. */
   const positions = new Map<Origin, number[]>()
   const asked = new Set<string>()
-  const failures: string[] = []
   /** How long files were when a process was killed, per rank and log. */
   const lengths = new Map<string, number>()
   const clocks = new Map<string, number>()
@@ -130,7 +129,7 @@ export function createCheck(note: (text: string) => void): Check {
       if (clock < (clocks.get(instance) ?? 0)) fail(`server ${rank}: its Lamport clock went back to ${clock}`)
       clocks.set(instance, clock)
       if (replica.position > 0) identity = replica.cluster
-      const broken = quorums.stepped(replica) ?? views.stepped(replica, effects) ?? seals.stepped(replica)
+      const broken = quorums.stepped(replica) ?? views.stepped(rank, replica, effects) ?? seals.stepped(replica)
       if (broken !== null) fail(broken)
       const taken =
         notFrozen(replica) ?? notDurable(replica, effects) ?? takenBack(replica, effects) ?? levels.stepped(replica)

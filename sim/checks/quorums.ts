@@ -68,8 +68,8 @@ export function onTooFewDisks(servers: readonly SimServer[], r: Replica, seq: nu
   const { known, installed, own, change } = r
   // If a view change began in this step, the event became durable in the view before.
   if (known === null || installed === null || own === null || change?.startedAt === r.now) return null
-  const holders = known.members.filter(({ rank, instance }) => {
-    const other = servers.find((server) => server.rank === rank)?.replica
+  const holders = known.members.filter(({ instance }) => {
+    const other = servers.find((server) => server.replica?.instance === instance)?.replica
     // The disk of a dead server is not examined.
     if (other?.instance !== instance) return true
     if (!other.known?.members.some(({ origin }) => origin === own.origin)) return isKept(other, own.origin, seq)

@@ -16,7 +16,7 @@ import {
 /** Each method returns what is wrong, or null. */
 export type Views = {
   /** A server has taken a step with these effects. */
-  stepped(replica: Replica, effects: readonly Effect[]): string | null
+  stepped(rank: number, replica: Replica, effects: readonly Effect[]): string | null
   /** The disk of this rank was lost, damaged or set back. */
   spoiled(rank: number): void
 }
@@ -77,7 +77,7 @@ export function createViews(orderedOf: (origin: Origin, position: number) => num
   }
   return {
     spoiled: (rank) => void flushed.delete(rank),
-    stepped({ rank, instance, known: newest, installed, active, flush }, effects) {
+    stepped(rank, { instance, known: newest, installed, active, flush }, effects) {
       if ((newest?.number ?? 0) < (flushed.get(rank) ?? 0))
         return `V1: server ${rank} has forgotten view ${flushed.get(rank)}, in which it had flushed`
       if (flush !== null) flushed.set(rank, flush.view.number)

@@ -1,16 +1,14 @@
 /** Runs one seed: a whole cluster with its faults, then a calm period in which it must become whole. */
 
 import type { Recording } from '../../src/protocol/console/recording.ts'
-import { FIRST_OFFER } from '../../src/protocol/levels.ts'
-import type { Rank } from '../../src/protocol/replica.ts'
-import { createCheck } from '../checks/check.ts'
+import { makeMistakes } from '../careless/operator.ts'
 import { countCopies } from '../checks/copies.ts'
 import { checkNoDuel, newestView } from '../checks/duels.ts'
 import { checkOperations } from '../checks/operations.ts'
 import { Violation } from '../checks/violation.ts'
 import { checkWhole, describe, isWhole } from '../checks/whole.ts'
 import { startCuts } from '../cuts/cuts.ts'
-import { type QueueRun, startQueues } from '../queues/queues.ts'
+import { startQueues } from '../queues/queues.ts'
 import { createRandom } from '../random.ts'
 import { createRecorder } from '../recorder.ts'
 import { createSchedule } from '../schedule.ts'
@@ -27,17 +25,11 @@ import { scale } from '../weather/scale.ts'
 import { issueStale } from '../weather/stale-issuer.ts'
 import { starve } from '../weather/starved.ts'
 import { isUpgraded, mixVersions } from '../weather/versions.ts'
-import { drawWeather, nameOf, RESTORES_PROFILE, type Weather } from '../weather/weather.ts'
-import { countFault, createWorld, note, type World } from '../world.ts'
-import { createBroker } from './broker.ts'
-import { createClients } from './clients.ts'
-import { createDisk } from './disk.ts'
-import { carryOut } from './effects.ts'
-import { createProxy } from './proxy.ts'
-import { createRef } from './ref.ts'
-import { feed, NEWEST, startServer } from './server.ts'
-import { CLOCKS_PROFILE, createTimes } from './timekeeping.ts'
-import type { Cluster, SimServer } from './types.ts'
+import { CARELESS_PROFILE, drawWeather, nameOf, RESTORES_PROFILE, type Weather } from '../weather/weather.ts'
+import { countFault, createWorld } from '../world.ts'
+import { createCluster, type Whole } from './create.ts'
+import { startServer } from './server.ts'
+import { CLOCKS_PROFILE } from './timekeeping.ts'
 
 /** The cluster must become whole within this many virtual ms of calm, and stay whole for REST_MS. */
 const CALM_MS = 60_000
@@ -123,72 +115,6 @@ export function runSeed(seed: number, options: RunOptions = {}): Outcome {
   }
 }
 
-export type Whole = Cluster & { clients: ReturnType<typeof createClients>; queues: QueueRun | null }
-
-function createCluster(world: World, seed: number): Whole {
-  const { weather } = world
-  const count = weather.scaling > 0 ? weather.servers + 2 : weather.servers
-  const get = (): Whole => cluster
-  const clients = createClients(get)
-  const cluster: Whole = {
-    world,
-    clients,
-    queues: null,
-    cuts: null,
-    servers: Array.from({ length: count }, (_, i) => createServer(world, (i + 1) as Rank, i < weather.servers)),
-    // A run ends at its first failure, so that the last lines of the trace show what led there.
-    check: createCheck((text) => {
-      note(world, 'check', text)
-      world.schedule.stop()
-    }),
-    ref: createRef(world, weather.servers, get),
-    broker: createBroker(world, get, (identity, body) => {
-      const recordArrival = world.recorder?.sent('broker', identity, undefined)
-      world.schedule.after(world.random.between(1, world.weather.delay), () => {
-        recordArrival?.()
-        if (!cluster.queues?.receive(identity, body) && !cluster.cuts?.receive(identity, body))
-          clients.receive(identity, body)
-      })
-    }),
-    proxy: createProxy(world),
-    times: createTimes(world, seed, get),
-    feed: (server, input) => feed(cluster, server, input),
-    carryOut: (server, effect) => carryOut(cluster, server, effect),
-  }
-  return cluster
-}
-
-function createServer({ random, weather }: World, rank: Rank, wanted: boolean): SimServer {
-  const rate = 1 + (random.next() * 2 - 1) * weather.drift
-  const offset = random.between(-weather.jump, weather.jump)
-  return {
-    name: `s${rank}`,
-    rank,
-    version: weather.mixed ? FIRST_OFFER : NEWEST,
-    disk: createDisk(),
-    backup: null,
-    life: 0,
-    replica: null,
-    deputy: null,
-    repairing: false,
-    wanted,
-    pausedUntil: 0,
-    fullUntil: 0,
-    fullness: 'exhausted',
-    inbox: [],
-    readRaw: null,
-    replies: null,
-    scheduler: null,
-    unanswered: 0,
-    late: null,
-    fuse: null,
-    rate,
-    offset,
-    suspect: true,
-    spoiled: null,
-  }
-}
-
 /** @returns after how many virtual ms of calm the cluster was whole; -1 if it never was */
 function play(cluster: Whole, seed: number): number {
   const { world, check, clients, servers } = cluster
@@ -219,6 +145,7 @@ function play(cluster: Whole, seed: number): number {
   planRot(cluster, seed)
   if (weather.mixed) mixVersions(cluster)
   const troubles = unleash(cluster)
+  if (weather.profile === CARELESS_PROFILE) weather.rage = makeMistakes(cluster)
   if (!survivesUntil(weather.rage)) return -1
   calm(cluster)
   const viewAtCalm = newestView(cluster)

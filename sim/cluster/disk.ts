@@ -2,6 +2,7 @@
 import { makeGroup, readSegment } from '../../src/core/records/journal.ts'
 import type { Checkpoint } from '../../src/core/types.ts'
 import { LEVELS } from '../../src/protocol/levels.ts'
+import type { Marks } from '../../src/protocol/replica.ts'
 import type { Random } from '../random.ts'
 import { append, checksum, cloneFile, contents, createFile, damage, losePower, type SimFile, sync } from './file.ts'
 
@@ -38,6 +39,8 @@ export type Disk = {
   isUnclean: boolean
   /** The level of rules in the marker. */
   pledged: number
+  /** marks.json; null on a disk that is too slow to store it. */
+  marks: Marks | null
   /** For the checks: the compaction with which its server has last reported this disk as clean. */
   cleanAt: number
 }
@@ -56,6 +59,7 @@ export function createDisk(): Disk {
     aside: [],
     isUnclean: false,
     pledged: LEVELS.first,
+    marks: {},
     cleanAt: 0,
   }
   rotate(disk, [])

@@ -5,12 +5,13 @@
 
 import { pauseOf, type RefEffect, type RefInput, refStep } from '../../src/core/ref/ref.ts'
 import { createRefState } from '../../src/core/ref/state.ts'
+import { isOfOtherCluster } from '../../src/core/ref/trust.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { type Instance, NO_CLUSTER, sameView, type View } from '../../src/protocol/replica.ts'
 import { Slack } from '../../src/protocol/slack.ts'
 import { setTimer } from '../weather/cpu.ts'
 import { carry } from '../weather/network.ts'
-import { RESTORES_PROFILE } from '../weather/weather.ts'
+import { CARELESS_PROFILE, RESTORES_PROFILE } from '../weather/weather.ts'
 import { countFault, note, type World } from '../world.ts'
 import { closeConnections } from './deputy.ts'
 import { feed } from './server.ts'
@@ -73,15 +74,20 @@ export function createRef(world: World, configured: number, cluster: () => Clust
     pausedUntil: 0,
     doomed: false,
     isGone: false,
+    configured,
     heartbeat(beat, answer) {
       const input: RefInput = { type: 'heartbeat', ...beat, name: `server-${beat.report.rank}` }
-      take({ input, answer: (data) => answer(data.view as View | null) })
+      take({ input, answer })
     },
-    askRank({ rank }, of) {
+    askRank({ rank, beside }, of) {
       const name = `server-${rank}`
-      const disks = of === NO_CLUSTER ? [] : [{ rank, cluster: of, name }]
+      const disks = of === NO_CLUSTER ? beside : [{ rank, cluster: of, name }]
       const input: RefInput = { type: 'rank', name, exclude: [], disks }
-      const answer = ({ rank: given }: Data): void => {
+      const lease = ref.state?.leases.get(name)
+      const answer = (data: Data): void => {
+        const given = data.rank
+        if (isOfOtherCluster(of, data) && (ref.state?.leases.get(name) ?? lease) !== lease)
+          cluster().check.fail(`J1: ref reserves rank ${given} for a stranger`)
         if (given !== rank) cluster().check.fail(`ref gives rank ${given} to ${name}`)
       }
       take({ input, answer })
@@ -93,8 +99,8 @@ export function createRef(world: World, configured: number, cluster: () => Clust
     },
     start() {
       if (ref.state !== null || ref.isGone) return
-      ref.state = createRefState(structuredClone(ref.persisted), configured, schedule.now)
-      ref.state.isAllNew = world.weather.profile !== RESTORES_PROFILE
+      ref.state = createRefState(structuredClone(ref.persisted), ref.configured, schedule.now)
+      ref.state.isAllNew = ![RESTORES_PROFILE, CARELESS_PROFILE].includes(world.weather.profile)
       const mine = ++life
       const slack = new Slack()
       const again = (): void => {

@@ -69,8 +69,8 @@ function run(cluster: Cluster, server: SimServer): void {
   if (damaged !== null) note(world, server.name, `${damaged} is damaged: data that cannot be trusted is set aside`)
   cluster.check.recovered(server.rank, server.spoiled, damaged)
   server.spoiled = null
-  cluster.check.restarted(server.rank, server.disk, server.suspect)
-  const instance = `i${server.rank}-${world.random.text()}` as Instance
+  cluster.check.restarted(server.host, server.disk, server.suspect)
+  const instance = `i${server.host}-${world.random.text()}` as Instance
   server.replica = createReplica(server.rank, instance, app, restored, world.weather.options)
   server.readRaw = world.weather.batches ? createRawReader(app) : null
   server.replies = world.weather.queues === null ? null : createQueueReplies(cluster, server)
@@ -79,9 +79,11 @@ function run(cluster: Cluster, server: SimServer): void {
   server.late = null
   startDeputy(world, server)
   const { cluster: of } = restored.checkpoint
-  if (of !== NO_CLUSTER || world.weather.profile === RESTORES_PROFILE) cluster.ref.askRank(server, of)
+  const ref = server.wrongRef ?? cluster.ref
+  if (of !== NO_CLUSTER || server.beside.length > 0 || world.weather.profile === RESTORES_PROFILE)
+    ref.askRank(server, of)
   cluster.times.start(server)
-  cluster.check.stepped(server.rank, server.replica, [])
+  cluster.check.stepped(server.host, server.replica, [])
   note(world, server.name, `starts as ${instance} at position ${restored.checkpoint.position}`)
   if (server.fullUntil > world.schedule.now) feed(cluster, server, { type: 'disk', state: server.fullness })
   const { life, replica } = server
@@ -120,9 +122,17 @@ export function crashServer(cluster: Cluster, server: SimServer, power: boolean)
   server.inbox = []
   server.pausedUntil = 0
   server.fuse = null
-  cluster.check.stopped(server.rank, server.disk, power)
+  cluster.check.stopped(server.host, server.disk, power)
   if (power) for (const kind of cutPower(server.disk, world.random)) countFault(world, kind)
   note(world, server.name, power ? 'loses power' : 'is killed')
+}
+
+/** A guard ends the process, and nobody starts it again. */
+export function stopServer(cluster: Cluster, server: SimServer, why: string): void {
+  if (!server.mayBeStopped) return cluster.check.fail(`J2: ${server.name} is in its right place, but stops: ${why}`)
+  note(cluster.world, server.name, `stops: ${why}`)
+  server.wanted = false
+  crashServer(cluster, server, false)
 }
 
 /** Gives an input to a server. If the server is paused or busy with a step, it takes the input afterwards. */
@@ -142,7 +152,7 @@ export function feed(cluster: Cluster, server: SimServer, input: Input): void {
   checkDisk?.()
   // Checked before the effects are carried out: the process may die between two of them, and other servers may already know of
   // this state.
-  cluster.check.stepped(server.rank, replica, effects)
+  cluster.check.stepped(server.host, replica, effects)
   for (const effect of effects) {
     burn(cluster, server, effect)
     if (server.life !== life) return

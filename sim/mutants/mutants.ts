@@ -4,6 +4,7 @@
  */
 
 import { CAPTURE_MUTANTS } from './captures.ts'
+import { CARELESS_MUTANTS } from './careless.ts'
 import { CUT_MUTANTS } from './cuts.ts'
 import { DIRECT_MUTANTS } from './direct.ts'
 import { DISK_MUTANTS } from './disk.ts'
@@ -329,6 +330,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: 60,
   },
   ...ISSUER_MUTANTS,
+  ...CARELESS_MUTANTS,
   ...REFUSAL_MUTANTS,
   ...RAW_MUTANTS,
   ...DISK_MUTANTS,

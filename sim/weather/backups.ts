@@ -83,7 +83,7 @@ function restartOne(cluster: Cluster): void {
 }
 
 /** As src/backup/checkpoint.ts makes it: the public files and the archive, without a journal. */
-function restoredDisk({ disk, replica }: SimServer): Disk {
+export function restoredDisk({ disk, replica }: SimServer): Disk {
   const { cluster: old, position, clock, known, state } = replica!
   const digest = showDigest(replica!.digest)
   const { files, archive } = cloneDisk(disk)

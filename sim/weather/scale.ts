@@ -51,7 +51,7 @@ function comeAndGo(
       if (world.weather.servers === 1) return void (--left === 0 && done())
       const go = (): void => {
         // The loss of a disk and of two servers would leave no quorum.
-        if (world.weather.careless && cluster.servers.some(({ wanted, suspect }) => wanted && suspect))
+        if (world.weather.manyIssuers && cluster.servers.some(({ wanted, suspect }) => wanted && suspect))
           return world.schedule.after(FORGET_AGAIN_MS, go)
         countFault(world, 'server taken away')
         server.wanted = false

@@ -39,7 +39,7 @@ export function issueStale(cluster: Cluster): void {
     const { members } = (isInBetween ? state : random.pick(copies)).view!
     issue(cluster, state, isInBetween ? members.filter(({ instance }) => !ahead.includes(instance)) : members)
   }
-  if (world.weather.careless) look()
+  if (world.weather.manyIssuers) look()
 }
 
 function issue(cluster: Cluster, state: RefState, wanted: readonly Member[]): void {

@@ -4,7 +4,7 @@ import type { RefInput } from '../core/ref/ref.ts'
 import { type Data, isMap, type Request } from '../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../protocol/errors.ts'
 import { checkName } from '../protocol/names.ts'
-import { isCluster, isEndpoint, isInstance, isRank, readReport } from '../protocol/replica.ts'
+import { isCluster, isEndpoint, isInstance, isRank, type Rank, readReport } from '../protocol/replica.ts'
 
 /** `plain` is the heartbeat of a course server (◆), which contains only its name. */
 export type RefRequest = { input: RefInput } | { plain: string } | { refusal: Refusal }
@@ -53,13 +53,14 @@ function readRank(data: Data): RefRequest {
   const wrong = checkName(data.user, 'user')
   if (wrong !== null) return { refusal: wrong }
   const exclude = data.exclude ?? []
-  if (!Array.isArray(exclude) || exclude.length > 1000 || !exclude.every(isRank))
-    return bad('exclude must be a list of ranks')
+  if (!isRanks(exclude)) return bad('exclude must be a list of ranks')
   const disks = data.disks ?? null
   if (disks !== null && !(Array.isArray(disks) && disks.length <= 1000 && disks.every(isFoundDisk)))
     return bad('disks must be a list of {rank, cluster, name}')
   return { input: { type: 'rank', name: String(data.user), exclude, disks } }
 }
+
+const isRanks = (value: unknown): value is Rank[] => Array.isArray(value) && value.length <= 1000 && value.every(isRank)
 
 const isFoundDisk = (value: unknown): value is FoundDisk =>
   isMap(value) && isRank(value.rank) && isCluster(value.cluster) && typeof value.name === 'string'
@@ -72,7 +73,9 @@ function readHeartbeat(data: Data): RefRequest {
   const report = readReport(data)
   if (report === null) return bad('a heartbeat with an instance must have a complete report, with numbers in range')
   if (!isEndpoint(data.endpoint)) return bad('endpoint must have peer, as tcp://host:port')
-  return { input: { type: 'heartbeat', name, endpoint: data.endpoint, report } }
+  const { found } = data
+  if (found !== undefined && !isRanks(found)) return bad('found must be a list of ranks')
+  return { input: { type: 'heartbeat', name, endpoint: data.endpoint, report, ...(found && { found }) } }
 }
 
 const bad = (description: string): RefRequest => ({ refusal: refuse('bad_request', description) })

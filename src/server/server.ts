@@ -18,6 +18,7 @@ import { isLoopback } from '../platform/process/open-ports.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import { keepHeapSmall } from '../platform/process/v8.ts'
+import { START_EMPTY } from '../protocol/advice.ts'
 import { fillingCaps } from '../protocol/caps.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { createClock, merge } from '../protocol/lamport.ts'
@@ -49,7 +50,7 @@ import { createInspection } from './peers/inspection.ts'
 import { createPeers } from './peers/peers.ts'
 import { answerTool, type Tools } from './peers/tools.ts'
 import { checkBeginning } from './queues/beginning.ts'
-import { connectLink } from './ref/asking.ts'
+import { connectRef } from './ref/link.ts'
 import { createMending, createRepairSource, readServers, type Server } from './ref/mending.ts'
 import { findRankedDirectory } from './ref/rank.ts'
 import { RegistryFile } from './registry.ts'
@@ -59,7 +60,7 @@ import { type ServerStorage, startStorage } from './storage/storage.ts'
 import { createTime } from './time.ts'
 
 const TO_LOG = 'to move the cluster to this log, stop it and run compasso new-log'
-const LEFT_BEHIND = 'if the cluster has moved to a log without this server, move its directory away'
+const LEFT_BEHIND = `the cluster may also have moved to a log without this server or ref. ${START_EMPTY}`
 
 /** What to do if LOG_URL does not fit the cluster or the directory. */
 const engineAdvice = ({ logAddress }: Config): string =>
@@ -117,18 +118,20 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   let storage: ServerStorage | null = null
 
   // ref decides this server's rank, and with it the directory.
-  const ref = connectLink(context, {
-    url: config.refUrl,
-    identity: instance,
-    peer: 'ref',
+  const ref = connectRef(context, {
+    config,
+    fatal,
+    engineAdvice: engineAdvice(config),
+    roster: () => engine?.roster(),
     onAnswer(data) {
-      if (typeof data.unfit === 'string') fatal(`${data.unfit}; ${engineAdvice(config)}`)
       engine?.onRef(data)
       mending.take(data)
     },
   })
   const mending = createMending(context, ref)
-  const { rank, directory, lock } = await findRankedDirectory(config, ref, logger)
+  const ranked = await findRankedDirectory(config, ref, logger)
+  ref.settle(ranked)
+  const { rank, directory, lock } = ranked
   onStop(() => lock.release())
   const orders = followOrders(role, rank)
   await orders?.waitWhileDead()

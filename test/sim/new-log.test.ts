@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { runSeed, type Whole } from '../../sim/cluster/cluster.ts'
+import { runSeed } from '../../sim/cluster/cluster.ts'
+import type { Whole } from '../../sim/cluster/create.ts'
 import { cloneDisk, cutPower } from '../../sim/cluster/disk.ts'
 import { contents } from '../../sim/cluster/file.ts'
 import { loadDisk } from '../../sim/cluster/load.ts'

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { newestView } from '../../sim/checks/duels.ts'
-import { runSeed, type Whole } from '../../sim/cluster/cluster.ts'
+import { runSeed } from '../../sim/cluster/cluster.ts'
+import type { Whole } from '../../sim/cluster/create.ts'
 import { tellReach } from '../../sim/cluster/deputy.ts'
 import { crashServer } from '../../sim/cluster/server.ts'
 

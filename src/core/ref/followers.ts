@@ -2,7 +2,7 @@
 import { NO_CLUSTER, type Report } from '../../protocol/replica.ts'
 import { mayFound } from './founding.ts'
 import { newCluster } from './make-view.ts'
-import { commonCluster } from './ranks.ts'
+import { commonCluster, isChoiceClear } from './ranks.ts'
 import { GRACE_MS, type RefState } from './state.ts'
 
 /** On the built-in engine, a cluster gets its identity together with its first view. */
@@ -16,6 +16,9 @@ export function wrongEngine(state: RefState, report: Report): string | null {
     ? 'this server has no LOG_URL, but its cluster follows a log'
     : null
 }
+
+/** Whether a server reads another log than its cluster. It learns that from the answer. */
+export const hasOtherLog = (state: RefState, { log }: Report): boolean => Boolean(log && state.log && log !== state.log)
 
 /**
  * @param nonce random text, for the identity of a new cluster
@@ -31,6 +34,7 @@ export function keepFollowers(state: RefState, now: number, nonce: string): bool
     const isNew = followers.length >= state.ranks.length || now - state.stalledSince >= GRACE_MS
     const known = commonCluster(followers)
     if (known === null || (known === NO_CLUSTER && !(isNew && mayFound(state)))) return true
+    if (now < state.graceUntil && known !== NO_CLUSTER && !isChoiceClear(state, known)) return true
     state.cluster = known || newCluster(state, nonce)
   }
   for (const { cluster, rank, isCaughtUp, log } of followers.map(({ heard }) => heard.report)) {

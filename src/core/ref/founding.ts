@@ -8,9 +8,13 @@
 
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
 import { NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
-import { commonCluster } from './ranks.ts'
+import { commonCluster, type FoundDisk, ranksWithData } from './ranks.ts'
 import { conflictAmong, isRestored } from './restoring.ts'
 import { GRACE_MS, type RefState, reportsOf } from './state.ts'
+
+/** J6: what a server without a cluster adds to its heartbeats, because `ref` may have restarted since it gave the rank. */
+export const foundFor = (cluster: unknown, disks: readonly FoundDisk[]): { found?: Rank[] } =>
+  cluster === NO_CLUSTER ? { found: ranksWithData(disks) } : {}
 
 const missingRanks = (state: RefState): Rank[] =>
   state.ranks.filter((rank) => !reportsOf(state).some((report) => report.rank === rank))

@@ -10,7 +10,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { type Cluster, NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
 import { isFoundedOn, isUnfounded } from '../../protocol/restored.ts'
-import type { RefState, Registered } from './state.ts'
+import { quorumOf, type RefState, type Registered, reportsOf } from './state.ts'
 
 /**
  * A directory `server-<rank>` that a server finds in its data folder, with the cluster and the name of its
@@ -53,9 +53,22 @@ export function commonCluster(servers: readonly Registered[]): Cluster | null {
   return first[1] === second?.[1] ? null : first[0]
 }
 
+/** J3: whether a `ref` without a state need wait for no more reports: a quorum has this cluster, or all servers fit it. */
+export function isChoiceClear(state: RefState, cluster: Cluster): boolean {
+  const fitting = reportsOf(state).filter((report) => mayBeSame(report.cluster, cluster))
+  const holders = fitting.filter((report) => report.cluster === cluster)
+  return holders.length >= quorumOf(state.ranks.length) || fitting.length >= state.ranks.length
+}
+
+/** The ranks of those directories that have a cluster's data. */
+export const ranksWithData = (disks: readonly FoundDisk[]): Rank[] =>
+  disks.flatMap(({ cluster, rank }) => (cluster === NO_CLUSTER ? [] : rank))
+
 export function assignRank(state: RefState, now: number, request: RankRequest): Data | Refusal {
   const { name, exclude, disks } = request
   const found = (disks ?? []).filter(({ cluster }) => mayBeSame(cluster, state.cluster))
+  // J1: nothing is reserved for a stranger, or the rank's own server would have to take another one.
+  if (disks?.length && found.length === 0) return { rank: disks[0]!.rank, cluster: state.cluster }
   const here = found.map(({ rank }) => rank).sort((a, b) => a - b)
   const held = heldRanks(state, now, request)
   const isFree = (rank: Rank): boolean => !exclude.includes(rank) && !held.has(rank)
@@ -76,11 +89,7 @@ export function assignRank(state: RefState, now: number, request: RankRequest): 
   let rank = wishes.find((one) => one !== undefined && isFree(one) && mayHave(one))
   if (rank === undefined) for (rank = 1 as Rank; !isFree(rank) || !mayHave(rank); ) rank = (rank + 1) as Rank
   keepRank(state, name, rank)
-  if (state.cluster === NO_CLUSTER && disks !== null)
-    state.found.set(
-      name,
-      found.flatMap((disk) => (disk.cluster === NO_CLUSTER ? [] : disk.rank)),
-    )
+  if (state.cluster === NO_CLUSTER && disks !== null) state.found.set(name, ranksWithData(found))
   state.leases.set(name, { at: now, hasDisk: disks !== null })
   return { rank, cluster: state.cluster }
 }

@@ -35,10 +35,11 @@ export async function stopServer(
   if (quiet && replica.origin !== null) await sleep(LAST_ROUND_MS)
   await intake.disconnect()
   // From here on, no heartbeat may tell ref that this server is alive.
-  membership.stop()
+  const marksStored = membership.stop()
   const { instance, position } = replica
   const left = await ref.ask('leave', { user: name, instance }, LEAVE_LIMIT_MS)
   steps.stop()
   await store.close(lastCheckpoint(replica))
+  await marksStored
   logger.tell('info', 'stopped', { position, quiet, left: left !== null, ms: Math.round(performance.now() - from) })
 }

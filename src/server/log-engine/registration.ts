@@ -9,12 +9,8 @@ import type { ListedServer, RefStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
 import type { ServerParts } from '../engine.ts'
 import { readServers, type Server } from '../ref/mending.ts'
-import { otherCluster } from '../ref/rank.ts'
 
 const LEAVE_LIMIT_MS = 500
-const OTHER_LOG =
-  'LOG_URL leads to another log than the one that this cluster follows; all servers need the same LOG_URL, and its ' +
-  'nodes must form one cluster. If the cluster has moved to a new log without this server, also move its directory away'
 const NO_VIEWS = {
   fresh: true,
   installed: null,
@@ -47,7 +43,7 @@ export type Registration = {
 /** @param known the cluster that the directory belongs to, if any */
 export function register(
   { name, instance }: ServerContext,
-  { app, rank, ref, endpoint, disk, config, fatal }: ServerParts,
+  { app, rank, ref, endpoint }: ServerParts,
   known: Cluster,
   progress: () => Pick<Report, 'position' | 'isCaughtUp' | 'log'>,
 ): Registration {
@@ -82,14 +78,9 @@ export function register(
     hasSeniors: () => isBegun && ranks.length > 1,
     report,
     take(data) {
-      const wrong = otherCluster(disk.directory, cluster, config.refUrl, data.cluster)
-      if (wrong !== null) fatal(wrong)
       const { log } = progress()
       isBegun = typeof data.log === 'string'
-      if (log && isBegun) {
-        if (log !== data.log) fatal(OTHER_LOG)
-        isConfirmed = true
-      }
+      if (log && log === data.log) isConfirmed = true
       if (Array.isArray(data.servers)) {
         others = readServers(data.servers, instance)
         servers = data.servers.filter(isMap) as ListedServer[]

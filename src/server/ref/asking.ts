@@ -44,11 +44,13 @@ export type LinkOptions = {
   identity: string
   /** The kind of process at the other end, for the log output. */
   peer: 'ref' | 'server'
+  /** If this says no, the message counts as not received. */
+  accepts?(service: unknown, data: Data): boolean
   /** Receives the data of answers to heartbeats, and of views that ref sends unasked. */
   onAnswer?(data: Data): void
 }
 
-export function connectLink(context: ServerContext, { url, identity, peer, onAnswer }: LinkOptions): PeerLink {
+export function connectLink(context: ServerContext, { url, identity, peer, accepts, onAnswer }: LinkOptions): PeerLink {
   const { logger, messages, complain, clock, time } = context
   const asked = new Map<string, (data: Data) => void>()
   let lastId = 0
@@ -57,6 +59,7 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
     const envelope = tryDecode(body)
     if (!isMap(envelope) || !isMap(envelope.data)) return complain(`discarded an invalid message from ${peer}`)
     const { service, id, data } = envelope
+    if (accepts?.(service, data) === false) return
     clock.merge(data.clock)
     messages?.received(peer === 'ref' ? 'ref>server' : 'server>tool', body, readClock(data.clock) ?? 0, clock.now)
     contact?.heard(performance.now())

@@ -1,0 +1,121 @@
+/**
+ * What a server makes of an answer from `ref` (J2, J5). `ref` is a single process, and may itself have the wrong folder.
+ * So an answer that contradicts the server counts as no answer, unless the server is shown to be the one out of place.
+ */
+import { KEEP_IT, START_EMPTY } from '../../protocol/advice.ts'
+import { type Data, isMap } from '../../protocol/envelope.ts'
+import { quote } from '../../protocol/errors.ts'
+import { type Cluster, isCluster, isView, NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
+import { describeLateRestore, isUnfounded } from '../../protocol/restored.ts'
+import { mayBeSame } from './ranks.ts'
+import { quorumOf } from './state.ts'
+
+/** How long a server that starts among strangers looks for another server of its own cluster, ms. */
+const ALONE_MS = 10_000
+/** How long a server waits for its rank while `ref` hears another process that has it, ms. */
+const RIVAL_MS = 5000
+/** Of a longer gap between two answers only this much counts, because one side may have stood still, ms. */
+const LONGEST_GAP_MS = 1250
+
+const OTHER_LOG =
+  'LOG_URL leads to another log than the one that this cluster follows; all servers need the same LOG_URL, and its ' +
+  `nodes must form one cluster. The cluster may also have moved to a new log without this server or ref. ${START_EMPTY}`
+
+/** `engineAdvice` says what to do if LOG_URL does not fit the cluster. */
+export type Place = { rank: Rank; directory: string; refUrl: string; engineAdvice: string }
+
+export type Trust = {
+  readonly place: Place
+  /** Since this process started, a `ref` has agreed with it, or it has heard another server of its cluster. */
+  isVouchedFor: boolean
+  answeredAt: number | null
+  /** For how long, without a break, the answers have shown a majority of strangers, and a rival, ms. */
+  outnumberedMs: number
+  rivalledMs: number
+}
+
+/** What a server knows without `ref`. */
+export type Standing = {
+  cluster: Cluster
+  /** Only with LOG_URL: the identity of its log, or null until it has read the log. */
+  log?: string | null | undefined
+  /** The size of its cluster; null until its directory is loaded. */
+  total: number | null
+  hearsOthers: boolean
+  slackMs: number
+}
+
+export type Verdict = { type: 'take' } | { type: 'ignore' | 'stop'; why: string }
+
+export const createTrust = (place: Place): Trust => ({
+  place,
+  isVouchedFor: false,
+  answeredAt: null,
+  outnumberedMs: 0,
+  rivalledMs: 0,
+})
+
+/** @param answer the data of the answer to a heartbeat */
+export function judgeAnswer(trust: Trust, own: Standing, answer: Data, now: number): Verdict {
+  const gapMs = Math.min(now - (trust.answeredAt ?? now), LONGEST_GAP_MS)
+  trust.answeredAt = now
+  if (own.hearsOthers) trust.isVouchedFor = true
+  if (isOfOtherCluster(own.cluster, answer)) return judgeStranger(trust, own, answer, gapMs)
+  trust.outnumberedMs = 0
+
+  const { directory, rank } = trust.place
+  const misfit = misfitOf(trust.place, own, answer)
+  if (misfit !== null) {
+    if (!trust.isVouchedFor || majorityIn(answer) > 0) return { type: 'stop', why: misfit }
+    return { type: 'ignore', why: 'ref has another log or engine than this cluster, so this server goes on without it' }
+  }
+  if (isCluster(answer.outvoted)) {
+    const what = `${directory} belongs to cluster ${own.cluster}, but most servers here belong to cluster ${answer.outvoted}`
+    const remedy = `to join them, stop ref, and move aside its folder and this one. ${KEEP_IT}`
+    return { type: 'stop', why: `${what}; ${remedy}` }
+  }
+  // A log decides by itself between two processes with one rank (L2).
+  trust.rivalledMs = answer.holder === undefined || own.log !== undefined ? 0 : trust.rivalledMs + gapMs
+  if (trust.rivalledMs > RIVAL_MS + 5 * own.slackMs) {
+    const what = `${directory}: rank ${rank} belongs to ${quote(answer.holder)}, which is alive`
+    return { type: 'stop', why: `${what}, so this server must start again with another rank` }
+  }
+  const isSameLog = own.log !== null && own.log === answer.log
+  if (own.cluster !== NO_CLUSTER && own.cluster === answer.cluster && isSameLog) trust.isVouchedFor = true
+  return { type: 'take' }
+}
+
+export const isOfOtherCluster = (own: Cluster, { cluster }: Data): boolean =>
+  isCluster(cluster) && !mayBeSame(own, cluster)
+
+function judgeStranger(trust: Trust, own: Standing, answer: Data, gapMs: number): Verdict {
+  const refs = answer.cluster as Cluster
+  // One start without peers makes a cluster of one, so such a majority proves nothing.
+  const isOutnumbered = own.total !== null && majorityIn(answer) > 1
+  trust.outnumberedMs = isOutnumbered ? trust.outnumberedMs + gapMs : 0
+  // A single server has nobody to wait for, and would confirm writes meanwhile.
+  const isAlone = own.total === 1 || trust.outnumberedMs > ALONE_MS + 5 * own.slackMs
+  if (isUnfounded(own.cluster) || (isAlone && !trust.isVouchedFor))
+    return { type: 'stop', why: describeStranger(trust.place, own.cluster, refs) }
+  const what = `the ref at ${trust.place.refUrl} has cluster ${refs} instead of ${own.cluster}`
+  return { type: 'ignore', why: `${what}, so this server goes on without it; check that address and ref's DATA_DIR` }
+}
+
+export function describeStranger(place: Pick<Place, 'directory' | 'refUrl'>, its: Cluster, refs: Cluster): string {
+  if (isUnfounded(its)) return describeLateRestore(refs)
+  const what = `${place.directory} belongs to cluster ${its}, but the ref at ${place.refUrl} belongs to cluster ${refs}`
+  return `${what}: set REF_URL or the peers to those of ${its}, or correct DATA_DIR here or at ref. ${START_EMPTY}`
+}
+
+/** Why a `ref` of the same cluster does not fit, or null. One of the two folders may be from before a move to a log. */
+function misfitOf({ engineAdvice }: Place, { log }: Standing, answer: Data): string | null {
+  if (typeof answer.unfit === 'string') return `${answer.unfit}; ${engineAdvice}`
+  return log && typeof answer.log === 'string' && log !== answer.log ? OTHER_LOG : null
+}
+
+/** How many members report to this `ref`, if they are a majority of its cluster; otherwise 0. */
+function majorityIn({ servers, view, ranks }: Data): number {
+  const members = Array.isArray(servers) ? servers.filter((one) => isMap(one) && one.member === true).length : 0
+  const quorum = isView(view) ? view.quorum : quorumOf(Array.isArray(ranks) ? ranks.length : 1)
+  return members >= quorum ? members : 0
+}

@@ -1,0 +1,58 @@
+/** A server's connection to ref. It passes on only the answers that the server may believe (core/ref/trust.ts). */
+import { foundFor } from '../../core/ref/founding.ts'
+import { createTrust, isOfOtherCluster, judgeAnswer, type Standing, type Trust } from '../../core/ref/trust.ts'
+import { slackMs } from '../../platform/base/own-slack.ts'
+import type { RoleContext } from '../../platform/process/role.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { NO_CLUSTER } from '../../protocol/replica.ts'
+import type { RefStatus } from '../../protocol/status.ts'
+import type { ServerContext } from '../context.ts'
+import { connectLink, type PeerLink } from './asking.ts'
+import type { RankedDirectory } from './rank.ts'
+
+export type RefLinkOptions = Pick<RoleContext, 'config' | 'fatal'> & {
+  engineAdvice: string
+  /** The cluster as the engine knows it, once that runs. */
+  roster(): RefStatus | undefined
+  onAnswer(data: Data): void
+}
+
+export type RefLink = PeerLink & {
+  /** Call this when the server has its directory. */
+  settle(ranked: RankedDirectory): void
+}
+
+export function connectRef(context: ServerContext, options: RefLinkOptions): RefLink {
+  const { instance, complain } = context
+  const { config, fatal, engineAdvice, onAnswer } = options
+  let settled: (RankedDirectory & { trust: Trust }) | null = null
+
+  const standing = ({ rank, disks }: RankedDirectory): Standing => {
+    const roster = options.roster()
+    const cluster = roster?.cluster || (disks.find((disk) => disk.rank === rank)?.cluster ?? NO_CLUSTER)
+    const own = { cluster, total: null, hearsOthers: false, slackMs: slackMs() }
+    if (roster === undefined) return own
+    // Followers of a log know of each other only through ref.
+    if (config.logAddress !== null) return { ...own, log: roster.log ?? null, total: config.replicas }
+    return { ...own, total: roster.total, hearsOthers: roster.servers.some((server) => server.instance !== instance) }
+  }
+  const accepts = (service: unknown, data: Data): boolean => {
+    if (settled === null) return true
+    const own = standing(settled)
+    if (service !== 'heartbeat') return !isOfOtherCluster(own.cluster, data)
+    if (data.code === 'unavailable') complain(String(data.description))
+    const verdict = judgeAnswer(settled.trust, own, data, performance.now())
+    if (verdict.type === 'stop') fatal(verdict.why)
+    if (verdict.type === 'ignore') complain(verdict.why)
+    return verdict.type === 'take'
+  }
+  const link = connectLink(context, { url: config.refUrl, identity: instance, peer: 'ref', accepts, onAnswer })
+  return {
+    ...link,
+    tell: (service, data) => link.tell(service, { ...data, ...foundFor(data.cluster, settled?.disks ?? []) }),
+    settle(ranked) {
+      const { rank, directory } = ranked
+      settled = { ...ranked, trust: createTrust({ rank, directory, refUrl: config.refUrl, engineAdvice }) }
+    },
+  }
+}
