@@ -86,9 +86,10 @@ export function createRef(world: World, configured: number, cluster: () => Clust
       const lease = ref.state?.leases.get(name)
       const answer = (data: Data): void => {
         const given = data.rank
-        if (isOfOtherCluster(of, data) && (ref.state?.leases.get(name) ?? lease) !== lease)
+        const isStranger = isOfOtherCluster(of, data)
+        if (isStranger && (ref.state?.leases.get(name) ?? lease) !== lease)
           cluster().check.fail(`J1: ref reserves rank ${given} for a stranger`)
-        if (given !== rank) cluster().check.fail(`ref gives rank ${given} to ${name}`)
+        if (!isStranger && given !== rank) cluster().check.fail(`ref gives rank ${given} to ${name}`)
       }
       take({ input, answer })
     },

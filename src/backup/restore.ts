@@ -2,7 +2,6 @@
 import { existsSync } from 'node:fs'
 import { lchown, lstat, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
 import { basename, join, relative, sep } from 'node:path'
-import { resetCommand } from '../platform/base/installation.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import type { Config } from '../platform/config/config.ts'
 import { syncPath } from '../platform/disk/atomic.ts'
@@ -14,6 +13,7 @@ import { type ClientKey, KEY_FOLDERS } from '../platform/keys/client-keys.ts'
 import { clusterKeyFile } from '../platform/keys/cluster-key.ts'
 import { ignoreClusterKey, ignoreInGit } from '../platform/keys/git.ts'
 import { megabytes } from '../platform/logger/phrases.ts'
+import { KEEP_IT } from '../protocol/advice.ts'
 import { archiveFolder } from '../store/archive/paths.ts'
 import { FOLLOWER_FILE, restoredPath, restoringPath, SAVED_FILE } from '../store/directory/format.ts'
 import { partsOf, type Stage } from './check.ts'
@@ -57,7 +57,7 @@ async function requireEmpty({ dataDir, keysDir }: RestoreOptions): Promise<void>
   const allowed = ['console', ...own.map((path) => relative(dataDir, path).split(sep)[0])]
   const names = (await contentOf(dataDir)).filter((name) => !allowed.includes(name))
   if (names.length === 0) return
-  const advice = `set DATA_DIR to an empty folder, or move those away; ${resetCommand()} deletes a stopped cluster`
+  const advice = `set DATA_DIR to an empty folder, or move those away. ${KEEP_IT}`
   throw new StartError(`${dataDir} is not empty: it has ${showNames(names)} — ${advice}`)
 }
 

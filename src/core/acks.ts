@@ -3,6 +3,7 @@
  * clocks, and shows that it is alive.
  */
 
+import { KEEP_IT } from '../protocol/advice.ts'
 import { showDigest } from '../protocol/hash.ts'
 import { merge } from '../protocol/lamport.ts'
 import { type AckMessage, type Origin, type Seqs, sameView } from '../protocol/replica.ts'
@@ -138,7 +139,7 @@ function compareDigest(r: Replica, { rank, ordered: position, digest }: AckMessa
   const others = [...r.peers.values()].filter((peer) => peer.ordered === position && peer.digest === digest)
   if (others.length >= r.installed!.view.quorum) {
     const why = `this server has ordered different events than a majority of the servers up to position ${position}`
-    const help = 'move its data directory away and start it again; it will copy everything from the others'
+    const help = `move its data directory away and start it again; it will copy everything from the others. ${KEEP_IT}`
     r.effects.push({ type: 'stop', why: `${why} (digest ${own}, theirs is ${digest}); ${help}` })
   }
   if (r.acks.toldOfDivergence) return

@@ -21,7 +21,7 @@ import { type Plan, savePlan } from './plan.ts'
 import { PART_BYTES, readPart } from './read-part.ts'
 
 /** What only the built-in engine keeps in `private`. */
-const OF_BUILTIN = /^(?:journal-\d+\.(?:wal|free)|(?:journal\.free|server\.json|window|suspect)(?:\.new)?)$/
+const OF_BUILTIN = /^(?:journal-\d+\.(?:wal|free)|(?:journal\.free|server\.json|marks\.json|window|suspect)(?:\.new)?)$/
 
 /**
  * @param first the first entry of the new log

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { BlockSums } from '../core/records/sums.ts'
 import { createRefState, type Persisted, persistedOf } from '../core/ref/state.ts'
 import { StartError } from '../platform/base/start-error.ts'
+import { KEEP_IT } from '../protocol/advice.ts'
 import { NO_CLUSTER, type Rank } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { loadState, stateFile } from '../ref/state-file.ts'
@@ -83,7 +84,7 @@ function requireSnapshot(disk: Disk, { donor, position }: End): void {
   const [older, newer] = cutOf(disk) < cutOf(donor) ? [disk, donor] : [donor, disk]
   throw new StartError(
     `${older.name} has later lines than ${newer.name}, but has not applied cut ${cutOf(newer)}. Start the cluster, and ` +
-      `stop it when compasso storage shows one base; or give up those lines, and move ${older.name} away`,
+      `stop it when compasso storage shows one base; or give up those lines, and move ${older.name} away. ${KEEP_IT}`,
   )
 }
 
@@ -108,7 +109,7 @@ function requireSame(difference: string, all: readonly Named[]): string {
   const other = others.find(([, value]) => value !== first![1])
   if (other === undefined) return first?.[1] ?? ''
   const [a, b] = [first!, other].map(([name, value]) => `${name} (${value})`)
-  throw new StartError(`${a} and ${b} ${difference}; move away the directory that was left behind`)
+  throw new StartError(`${a} and ${b} ${difference}; move away the directory that was left behind. ${KEEP_IT}`)
 }
 
 /** M2. The result is the first `from` bytes of the donor's file, followed by `lines`. */
@@ -130,7 +131,7 @@ async function requirePrefix(disk: Disk, log: string, { donor }: End, from: numb
       const byte = at + own.findIndex((one, index) => one !== wanted[index])
       throw new StartError(
         `the directories have diverged: ${name} differs from the furthest copy at byte ${byte}. ` +
-          'Move away the directories whose lines shall not count',
+          `Move away the directories whose lines shall not count. ${KEEP_IT}`,
       )
     }
     at = to

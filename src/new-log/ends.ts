@@ -5,6 +5,7 @@ import { quorumOf } from '../core/ref/state.ts'
 import { settleOrder, Unsettled } from '../core/restart/settle.ts'
 import { type FoundLine, linesOf } from '../core/restart/tails.ts'
 import { StartError } from '../platform/base/start-error.ts'
+import { KEEP_IT } from '../protocol/advice.ts'
 import { hashText, mixDigest, readDigest, showDigest } from '../protocol/hash.ts'
 import { readOrigin } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
@@ -109,7 +110,7 @@ export async function endOfLog(disks: readonly LogDisk[]): Promise<End> {
     if (line.n <= position)
       throw new StartError(
         `the directories have diverged: ${where} has position ${line.n}, and so has another file. ` +
-          'Move away the directories whose lines shall not count',
+          `Move away the directories whose lines shall not count. ${KEEP_IT}`,
       )
     if (line.n > ++position)
       throw new StartError(

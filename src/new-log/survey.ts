@@ -7,6 +7,7 @@ import type { BlockSums } from '../core/records/sums.ts'
 import type { Recovery } from '../core/restart/recovery.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { DamageError } from '../platform/disk/damage.ts'
+import { KEEP_IT } from '../protocol/advice.ts'
 import type { Cluster, Rank } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { readSavedFile, type Saved } from '../server/log-engine/directory.ts'
@@ -76,7 +77,7 @@ type ServerFolder = Pick<Common, 'rank' | 'name' | 'directory'>
 
 const damaged = (name: string, texts: readonly string[]): StartError =>
   new StartError(
-    `${name} is damaged: ${texts.join('; ')}. Start the cluster, which repairs it, or move the directory away`,
+    `${name} is damaged: ${texts.join('; ')}. Start the cluster, which repairs it, or move the directory away. ${KEEP_IT}`,
   )
 
 async function requireEmpty({ name, directory }: ServerFolder): Promise<void> {

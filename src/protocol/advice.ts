@@ -4,4 +4,4 @@
 export const KEEP_IT = 'Keep whatever you move: it may have the only copy of confirmed writes'
 
 /** For a server that cannot use its folder. */
-export const START_EMPTY = `Only if the other servers run and have your data, move this folder aside, and the server copies theirs. ${KEEP_IT}`
+export const START_EMPTY = `Only if the other servers run and have your data, let this server copy theirs: move its directory away. ${KEEP_IT}`

@@ -3,6 +3,8 @@
  * part, it names the backup, that backup's position and highest view, and the first level of rules. So every server
  * knows these before it has any line. Until the cluster is founded, a restored disk has `backup` as the first part.
  */
+
+import { KEEP_IT } from './advice.ts'
 import { firstFallbackOf, firstLevelOf, makeCluster } from './levels.ts'
 import type { Cluster, View } from './replica.ts'
 
@@ -41,5 +43,5 @@ export const isFounding = ({ after, marks = {} }: View): boolean =>
 /** Why a restored disk cannot be used in a cluster that exists. */
 export const describeLateRestore = (cluster: Cluster): string =>
   `this server has a restored backup, but ref or another server still has cluster ${cluster}, whose data may be ` +
-  'newer. To keep that cluster, start this server with an empty DATA_DIR. To go back to the backup, stop all hosts, ' +
-  'and move away the folder ref and the folders of the servers that were not restored'
+  'newer. To keep that cluster, start this server with another DATA_DIR. To go back to the backup, stop all hosts, ' +
+  `and move away the folder ref and the folders of the servers that were not restored. ${KEEP_IT}`

@@ -22,6 +22,7 @@ export const SEARCHES: readonly Search[] = [
   { share: 3, command: simulate('--amqp') },
   { share: 2, command: simulate('--cuts') },
   { share: 1, command: simulate('--cuts', '--mixed') },
+  { share: 1, command: simulate('--careless') },
   { share: 1, command: (minutes, seed) => ['fuzz', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },
   { share: 4, command: chaos() },
   { share: 2, command: chaos('--amqp') },

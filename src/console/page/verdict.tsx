@@ -84,11 +84,10 @@ export function Differences() {
           {t('No server has a good copy of', 'Nenhum servidor tem uma cópia boa de')} <code>{log}.jsonl</code>.{' '}
           {t(
             'If a server is down, start it. Otherwise put the unchanged file back from a backup, or stop the cluster ' +
-              'and delete all its data with the command',
+              'and restore a backup into a new folder. Keep the old one: it may have the only copy of confirmed writes.',
             'Se um servidor está fora do ar, inicie-o. Senão, restaure o arquivo original de um backup, ou pare o ' +
-              'cluster e apague todos os dados com o comando',
-          )}{' '}
-          <code>reset</code>.
+              'cluster e restaure um backup em uma pasta nova. Guarde a antiga: ela pode ter a única cópia de escritas confirmadas.',
+          )}
         </p>
       ))}
       {repairing.map(([log, ranks]) => (

@@ -67,8 +67,6 @@ export const ranksWithData = (disks: readonly FoundDisk[]): Rank[] =>
 export function assignRank(state: RefState, now: number, request: RankRequest): Data | Refusal {
   const { name, exclude, disks } = request
   const found = (disks ?? []).filter(({ cluster }) => mayBeSame(cluster, state.cluster))
-  // J1: nothing is reserved for a stranger, or the rank's own server would have to take another one.
-  if (disks?.length && found.length === 0) return { rank: disks[0]!.rank, cluster: state.cluster }
   const here = found.map(({ rank }) => rank).sort((a, b) => a - b)
   const held = heldRanks(state, now, request)
   const isFree = (rank: Rank): boolean => !exclude.includes(rank) && !held.has(rank)
@@ -88,6 +86,8 @@ export function assignRank(state: RefState, now: number, request: RankRequest): 
   const wishes = [own, known, wantedRank(name), ...here]
   let rank = wishes.find((one) => one !== undefined && isFree(one) && mayHave(one))
   if (rank === undefined) for (rank = 1 as Rank; !isFree(rank) || !mayHave(rank); ) rank = (rank + 1) as Rank
+  // J1: nothing is reserved for a stranger, or the rank's own server would have to take another one.
+  if (disks?.length && found.length === 0) return { rank, cluster: state.cluster }
   keepRank(state, name, rank)
   if (state.cluster === NO_CLUSTER && disks !== null) state.found.set(name, ranksWithData(found))
   state.leases.set(name, { at: now, hasDisk: disks !== null })

@@ -1,4 +1,6 @@
 /** The first view of a cluster that begins with a backup. src/backup/README.md has the invariants E6 to E8. */
+
+import { KEEP_IT } from '../../protocol/advice.ts'
 import { NO_CLUSTER, type View } from '../../protocol/replica.ts'
 import { foundOn, isFoundedOn, isUnfounded, pastOf } from '../../protocol/restored.ts'
 import { byRank, makeView, memberOf, type NextView } from './make-view.ts'
@@ -21,7 +23,7 @@ export function conflictAmong(servers: readonly Registered[]): string | null {
   const what = isRestored(other)
     ? `${one} and ${two} have different backups`
     : `${one} has a restored backup, but ${two} still has the data of a cluster`
-  return `${what}; stop the servers whose data shall not count, move their folders away, and start them again`
+  return `${what}; stop the servers whose data shall not count, move their folders away, and start them again. ${KEEP_IT}`
 }
 
 /** @param all the servers that are heard. Some have a backup, and none knows a cluster. */
@@ -39,7 +41,8 @@ export function restoredView(state: RefState, all: readonly Registered[], now: n
 }
 
 export const BACKUP_LOST =
-  'no server has the backup with which this cluster began; empty all data folders, and restore it again'
+  'no server has the backup with which this cluster began; start the server that has it, ' +
+  `or move all data folders away, and restore it again. ${KEEP_IT}`
 
 /** E7: whether the backup was lost before any member of this view had copied it. */
 export function lacksBackup({ servers }: RefState, { cluster, members }: View): boolean {

@@ -8,6 +8,7 @@ import type { FollowerCheckpoint } from '../../core/log-engine/state.ts'
 import { StartError, unusable } from '../../platform/base/start-error.ts'
 import { replaceFile, retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { readChecked, showChecked } from '../../platform/disk/checked-json.ts'
+import { START_EMPTY } from '../../protocol/advice.ts'
 import { firstLevelOf } from '../../protocol/levels.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, type Origin } from '../../protocol/replica.ts'
@@ -112,7 +113,7 @@ export async function readSavedFile(path: string): Promise<Saved | null> {
     const { code, message } = error as NodeJS.ErrnoException
     if (code === 'ENOENT') return null
     if (code !== undefined) throw unusable(path, error)
-    throw new StartError(`${path} cannot be used: ${message}. If other servers have the data, move the directory away`)
+    throw new StartError(`${path} cannot be used: ${message}. ${START_EMPTY}`)
   }
 }
 

@@ -3,6 +3,7 @@ import { existsSync, renameSync } from 'node:fs'
 import { StartError, unusable } from '../../platform/base/start-error.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { syncPathSync } from '../../platform/disk/atomic.ts'
+import { KEEP_IT } from '../../protocol/advice.ts'
 import { followerPath, restoredPath, restoringPath, savedPath } from '../../store/directory/format.ts'
 
 /** @throws {StartError} if the data directory has a restore from which this server cannot start */
@@ -14,7 +15,7 @@ export function checkRestored({ dataDir, logAddress }: Pick<Config, 'dataDir' | 
   const [ofOtherEngine, how] = logAddress === null ? [followerPath, 'with'] : [savedPath, 'without']
   if (existsSync(ofOtherEngine(restoredPath(dataDir))))
     throw new StartError(
-      `the backup was restored ${how} LOG_URL, so start ${how} it; or delete ${restoredPath(dataDir)}, and restore again`,
+      `the backup was restored ${how} LOG_URL, so start ${how} it; or move ${restoredPath(dataDir)} away, and restore again. ${KEEP_IT}`,
     )
 }
 
@@ -42,7 +43,9 @@ export function takeRestored(
     const { code } = error as NodeJS.ErrnoException
     if (code === 'ENOENT') return false
     if (code !== 'ENOTEMPTY' && code !== 'EEXIST') throw unusable(restored, error)
-    throw new StartError(`both ${restored} and ${directory} have data; move away the one that shall not count`)
+    throw new StartError(
+      `both ${restored} and ${directory} have data; move away the one that shall not count. ${KEEP_IT}`,
+    )
   }
   syncPathSync(dataDir)
   return true

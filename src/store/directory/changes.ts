@@ -1,7 +1,7 @@
 /** Remembers which public files of a server are damaged or were repaired, and says once that a repair cannot go on. */
 
-import { resetCommand } from '../../platform/base/installation.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
+import { KEEP_IT } from '../../protocol/advice.ts'
 import type { FileChange } from '../../protocol/changes.ts'
 import { fileName } from '../files/lines.ts'
 
@@ -13,7 +13,7 @@ export const noGoodCopy = (log: string): string => `no server has a good copy of
 
 /** What a person can do about a file of which no server has a good copy. */
 export const wayOut = (): string =>
-  `put the unchanged file back from a backup, or stop the cluster and delete all its data with ${resetCommand()}`
+  `put the unchanged file back from a backup, or stop the cluster, move its folders away, and restore a backup. ${KEEP_IT}`
 
 export type Changes = {
   list(): FileChange[]

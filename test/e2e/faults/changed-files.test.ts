@@ -73,7 +73,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
     await waitFor(() => count(NO_COPY) === 3, 'every server to say that there is no good copy')
     for (const { code, out } of await Promise.all([run('doctor'), run('verify')])) {
       assert.equal(code, 1)
-      assert.match(out.replaceAll(/\s+/g, ' '), new RegExp(`${NO_COPY}.* back from a backup.* reset`))
+      assert.match(out.replaceAll(/\s+/g, ' '), new RegExp(`${NO_COPY}.* back from a backup.* the only copy`))
       assert.doesNotMatch(out, /all files are identical/)
     }
     assert.equal(count(NO_COPY), 3)

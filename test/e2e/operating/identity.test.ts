@@ -1,11 +1,13 @@
 /** Disks keep their rank and their cluster. Each server has a data directory of its own, as on separate machines. */
 import assert from 'node:assert/strict'
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../../src/client/client.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { loadState, saveState, stateFile } from '../../../src/ref/state-file.ts'
 import { retrying } from '../../support/clients/clients.ts'
 import { freePorts, local, type Running, startRole, until, withCleanup } from '../processes/broker-harness.ts'
 
@@ -16,7 +18,8 @@ type Site = {
   start(machine: string, env?: Record<string, string>): Running
   /** Kills ref and the servers at once. */
   killAll(): Promise<void>
-  startRef(): void
+  readonly ref: Running
+  startRef(): Running
   folder(machine: string): string
 }
 
@@ -43,13 +46,14 @@ async function startSite(atEnd: AtEnd): Promise<Site> {
   }
   const broker = startRole('broker', env)
   atEnd(() => broker.stop())
-  run('ref', 'ref')
+  const first = run('ref', 'ref')
   const client = connect({ broker: local(front!) })
   atEnd(() => client.close(0))
   return {
     ask: retrying(client),
     start: (machine, more) => run('server', machine, { SERVER_NAME: machine, ...more }),
-    startRef: () => void run('ref', 'ref'),
+    ref: first,
+    startRef: () => run('ref', 'ref'),
     folder: (machine) => join(base, machine),
     async killAll() {
       for (const { child } of running) child.kill('SIGKILL')
@@ -122,5 +126,72 @@ test('a server with the disk of another cluster does not start, names both clust
     const [folder] = serversIn(disk)
     const path = join(folder!, 'channels.jsonl')
     assert.deepEqual(readFileSync(join(one.folder('stray'), path)), readFileSync(join(disk, path)))
+  })
+})
+
+const says = (process: Running, text: string): Promise<unknown> => until(() => process.output().includes(text), text)
+
+async function kill(...processes: Running[]): Promise<void> {
+  for (const { child } of processes) child.kill('SIGKILL')
+  await until(() => processes.every(({ child }) => child.signalCode !== null), 'their end')
+}
+
+test('servers go on, fail over and restart beside a ref of another cluster', async () => {
+  await withCleanup(async (atEnd) => {
+    const site = await startSite(atEnd)
+    const [ana, bia] = MACHINES.map((machine) => site.start(machine))
+    await createOnAll(site, 'choro')
+    await kill(site.ref)
+    const path = stateFile(join(site.folder('ref'), 'ref'))
+    const state = loadState(path)!
+    saveState(path, { ...state, cluster: 'another', view: { ...state.view!, cluster: 'another' } })
+    site.startRef()
+    await says(ana!, 'goes on without it')
+    await kill(bia!)
+    await site.ask('channel', { channel: 'fado' })
+    await says(site.start('bia'), 'installed view')
+    await createOnAll(site, 'frevo')
+  })
+})
+
+test('an old copy makes no quorum with a server that has seen the later disk, although ref has lost its state', async () => {
+  await withCleanup(async (atEnd) => {
+    const site = await startSite(atEnd)
+    const [, bia, caio] = MACHINES.map((machine) => site.start(machine))
+    await createOnAll(site, 'choro')
+    await bia!.stop()
+    cpSync(site.folder('bia'), site.folder('copy'), { recursive: true })
+    await says(site.start('bia'), 'installed view')
+    await createOnAll(site, 'fado')
+    await caio!.stop()
+    await site.ask('channel', { channel: 'frevo' })
+    await site.killAll()
+    for (const machine of ['ref', 'bia']) rmSync(site.folder(machine), { recursive: true })
+    renameSync(site.folder('copy'), site.folder('bia'))
+    const ref = site.startRef()
+    for (const machine of ['bia', 'caio']) site.start(machine)
+    await says(ref, 'no majority')
+    // A quorum would go on after 3 s.
+    await sleep(4000)
+    assert.doesNotMatch(ref.output(), /new view/)
+    site.start('ana')
+    assert.deepEqual((await site.ask('channels', {})).channels, ['choro', 'fado', 'frevo'])
+  })
+})
+
+test('a ref that restarts founds no cluster beside a folder on the wrong host', async () => {
+  await withCleanup(async (atEnd) => {
+    const site = await startSite(atEnd)
+    for (const machine of MACHINES) site.start(machine)
+    await createOnAll(site, 'choro')
+    await site.killAll()
+    rmSync(site.folder('ref'), { recursive: true })
+    const holder = MACHINES.find((machine) => serversIn(site.folder(machine)).includes('server-2'))!
+    renameSync(site.folder(holder), site.folder('server-1'))
+    const ref = site.startRef()
+    for (const rank of [1, 2, 3]) site.start(`server-${rank}`)
+    await says(ref, 'has the data of server-2')
+    await kill(ref)
+    await says(site.startRef(), 'has the data of server-2')
   })
 })

@@ -81,9 +81,16 @@ const OWN_FILES = new Set([
   ...['ref', 'ref/ref_servers.json', 'keys', 'keys/cluster.json', 'server-', 'server-/server.json', 'server-/private'],
   ...['.gitignore', 'keys/.gitignore', 'server-/registry.json', 'server-/private/registry.json.new'],
   ...['publications', 'messages', 'channels', 'logins', 'skipped'].map((log) => `server-/${log}.jsonl`),
-  ...['server.json', 'cluster.json', 'window', 'journal-.wal', 'journal-.free', 'journal.free.new'].map(
-    (name) => `server-/private/${name}`,
-  ),
+  ...[
+    'server.json',
+    'cluster.json',
+    'marks.json',
+    'marks.json.new',
+    'window',
+    'journal-.wal',
+    'journal-.free',
+    'journal.free.new',
+  ].map((name) => `server-/private/${name}`),
 ])
 
 function strayFiles(): string[] {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type RefInput, refStep } from '../../../src/core/ref/ref.ts'
 import { createRefState, persistedOf, type RefState, readPersisted } from '../../../src/core/ref/state.ts'
+import { createTrust, judgeAnswer } from '../../../src/core/ref/trust.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { type Instance, type Rank, readReport } from '../../../src/protocol/replica.ts'
 
@@ -64,4 +65,32 @@ test('a server with the other engine is refused', () => {
     assert.match(String(beat(state, 2, second).unfit), why)
     assert.equal(state.servers.size, 1)
   }
+})
+
+const OURS = { cluster: 'ours', log: 'new', level: true }
+
+test('J3: a ref without state does not take the cluster of the first server that reports', () => {
+  const state = createRefState(null, 3, 0)
+  assert.equal(beat(state, 4, { cluster: 'theirs', log: 'other', level: true }).cluster, '')
+  beat(state, 2, OURS)
+  assert.equal(beat(state, 3, OURS).cluster, 'ours')
+  assert.deepEqual([state.log, state.ranks], ['new', [1, 2, 3]])
+})
+
+test('J2: a ref with another cluster, log or engine stops no follower, unless a majority follows that log', () => {
+  const refWith = (report: Data, stays: number): RefState => {
+    const state = createRefState(null, 3, 0)
+    for (const rank of [1, 2, 3]) beat(state, rank, report)
+    const restarted = createRefState(persistedOf(state), 3, 0)
+    for (let rank = 1; rank <= stays; rank++) beat(restarted, rank, report)
+    return restarted
+  }
+  const trust = createTrust({ rank: 3 as Rank, directory: 'server-3', refUrl: 'tcp://host:1', engineAdvice: '' })
+  const own = { ...OURS, total: 3, hearsOthers: false, slackMs: 0 }
+  const verdictOn = (state: RefState): string => judgeAnswer(trust, own, beat(state, 3, OURS), 0).type
+  assert.equal(verdictOn(refWith(OURS, 2)), 'take')
+  assert.equal(verdictOn(refWith({ ...OURS, cluster: 'theirs' }, 2)), 'ignore')
+  assert.equal(verdictOn(refWith({ cluster: 'ours', joining: true }, 1)), 'ignore')
+  assert.equal(verdictOn(refWith({ ...OURS, log: 'old' }, 1)), 'ignore')
+  assert.equal(verdictOn(refWith({ ...OURS, log: 'old' }, 2)), 'stop')
 })

@@ -25,7 +25,7 @@ const LOCK = /(?:^|\/)\.?lock-[0-9a-z]{9}-[0-9a-f]{8}(?:\.json)?$/
 const JOURNAL = /^(?:private\/)?journal(?:-\d+(?:\.jsonl|\.free|\.wal)|\.free)(?:\.new)?$/
 const OF_SERVER = [
   JOURNAL,
-  /^(?:private\/)?(?:(?:server|log|cluster|marks|registry)\.json|window|suspect|marker)(?:\.new)?$/,
+  /^(?:private\/)?(?:(?:server|log|cluster|marks|disk-history|registry)\.json|window|suspect|marker)(?:\.new)?$/,
   /^private\/(?:cut-\d+|unclean|index|checked|snapshot(?:\.new)?)$/,
   /^private\/(?:publications|messages|plays|queues|_pieces)\.index$/,
   /^(?:private\/)?damaged-\d{4}-\d\d-\d\dT[\d-]+Z(?:-\d+)?$/,
