@@ -32,6 +32,8 @@ RUN install -d -o 1000 -g 1000 -m 1777 /data /backup
 # A Compose file for RabbitMQ may have `user: rabbitmq`, and a volume at one of these folders.
 RUN groupadd -o -g 999 rabbitmq && useradd -r -o -u 999 -g 999 rabbitmq \
   && install -d -o 999 -g 999 -m 1777 /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
+# As in RabbitMQ's image, for docker run -P and for GitLab's services.
+EXPOSE 5672 15672
 # Commands on the host recognise a node's container by this.
 LABEL org.opencontainers.image.title=Compasso
 HEALTHCHECK --interval=5s --timeout=4s --start-period=5m CMD ["/app/scripts/container/health"]

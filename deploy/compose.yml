@@ -20,6 +20,9 @@ x-node: &node
     # How long a new cluster keeps data that has no policy. To change it later: compasso keep --fallback.
     KEEP_FALLBACK: ${KEEP_FALLBACK:-3d}
     AMQP_MANAGEMENT_PORT: 15672
+    RABBITMQ_DEFAULT_USER: ${RABBITMQ_DEFAULT_USER:-}
+    RABBITMQ_DEFAULT_PASS: ${RABBITMQ_DEFAULT_PASS:-}
+    RABBITMQ_DEFAULT_VHOST: ${RABBITMQ_DEFAULT_VHOST:-}
 
 # Each node publishes its broker, proxy, listener and console to this machine only.
 services:

@@ -10,6 +10,7 @@ import { resolvePtr } from 'node:dns/promises'
 import { chownSync, existsSync, readdirSync, statSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { resolve } from 'node:path'
+import { dataFolder, isOnMount } from './container/data-folder.mjs'
 import {
   DATA,
   handOverData,
@@ -21,7 +22,7 @@ import {
   openLoneNode,
   userOfNode,
 } from './container/node.mjs'
-import { dataFolder, openManagement, prepareVolume, rabbitVolume } from './container/rabbitmq.mjs'
+import { openManagement, prepareVolume, rabbitVolume } from './container/rabbitmq.mjs'
 
 /** A folder of the checkout. Only its owner matters. */
 const CHECKOUT = '/checkout'
@@ -61,9 +62,17 @@ process.argv.splice(1, Infinity, program.pathname, ...words)
 await import(program.href)
 
 async function prepareNode() {
-  process.env.DATA_DIR ||= dataFolder()
+  try {
+    process.env.DATA_DIR ||= dataFolder(rabbitVolume())
+  } catch (error) {
+    fail(error.message)
+  }
   if (role === 'node' && isReadOnly(process.env.DATA_DIR))
     fail(`${process.env.DATA_DIR} is read-only; mount a volume there, as in -v data:${process.env.DATA_DIR}`)
+  if (role === 'node' && !isOnMount(process.env.DATA_DIR))
+    warn(
+      `${process.env.DATA_DIR} is on no volume, so its data goes with this container; add -v data:${resolve(process.env.DATA_DIR)}`,
+    )
   if (role === 'node') await replaceRabbit()
   if (role === 'node' && isLoneNode(words)) {
     openLoneNode()

@@ -9,14 +9,13 @@ spec:
   serviceName: compasso-peers
   # No node is ready before the others have started.
   podManagementPolicy: Parallel
-  # An update waits until DNS has forgotten the last pod's old address.
-  minReadySeconds: 30
   selector:
     matchLabels: { app: compasso }
   template:
     metadata:
       labels: { app: compasso }
     spec:
+      terminationGracePeriodSeconds: 330
       automountServiceAccountToken: false
       # Otherwise a service named broker or amqp would set BROKER_PORT or AMQP_PORT.
       enableServiceLinks: false
@@ -63,6 +62,10 @@ spec:
             - { name: management, containerPort: 15672 }
             - { name: http, containerPort: 8080 }
             - { name: health, containerPort: 9110 }
+          # An update of parallel pods ignores minReadySeconds, and other pods that are not ready. So the pod waits itself.
+          lifecycle:
+            preStop:
+              exec: { command: [/app/scripts/container/await-peers, '300'] }
           readinessProbe:
             httpGet: { path: /healthz, port: health }
             periodSeconds: 3

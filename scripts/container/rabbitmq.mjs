@@ -1,31 +1,16 @@
 /** Lets a node take the place of `image: rabbitmq`. docs/reference/rabbitmq-image.md has the rules. */
-import { chownSync, existsSync, mkdirSync, readFileSync, statSync } from 'node:fs'
+import { chownSync, existsSync, mkdirSync, statSync } from 'node:fs'
 import { createServer } from 'node:net'
-import { DATA, entriesOf } from './node.mjs'
+import { mounts } from './data-folder.mjs'
 
 const MANAGEMENT_PORT = 15672
 const { env } = process
-
-const mounts = () =>
-  readFileSync('/proc/self/mountinfo', 'utf8')
-    .split('\n')
-    .map((line) => line.split(' ')[4])
 
 /** Some Compose files mount only `mnesia`, and some only the Erlang cookie. @returns {string | undefined} */
 export const rabbitVolume = () =>
   mounts()
     .sort()
     .find((path) => /^\/var\/lib\/rabbitmq(\/|$)/.test(path) && existsSync(`${path}/.`))
-
-const hasData = (folder) => entriesOf(folder).some((name) => name.startsWith('server-'))
-
-/** The default of `DATA_DIR`. An empty volume at /data must not hide the data of earlier runs. @returns {string} */
-export function dataFolder() {
-  const volume = rabbitVolume()
-  if (volume === undefined || hasData(DATA)) return DATA
-  const folder = `${volume}/compasso`
-  return mounts().includes(DATA) && !existsSync(folder) ? DATA : folder
-}
 
 /** The new folder gets the volume's owner, who may be the only one who can reach it. @returns {string[]} notes */
 export function prepareVolume() {

@@ -27,7 +27,7 @@ const user = async (): Promise<number> => Number(/^Uid:\s(\d+)\s\1\s\1/m.exec(aw
 const follow = (text: string): Promise<string> =>
   shell(
     stepsWith(text)
-      .replace(/(?<=(exec|-i|sh) )compasso/g, name)
+      .replace(/(?<=(exec|-i|restore) )compasso/g, name)
       .replace('restored:', `${name}-restored:`),
   )
 
@@ -98,6 +98,8 @@ for (const [what, options, uid] of [
 
 test('it works without a volume, and a browser shows its console', { skip: hasNoBrowser() }, async (t) => {
   await start('')
+  assert.match(await log(), /\/data is on no volume/)
+  assert.match(await shell(`docker image inspect --format '{{.Config.ExposedPorts}}' ${name}`), /15672.* 5672/)
   assert.equal(await user(), 1000)
   await publish()
   const browser = await startBrowser()
@@ -125,12 +127,14 @@ test('with peers it requires keys, and is not healthy without them', async () =>
 test("the manual's key, password and backup work", async () => {
   const client = { KEY_FILE: `${cwd}/ana.key`, BROKER_URL: `127.0.0.1:${env.BROKER_HOST_PORT}` }
   await start(`${VOLUME} -e ACCESS=keys`)
-  assert.doesNotMatch(await log(), /everybody/)
+  assert.doesNotMatch(await log(), /everybody|no volume/)
   await follow('docker exec compasso compasso keys')
   assert.equal((await compasso(['queue', 'set', 'saved'], client)).code, 0)
-  await follow('restored:/data')
+  await follow('exec compasso compasso backup')
   await stop()
-  await start(`-v ${name}-restored:/data -e ACCESS=keys`)
+  await assert.rejects(follow('exec compasso compasso backup'))
+  await follow('restored:/data')
+  await start(`-v ${name}-restored:/var/lib/rabbitmq -e ACCESS=keys`)
   assert.match((await compasso(['queues'], client)).out, /saved/)
 })
 

@@ -107,7 +107,7 @@ suite('in Kubernetes', { skip: hasNoKubernetes }, () => {
     await kubectl(`create secret tls compasso-tls --cert ${cert} --key ${key}`)
     await cluster.shell("sed -i 's/#- /- /' kubernetes/compasso.yml")
     const old = await ofPods('metadata.uid')
-    await survive(t, () => kubectl('apply -f kubernetes/compasso.yml; kubectl rollout status statefulset/compasso'))
+    await survive(t, () => cluster.shell(stepsWith('pod/compasso-2')))
     for (const uid of await ofPods('metadata.uid')) assert.ok(!old.includes(uid))
     const program = `import { connect } from 'amqplib'
       const connection = await connect('amqps://ana:${PASSWORD}@compasso:5672')
@@ -121,7 +121,7 @@ suite('in Kubernetes', { skip: hasNoKubernetes }, () => {
     assert.equal(await kubectl(`exec -i compasso-1 -- ${node}`, program), 'tea 200')
   })
 
-  test('only one pod can be evicted, and a pod without a majority is alive but not ready', (t) =>
+  test('only one pod can be evicted, a second one delays its stop, and a pod without a majority is alive but not ready', (t) =>
     survive(t, async () => {
       const evict = (name: string): Promise<string> =>
         kubectl(
@@ -132,7 +132,11 @@ suite('in Kubernetes', { skip: hasNoKubernetes }, () => {
       try {
         await evict('compasso-0')
         await assert.rejects(evict('compasso-1'), /disruption budget/)
-        await kubectl('delete pod compasso-1')
+        await untilReady('true,true')
+        await kubectl('delete pod compasso-1 --wait=false')
+        const from = await confirmed()
+        await until(async () => (await confirmed()) > from + 200, 'jobs while the pod waits for the evicted one')
+        await kubectl('exec compasso-1 -- bash -c "kill 1" || true')
         await untilReady('false')
         const [path] = await ofPods('spec.containers[0].livenessProbe.httpGet.path')
         assert.match(

@@ -37,7 +37,11 @@ test('three nodes keep their jobs through a lost volume, and through a restore',
 
   await shell(stepsWith('node-1 compasso backup'))
   await add('too late')
-  await shell(stepsWith('docker compose down --volumes'))
+  const restore = stepsWith('docker compose down --volumes')
+  await assert.rejects(shell(`export CLUSTER_SECRET=$(openssl rand -hex 32); ${restore}`), /another secret/)
+  await assert.rejects(shell(`mv backup.tar good.tar; head -c 2048 good.tar >backup.tar; ${restore}`))
+  assert.equal((await client.call('history', { channel: 'orders' }, patient)).items.length, 3)
+  await shell(`mv good.tar backup.tar; ${restore}`)
   const { items } = await client.call('history', { channel: 'orders' }, patient)
   assert.deepEqual(
     items.map(({ payload }) => payload),
