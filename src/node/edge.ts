@@ -8,7 +8,7 @@ import { isDoneWithin } from '../platform/base/done-within.ts'
 import { CONTAINER_BYTES } from '../platform/base/memory.ts'
 import type { Environment } from '../platform/config/config.ts'
 import type { Logger } from '../platform/logger/logger.ts'
-import { EDGE_LIMIT_MS } from '../platform/process/stop-limits.ts'
+import { EDGE_LIMIT_MS, threadLimitAfter } from '../platform/process/stop-limits.ts'
 import { keepNewThreadsSmall } from '../platform/process/v8.ts'
 import type { NodeRole, RoleEvents } from './roles.ts'
 
@@ -27,8 +27,6 @@ export type Edge = {
   stop(): Promise<void>
 }
 
-/** How long an ending process waits for the thread, which may be loading modules on a busy machine. */
-const EXIT_MS = 5000
 const AGAIN_MS = 1000
 /** This is what `--max-semi-space-size=16` gives a process. */
 const YOUNG_MB = 48
@@ -38,6 +36,7 @@ const ROOMY_BYTES = 640 << 20
 /** The thread loads its modules at once, while the main thread loads its own. */
 export function loadEdge(env: Environment, logger: Logger, events: RoleEvents): Edge {
   let state: 'starting' | 'running' | 'stopping' = 'starting'
+  let stoppingSince: number | null = null
   let onStarted = (): void => {}
   let onStopped = (): void => {}
   const hasEnded = new Int32Array(new SharedArrayBuffer(4))
@@ -75,7 +74,7 @@ export function loadEdge(env: Environment, logger: Logger, events: RoleEvents): 
   // Node would end the thread without letting it close its sockets, and zeromq.js would then abort the process.
   process.on('exit', () => {
     post('exit')
-    Atomics.wait(hasEnded, 0, 0, EXIT_MS)
+    Atomics.wait(hasEnded, 0, 0, threadLimitAfter(stoppingSince === null ? 0 : performance.now() - stoppingSince))
   })
   return {
     async start() {
@@ -85,6 +84,7 @@ export function loadEdge(env: Environment, logger: Logger, events: RoleEvents): 
     },
     async stop() {
       state = 'stopping'
+      stoppingSince = performance.now()
       post('stop')
       await isDoneWithin(new Promise<void>((resolve) => (onStopped = resolve)), EDGE_LIMIT_MS)
     },

@@ -348,6 +348,28 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await leaseOf(queue)
     })
 
+    test('a press acts although the answer to the same earlier one was lost', async (t) => {
+      const queue = 'twice'
+      t.after(() => client.call('queue.delete', { queue }))
+      await client.call('queue.set', { queue })
+      const { n } = await client.call('enqueue', { channel: queue, payload: 1, delay_ms: HOUR_MS })
+      const page = await openConsole(t, browser, cluster, `queues/${queue}/${n}`)
+      let isLost = true
+      await page.route('**/rpc', async (route) => {
+        if (!isLost || route.request().postDataJSON().method !== 'queue.retry') return route.continue()
+        await route.fetch()
+        await route.fulfill({ body: '' })
+      })
+      await press(page, 'Run now')
+      await shows(page, 'output', 'no confirmation')
+      isLost = false
+      const lease = await leaseOf(queue)
+      await client.call('queue.finish', { queue, lease, failed: [{ n, error: 'no', delay_ms: HOUR_MS }] })
+      await press(page, 'Run now')
+      await shows(page, 'output', 'A new start')
+      assert.equal((await viewOf(queue)).delayed, 0)
+    })
+
     test('jobs are added and dropped, and a queue is paused and purged, with a question before a loss', async (t) => {
       const queue = 'actions'
       await client.call('queue.set', { queue })

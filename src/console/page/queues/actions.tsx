@@ -1,10 +1,9 @@
 /** Buttons that change a queue, the question before one destroys something, and what came of it. */
 import type { ComponentChildren } from 'preact'
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import type { ApiError } from '../api.ts'
+import { type ApiError, call, isUncertain } from '../api.ts'
 import { POLL_MS } from '../reading.tsx'
-import { list, number, t } from '../words.ts'
-import { problemOf, useWriting } from './writing.ts'
+import { capitalised, list, number, t } from '../words.ts'
 
 export type Action = {
   label: string
@@ -53,6 +52,14 @@ export const ifStillDead = (action: Action): Action => ({
   params: { ...action.params, dead_since: Number.MAX_SAFE_INTEGER },
 })
 
+function problemOf(error: ApiError): string {
+  if (!isUncertain(error)) return capitalised(error.message)
+  return t(
+    `There was no confirmation: ${error.message}. It may have taken effect; check the page before you try again.`,
+    `Não houve confirmação: ${error.message}. Pode ter tido efeito; confira a página antes de tentar de novo.`,
+  )
+}
+
 export function Actions({ actions, children }: { actions: Action[]; children?: ComponentChildren }) {
   const { buttonOf, report } = useActions()
   return (
@@ -66,7 +73,6 @@ export function Actions({ actions, children }: { actions: Action[]; children?: C
 
 /** `report` has the question and the outcome. It may be apart from the buttons, and outlive them. */
 export function useActions(): { buttonOf(action: Action): ComponentChildren; report: ComponentChildren } {
-  const write = useWriting()
   const [outcome, setOutcome] = useState<{ tone: string; text: string } | null>(null)
   /** The lists change while the question is open, so this keeps what it has asked about. */
   const [asked, setAsked] = useState<Action | null>(null)
@@ -89,7 +95,8 @@ export function useActions(): { buttonOf(action: Action): ComponentChildren; rep
       for (const part of action.parts ?? [null]) {
         setOutcome({ tone: 'faint', text: soFar() + t('Waiting for the servers…', 'Esperando os servidores…') })
         await action.check?.()
-        await write(action.service, { ...action.params, ...part })
+        // Each press is a new request. With an earlier id, it would get the success of that time, and do nothing.
+        await call(action.service, { ...action.params, ...part })
         count += part?.jobs.length ?? 0
       }
       setOutcome({ tone: 'good', text: action.success })
