@@ -182,6 +182,12 @@ export class Ledger {
     return jobs.every((job) => (lease === undefined ? this.#ofTerm.includes(job!) : job?.lease === lease))
   }
 
+  /** Q62. @param mayBeOverdue whether a job counts whose last lease no event has ended */
+  releasesDead({ released = [] }: Data, level: number, mayBeOverdue = false): boolean {
+    const jobs = level < LEVELS.revivals ? [] : (released as number[]).flatMap((n) => this.open.get(n) ?? [])
+    return jobs.some((job) => this.isDead(mayBeOverdue ? { ...job, until: null } : job))
+  }
+
   get #ofTerm(): Entry[] {
     return [...this.open.values()].filter(({ isOfTerm, until }) => isOfTerm && until !== null)
   }
@@ -205,7 +211,8 @@ export class Ledger {
     }
   }
 
-  finish(body: Data): void {
+  finish(body: Data, level: number): void {
+    if (this.releasesDead(body, level)) this.#fail('Q62: a dead job is released')
     const { lease, now, done = [], failed = [], released = [] } = body
     if (!this.mayFinish(body)) return this.#fail(`Q2, Q3: lease ${lease} finishes a job that it does not have`)
     if (new Set((done as Handed[]).map(({ n }) => this.open.get(n)!.lease)).size > 1)

@@ -108,7 +108,8 @@ export class Oracle {
 
   /** Only weather with priorities, terms or uploads has events that earlier releases do not know. */
   #checkBytes(): void {
-    if (this.level >= LEVELS.ageing && this.queues.packed > 0) return
+    const hasOvertakers = [...this.queues.byName.values()].some(({ overtakers }) => overtakers !== undefined)
+    if (this.level >= LEVELS.ageing && (this.queues.packed > 0 || hasOvertakers)) return
     if (this.#hasNewEvents && this.level >= LEVELS.fullJobs) return
     if (this.#hasUploads && this.level >= LEVELS.largeValues) return
     const part = findUnreleased(this.queues)
@@ -184,7 +185,10 @@ export class Oracle {
     else if (skipped === 'lease_lost' && service === 'queue.finish') {
       count(isEarly ? 'finish refused at once' : 'finish refused in the order')
       // A job that was not the term's at the refusal may have been taken again before that was ordered.
-      isTrue = (isEarly && data.lease === undefined) || !ledger?.mayFinish(data)
+      isTrue =
+        (isEarly && data.lease === undefined) ||
+        !ledger?.mayFinish(data) ||
+        ledger.releasesDead(data, this.level, isEarly)
     } else if (skipped === 'lease_lost' && service.startsWith('upload:')) {
       const { queue, job, lease } = [...this.#calls.values()].find((one) => one.data.upload === data.upload)!.data
       isTrue = !this.ledgers.get(queue as string)?.mayFinish({ lease, done: [{ n: job }] })
@@ -228,7 +232,7 @@ export class Oracle {
     else if (op === 'extend') ledger.extend(body)
     else if (op === 'purge') ledger.purge(body, this.level)
     else if (op === 'finish') {
-      ledger.finish(body)
+      ledger.finish(body, this.level)
       this.owed.set(id, [...((this.#calls.get(id)!.data.send as Data[] | undefined) ?? [])])
     } else if (op === 'take') {
       const lease = queue.leases.get(n)

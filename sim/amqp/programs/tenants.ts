@@ -106,6 +106,25 @@ async function dropWhenDead(ledger: TenantLedger, client: Client, n: number): Pr
   }
 }
 
+/** Q61, Q62: a worker gives back the first of two jobs while `per_key` goes, and the second after its death. */
+async function releaseLate(ledger: TenantLedger, client: Client): Promise<void> {
+  await client.call('enqueue', { channel: queue, jobs: Array(2).fill({ payload: 0, key: 'late' }) })
+  const takes = [await client.call('queue.take', { queue }), await client.call('queue.take', { queue })]
+  const [first, second] = takes.map(({ jobs }) => jobs[0]?.n)
+  if (first === undefined || second === undefined) return
+  const release = (n: number): Promise<unknown> =>
+    client.call('queue.finish', { queue, lease: takes[Number(n === second)]!.lease!, released: [n] }).catch((error) => {
+      if (error.code !== 'lease_lost') throw error
+    })
+  await release(first)
+  await client.call('queue.set', { queue, per_key: 0 })
+  await waitForNone(async () => {
+    await client.call('queue.take', { queue })
+    return [first, second].filter((n) => ['waiting', 'leased'].includes(ledger.jobs.get(n)!.state))
+  }, 'waits for ever')
+  await release(second)
+}
+
 /** All jobs end, and all deaths are reported, also that of a job whose crash has left the queue without workers. */
 async function settle(stage: Stage, ledger: TenantLedger, client: Client, workers: AbortController): Promise<void> {
   if (stage.ledger.cases.has('clock is wrong')) skipAhead(stage)
@@ -116,6 +135,7 @@ async function settle(stage: Stage, ledger: TenantLedger, client: Client, worker
   await client.call('enqueue', { channel: queue, payload: 0 }).catch(unlessRefused)
   const { jobs } = await client.call('queue.take', { queue })
   if (jobs.length > 0 && stage.random.chance(0.5)) await dropWhenDead(ledger, client, jobs[0]!.n)
+  await releaseLate(ledger, client).catch(unlessRefused)
   const unreported = (): number[] =>
     ledger.where((job) => job.state === 'leased' || (job.owed.length > 0 && !job.isErased))
   await waitForNone(unreported, 'is never reported')
@@ -133,7 +153,7 @@ export const tenants: Program = async (stage) => {
     if (line.log !== 'publications' || (line.channel !== queue && line.channel !== ALARMS)) onLine(line)
     else if (line.channel === queue) ledger.add(line)
     else ledger.report(line.payload as Data)
-    if (line.queue === queue) ledger.change(line)
+    if (line.queue === queue) ledger.change(line, Math.min(...cluster.servers.map(({ state }) => state.level)))
     if (line.op === 'erase') ledger.erase(line)
   }
   await own.call('channel', { channel: ALARMS })

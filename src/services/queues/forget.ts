@@ -48,12 +48,12 @@ function dropPackedOfKey(all: Queues, queue: Queue, key: number): boolean {
 }
 
 /** Call this while the state still has the channel's name. */
-export function forgetChannel({ queues: all, channels }: QueueState, name: string): void {
+export function forgetChannel({ level, queues: all, channels }: QueueState, name: string): void {
   const queues = [...(all.channels.get(name)?.queues ?? [])]
   if (queues.length > 0 || channels.has(name)) forgetDedupes(all, name)
   for (const queue of queues) applyDelete(queue, all)
   for (const queue of all.byName.values())
-    if (queue.settings.dead_to === name) changeSettings(queue, merged(queue.settings, { dead_to: '' }), 0, 0)
+    if (queue.settings.dead_to === name) changeSettings(queue, merged(queue.settings, { dead_to: '' }), 0, 0, level)
   forgetStepsIn(all, name)
   forgetSchedules(all.schedules, name)
 }

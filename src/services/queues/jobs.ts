@@ -62,6 +62,7 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
     unloadedSteps: new Set(),
     cancelled: new Set(),
     marks: undefined,
+    overtakers: undefined,
     ...counts,
   }
   if (settings.per_key !== undefined) rearrange(queue, 0)
@@ -217,7 +218,7 @@ export function letWait(queue: Queue, job: Job, due: number, now: number): void 
   put(queue, job, CLOSED)
   job.due = due
   const isBehind = !queue.settings.serial && queue.places === undefined && isBehindKey(queue, job)
-  move(queue, job, isBehind ? BLOCKED : due > now ? TIMED : placeWhenDue(queue, job))
+  move(queue, job, isBehind || queue.overtakers?.has(job.key) ? BLOCKED : due > now ? TIMED : placeWhenDue(queue, job))
 }
 
 /** With `per_key`, `move` makes the oldest blocked job ready if there is a place for it. */

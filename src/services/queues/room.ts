@@ -22,7 +22,7 @@ const PACKED = 3_000_000
 /** A queue or key may have so many times the room for packed jobs that is still free. */
 export const SHARE_OF_FREE = 4
 /** Jobs that nothing refuses may fill so many times the budget for packed jobs. */
-export const OVERDRAFT = 1.25
+export const OVERDRAFT = 1.05
 
 const hasSmallLimits = ({ level }: MemoryState): boolean => level >= LEVELS.fairAttempts
 

@@ -267,7 +267,7 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   const refusal = checkSettings(state, channel, settings)
   if (refusal !== null) return refusal.code
   if (existing !== undefined) {
-    changeSettings(existing, settings, n, now)
+    changeSettings(existing, settings, n, now, state.level)
     return existing
   }
   const from = request.from === 'last' ? n : (request.from ?? 0)

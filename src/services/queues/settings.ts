@@ -4,6 +4,7 @@ import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { isWaiting, letWait, rearrange } from './jobs.ts'
 import { wakeKey } from './key-order.ts'
+import { findOvertakers } from './overtakers.ts'
 import type { Queue, QueueState, Queues, Settings } from './types.ts'
 
 export const DEFAULTS: Settings = {
@@ -63,16 +64,16 @@ function leadsTo({ channels }: Queues, from: string, to: string): boolean {
 }
 
 /** @param n the position of the event */
-export function changeSettings(queue: Queue, settings: Settings, n: number, now: number): void {
+export function changeSettings(queue: Queue, settings: Settings, n: number, now: number, level: number): void {
   const old = queue.settings
   queue.settings = settings
   if (settings.rate === undefined) queue.handed = []
   // A report that is under way names the old channel, and must not count.
   if (settings.dead_to !== old.dead_to)
     queue.deaths = settings.dead_to === undefined ? undefined : { n, unreported: queue.deaths?.unreported ?? [] }
+  if (settings.per_key === old.per_key && settings.serial === old.serial) return
+  if (level >= LEVELS.revivals) findOvertakers(queue)
   if (settings.per_key !== old.per_key) rearrange(queue, now)
-  else if (settings.serial !== old.serial)
-    for (const job of queue.jobs.inMemory()) if (job.key !== 0 && isWaiting(job)) letWait(queue, job, job.due, now)
-  if (settings.per_key !== old.per_key || settings.serial !== old.serial)
-    for (const key of queue.jobs.packed?.keysOfBlocked() ?? []) wakeKey(queue, key)
+  else for (const job of queue.jobs.inMemory()) if (job.key !== 0 && isWaiting(job)) letWait(queue, job, job.due, now)
+  for (const key of queue.jobs.packed?.keysOfBlocked() ?? []) wakeKey(queue, key)
 }

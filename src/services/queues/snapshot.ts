@@ -54,6 +54,7 @@ type Head = {
     turns?: number[] | undefined
     isPacked?: true | undefined
     isMarked?: true | undefined
+    overtakers?: [key: number, jobs: number[]][] | undefined
   }[]
   schedules?: StoredSchedules | undefined
   workflows?: StoredWorkflows | undefined
@@ -121,6 +122,7 @@ function headOf(
       turns: turnsOf(queue),
       isPacked: queue.jobs.packed && true,
       isMarked: queue.marks && true,
+      overtakers: queue.overtakers && [...queue.overtakers],
     })),
     schedules: storeSchedules(schedules),
     workflows,
@@ -236,6 +238,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     for (let left = jobs; left > 0; left--) readJob(all, queue, next, turns)
     if (queue.places !== undefined) queue.places.turns = turns.pop()!
     if (stored.isPacked) queue.jobs.packed = new PackedJobs()
+    queue.overtakers = stored.overtakers && new Map(stored.overtakers)
     if (stored.isMarked) queue.marks = createMarks()
   }
   if (head.workflows !== undefined) restoreWorkflows(all, head.workflows, next)

@@ -130,6 +130,8 @@ export type Queue = Counts & {
   cancelled: Set<number>
   /** @internal See backlog.ts. */
   marks: Marks | undefined
+  /** @internal By key; see overtakers.ts. */
+  overtakers: Map<number, number[]> | undefined
 }
 
 /** The link from an open job to one of its steps (workflows/links.ts). */

@@ -22,6 +22,10 @@ export function createPackedBench(level: number = LEVELS.ageing) {
   const backlog = add('q', 3, () => ({ delay_ms: 1000 }))
   for (const [i, op] of ['drop', 'retry'].entries())
     apply('queues', { op, queue: 'q', now, jobs: [backlog[i]], backlog: [backlog[i]] })
+  call('queue.set', { queue: 'shared', per_key: 2 })
+  add('shared', 2, () => ({ key: 'a' }))
+  call('queue.take', { queue: 'shared', max: 2 })
+  call('queue.set', { queue: 'shared', per_key: 0 })
   for (const elapsed of [0, 500])
     call('(read clock)', { channel: 'q', since: lastCountOf(bench.state.queues.ages), elapsed })
   return { bench, backlog }

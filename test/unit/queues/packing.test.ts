@@ -222,6 +222,7 @@ test('the same events give the stored state of level 17, with its packed jobs an
   assert.deepEqual(counts, [
     [20, 20, 300],
     [0, 0, 6],
+    [0, 0, 0],
   ])
   bench.call('queue.purge', { queue: 'idle' })
   assert.deepEqual(drain(bench).slice(4), [backlog[1]])

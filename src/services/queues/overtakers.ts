@@ -1,0 +1,34 @@
+/**
+ * Q61: with `per_key` or `serial`, a job may run while an earlier one of its key is open. If that setting goes, the
+ * key's other jobs wait for these *overtakers*.
+ */
+import { heldBy, letWait } from './jobs.ts'
+import { firstOfKey, isBehindKey, wakeKey } from './key-order.ts'
+import { isPacked } from './packing/packed-jobs.ts'
+import { BLOCKED, LEASED, type Queue } from './types.ts'
+
+/** Call this when either setting has changed, before the waiting jobs are placed again. */
+export function findOvertakers(queue: Queue): void {
+  queue.overtakers = undefined
+  if (queue.settings.serial || queue.settings.per_key !== undefined) return
+  const leased = [...queue.leases.values()].flatMap(heldBy).sort((a, b) => a.n - b.n)
+  for (const { n, key } of leased.filter((job) => isBehindKey(queue, job))) {
+    queue.overtakers ??= new Map()
+    if (!queue.overtakers.has(key)) queue.overtakers.set(key, [])
+    queue.overtakers.get(key)!.push(n)
+  }
+}
+
+/** Call this after each event of the queue. */
+export function freeOvertaken(queue: Queue, now: number): void {
+  const { overtakers, jobs } = queue
+  if (overtakers === undefined) return
+  for (const [key, numbers] of overtakers) {
+    if (numbers.some((n) => jobs.get(n)?.place === LEASED)) continue
+    overtakers.delete(key)
+    const first = firstOfKey(queue, key)
+    if (first?.place === BLOCKED && !isPacked(first)) letWait(queue, first, first.due, now)
+    wakeKey(queue, key)
+  }
+  if (overtakers.size === 0) queue.overtakers = undefined
+}
