@@ -14,6 +14,16 @@ export type Identity = { server: string; peers: string; key: string; access: str
 const EVERY_MS = 4000
 const LIMIT_MS = 2000
 
+export const othersOf = ({ peers, peerName }: Config): Peer[] =>
+  peers.filter((peer) => peerName !== null && showPeer(peer) !== peerName)
+
+const portOf = (peer: Peer, { healthPort, portOffset }: Config): number =>
+  healthPort - portOffset + peer.offset + HEALTH_OFFSETS.node
+
+/** @throws as `getJson` */
+export const askNode = (peer: Peer, config: Config): Promise<unknown> =>
+  getJson(`http://${peer.host}:${portOf(peer, config)}/healthz`, LIMIT_MS)
+
 /** Never ends. @param waitsFor the roles that are not ready */
 export async function explainWaits(
   config: Config,
@@ -21,7 +31,7 @@ export async function explainWaits(
   logger: Logger,
   waitsFor: () => string[],
 ): Promise<void> {
-  const others = config.peers.filter((peer) => config.peerName !== null && showPeer(peer) !== config.peerName)
+  const others = othersOf(config)
   for (let told = ''; ; ) {
     const wasReady = waitsFor().length === 0
     await sleep(EVERY_MS)
@@ -36,12 +46,12 @@ export async function explainWaits(
   }
 }
 
-async function faultOf(peer: Peer, { healthPort, portOffset }: Config, own: Identity): Promise<string | null> {
+async function faultOf(peer: Peer, config: Config, own: Identity): Promise<string | null> {
   const name = showPeer(peer)
-  const port = healthPort - portOffset + peer.offset + HEALTH_OFFSETS.node
+  const port = portOf(peer, config)
   let its: unknown
   try {
-    its = await getJson(`http://${peer.host}:${port}/healthz`, LIMIT_MS)
+    its = await askNode(peer, config)
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return `the name ${peer.host} has no address`

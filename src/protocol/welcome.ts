@@ -9,3 +9,6 @@
  * subscriptions are read.
  */
 export const WELCOME_TOPIC = 'servers/welcome'
+
+/** To such a subscription the proxy answers at once, with `cluster`. An older one sends the usual welcome. */
+export const WHICH_CLUSTER_PREFIX = `${WELCOME_TOPIC}/cluster/`

@@ -9,19 +9,22 @@
 import { type Complain, createComplaints } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
+import { ownCluster } from '../platform/net/own-cluster.ts'
 import { isAt } from '../protocol/bytes.ts'
 import { mergeClient, mergeTrusted, tick } from '../protocol/lamport.ts'
 import { firstClock, lastClock, withLastClock } from '../protocol/msgpack/carried.ts'
 import { encode } from '../protocol/msgpack/codec.ts'
 import { INBOX_PREFIX } from '../protocol/route.ts'
 import { REPLICA_PREFIX, ROLL_CALL_PREFIX, TOPIC_BYTES } from '../protocol/topics.ts'
-import { WELCOME_TOPIC } from '../protocol/welcome.ts'
+import { WELCOME_TOPIC, WHICH_CLUSTER_PREFIX } from '../protocol/welcome.ts'
 import { Inboxes } from './inboxes.ts'
+import { Naming } from './naming.ts'
 import { RollCall } from './roll-call.ts'
 import { createTopics, MAX_TOPICS, type Topics } from './topics.ts'
 
 const SUBSCRIBE = 1
 const WELCOME = Buffer.from(`${WELCOME_TOPIC}/`)
+const WHICH_CLUSTER = Buffer.from(WHICH_CLUSTER_PREFIX)
 const ROLL_CALL = Buffer.from(ROLL_CALL_PREFIX)
 const REPLICAS = Buffer.from(`${REPLICA_PREFIX}/`)
 const INBOX = Buffer.from(INBOX_PREFIX)
@@ -37,6 +40,7 @@ export class Forward {
   /** The number of publications since the start. */
   forwarded = 0
   readonly rollCall = new RollCall((topic, subscribe) => this.#tell(topic, subscribe))
+  readonly naming = new Naming((topic, subscribe) => this.#tell(topic, subscribe))
   readonly #inboxes = new Inboxes((topic, subscribe) => this.#tell(topic, subscribe))
   readonly #options: ForwardOptions
   readonly #complain: Complain
@@ -74,7 +78,10 @@ export class Forward {
       return
     }
     const topic = frames[0]!
-    if (isAt(topic, 0, ROLL_CALL)) return this.rollCall.hear(topic.toString('latin1'))
+    if (isAt(topic, 0, ROLL_CALL)) {
+      this.naming.hear(topic.toString('latin1'), frames[1]!)
+      return this.rollCall.hear(topic.toString('latin1'))
+    }
     const isRouted = isAt(topic, 0, INBOX)
     // A server also sends these if another proxy has asked for them, or an earlier process of this one.
     if (!isRouted && !this.#topics.hasReplicas && isAt(topic, 0, REPLICAS)) return
@@ -116,6 +123,7 @@ export class Forward {
     }
     const subscribe = frame![0] === SUBSCRIBE
     const topic = frame!.subarray(1)
+    if (subscribe && isAt(topic, 0, WHICH_CLUSTER)) return this.#welcome(topic, { cluster: ownCluster() })
     if (isAt(topic, 0, WELCOME)) {
       if (subscribe) this.rollCall.whenKnown(() => this.#welcome(topic))
       return
@@ -141,9 +149,9 @@ export class Forward {
    * Answers a welcome subscription (protocol/welcome.ts). Only the client that asked has subscribed to this
    * topic.
    */
-  #welcome(topic: Buffer): void {
+  #welcome(topic: Buffer, more: object = {}): void {
     this.#clock = tick(this.#clock)
-    const body = encode({ type: 'welcome', timestamp: Date.now(), clock: this.#clock })
+    const body = encode({ type: 'welcome', ...more, timestamp: Date.now(), clock: this.#clock })
     this.#messages?.sent('proxy>client', body, this.#clock)
     this.#options.toSubscribers([topic, body])
   }

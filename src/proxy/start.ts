@@ -1,5 +1,6 @@
 /** Starts the proxy: its sockets and timers. The rules are in forward.ts. */
 
+import { everySecond } from '../platform/base/every-second.ts'
 import { clientGate, clusterGate } from '../platform/net/gates.ts'
 import { bindGuarded } from '../platform/net/libzmq/guarded.ts'
 import { readLoop, SocketWriter } from '../platform/net/libzmq/sockets.ts'
@@ -90,6 +91,8 @@ export async function startProxy(
     publishers.close()
     subscribers.close()
   })
+  forward.naming.review()
+  onStop(everySecond(() => forward.naming.review()))
   setHealth(true)
   return endpoints
 }

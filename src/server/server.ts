@@ -45,6 +45,7 @@ import { followInstances } from './instances.ts'
 import { followOrders } from './lab-orders.ts'
 import { logLevels } from './levels.ts'
 import { serverReadings } from './metrics.ts'
+import { watchOtherHosts } from './other-hosts.ts'
 import { createFileService } from './peers/file-service.ts'
 import { createInspection } from './peers/inspection.ts'
 import { createPeers } from './peers/peers.ts'
@@ -116,6 +117,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   let engine: Engine | null = null
   let authorise: Authoriser | null = null
   let storage: ServerStorage | null = null
+  let noteHosts: (() => void) | null = null
 
   // ref decides this server's rank, and with it the directory.
   const ref = connectRef(context, {
@@ -126,6 +128,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
     onAnswer(data) {
       engine?.onRef(data)
       mending.take(data)
+      noteHosts?.()
     },
   })
   const mending = createMending(context, ref)
@@ -270,6 +273,8 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   onStop(logLevels(logger, running))
   if (config.keepFallbackHours > 0) onStop(logUnusedFallback(logger, running))
   onStop(watchCaps(SERVER_CAPS, () => capSourceOf(context, running), logger))
+  noteHosts = await watchOtherHosts(config, () => running.roster!())
+  onStop(everySecond(noteHosts))
   await lock.moveInside()
   return { app, engine: running }
 }

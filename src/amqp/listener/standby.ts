@@ -9,6 +9,9 @@ import { connect, type Socket } from 'node:net'
 import { onAbort } from '../../platform/base/waiting.ts'
 import { isSameSecret } from '../../platform/keys/tokens.ts'
 import { sharedLookup } from '../../platform/net/names.ts'
+import { meet, ownCluster } from '../../platform/net/own-cluster.ts'
+import { isFounded } from '../../protocol/belonging.ts'
+import { pastOf } from '../../protocol/restored.ts'
 import { addressOf } from './origins.ts'
 import type { Term } from './term.ts'
 
@@ -42,7 +45,7 @@ function connectTo(address: string): Socket {
 /** The active listener's side of the connection. It ends with the term. */
 export function acceptStandby(socket: Socket, term: Term, secret: Buffer, healthPort: number): void {
   // An older standby reads only the first line.
-  const proof = `${proofOf(secret, term.n)}health ${healthPort}\n`
+  const proof = `${proofOf(secret, term.n)}health ${healthPort}\ncluster ${ownCluster()}\n`
   // A listener that is cut off falls silent, so that another may try.
   const beat = (): unknown => term.isCutOff || socket.writableNeedDrain || socket.write(proof)
   const timer = setInterval(beat, BEAT_MS)
@@ -84,7 +87,7 @@ export function follow(
     const port = /\nhealth (\d+)\n/.exec(first)?.[1]
     if (port !== undefined) active.health = active.address.replace(/\d+$/, port)
     if (isReached || first.length < proof.length) return
-    if (!isSameSecret(first.slice(0, proof.length), proof)) return void socket.destroy()
+    if (!isSameSecret(first.slice(0, proof.length), proof) || isStranger(active, first)) return void socket.destroy()
     isReached = true
     onReached(socket)
   })
@@ -95,6 +98,14 @@ export function follow(
       resolve(isReached)
     }),
   )
+}
+
+/** A restored cluster remembers the listener of its origin, which has the same secret and may still have that term. */
+function isStranger({ term, address }: Active, said: string): boolean {
+  const cluster = /\ncluster ([\w-]+)\n/.exec(said)?.[1] ?? ''
+  if (isFounded(cluster)) return meet({ cluster, port: 'clients', address }) !== null
+  // An older listener names no cluster. But a term is a position, so it shows whether it came with the backup.
+  return term <= pastOf(ownCluster()).position
 }
 
 /** The clients that a standby has passed on. */

@@ -22,11 +22,20 @@ export async function withOwnNode(command: string | undefined, run: () => Promis
   for (const name of names) process.env[name] = told[name] as string
   try {
     if (config.secret !== null) await useSecret(loadConfig())
-    await run()
+    await inChosenCluster(command!, run)
   } finally {
     // The prompt runs many commands in one process.
     for (const name of names) delete process.env[name]
   }
+}
+
+/** A single address is the user's choice, unless the command would give it the keys in this host's folder. */
+async function inChosenCluster(command: string, run: () => Promise<void>): Promise<void> {
+  const config = validConfig()
+  if (config === null || config.keyFile !== null || (config.brokerUrls.length === 1 && command !== 'keys')) return run()
+  const { belongTo } = await import('../../platform/net/own-cluster.ts')
+  belongTo(await (await import('./chosen.ts')).chooseCluster(config, command === 'doctor'))
+  await run().finally(() => belongTo(null))
 }
 
 /** The command itself says what is wrong with the variables. */

@@ -17,7 +17,7 @@ export async function findServers(config: Config): Promise<Whereabouts[]> {
   return found.filter(({ ref }) => isGiven || ref === config.refUrl)
 }
 
-type Sought = 'server' | 'listener'
+type Sought = 'server' | 'listener' | 'broker'
 
 /** The health ports at which there may be processes of a role. Others may be there too. */
 export async function findHealthUrls(config: Config, role: Sought): Promise<string[]> {
@@ -27,7 +27,7 @@ export async function findHealthUrls(config: Config, role: Sought): Promise<stri
 
 /** Where Compose and `npm start` put the health ports. None if REF_URL leads to some other cluster. */
 function usualAddresses(config: Config, sought: Sought): string[] {
-  if (readCompose() !== null) return [`${sought === 'server' ? 'server' : 'gateways'}:${config.healthPort}`]
+  if (readCompose() !== null) return [`${sought === 'listener' ? 'gateways' : sought}:${config.healthPort}`]
   const host = reachable(config.bindHost)
   if (![host, '127.0.0.1'].some((one) => config.refUrl === `tcp://${one}:${config.refPort}`)) return []
   // The cluster may have been started with an AMQP_PORT that this command does not have.

@@ -5,7 +5,7 @@
 import type { Config } from '../../platform/config/config.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { servers as serversNamed } from '../../platform/logger/phrases.ts'
-import { type AskTarget, askRefStatus, askServerStatus } from '../../platform/net/ask.ts'
+import { type AskError, type AskTarget, askRefStatus, askServerStatus, OTHER_CLUSTER } from '../../platform/net/ask.ts'
 import { askRoster } from '../../platform/net/roster.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { everyServer, type ListedServer, type RefStatus, type ServerReply } from '../../protocol/status.ts'
@@ -45,9 +45,19 @@ export async function readRoster(
   if (config.keyFile !== null)
     throw new Failure("this needs the cluster's own key — run it on the cluster's machine, without KEY_FILE")
   const presence = await presenceOf('ref', config)
+  let stranger: unknown
   if (presence === 'there') {
     const { credentials } = await keyOfRef(config)
-    return { ref: await askRefStatus({ url: config.refUrl, port: 'ref', credentials }), credentials, isRefAway: false }
+    try {
+      return {
+        ref: await askRefStatus({ url: config.refUrl, port: 'ref', credentials }),
+        credentials,
+        isRefAway: false,
+      }
+    } catch (error) {
+      if ((error as AskError).code !== OTHER_CLUSTER) throw error
+      stranger = error
+    }
   }
   const found = await (await import('./servers.ts')).findServers(config)
   if (found.length > 0) {
@@ -55,6 +65,7 @@ export async function readRoster(
     const ref = await askRoster(found, (url) => ({ url, port: 'peers', credentials }))
     if (ref !== null) return { ref, credentials, isRefAway: true }
   }
+  if (presence === 'there') throw stranger
   throw new Failure(inOneLine(await whyAbsent('ref', presence, config)), EXIT.unreachable)
 }
 

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Command, InvalidArgumentError } from 'commander'
 import { type Config, loadConfig } from '../../platform/config/config.ts'
-import { ask } from '../../platform/net/ask.ts'
+import { ask, askRefStatus } from '../../platform/net/ask.ts'
 import type { Rank } from '../../protocol/replica.ts'
 import { readRefStatus } from '../../protocol/status.ts'
 import { presenceOf, whyAbsent, whyDown } from '../cluster/down.ts'
@@ -56,6 +56,8 @@ async function requireRef(config: Config): Promise<void> {
  * @returns the ranks that still count
  */
 async function forget(ref: Parameters<typeof ask>[0], rank: number): Promise<Rank[]> {
+  // This refuses the ref of another cluster.
+  await askRefStatus(ref)
   await ask(ref, 'forget', { rank })
   for (const until = performance.now() + LIMIT_MS; performance.now() < until; await sleep(LOOK_MS)) {
     const status = readRefStatus(await ask(ref, 'status', {}))

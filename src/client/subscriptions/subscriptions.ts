@@ -5,8 +5,10 @@
 
 import { onAbort } from '../../platform/base/waiting.ts'
 import { hasName } from '../../platform/net/libzmq/named.ts'
+import { followOwnProxies } from '../../platform/net/libzmq/own-proxies.ts'
 import { keepConnected } from '../../platform/net/libzmq/retry.ts'
 import { connectSocket, createSocket, readLoop } from '../../platform/net/libzmq/sockets.ts'
+import { hasOwnCluster } from '../../platform/net/own-cluster.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import { scopedId } from '../../protocol/id-scope.ts'
@@ -70,11 +72,14 @@ export function createSubscriptions(
     if (credentials === undefined || (await refusal.isForLimits()) || closed.signal.aborted) return
     complain('a proxy refused the key', { proxy })
   }
+  // The cluster's own processes and commands may have a stranger in their list.
+  const isChecked = hasOwnCluster() && urls.length > 1
   // `keepConnected` needs a monitor, which takes two more of the library's sockets.
-  if (credentials === undefined && !urls.some(hasName)) connectSocket(socket, urls, undefined)
+  if (credentials === undefined && !urls.some(hasName) && !isChecked) connectSocket(socket, urls, undefined)
   else {
     const use = keepConnected(socket, credentials, onRefused, undefined, false)
-    use(urls)
+    if (isChecked) followOwnProxies(urls, { credentials, signal: closed.signal, onRefused }, use)
+    else use(urls)
     onAbort(refusal.limited, () => use([]))
   }
   void readLoop(socket, receive)

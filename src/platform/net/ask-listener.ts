@@ -51,7 +51,7 @@ async function find(urls: readonly string[], query: Record<string, string>, toke
   // A listener that is cut off does not know that it is replaced.
   const [active] = answers.filter(isActive).sort((a, b) => Number(b.body.term) - Number(a.body.term))
   if (active !== undefined) return { url: active.url, report: active.body as AmqpReport }
-  const refused = answers.find(({ status }) => status >= 400 && status !== 404)
+  const refused = answers.find(({ status }) => status >= 400 && status !== 404 && status !== 421)
   if (refused !== undefined) throw new ListenerError(refused.status, String(refused.body.error))
   const isOld = answers.some(({ status, body }) => status === 404 || body.state === 'old')
   return { url: '', report: { state: urls.length === 0 ? 'none' : isOld ? 'old' : 'inactive' } }

@@ -7,6 +7,7 @@ import { readReason } from '../../protocol/read-reason.ts'
 import { SHARED_NAMES } from '../../protocol/shared-names.ts'
 import { type RefStatus, readRefStatus, readServerStatus, type ServerReply } from '../../protocol/status.ts'
 import { perProcess } from '../base/per-process.ts'
+import { meet } from './own-cluster.ts'
 import type { Port } from './ports.ts'
 import type { createExchanges, Destination } from './zmtp/exchange.ts'
 
@@ -68,9 +69,14 @@ export async function ask(to: AskTarget, service: string, data: Data = {}): Prom
 export const askServerStatus = (to: AskTarget, data?: Data): Promise<ServerReply | null> =>
   ask(to, 'status', data).then(readServerStatus, () => null)
 
+/** The code of an AskError for a ref of another cluster. */
+export const OTHER_CLUSTER = 'other_cluster'
+
 /** @throws {AskError} */
 export async function askRefStatus(to: AskTarget): Promise<RefStatus & Data> {
   const status = readRefStatus(await ask(to, 'status'))
   if (status === null) throw new AskError('internal', `${to.url} sent a reply that is not a status`)
+  const refusal = meet({ cluster: status.cluster, port: 'ref', address: `the ref at ${to.url}` })
+  if (refusal !== null) throw new AskError(OTHER_CLUSTER, refusal)
   return status
 }

@@ -1,7 +1,9 @@
 /** Asks the processes of the cluster over HTTP. It does not use `fetch`, which is slow to load. */
+
 import { Agent, get, type IncomingMessage, request } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { sharedLookup } from './names.ts'
+import { CLUSTER_HEADER, ownCluster } from './own-cluster.ts'
 
 const LIMIT_MS = 3000
 /** With `NODE_USE_ENV_PROXY`, the global agent would send the tokens to the proxy of the environment. */
@@ -11,16 +13,18 @@ const agent = new Agent({ keepAlive: true, timeout: 5000, lookup: sharedLookup }
 export const bearer = (token: string | undefined): Record<string, string> =>
   token === undefined ? {} : { authorization: `Bearer ${token}` }
 
+const headersOf = (token: string | undefined) => ({ ...bearer(token), [CLUSTER_HEADER]: ownCluster() })
+
 /** Resolves when the headers of the response have arrived. */
 export const httpGet = (url: string, signal: AbortSignal, token?: string): Promise<IncomingMessage> =>
   new Promise(
-    (resolve, reject) => void get(url, { agent, signal, headers: bearer(token) }, resolve).on('error', reject),
+    (resolve, reject) => void get(url, { agent, signal, headers: headersOf(token) }, resolve).on('error', reject),
   )
 
 /** The same for a POST without a body. */
 export const httpPost: typeof httpGet = (url, signal, token) =>
   new Promise((resolve, reject) => {
-    request(url, { method: 'POST', agent, signal, headers: bearer(token) }, resolve)
+    request(url, { method: 'POST', agent, signal, headers: headersOf(token) }, resolve)
       .on('error', reject)
       .end()
   })

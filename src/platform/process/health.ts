@@ -7,11 +7,13 @@
  */
 
 import { createServer, type Server, type ServerResponse } from 'node:http'
+import { readClusterName } from '../../protocol/belonging.ts'
 import type { Whereabouts } from '../../protocol/status.ts'
 import { isSameSecret } from '../keys/tokens.ts'
 import type { Trace } from '../logger/trace.ts'
 import type { Readings } from '../metrics/measure.ts'
 import { toPrometheus } from '../metrics/prometheus.ts'
+import { CLUSTER_HEADER, meet, recentStrangers } from '../net/own-cluster.ts'
 import { isOwnHost } from './http-guard.ts'
 import { type Instruments, MAIN_INSTRUMENTS } from './instruments.ts'
 import { isLoopback } from './open-ports.ts'
@@ -71,7 +73,10 @@ export async function startHealth(
     lamport_time: clock(),
   })
   const routes = new Map<string, (response: ServerResponse) => Promise<void> | void>([
-    ['/healthz', (response) => sendJson(response, ready ? 200 : 503, { role, ready, ...detail, clock: clock() })],
+    [
+      '/healthz',
+      (response) => sendJson(response, ready ? 200 : 503, { role, ready, ...detail, ...strangers(), clock: clock() }),
+    ],
     ['/trace', (response) => sendTrace(response, trace)],
     ['/logs', (response) => sendJson(response, 200, recentLog.read())],
     ['/metrics', (response) => sendMetrics(response, async () => [{ labels: {}, readings: readings(true) }])],
@@ -84,6 +89,10 @@ export async function startHealth(
     const route = (request.method === 'POST' ? posts : routes).get(path)
     if (route === undefined || !['GET', 'HEAD', 'POST'].includes(request.method!))
       return sendJson(response, 404, { error: `this port answers only GET ${[...routes.keys()].join(', ')}` })
+    // A node's own port tells a stranger that it is one.
+    const cluster = role === 'node' ? '' : readClusterName(request.headers[CLUSTER_HEADER])
+    const refusal = meet({ cluster, port: 'health', address: `a process on ${request.socket.remoteAddress}` })
+    if (refusal !== null) return sendJson(response, 421, { error: refusal })
     if (PRIVATE.includes(path) && !isOwnHost(request.headers.host ?? host, []))
       return sendJson(response, 403, { error: `ask for ${path} with an IP address or localhost` })
     if (
@@ -129,6 +138,11 @@ export async function startHealth(
         server.closeAllConnections()
       }),
   }
+}
+
+function strangers(): { strangers?: string[] } {
+  const found = recentStrangers()
+  return found.length === 0 ? {} : { strangers: found }
 }
 
 function sendJson(response: ServerResponse, status: number, answer: unknown): void {

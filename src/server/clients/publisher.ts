@@ -7,26 +7,13 @@ import { idAt } from '../../core/raw/batch.ts'
 import { encodeRawPublications } from '../../core/raw/publications.ts'
 import type { RawNotice } from '../../core/types.ts'
 import { trace } from '../../platform/logger/trace.ts'
-import { keepConnected } from '../../platform/net/libzmq/retry.ts'
-import { createSocket, readLoop, SocketWriter } from '../../platform/net/libzmq/sockets.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
 import { lastClock, setLastClock, WIDE } from '../../protocol/msgpack/carried.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
 import type { ServerContext } from '../context.ts'
 import { inForm, type PublicationForm } from './course-form.ts'
-import { createSubscriptions } from './subscriptions.ts'
+import { connectProxy, type ProxyLink } from './proxy-link.ts'
 
-/** The maximum size of any frame received here: a subscription, or a handshake with the longest identity. */
-const LONGEST_FRAME = 1024
-/**
- * The number of messages queued for a proxy. A slower one misses some. ZeroMQ learns late what has left, so only half
- * of this is sure to be free: enough for the publications of one step.
- */
-const QUEUE = 4000
-const LINGER_MS = 500
-/** ZeroMQ's library does not say which of the two it is. The other side's log does. */
-const REFUSED =
-  'a connection for publications was refused: it did not reach the port for publishers, or the keys differ'
 /**
  * If one batch of a client has at least this many publications for a topic, they are sent together, as an array. The
  * course's subscribers do not understand arrays, and its clients send no batches.
@@ -63,19 +50,33 @@ export type Publisher = {
 type Run = { batch: object | undefined; maps: Data[] }
 
 export function createPublisher(
-  { complain, clock, messages, clusterKey }: ServerContext,
+  context: ServerContext,
   proxyUrls: readonly string[],
   form: PublicationForm,
 ): Publisher {
-  const socket = createSocket('xpub', { sendHighWaterMark: QUEUE, maxMessageSize: LONGEST_FRAME, linger: LINGER_MS })
-  const writer = new SocketWriter(socket)
+  const { clock, messages } = context
   const gathered = new Map<string, Run[]>()
-  // The pauses between attempts do not grow, so a proxy that starts has its servers before it confirms subscriptions.
-  socket.reconnectMaxInterval = 0
-  const use = keepConnected(socket, clusterKey.credentials, (url) => complain(REFUSED, { url }))
+  const links = new Map<string, ProxyLink>()
+  let onSignal = (_topic: string): void => {}
+  const connect = (url: string): void => {
+    links.get(url)?.close()
+    links.set(
+      url,
+      connectProxy(context, url, { onSignal: (topic) => onSignal(topic), onStrangerGone: () => connect(url) }),
+    )
+  }
+  let isClosed = false
+  const use = (urls: readonly string[]): void => {
+    for (const [url, link] of links) if (!urls.includes(url) && links.delete(url)) link.close()
+    for (const url of urls) if (!links.has(url) && !isClosed) connect(url)
+  }
   use(proxyUrls)
+  const wanted = (topic: string): boolean => {
+    for (const link of links.values()) if (link.wants(topic)) return true
+    return false
+  }
   const publish = (topic: string, body: Uint8Array): void => {
-    if (!writer.send([topic, body])) complain('dropped a publication: the queue is full')
+    for (const link of links.values()) if (link.wants(topic)) link.send(topic, body)
   }
   /** @param maps what the bodies contain; the trace needs only their ids */
   const publishAll = (topic: string, bodies: readonly Buffer[], maps: readonly Data[]): void => {
@@ -92,12 +93,6 @@ export function createPublisher(
       for (const { maps } of runs) publishAll(topic, encodeMaps(maps, clock.tick), maps)
     gathered.clear()
   }
-  let onSignal = (_topic: string): void => {}
-  const { take, wanted } = createSubscriptions(
-    (topic) => publish(topic, encode({})),
-    (topic) => onSignal(topic),
-  )
-  void readLoop(socket, (frames) => take(frames[0]!))
   return {
     wanted,
     publish,
@@ -124,8 +119,8 @@ export function createPublisher(
     },
     use,
     close() {
-      writer.close()
-      socket.close()
+      isClosed = true
+      use([])
     },
   }
 }

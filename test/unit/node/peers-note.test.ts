@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { prepare } from '../../../src/cluster/checks.ts'
-import { notePeers, requireNoPeers } from '../../../src/cluster/peers-note.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
+import { notePeers, requireNoPeers } from '../../../src/platform/process/peers-note.ts'
 
 function folderOfNode(t: TestContext, ...servers: string[]): string {
   const folder = mkdtempSync(join(tmpdir(), 'compasso-peers-'))

@@ -14,7 +14,8 @@ Checks the version of Node, the environment variables, the data directory (permi
 proxy, ref and gateway answer, and the state, version and clock of every server. If no cluster is running, checks that
 its ports are free, and names the programs that use them. Names the public files that somebody has changed, the queues
 that hold back a channel, the dead jobs that hold back others, a compaction that is not agreed, and open erasures.
-Names the queues in trouble. Checks the schedules, and each AMQP listener with its certificate.
+Names the queues in trouble, and the processes of other clusters. Checks the schedules, and each AMQP listener with its
+certificate.
 Warns 14 days before a certificate expires, and when a cap, such as that of queues or schedules, is half full.
 
 Each error (✗) and warning (!) is followed by a remedy. In JSON, a finding has "check", "state" (ok, warning or wrong),
@@ -47,6 +48,7 @@ async function examine(): Promise<Finding[]> {
   const { checkFiles } = await import('./files.ts')
   const { checkStorage } = await import('./storage.ts')
   const { checkListeners } = await import('./listeners.ts')
+  const { checkStrangers } = await import('./strangers.ts')
   const { config, findings } = checkConfig()
   const first = [checkNode(), ...findings]
   if (config === null) return first
@@ -54,6 +56,7 @@ async function examine(): Promise<Finding[]> {
   first.push(...(await checkData(config, present)), ...reachability)
   const checks = {
     ports: checkPorts,
+    strangers: checkStrangers,
     cluster: checkCluster,
     listener: checkListeners,
     files: checkFiles,

@@ -26,6 +26,7 @@ class Conversation {
       onOpen: () => this.#send(),
       onMessage: (frames) => this.#settle(frames.at(-1)!),
       onRefused: (why) => this.#settle(new KeyRefusal(why)),
+      onNamed: (_, refusal) => refusal !== null && this.#settle(new KeyRefusal(refusal)),
     })
   }
 

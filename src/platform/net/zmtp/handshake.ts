@@ -52,12 +52,20 @@ export type Side = {
   credentials?: Credentials | undefined
   /** The kind of port that a side with credentials means to reach. */
   port?: Port | undefined
+  /** The cluster that this side names. */
+  cluster?: string
 }
 
 export type Transport = { inlet: Inlet; write(bytes: Buffer): void }
 
-/** `identity` and `publicKey` are those of the other side. For `namesPort`, see `Peer`. */
-type Agreement = { framing: Framing; identity: Buffer; publicKey: Buffer | null; namesPort?: boolean }
+/** `identity`, `publicKey` and `cluster` are those of the other side. For `namesPort`, see `Peer`. */
+type Agreement = {
+  framing: Framing
+  identity: Buffer
+  publicKey: Buffer | null
+  namesPort?: boolean
+  cluster?: string | undefined
+}
 export type Steps<T> = Generator<void, T>
 export type Handshake = Steps<Agreement & { knowsPing: boolean }>
 
@@ -144,11 +152,16 @@ function* inVersion2({ inlet, write }: Transport, { kind }: Side): Steps<Omit<Ag
   return { framing: new PlainFraming(inlet), identity }
 }
 
-function* withoutKeys(transport: Transport, { kind, identity }: Side): Steps<Agreement> {
-  send(transport, 'READY', writeProperties(kind, identity))
+function* withoutKeys(transport: Transport, { kind, identity, cluster }: Side): Steps<Agreement> {
+  send(transport, 'READY', writeProperties(kind, identity, false, undefined, cluster))
   const theirs = readProperties(yield* receive(transport, 'READY'))
   requireFit(transport, theirs, kind)
-  return { framing: new PlainFraming(transport.inlet), identity: theirs.identity, publicKey: null }
+  return {
+    framing: new PlainFraming(transport.inlet),
+    identity: theirs.identity,
+    cluster: theirs.cluster,
+    publicKey: null,
+  }
 }
 
 /** Ends the handshake, and tells the other side why. */
@@ -162,7 +175,11 @@ function requireFit(transport: Transport, { type }: Properties, kind: Kind): voi
   if (misfit !== null) fail(transport, misfit)
 }
 
-function* asClient(transport: Transport, { kind, identity, port }: Side, credentials: Credentials): Steps<Agreement> {
+function* asClient(
+  transport: Transport,
+  { kind, identity, port, cluster }: Side,
+  credentials: Credentials,
+): Steps<Agreement> {
   const { serverKey, publicKey, secretKey } = credentials
   const own = makePair()
   const firstKey = sharedKey(serverKey, own.secretKey)
@@ -172,7 +189,7 @@ function* asClient(transport: Transport, { kind, identity, port }: Side, credent
   const [theirKey, cookie] = split(welcome, KEY_BYTES)
   const key = sharedKey(theirKey, own.secretKey)
   const vouch = box('VOUCH---', randomBytes(16), sharedKey(theirKey, secretKey), own.publicKey, serverKey)
-  const properties = writeProperties(kind, identity, true, port)
+  const properties = writeProperties(kind, identity, true, port, cluster)
   send(transport, 'INITIATE', cookie, box('CurveZMQINITIATE', numbered(2), key, publicKey, vouch, properties))
 
   const ready = yield* receive(transport, 'READY', true)
@@ -188,10 +205,16 @@ function* asClient(transport: Transport, { kind, identity, port }: Side, credent
     receiving: new Direction('S', numberOf(ready)),
   }
   const framing = new EncryptedFraming(transport.inlet, cipher)
-  return { framing, identity: theirs.identity, publicKey: serverKey, namesPort: theirs.port !== null }
+  return {
+    framing,
+    identity: theirs.identity,
+    cluster: theirs.cluster,
+    publicKey: serverKey,
+    namesPort: theirs.port !== null,
+  }
 }
 
-function* asServer(transport: Transport, { kind, identity }: Side, gate: Gate): Steps<Agreement> {
+function* asServer(transport: Transport, { kind, identity, cluster }: Side, gate: Gate): Steps<Agreement> {
   const refuse = (why: string, readsWords = false, words = why): never => {
     send(transport, 'ERROR', text(readsWords ? words : DENIED))
     throw new KeyRefusal(why)
@@ -220,14 +243,23 @@ function* asServer(transport: Transport, { kind, identity }: Side, gate: Gate): 
   if (mismatch !== null) refuse(why === null ? mismatch : `${mismatch}; ${why}`, theirs.isOurs, mismatch)
   if (why !== null) refuse(why, theirs.isOurs)
   requireFit(transport, theirs, kind)
-  send(transport, 'READY', box('CurveZMQREADY---', numbered(1), key, writeProperties(kind, identity, true, gate.port)))
+  send(
+    transport,
+    'READY',
+    box('CurveZMQREADY---', numbered(1), key, writeProperties(kind, identity, true, gate.port, cluster)),
+  )
   const cipher = {
     key,
     packs: theirs.packs,
     sending: new Direction('S', 1),
     receiving: new Direction('C', numberOf(initiate)),
   }
-  return { framing: new EncryptedFraming(transport.inlet, cipher), identity: theirs.identity, publicKey }
+  return {
+    framing: new EncryptedFraming(transport.inlet, cipher),
+    identity: theirs.identity,
+    cluster: theirs.cluster,
+    publicKey,
+  }
 }
 
 function* waitFor(read: () => Buffer | null): Steps<Buffer> {

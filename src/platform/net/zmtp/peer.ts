@@ -8,6 +8,7 @@ import { LIMITS } from '../../../protocol/limits.ts'
 import { everySecond } from '../../base/every-second.ts'
 import { slackMs } from '../../base/own-slack.ts'
 import { perProcess } from '../../base/per-process.ts'
+import { ClusterCheck } from './cluster-check.ts'
 import type { Framing } from './framing.ts'
 import { type Handshake, KeyRefusal, type Side, shakeHands } from './handshake.ts'
 import { Inlet } from './inlet.ts'
@@ -19,6 +20,8 @@ export type PeerOptions = Side & {
   frameBytes?: number | undefined
   /** Whether messages are written once per turn of the event loop, instead of after each event. */
   gathers?: boolean
+  /** The address that this side has called. */
+  url?: string
 }
 
 /** @param why a sentence about the other side, from a fixed set @param address null if it is not known */
@@ -31,6 +34,8 @@ export type PeerEvents = {
   onRefused?: ((why: string, address: string | null) => void) | undefined
   /** This side ends the connection for a cause that the other side has given, unless `onRefused` hears of it. */
   onFailed?: OnFailed | undefined
+  /** The other side has named its cluster, or none. With a refusal, the connection does not open. */
+  onNamed?: ((cluster: string, refusal: string | null) => void) | undefined
   /** The other side has left in the middle of the handshake. */
   onAbandoned?: ((address: string | null) => void) | undefined
   /** `hasMessage` has become true. */
@@ -112,6 +117,7 @@ export class Peer {
   readonly #gathers: boolean
   readonly #events: PeerEvents
   readonly #inlet = new Inlet()
+  readonly #clusterCheck: ClusterCheck
   readonly #handshake: Handshake
   readonly #handshakeTimer: NodeJS.Timeout
   /** Set by the handshake. */
@@ -147,7 +153,7 @@ export class Peer {
   /** @param socket connected or connecting */
   constructor(
     socket: Socket,
-    { frameBytes = LIMITS.frameBytes, gathers = false, ...side }: PeerOptions,
+    { frameBytes = LIMITS.frameBytes, gathers = false, url, ...side }: PeerOptions,
     events: PeerEvents,
   ) {
     this.#socket = socket
@@ -167,7 +173,8 @@ export class Peer {
       socket.write(bytes)
       this.#handshakeTimer.refresh()
     }
-    this.#handshake = shakeHands({ inlet: this.#inlet, write }, side)
+    this.#clusterCheck = new ClusterCheck(side, url ?? `a process on ${this.address}`)
+    this.#handshake = shakeHands({ inlet: this.#inlet, write }, { ...side, cluster: this.#clusterCheck.named })
     this.#handshake.next()
   }
 
@@ -314,6 +321,12 @@ export class Peer {
       this.identity = value.identity
       this.publicKey = value.publicKey
       this.namesPort = value.namesPort === true
+      const refusal = this.#clusterCheck.begin(value.cluster ?? '', () => this.close())
+      this.#events.onNamed?.(value.cluster ?? '', refusal)
+      if (refusal !== null) {
+        this.#hangUp()
+        return false
+      }
     } catch (error) {
       const { onRefused, onFailed } = this.#events
       const report = error instanceof KeyRefusal ? (onRefused ?? onFailed) : onFailed
@@ -432,6 +445,7 @@ export class Peer {
     this.#returnSpare()
     clearTimeout(this.#handshakeTimer)
     this.#stopBeating?.()
+    this.#clusterCheck.end()
     if (this.#isGreeting) this.#events.onAbandoned?.(this.address)
     const wasOpen = this.isOpen
     this.isOpen = false

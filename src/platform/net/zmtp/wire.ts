@@ -1,5 +1,7 @@
 /** ZMTP 3, the protocol of ZeroMQ on a TCP connection: greeting, commands and frames as bytes (rfc.zeromq.org/spec/23). */
 
+import { readClusterName } from '../../../protocol/belonging.ts'
+
 export type Frames = readonly Uint8Array[]
 
 /** The kinds of sockets used here, and the kinds that may connect to them. */
@@ -52,13 +54,15 @@ export const hasPing = (greeting: Buffer): boolean => greeting[VERSION_AT]! > 3 
  * @param identity at most 255 characters of Latin-1
  * @param packs see encrypted.ts
  * @param port the kind of port that this side is, or means to reach; see ports.ts
+ * @param cluster see own-cluster.ts
  */
-export const writeProperties = (kind: Kind, identity = '', packs = false, port?: string): Buffer =>
+export const writeProperties = (kind: Kind, identity = '', packs = false, port?: string, cluster = ''): Buffer =>
   Buffer.concat([
     property('Socket-Type', kind),
     property('Identity', identity),
     packs ? property('X-Pack', '1') : EMPTY,
     port === undefined ? EMPTY : property('X-Port', port),
+    cluster === '' ? EMPTY : property('X-Cluster', cluster),
   ])
 
 const property = (name: string, value: string): Buffer => Buffer.concat([text(name), Buffer.of(0, 0, 0), text(value)])
@@ -71,6 +75,7 @@ export type Properties = {
   /** Whether it is a process of Compasso. Earlier versions send `X-Bulk`, and get standard CURVE. */
   isOurs: boolean
   port: string | null
+  cluster?: string
 }
 
 /** Reads the other side's properties. @throws if they are malformed */
@@ -86,6 +91,7 @@ export function readProperties(body: Buffer): Properties {
     else if (property === 'x-pack') found.packs = found.isOurs = true
     else if (property === 'x-bulk') found.isOurs = true
     else if (property === 'x-port') found.port = body.toString('latin1', value, at)
+    else if (property === 'x-cluster') found.cluster = readClusterName(body.toString('latin1', value, at))
     // An identity that is too long counts as none, so that it does not travel with every request.
     else if (property === 'identity' && at - value <= LONGEST_IDENTITY)
       found.identity = Buffer.from(body.subarray(value, at))

@@ -11,7 +11,7 @@ import type { Credentials } from '../../keys/pair.ts'
 import type { Gate } from '../gates.ts'
 import { isStray, PORT_NAMES, type Port } from '../ports.ts'
 import { closeWhenMoved, readUrl, routeTo } from './address.ts'
-import { type OnFailed, Peer, type PeerOptions } from './peer.ts'
+import { type OnFailed, Peer, type PeerEvents, type PeerOptions } from './peer.ts'
 import type { PortLog } from './port-log.ts'
 import type { Frames, Kind } from './wire.ts'
 
@@ -150,6 +150,7 @@ export type DialOptions = Reading & {
   onRefused?(why: string): void
   /** The other side is not a socket that this one can talk to, or has broken the protocol. Further attempts follow. */
   onFailed?: OnFailed
+  onNamed?: PeerEvents['onNamed']
   /** The largest frame that the other side may send. */
   frameBytes?: number
   /** As in `ListenOptions`. */
@@ -200,6 +201,7 @@ export function dial(
     onRoom,
     onRefused,
     onFailed,
+    onNamed,
     onStray,
     onMessage,
     ...reading
@@ -209,7 +211,7 @@ export function dial(
     ...reading,
     onMessage: (frames, from) => (!from.namesPort && isStray(port, frames) ? onStray?.() : onMessage(frames, from)),
   })
-  const options: PeerOptions = { kind: 'DEALER', identity, credentials, port, frameBytes }
+  const options: PeerOptions = { kind: 'DEALER', identity, credentials, port, frameBytes, url }
   let timer: NodeJS.Timeout | null = null
   let pause = FIRST_PAUSE_MS
   let peer: Peer
@@ -229,6 +231,7 @@ export function dial(
     onDrained: onRoom,
     onRefused,
     onFailed,
+    onNamed,
     onAbandoned() {
       // ZeroMQ's library hangs up on a wrong socket type, and gives no reason.
       if (port !== undefined && ++abandoned >= MAX_ABANDONED)

@@ -1,0 +1,37 @@
+/** Reads to which clusters the servers' folders belong, without opening them. server/ref/rank.ts writes these marks. */
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type Cluster, isCluster, NO_CLUSTER } from '../../protocol/replica.ts'
+import { isUnfounded } from '../../protocol/restored.ts'
+
+/** The identity in the first of these files that exists; NO_CLUSTER if it cannot be read. */
+function readIdentity(directory: string, names: readonly string[]): Cluster {
+  const path = names.map((name) => join(directory, name)).find((one) => existsSync(one))
+  try {
+    const cluster = path && /"cluster":\s*"([^"]*)"/.exec(readFileSync(path, 'utf8'))?.[1]
+    return isCluster(cluster) ? cluster : NO_CLUSTER
+  } catch {
+    return NO_CLUSTER
+  }
+}
+
+export const clusterOfFolder = (directory: string): Cluster =>
+  readIdentity(directory, ['cluster.json', 'private/cluster.json'])
+
+/** A restored backup that no server has taken yet has no mark, only a checkpoint. */
+export const clusterOfRestored = (dataDir: string): Cluster =>
+  readIdentity(join(dataDir, 'restored'), ['private/server.json', 'private/log.json'])
+
+/** The different identities of the folders `server-N`. */
+export function clustersIn(dataDir: string): Cluster[] {
+  try {
+    const folders = readdirSync(dataDir).filter((name) => /^server-\d+$/.test(name))
+    return [...new Set(folders.map((name) => clusterOfFolder(join(dataDir, name))))].filter((one) => one !== NO_CLUSTER)
+  } catch {
+    return []
+  }
+}
+
+/** Whether there is a restored backup whose cluster has not begun. It is a stranger to every cluster that runs. */
+export const awaitsFounding = (dataDir: string): boolean =>
+  existsSync(join(dataDir, 'restored')) || clustersIn(dataDir).some(isUnfounded)

@@ -1,0 +1,45 @@
+/** Leaves the proxies of other clusters out of a subscriber's list. One socket cannot tell its proxies apart. */
+
+import { randomUUID } from 'node:crypto'
+import { readClusterName } from '../../../protocol/belonging.ts'
+import { isMap } from '../../../protocol/envelope.ts'
+import { tryDecode } from '../../../protocol/msgpack/codec.ts'
+import { WHICH_CLUSTER_PREFIX } from '../../../protocol/welcome.ts'
+import { everySecond } from '../../base/every-second.ts'
+import { onAbort } from '../../base/waiting.ts'
+import type { Credentials } from '../../keys/pair.ts'
+import { meet, ownCluster } from '../own-cluster.ts'
+import { keepConnected } from './retry.ts'
+import { createSocket, readLoop } from './sockets.ts'
+
+type Options = { credentials: Credentials | undefined; signal: AbortSignal; onRefused(address: string): void }
+
+/** Asks each proxy over a socket of its own, which repeats the question on every new connection. */
+export function followOwnProxies(urls: readonly string[], options: Options, use: (urls: string[]) => void): void {
+  const own = new Set<string>()
+  for (const url of urls) {
+    const socket = createSocket('sub')
+    const topic = WHICH_CLUSTER_PREFIX + randomUUID()
+    let cluster = ''
+    keepConnected(socket, options.credentials, options.onRefused, undefined, false)([url])
+    socket.subscribe(topic)
+    void readLoop(socket, (frames) => {
+      const answer = tryDecode(frames.at(-1)!)
+      cluster = readClusterName(isMap(answer) && answer.cluster)
+      if (meet({ cluster, port: 'subscribers', address: url }) === null) own.add(url)
+      else own.delete(url)
+      use([...own])
+    })
+    // Either side may still learn its cluster.
+    const stop = everySecond(() => {
+      if (cluster === '' || (own.has(url) && cluster === ownCluster())) return
+      cluster = ''
+      socket.unsubscribe(topic)
+      socket.subscribe(topic)
+    })
+    onAbort(options.signal, () => {
+      stop()
+      socket.close()
+    })
+  }
+}
