@@ -216,7 +216,7 @@ services:
   console:
     <<: *process
     command: [console]
-    volumes: [*keys, *plugins, *lab, 'graphs:/graphs']
+    volumes: [*keys, *plugins, *lab, *definitions, 'graphs:/graphs']
     environment:
       <<: *environment
       # The console stores only the history of the queues, and has no access to the servers' data.
@@ -228,6 +228,11 @@ services:
       HTTP_TRUSTED_PROXY: ${HTTP_TRUSTED_PROXY:-}
       # The port is open only to this machine, whose programs come from the address of Docker's bridge.
       HTTP_RATE: ${HTTP_RATE:-0}
+      # The listener's users log in here too, unless ACCESS is open.
+      AMQP_DEFINITIONS: ${AMQP_DEFINITIONS:+/definitions.json}
+      RABBITMQ_DEFAULT_USER: ${RABBITMQ_DEFAULT_USER:-}
+      RABBITMQ_DEFAULT_PASS: ${RABBITMQ_DEFAULT_PASS:-}
+      RABBITMQ_DEFAULT_VHOST: ${RABBITMQ_DEFAULT_VHOST:-}
     # One name for console, amqp and the listeners, so that the console never looks up a name that does not exist.
     networks: &gateways
       default: { aliases: [gateways] }
@@ -254,6 +259,7 @@ services:
       # It is not published, because a RabbitMQ on the host may have that port.
       AMQP_MANAGEMENT_PORT: 15672
       AMQP_CONSUMER_TIMEOUT_MS: ${AMQP_CONSUMER_TIMEOUT_MS:-}
+      AMQP_WITHOUT_TLS: ${AMQP_WITHOUT_TLS:-}
       AMQP_DEFINITIONS: ${AMQP_DEFINITIONS:+/definitions.json}
       RABBITMQ_DEFAULT_USER: ${RABBITMQ_DEFAULT_USER:-}
       RABBITMQ_DEFAULT_PASS: ${RABBITMQ_DEFAULT_PASS:-}

@@ -75,7 +75,8 @@ async function prepareNode() {
     )
   if (role === 'node') await replaceRabbit()
   if (role === 'node' && isLoneNode(words)) {
-    openLoneNode()
+    // As for the node itself, 2 is the exit code for a wrong variable.
+    await openLoneNode().catch((error) => fail(error.message, 2))
     for (const note of await openManagement()) warn(note)
   }
   if (process.getuid() !== 0) return
@@ -119,9 +120,9 @@ function warn(line) {
   process.stderr.write(`compasso: warning: ${line}\n`)
 }
 
-function fail(line) {
+function fail(line, code = 1) {
   process.stderr.write(`compasso: ${line}\n`)
-  process.exit(1)
+  process.exit(code)
 }
 
 /**

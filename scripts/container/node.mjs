@@ -48,14 +48,19 @@ export function isBesideNode() {
 export const isLoneNode = (words) => !env.PEERS && !words.some((word) => /^(--peers|--help|-h$)/.test(word))
 
 /** Gives a node without peers the defaults that make published ports work. */
-export function openLoneNode() {
+export async function openLoneNode() {
   env.BIND_HOST ||= '0.0.0.0'
   // The log and key files would otherwise name the container's id, which its host cannot resolve.
   if (env.BIND_HOST === '0.0.0.0') env.ADVERTISE_HOST ||= '127.0.0.1'
   if (env.ACCESS) return
-  env.ACCESS = 'open'
+  const { loadConfig } = await import('../../dist/src/platform/config/config.js')
+  const { loneAccess } = await import('../../dist/src/node/lone-access.js')
+  const config = loadConfig()
+  env.ACCESS = config.access ?? loneAccess(config)
+  if (env.ACCESS === 'keys') return
+  const what = env.ACCESS === 'open' ? '' : ' native queues, but not those of AMQP users'
   process.stderr.write(
-    'compasso: warning: everybody who reaches a port of this container can read and write; publish ports as in -p 127.0.0.1:5672:5672, or set ACCESS=keys\n',
+    `compasso: warning: everybody who reaches a port of this container can read and write${what}; publish ports as in -p 127.0.0.1:5672:5672, or set ACCESS=keys\n`,
   )
 }
 

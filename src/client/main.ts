@@ -14,7 +14,7 @@ runRole('client', async ({ config, logger, clientKey, onStop, setHealth, setCloc
   const options = {
     broker: config.brokerUrls,
     proxy: config.proxyOutUrls,
-    key: clientKey,
+    key: config.access === 'keys' ? clientKey : undefined,
     log: logger,
     [KEEPS_LARGE]: true,
   }

@@ -1,6 +1,7 @@
 /** Starts the console: the HTTP gateway, with the page and its routes. */
 
 import { type Client, connect } from '../client/client.ts'
+import { OPEN_PROXY } from '../client/open-proxy.ts'
 import { KEEPS_LARGE } from '../client/payload-reader.ts'
 import { watchCluster } from '../client/readiness.ts'
 import { SHARED_CLOCK } from '../client/shared-clock.ts'
@@ -13,6 +14,7 @@ import { servedAt } from '../gateway/openrpc-server.ts'
 import { isDoneWithin } from '../platform/base/done-within.ts'
 import { everySecond } from '../platform/base/every-second.ts'
 import { version } from '../platform/base/version.ts'
+import { checksLogins, mayDefineUsers } from '../platform/config/access.ts'
 import { readCompose } from '../platform/config/compose.ts'
 import type { Credentials } from '../platform/keys/pair.ts'
 import { monitoringToken } from '../platform/keys/tokens.ts'
@@ -54,12 +56,19 @@ export async function startConsole(context: RoleContext): Promise<void> {
     key: clientKey,
     [SHARED_CLOCK]: ownClock,
     [KEEPS_LARGE]: true,
+    [OPEN_PROXY]: config.access === 'passwords',
   }
   const client = connect({ ...options, log: logger, exactPayloads: true })
   const keys = await shareKeys({ config, clusterKey, logger, audit }, 'console')
   const connectWith = (key: Credentials): Client =>
     connect({ ...options, proxy: [], key, log: logger, exactPayloads: true })
   const keyTokens = keys && createKeyTokens({ clusterKey, audit }, keys.list, connectWith)
+  const outsider =
+    config.access === 'passwords'
+      ? connect({ ...options, key: clusterKey.outsiderCredentials, log: logger, exactPayloads: true })
+      : undefined
+  const hasUsers = checksLogins(config) && mayDefineUsers(config)
+  const users = hasUsers ? (await import('./users/users.ts')).loadUsers(context, client, outsider) : undefined
   setClock(() => client.clock)
   const methods = createMethods(app.services)
   const allMethods = followServed(client, methods)
@@ -72,7 +81,7 @@ export async function startConsole(context: RoleContext): Promise<void> {
   askWith(clusterKey.credentials)
   const roster = keepRoster(config.refUrl, processes)
   const watched = { processes, roster, logs: [...app.logs, SKIPPED] }
-  const access = createAccess({ config, clusterKey, audit }, app, client, keyTokens)
+  const access = createAccess({ config, clusterKey, audit }, app, client, { keyTokens, outsider, users })
   const gateway = createGateway({
     client,
     logger,
@@ -113,7 +122,7 @@ export async function startConsole(context: RoleContext): Promise<void> {
     setHealth(false, { why: 'stopping' })
     const closed = gateway.close()
     // Calls that are not answered by then fail, and these errors are sent too.
-    await Promise.all([client.close(GRACE_MS), keyTokens?.close(GRACE_MS)])
+    await Promise.all([client.close(GRACE_MS), outsider?.close(GRACE_MS), keyTokens?.close(GRACE_MS)])
     if (!(await isDoneWithin(closed, LEAVE_MS))) gateway.cut()
     await closed
   })

@@ -4,7 +4,7 @@
  * the stamp, so they can neither forge it nor leave it out.
  */
 import { encode, tryDecode } from './msgpack/codec.ts'
-import { type Caller, KEY_LIMITS, NO_RIGHTS, readRights } from './rights.ts'
+import { type Caller, KEY_LIMITS, NO_RIGHTS, OUTSIDER, type Rights, readRights } from './rights.ts'
 
 /**
  * The ZMTP identity with which a server tells a broker that it enforces rights and accepts weak tokens. It is part of
@@ -19,22 +19,23 @@ export const writeCaller = ({ key, rights, publicKey }: Caller): Buffer =>
   encode(publicKey === undefined ? [key, rights] : [key, rights, publicKey])
 
 /** @returns a function that reads such frames, and remembers them. A frame that it cannot read has no rights. */
-export function createCallerReader(): (frame: Buffer) => Caller {
+export function createCallerReader(ofOutsiders: Rights = NO_RIGHTS): (frame: Buffer) => Caller {
   const known = new Map<string, Caller>()
   return (frame) => {
     const bytes = frame.toString('latin1')
     if (!known.has(bytes)) {
       if (known.size > KEY_LIMITS.keys) known.clear()
-      known.set(bytes, readCaller(frame))
+      known.set(bytes, readCaller(frame, ofOutsiders))
     }
     return known.get(bytes)!
   }
 }
 
-function readCaller(frame: Buffer): Caller {
+function readCaller(frame: Buffer, ofOutsiders: Rights): Caller {
   const value = tryDecode(frame)
   if (!Array.isArray(value) || typeof value[0] !== 'string') return UNREADABLE
   const [key, rights, publicKey] = value
+  if (key === OUTSIDER.key && publicKey === undefined) return { key, rights: ofOutsiders }
   return {
     key,
     rights: rights === null ? null : (readRights(rights) ?? NO_RIGHTS),

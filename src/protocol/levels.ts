@@ -51,6 +51,8 @@ export const LEVELS = {
   revivals: 17,
   /** What a cluster needs to run for years: packed jobs, `dead_keep_ms`, the fallback policy, and channels that end. */
   ageing: 17,
+  /** The state knows every channel of an AMQP queue, so that ACCESS=passwords can protect it. */
+  declaredChannels: 17,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

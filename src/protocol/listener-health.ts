@@ -1,4 +1,4 @@
-/** What an AMQP listener adds to its answer to `GET /healthz`. This file has only types. */
+/** What an AMQP listener adds to its answer to `GET /healthz`. */
 export type ListenerHealth = {
   /** Its `SERVER_NAME`, and the `host:port` at which other listeners reach it. */
   listener: string
@@ -10,8 +10,24 @@ export type ListenerHealth = {
   term?: number | undefined
   /** A digest of its users and definitions; missing if it has none. */
   definitions?: string | undefined
+  /** Whether it has defined users, although other machines reach its queues without a password. */
+  unprotected?: true | undefined
   /** With TLS: when the certificate in its files expires, ms since 1970, or why it cannot use those files. */
   certificate?: CertificateState | undefined
 }
 
 export type CertificateState = { until: number } | { problem: string }
+
+/** The log and `doctor` say these two. */
+export const UNPROTECTED = {
+  found:
+    'the passwords of AMQP users protect only the AMQP ports: whoever reaches the broker or the console can read and delete their queues',
+  next: 'set ACCESS=passwords',
+}
+export const LACKS_TLS = {
+  found: 'there is no AMQP listener, because with ACCESS=keys it needs TLS',
+  next: 'set LISTENER_CERT_FILE, or AMQP_WITHOUT_TLS=1 for defined users, or AMQP_PORT=off',
+}
+
+/** A node without a listener adds this to its `/healthz`, unless it has AMQP_PORT=off. */
+export type NoListener = { noListener?: { hasUsers: boolean } }

@@ -13,6 +13,9 @@ export type Right = (typeof RIGHTS)[number]
 /** For each right, its patterns in NFC. A pattern is a name, or the beginning of names followed by `*`. */
 export type Rights = Readonly<Record<Right, readonly string[]>>
 
+/** `except` says to which names no pattern applies. */
+export type OutsiderRights = Rights & { except(name: string): boolean }
+
 /** What a request needs: for each right, the names of channels, queues or services. `{}` lets every key pass. */
 export type Needs = { readonly [One in Right]?: readonly string[] }
 
@@ -27,7 +30,17 @@ export const KEY_RIGHTS = 'key:rights'
 
 export const NO_RIGHTS: Rights = { send: [], work: [], read: [], manage: [] }
 
+/**
+ * With ACCESS=passwords, a client from beyond loopback without a login. No key can have this name. The servers give it
+ * its rights (services/outsiders.ts), so one that does not know it refuses it.
+ */
+export const OUTSIDER: Caller = { key: '(no login)', rights: NO_RIGHTS }
+
+export const isOutsider = (rights: Rights | null | undefined): rights is OutsiderRights =>
+  rights != null && 'except' in rights
+
 export function allows(rights: Rights, right: Right, name: string): boolean {
+  if (isOutsider(rights) && rights.except(name)) return false
   const usual = name.normalize()
   return rights[right].some((one) => (one.endsWith('*') ? usual.startsWith(one.slice(0, -1)) : usual === one))
 }

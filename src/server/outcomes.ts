@@ -8,11 +8,13 @@ import { refuse } from '../protocol/errors.ts'
 import { scopeOfId, sentId } from '../protocol/id-scope.ts'
 import { MESSAGES_LOG } from '../protocol/names.ts'
 import type { Origin } from '../protocol/replica.ts'
+import { isOutsider, type Rights } from '../protocol/rights.ts'
 import type { Query } from '../protocol/service.ts'
 import { asMessages, isCourseQuery } from '../services/chat/course-history.ts'
 import { findOnline, isOnlineQuery } from '../services/chat/online.ts'
 import type { ChatState } from '../services/chat/state.ts'
 import type { State } from '../services/index.ts'
+import { isLineShown } from '../services/outsiders.ts'
 import { PUBLICATIONS } from '../services/publication.ts'
 import { asReadBy, withoutPrivateText } from './accounts/privacy.ts'
 import { createReaderCheck } from './accounts/reader.ts'
@@ -30,6 +32,9 @@ import { createQueueReplies, type QueueReplies, type QueueRepliesOptions } from 
 import { createVisibleFiles, type VisibleFiles } from './visible-files.ts'
 
 const BUSY = refuse('unavailable', 'too many history queries are waiting; try again', 'overloaded')
+const OVERTAKEN = refuse('unavailable', 'something was erased during this query; try again')
+
+type Question = { query: Query; rights: Rights | null | undefined }
 
 export type Outcomes = {
   /** @param position the last position that the answer to a query may contain */
@@ -80,21 +85,27 @@ export function createOutcomes(
   context: ServerContext,
   publisher: Publisher,
   state: ChatState,
-  kept: Pick<VisibleFiles, 'query' | 'isWithheld'>,
+  kept: Pick<VisibleFiles, 'query' | 'isWithheld'> & Partial<VisibleFiles>,
   queueReplies: QueueReplies | null = null,
 ): Outcomes {
   const chat = createChat(context.logger)
   const proven = new WeakMap<Query, string>()
   const checkReader = createReaderCheck(createTokens(context.clusterKey), state, proven)
-  const lookups = createLookups<Query>(async (query, upTo) => {
-    if (isOnlineQuery(query)) return findOnline((page) => kept.query(page, upTo), context.time.now())
-    const page = await lookPrivately(query, upTo)
+  const lookups = createLookups<Question>(async ({ query, rights }, upTo) => {
+    if (isOnlineQuery(query)) return findOnline((page) => lookAs(rights, page, upTo), context.time.now())
+    const page = await lookAs(rights, query, upTo)
     checkFloor(query, page.floor)
     return isCourseQuery(query) ? asMessages(page) : page
   })
   const join = joinResends()
-  const lookPrivately: VisibleFiles['query'] = async (query, upTo) => {
+  const lookAs = async (rights: Question['rights'], query: Query, upTo: number): ReturnType<VisibleFiles['query']> => {
+    const erasedAt = kept.erasedAt?.()
     const page = await kept.query(query, upTo)
+    if (isOutsider(rights)) {
+      // An erased channel is no longer declared, but its lines may have been read before.
+      if (kept.erasedAt?.() !== erasedAt) throw new Refused(OVERTAKEN)
+      page.items = page.items.filter((item) => isLineShown(rights, query.log, item))
+    }
     if (query.log !== MESSAGES_LOG) return page
     return { ...page, items: page.items.map((item) => asReadBy(proven.get(query), item, state, kept)) }
   }
@@ -104,7 +115,8 @@ export function createOutcomes(
     if (!('query' in outcome)) return answer(replyTo, outcome)
     const { query, stale } = outcome
     if (!hasRoom(replyTo)) return answerFound(replyTo, null, stale)
-    join(replyTo, async () => ({ found: await lookups.ask(query, position), stale })).then(
+    const question = { query, rights: replyTo.batch.caller?.rights }
+    join(replyTo, async () => ({ found: await lookups.ask(question, position), stale })).then(
       ({ found, stale }) =>
         found === null ? answer(replyTo, { refusal: BUSY }) : answerFound(replyTo, found, stale || found.stale),
       (error: Error) => {

@@ -9,6 +9,7 @@
  */
 import { LEVELS } from '../protocol/levels.ts'
 import type { ChannelFacts, PendingCompaction, StorageState } from '../protocol/storage.ts'
+import { forgetDeclared } from './declared.ts'
 import { SpeltNames } from './look-alikes.ts'
 import { removeRoute } from './queues/listeners/state.ts'
 import { forgetDedupes } from './queues/names.ts'
@@ -97,5 +98,6 @@ export function settleEnds(state: StorageState, known: number): void {
   const { policies } = state.storage
   if (policies.ended === undefined || policies.ended.n > known) return
   state.barrier = Math.max(state.barrier, policies.ended.n)
+  for (const channel of policies.ended.channels.keys()) forgetDeclared(state, channel)
   policies.ended = undefined
 }

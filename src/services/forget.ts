@@ -3,6 +3,7 @@
 import { FROZEN } from '../protocol/frozen.ts'
 import { BELONGINGS, type Belonging, type Subject } from '../protocol/storage.ts'
 import type { ChatState } from './chat/state.ts'
+import { forgetDeclared } from './declared.ts'
 import { forgetEnd } from './ends.ts'
 import { isAscii, skeletonOf } from './look-alikes.ts'
 import type { MusicState } from './music/state.ts'
@@ -35,6 +36,7 @@ export function forget(state: ErasableState, subject: Subject, now: number): voi
   } else {
     forgetChannel(state, subject.channel)
     forgetEnd(state, subject.channel)
+    forgetDeclared(state, subject.channel)
     forgetRoutes(state, subject.channel)
     state.channels = state.channels.without(subject.channel)
     state.storage.policies.channels.delete(subject.channel)

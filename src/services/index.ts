@@ -38,6 +38,7 @@ import { getProfile } from './music/profile-get.ts'
 import { setProfile } from './music/profile-set.ts'
 import { createMusic, type MusicState } from './music/state.ts'
 import { top } from './music/top.ts'
+import { checkingOutsiders } from './outsiders.ts'
 import { type Plugin, readPlugins } from './plugins.ts'
 import { withinLimits } from './queues/full.ts'
 import { holdsOf } from './queues/holds.ts'
@@ -100,7 +101,7 @@ export const ALIASES = {
 } as const
 
 /** A plug-in may have a service with the name of one of these, and then wins. */
-const REPLACEABLE: readonly Service<State>[] = [getHistory, privateHistory, online]
+const REPLACEABLE: readonly Service<State>[] = [checkingOutsiders(getHistory), privateHistory, online]
 
 /** Services that belong together. If a plug-in has one of their names or files, it wins, and the group is off. */
 export type Group = { name: string; services: readonly Service<State>[]; watch?: Watch<State> }
@@ -144,7 +145,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
   const chosen = groups.includes(STORAGE)
     ? [...others.map(unlessClosed), ...STORAGE.services]
     : others.map(withoutPolicies)
-  const own: Service<State>[] = [...chosen.map(fromItsLevel), raiseLevel]
+  const own: Service<State>[] = [...chosen.map(fromItsLevel).map(checkingOutsiders), raiseLevel]
   const all = [...own, ...guarded]
   const services = new Map(all.map((service): [string, Service<State>] => [service.name, service]))
   for (const [alias, service] of Object.entries(ALIASES)) services.set(alias, services.get(service.name)!)

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { KEY_RIGHTS } from '../protocol/rights.ts'
+import { isOutsider, KEY_RIGHTS } from '../protocol/rights.ts'
 import { NOTHING, readService } from './define.ts'
 
 /**
@@ -11,5 +11,7 @@ export const keyRights = readService({
   summary: "The rights of the caller's key, or null if it has all.",
   schema: z.object({}),
   needs: NOTHING,
-  read: (_request, _state: unknown, _now, rights) => ({ data: { rights: rights ?? null } }),
+  read: (_request, _state: unknown, _now, rights) => ({
+    data: { rights: isOutsider(rights) ? null : (rights ?? null) },
+  }),
 })

@@ -50,7 +50,7 @@ export const spellingOf = (name: string): string =>
   isPlain(name) ? name : visible(name).replace(EQUIVALENT, (run) => run.normalize('NFD'))
 
 /** Twins give the same text. */
-const lookOf = (name: string): string => withPrototypes(spellingOf(name))
+export const lookOf = (name: string): string => withPrototypes(spellingOf(name))
 
 /** Finds a name in a short list: as it is, or else in another spelling. */
 export function findAmong<Name extends string>(names: Iterable<Name>, name: string): Name | undefined {

@@ -25,7 +25,7 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   client: SHARED,
   rpc: [...SHARED, 'client'],
   gateway: [...SHARED, 'client', 'rpc'],
-  console: [...SHARED, ...STORAGE, 'client', 'rpc', 'services', 'gateway'],
+  console: [...SHARED, ...STORAGE, 'client', 'rpc', 'services', 'gateway', 'amqp'],
   amqp: [...SHARED, 'client', 'rpc', 'services'],
   listener: ['platform', 'amqp'],
   cluster: [...SHARED, 'core'],

@@ -23,6 +23,8 @@ export type TermOptions = {
   /** Missing if clients need no keys. */
   owners?: Owners
   defined?: ReadonlyMap<string, VhostDefinition>
+  /** Whether ACCESS is `passwords`. */
+  hasOutsiders?: boolean
   /** The default time limit for acks; 0 is none. */
   consumerTimeoutMs?: number
 }
@@ -49,7 +51,7 @@ export class Common {
     this.options = options
     this.bodies = new LargeBodies(term, this.memory, this.buffers)
     this.saved = new SavedRoutes(term)
-    this.replicated = new ReplicatedQueues(term, this.saved, options.complain)
+    this.replicated = new ReplicatedQueues(term, this.saved, options.complain, options.hasOutsiders)
   }
 
   /** Whether the clients of the previous term may still be connecting again. */

@@ -19,21 +19,21 @@ import { listUnroutable } from './unroutable.ts'
 /** How often the health looks at the files of the certificate. */
 const CERTIFICATE_MS = 10_000
 
-/** @param definitions their digest  @returns a function to call with each new standing */
+/** @param lasting the part of its health that never changes  @returns a function to call with each new standing */
 export function createReport(
   context: RoleContext,
   listener: Listener,
-  definitions?: string,
+  lasting: Pick<ListenerHealth, 'definitions' | 'unprotected'> = {},
 ): (standing: Standing) => void {
   const logStanding = createStandingLog(context.logger, listener.standing)
   const showHealth = (): void => {
-    const health = { ...healthOf(context, listener.standing), definitions }
+    const health = { ...healthOf(context, listener.standing), ...lasting }
     context.setHealth(health.standing !== undefined, health)
   }
   showHealth()
   if (context.config.listenerTls !== undefined) setInterval(showHealth, CERTIFICATE_MS).unref()
   measure(() => readingsOf(listener))
-  measure((isScrape) => (isScrape ? detailsOf(listener) : {}))
+  measure((isScrape, hidesAmqp) => (isScrape && !hidesAmqp ? detailsOf(listener) : {}))
   const { connections } = listener
   watchCaps(
     LISTENER_CAPS,

@@ -1,5 +1,6 @@
 /** What outlives the listener: durable exchanges, replicated queues, and the bindings among them, as routes. */
 import { createHash } from 'node:crypto'
+import type { Data } from '../../protocol/envelope.ts'
 import type { Owned } from '../../protocol/forwarding.ts'
 import type { QueueSettings } from './queues/settings.ts'
 import { type Binding, type ExchangeSettings, idOf } from './routing/exchange.ts'
@@ -42,6 +43,16 @@ const unwrap = (stored: Stored): Saved => (stored.kind === 'vhost' ? { ...stored
 export const fullName = ({ vhost, name }: Place & { name: string }): string =>
   vhost === undefined ? name : `${vhost}\n${name}`
 
+export async function readRoutes(readPage: (after: unknown) => Promise<Data>): Promise<Saved[]> {
+  const all: Saved[] = []
+  for (let after: unknown = 0; after !== null; ) {
+    const { routes, next } = await readPage(after)
+    for (const { value } of routes as { value: Stored }[]) all.push(unwrap(value))
+    after = next
+  }
+  return all
+}
+
 /** So many removals fit into a request. */
 const MOST_REMOVED = 1000
 
@@ -75,14 +86,8 @@ export class SavedRoutes {
     return this.#last
   }
 
-  async read(): Promise<Saved[]> {
-    const all: Saved[] = []
-    for (let after: unknown = 0; after !== null; ) {
-      const { routes, next } = await this.#term.readFresh('routes', { after })
-      for (const { value } of routes as { value: Stored }[]) all.push(unwrap(value))
-      after = next
-    }
-    return all
+  read(): Promise<Saved[]> {
+    return readRoutes((after) => this.#term.readFresh('routes', { after }))
   }
 
   /** @param channel the route goes when this channel is erased  @throws {CallError} */

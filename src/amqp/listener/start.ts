@@ -12,6 +12,7 @@ import { IN_USE_BY_RABBITMQ, isLoopback, listenerVariableOf } from '../../platfo
 import { loadServices } from '../../platform/process/plugins.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { UNPROTECTED } from '../../protocol/listener-health.ts'
 import { createMethods } from '../../rpc/methods.ts'
 import { createApplication, NO_HOST } from '../../services/index.ts'
 import { createLogins, warnOfGuest } from './access/logins.ts'
@@ -34,9 +35,16 @@ export async function startListener(context: RoleContext, onBound?: (url: string
   const { config, logger, clientKey, clusterKey, audit, onStop, setClock, fatal } = context
   const { bindHost: host, listenerTls, managementPort, httpPort: consolePort } = config
   const wanted = config.amqpPort ?? fatal('AMQP_PORT must be set, for example to 5672')
-  if (config.access === 'keys' && !isLoopback(host) && listenerTls === undefined)
-    fatal(`with ACCESS=keys and BIND_HOST=${host}, set LISTENER_CERT_FILE, or passwords would travel in the clear`)
+  const lacksTls = config.access === 'keys' && !isLoopback(host) && listenerTls === undefined
+  if (lacksTls && !config.amqpWithoutTls)
+    fatal(
+      `with ACCESS=keys and BIND_HOST=${host}, set LISTENER_CERT_FILE, or passwords would travel in the clear; AMQP_WITHOUT_TLS=1 accepts that for defined users`,
+    )
   const { users, vhosts: defined, digest } = loadDefinitions(context)
+  if (lacksTls && users.size === 0)
+    fatal('AMQP_WITHOUT_TLS=1 admits only defined users; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS')
+  const isUnprotected = users.size > 0 && config.access === 'open' && !isLoopback(host)
+  if (isUnprotected) logger.warn(`${UNPROTECTED.found}; ${UNPROTECTED.next}`)
   const complain = createComplaints(logger, MOST_REASONS)
   const open = listenerTls ? createTls(listenerTls, complain) : (socket: Socket) => socket
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
@@ -54,6 +62,8 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     client: forUsers,
     audit,
     users,
+    access: config.access,
+    admitsOnlyDefined: lacksTls,
     keys: keys ? { list: keys.list, clusterKey, connectWith } : null,
   })
   const httpPrefix = httpPrefixOf(secret)
@@ -86,6 +96,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     healthPort: config.healthPort,
     secret,
     defined,
+    hasOutsiders: config.access === 'passwords',
     consumerTimeoutMs: config.consumerTimeoutMs,
     open,
     admit,
@@ -110,7 +121,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
   })
   const http =
     managementPort === null ? null : await listen('http', managementPort, (socket) => management.accept(socket, false))
-  const report = createReport(context, listener, digest)
+  const report = createReport(context, listener, { definitions: digest, unprotected: isUnprotected || undefined })
   const url = `${listenerTls ? 'amqps' : 'amqp'}://${address}`
   logger.tell('info', 'taking AMQP clients', { url })
   onBound?.(url)

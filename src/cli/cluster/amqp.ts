@@ -1,6 +1,7 @@
 /** Asks the active AMQP listener for a command. */
 import { hostname } from 'node:os'
 import { commandName } from '../../platform/base/installation.ts'
+import { checksLogins } from '../../platform/config/access.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { monitoringToken } from '../../platform/keys/tokens.ts'
 import { closeAmqp, ListenerError, readAmqp, WHY_ABSENT } from '../../platform/net/ask-listener.ts'
@@ -27,7 +28,7 @@ function asFailure(error: unknown): never {
 
 export async function readReport(config: Config, query: Record<string, string>): Promise<AmqpReport> {
   const urls = await findUrls(config)
-  const token = config.access === 'keys' ? monitoringToken(await findClusterKey(config)) : undefined
+  const token = checksLogins(config) ? monitoringToken(await findClusterKey(config)) : undefined
   const report = await readAmqp(urls, query, token).catch(asFailure)
   if (report.state === 'active') return report
   throw new Failure(WHY_ABSENT[report.state], report.state === 'old' ? EXIT.failed : EXIT.unreachable)

@@ -1,4 +1,6 @@
 /** Finds the key with which a command connects. */
+
+import { needsOwnKey } from '../../platform/config/access.ts'
 import { readCompose } from '../../platform/config/compose.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
@@ -8,10 +10,11 @@ import { AskError, ask } from '../../platform/net/ask.ts'
 import type { Whereabouts } from '../../protocol/status.ts'
 import { isLocal, probe } from './probe.ts'
 
-/** For the broker and the proxy. Undefined if they are expected to be open. */
-export function clientCredentials({ keyFile, access, keysDir }: Config): Credentials | undefined {
+/** For the broker, and with ACCESS=keys for the proxy. Undefined if none is needed. */
+export function clientCredentials(config: Config): Credentials | undefined {
+  const { keyFile, keysDir } = config
   if (keyFile !== null) return readKeyFile(keyFile).credentials
-  return access === 'keys' ? readClusterKey(keysDir).clientCredentials : undefined
+  return needsOwnKey(config) ? readClusterKey(keysDir).clientCredentials : undefined
 }
 
 /**

@@ -13,7 +13,10 @@ import { findHealthUrls } from './servers.ts'
 const LIMIT_MS = 1500
 
 /** An `unreachable` listener has the term, but does not answer. Only an active or unreachable one has a `term`. */
-export type FoundListener = Pick<ListenerHealth, 'address' | 'term' | 'why' | 'certificate' | 'definitions'> & {
+export type FoundListener = Pick<
+  ListenerHealth,
+  'address' | 'term' | 'why' | 'certificate' | 'definitions' | 'unprotected'
+> & {
   name: string
   state: 'active' | 'standby' | 'waiting' | 'unreachable'
 }
@@ -59,7 +62,16 @@ export async function readListenerHealth(config: Config): Promise<(ListenerHealt
 async function askHealthPorts(config: Config): Promise<FoundListener[]> {
   return (await readListenerHealth(config)).map((health) => {
     const { listener: name, address, standing: state = 'waiting', term, why, certificate, definitions } = health
-    return { name, address, state, term, why, certificate, definitions }
+    return {
+      name,
+      address,
+      state,
+      term,
+      why,
+      certificate,
+      definitions,
+      ...(health.unprotected && { unprotected: true }),
+    }
   })
 }
 

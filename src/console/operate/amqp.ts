@@ -1,7 +1,7 @@
 /** `GET /amqp` and `POST /amqp/close`, which the active listener answers. */
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
-import { tokenOf } from '../../gateway/access/caller.ts'
+import { isFromThisMachine, tokenOf } from '../../gateway/access/caller.ts'
 import { busy, HttpError } from '../../gateway/http-error.ts'
 import { readQuery } from '../../gateway/query.ts'
 import { readToken } from '../../platform/keys/tokens.ts'
@@ -32,7 +32,8 @@ export function addAmqpRoutes(app: FastifyInstance, processes: Processes, { conf
   app.post('/amqp/close', async (request) => {
     const { id } = readQuery(CLOSING, request.body)
     // An open console checks no token, so the name in one could be a lie.
-    const user = config.access === 'keys' ? readToken(tokenOf(request))?.user : undefined
+    const isChecked = config.access === 'keys' || (config.access === 'passwords' && !isFromThisMachine(request))
+    const user = isChecked ? readToken(tokenOf(request))?.user : undefined
     return withListeners((urls) => closeAmqp(urls, clusterKey, id, `${user ?? 'console'} at ${request.ip}`))
   })
 }

@@ -17,10 +17,10 @@ export async function readFrom({ url, state }: Process, path: string, token?: st
   return getJson(`${url}${path}`, state === 'silent' ? SILENT_LIMIT_MS : LIMIT_MS, token).catch(() => null)
 }
 
-/** @param isScrape adds the metrics of job queues, which may be thousands */
-export async function gatherMetrics(processes: Processes, isScrape = false): Promise<Measured[]> {
+/** @param path that of a scrape adds the metrics of job queues, which may be thousands */
+export async function gatherMetrics(processes: Processes, path = '/metrics.json'): Promise<Measured[]> {
   const read = async (process: Process): Promise<Measured> => {
-    const answer = await readFrom(process, isScrape ? '/metrics.json?scrape' : '/metrics.json')
+    const answer = await readFrom(process, path, processes.token)
     return { ...process, readings: isMap(answer) ? { ...answer, up: 1 } : { up: 0 } }
   }
   return withRoster(withRef(await Promise.all((await processes.list()).map(read))))

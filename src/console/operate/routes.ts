@@ -2,10 +2,12 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
+import { seesAllNames } from '../../gateway/access/visitor.ts'
 import { readQuery } from '../../gateway/query.ts'
 import { shared } from '../../platform/base/shared.ts'
 import { LogFormatter, levelOf } from '../../platform/logger/formatter.ts'
 import { toPrometheus } from '../../platform/metrics/prometheus.ts'
+import { scrapePath } from '../../platform/process/health.ts'
 import type { LogLine, Summary } from '../../protocol/console/summary.ts'
 import type { Process, Processes } from '../watch/processes.ts'
 import { gatherMetrics, type Measured, readFrom, unseenOf } from './gather.ts'
@@ -26,12 +28,14 @@ const RECORDS = z.array(z.looseObject({ level: z.number(), time: z.number(), msg
 
 export function addOperatorRoutes(app: FastifyInstance, processes: Processes): void {
   const gather = shared(() => gatherMetrics(processes))
-  const scrape = shared(async () => {
-    const measured = [...(await gatherMetrics(processes, true)), ...unseenOf(processes)]
+  const scrape = async (hidesAmqp: boolean): ReturnType<typeof toPrometheus> => {
+    const measured = [...(await gatherMetrics(processes, scrapePath(hidesAmqp))), ...unseenOf(processes)]
     return toPrometheus(measured.map(({ name, role, readings }) => ({ labels: { process: name, role }, readings })))
-  })
-  app.get('/metrics', async (_, reply) => {
-    const { type, text } = await scrape()
+  }
+  const scrapeAll = shared(() => scrape(false))
+  const scrapeNative = shared(() => scrape(true))
+  app.get('/metrics', async (request, reply) => {
+    const { type, text } = await (seesAllNames(request) ? scrapeAll() : scrapeNative())
     return reply.type(type).send(text)
   })
   app.get('/summary', shared(createSummaries(gather)))

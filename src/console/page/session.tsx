@@ -77,8 +77,8 @@ export function Login() {
       <p class="faint">
         {required
           ? t(
-              'This cluster is closed. Its operator can give you a password.',
-              'Este cluster é fechado. Peça uma senha a quem o administra.',
+              'This cluster is closed. Log in as for AMQP, or ask its operator for a password.',
+              'Este cluster é fechado. Entre como no AMQP, ou peça uma senha a quem o administra.',
             )
           : t(
               'With a password, only you can write under your name and read your direct messages.',
@@ -93,7 +93,7 @@ export function Login() {
         name="password"
         type="password"
         required
-        minLength={8}
+        minLength={required ? 1 : 8}
         autocomplete="current-password"
       />
       {!required && (

@@ -1,10 +1,11 @@
 /**
  * `GET /queues`: the queues by need, with their history. It has the names of all queues, so neither the token of a key
- * nor the monitoring token opens it.
+ * nor the monitoring token opens it. A visitor gets only the queues that it may list.
  */
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import { CallError, type Client } from '../../client/client.ts'
+import { visitors } from '../../gateway/access/visitor.ts'
 import { HttpError } from '../../gateway/http-error.ts'
 import { readQuery } from '../../gateway/query.ts'
 import { pause } from '../../platform/base/waiting.ts'
@@ -34,21 +35,25 @@ export function addQueueRoutes(http: FastifyInstance, { config, logger, client, 
   const survey = createSurvey(client)
   const recorder = createRecorder(openHistoryFile(config, (text) => logger.warn(text)))
   if (hasQueues) void recorder.then((one) => keepRecording(survey, one, signal))
-  const read = (queue?: string): Promise<Reading> => {
+  const read = (request: FastifyRequest, queue?: string): Promise<Reading> => {
     if (!hasQueues) throw new HttpError(404, 'a plug-in has replaced the queues')
-    return (queue === undefined ? survey.recent() : survey.readOne(queue)).catch((error: unknown) => {
+    const visitor = visitors.get(request)
+    const source = visitor === undefined ? survey : createSurvey(visitor.client)
+    return (queue === undefined ? source.recent() : source.readOne(queue)).catch((error: unknown) => {
       throw error instanceof CallError ? new HttpError(error.retriable ? 503 : 400, error.description) : error
     })
   }
   http.get('/queues', async (request) => {
     const query = readQuery(QUERY, request.query)
-    return overviewOf(await read(query.queue), await recorder, query)
+    // The history of the totals has all queues.
+    if (visitors.has(request) && query.queue === undefined) query.range_ms = 0
+    return overviewOf(await read(request, query.queue), await recorder, query)
   })
   // The schedules link to a queue of their channel, by preference to that of the same name.
   http.get('/queues/of', async (request) => {
     const wanted = new Set([readQuery(CHANNELS, request.query).channel].flat())
     const found = new Map<string, string>()
-    for (const { queue, channel } of (await read()).queues)
+    for (const { queue, channel } of (await read(request)).queues)
       if (wanted.has(channel) && (queue === channel || !found.has(channel))) found.set(channel, queue)
     return [...found]
   })

@@ -4,6 +4,7 @@ import type { ServerResponse } from 'node:http'
 import type { FastifyInstance } from 'fastify'
 import { callerOf } from '../../gateway/access/caller.ts'
 import { shareStreams } from '../../gateway/access/shares.ts'
+import { seesAllNames } from '../../gateway/access/visitor.ts'
 import { readPosition, startEventStream } from '../../gateway/events/events-route.ts'
 import { HttpError } from '../../gateway/http-error.ts'
 import { HTTP_LIMITS } from '../../gateway/limits.ts'
@@ -18,12 +19,14 @@ import { type Listener, type Watched, watch } from './watcher.ts'
 /** The cluster is watched only while a page is open, and once for all pages. */
 export function addLiveRoute(app: FastifyInstance, watched: Watched): void {
   const pages = new Set<ServerResponse>()
+  /** Traces have the ids of requests. */
+  const tracing = new Set<ServerResponse>()
   let watching: AbortController | null = null
   let lastStatus = ''
-  const sendAll = (event: string): void => {
+  const sendAll = (event: string, readers: ReadonlySet<ServerResponse> = pages): void => {
     // All pages share these bytes, so many slow pages take no more memory than one.
     const bytes = Buffer.from(event)
-    for (const page of pages) {
+    for (const page of readers) {
       if (page.writableLength > HTTP_LIMITS.unreadLiveBytes) page.destroy()
       else page.write(bytes)
     }
@@ -35,7 +38,7 @@ export function addLiveRoute(app: FastifyInstance, watched: Watched): void {
     },
     trace(process, batch) {
       if (!batch.startsWith('{"records":[]'))
-        sendAll(`event: trace\ndata: {"process":${JSON.stringify(process)},"batch":${batch}}\n\n`)
+        sendAll(`event: trace\ndata: {"process":${JSON.stringify(process)},"batch":${batch}}\n\n`, tracing)
     },
   }
   const findRoom = shareStreams(HTTP_LIMITS.pages)
@@ -45,9 +48,11 @@ export function addLiveRoute(app: FastifyInstance, watched: Watched): void {
     const page = startEventStream(reply)
     if (page.destroyed) return
     pages.add(page)
+    if (seesAllNames(request)) tracing.add(page)
     page.write(`retry: 1000\n\n${lastStatus}`)
     page.once('close', () => {
       pages.delete(page)
+      tracing.delete(page)
       if (pages.size > 0) return
       watching?.abort()
       watching = null

@@ -1,21 +1,25 @@
 /**
  * Decides who may use the gateway. With ACCESS=keys the gateway holds a key on behalf of its callers. So it serves only
  * users with a password, and lets nobody set a first password: that takes a key. A key's own token has the
- * rights of that key (key-tokens.ts).
+ * rights of that key (key-tokens.ts). With ACCESS=passwords it also serves outsiders, who like defined users have only
+ * some routes (visitor.ts).
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CallError, type Client, type Data } from '../../client/client.ts'
+import { checksLogins } from '../../platform/config/access.ts'
 import { isSameSecret, monitoringToken } from '../../platform/keys/tokens.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
+import { quote } from '../../protocol/errors.ts'
 import type { Application } from '../../protocol/service.ts'
 import { isPasswordLogin } from '../../rpc/calls.ts'
 import type { PartOptions } from '../../rpc/large/replies.ts'
 import { HttpError } from '../http-error.ts'
-import { keyTokenOf, tokenOf } from './caller.ts'
-import { createIdentify, RECHECK_MS } from './identify.ts'
+import { isFromThisMachine, keyTokenOf, tokenOf } from './caller.ts'
+import { createIdentify, type Identify, RECHECK_MS } from './identify.ts'
 import type { KeyTokens } from './key-tokens.ts'
-import { addSessionRoutes } from './session.ts'
+import { addSessionRoutes, type Credentials, throwAsHttp } from './session.ts'
 import { createThrottle, TOO_FAST } from './throttle.ts'
+import { type DefinedUser, type DefinedUsers, mayVisit, visitors } from './visitor.ts'
 
 /** Every other route needs a token, also one that is added later. */
 const OPEN_ROUTES = ['/', '/page/*', '/healthz', '/openrpc.json', '/session']
@@ -24,6 +28,12 @@ const NO_TOKEN =
   'this cluster has ACCESS=keys: send a valid token as "Authorization: Bearer"; POST /session returns one, and so does keys add --http'
 const NO_MONITORING_TOKEN =
   'this cluster has ACCESS=keys: send the token that compasso monitoring-token prints as "Authorization: Bearer", or one from POST /session'
+const NO_LOGIN =
+  'this cluster has ACCESS=passwords: send a token from POST /session, or for monitoring that of compasso monitoring-token, as "Authorization: Bearer"'
+const RATE_LIMITED = new CallError('unavailable', TOO_FAST, true, 'rate_limited')
+
+/** Each is undefined unless ACCESS has it. `outsider` makes the calls of outsiders. */
+type Callers = { keyTokens: KeyTokens | undefined; outsider: Client | undefined; users: DefinedUsers | undefined }
 
 export type Access = {
   /** Adds the checks to all routes, and the routes of `/session`. */
@@ -36,28 +46,54 @@ export function createAccess(
   { config, clusterKey, audit }: Pick<RoleContext, 'config' | 'clusterKey' | 'audit'>,
   { services }: Pick<Application<never>, 'services'>,
   client: Client,
-  keyTokens: KeyTokens | undefined,
+  { keyTokens, outsider, users }: Callers,
 ): Access {
   const isClosed = config.access === 'keys'
   const monitoring = monitoringToken(clusterKey)
-  const identify = createIdentify(client)
+  const identifyAccount = createIdentify(client, !checksLogins(config))
+  const identify: Identify = async (token) => users?.ofToken(token)?.name ?? identifyAccount(token)
+  // By default, nginx adds no header, but speaks HTTP/1.0.
+  const isRequired = (request: FastifyRequest): boolean =>
+    isClosed || (outsider !== undefined && (!isFromThisMachine(request) || request.raw.httpVersion === '1.0'))
   const throttle = createThrottle(config.httpRate, audit)
   const keyClients = new WeakMap<FastifyRequest, Client>()
+
+  const admitDefined = async (request: FastifyRequest, route: string, user: DefinedUser): Promise<void> => {
+    if (user.isUnlimited) return
+    const refusal = new HttpError(
+      403,
+      `the permissions of user ${quote(user.name)} do not cover this request to ${route}`,
+      'no_right',
+    )
+    if (!mayVisit(user, route, isClosed)) throw refusal
+    visitors.set(request, user)
+    if (route !== '/events' || (await user.mayRead((request.query as Data).channel).catch(throwAsHttp))) return
+    if (outsider === undefined) throw refusal
+    visitors.set(request, { ...user, subscriber: outsider })
+  }
+
+  const admitOutsider = (request: FastifyRequest, route: string): void => {
+    const visitor = outsider && { client: outsider, subscriber: outsider, isAdministrator: false }
+    if (visitor !== undefined && mayVisit(visitor, route, false)) return void visitors.set(request, visitor)
+    if (tokenOf(request) !== undefined) audit('token_refused', 'refused a token over HTTP', { address: request.ip })
+    throw new HttpError(401, !isClosed ? NO_LOGIN : MONITORING_ROUTES.includes(route) ? NO_MONITORING_TOKEN : NO_TOKEN)
+  }
 
   const requireToken = async (request: FastifyRequest, { raw: response }: FastifyReply): Promise<void> => {
     const route = request.routeOptions.url
     const token = tokenOf(request)
     if (route === undefined || OPEN_ROUTES.includes(route)) return
     if (MONITORING_ROUTES.includes(route) && isSameSecret(token ?? '', monitoring)) return
-    const keyToken = keyTokenOf(request)
+    const defined = users?.ofToken(token)
+    if (defined === undefined && !isRequired(request)) return
+    const keyToken = keyTokens && keyTokenOf(request)
+    const isUser = (await identify(token)) !== null
     if (keyToken !== undefined) keyClients.set(request, await keyTokens!.admit(keyToken, request, response))
-    else if ((await identify(token)) === null) {
-      if (token !== undefined) audit('token_refused', 'refused a token over HTTP', { address: request.ip })
-      throw new HttpError(401, MONITORING_ROUTES.includes(route) ? NO_MONITORING_TOKEN : NO_TOKEN)
-    }
+    else if (defined !== undefined) await admitDefined(request, route, defined)
+    else if (!isUser) admitOutsider(request, route)
     // The routes give back their resources on `close`, which they would have missed.
     if (request.socket.destroyed) throw new HttpError(400, 'the connection is closed')
-    if (keyToken !== undefined) return
+    if (!isUser) return
     // A stream ends with its token. Other responses do not: the call may itself have changed the password.
     const timer = setInterval(async () => {
       const isStream = response.headersSent && !response.writableEnded
@@ -69,25 +105,48 @@ export function createAccess(
 
   const clientFor: Access['clientFor'] = (request) => {
     const token = tokenOf(request)
+    const caller = visitors.get(request)?.client ?? client
     const call = (service: string, data: Data, options?: PartOptions): Promise<Data> => {
       const isLogin = isPasswordLogin(service, data)
-      if (!options?.isPart && !throttle.take(request, isLogin ? 'logins' : 'calls'))
-        return Promise.reject(new CallError('unavailable', TOO_FAST, true, 'rate_limited'))
+      if (!options?.isPart && !throttle.take(request, isLogin ? 'logins' : 'calls')) return Promise.reject(RATE_LIMITED)
       if (keyClients.has(request)) return keyClients.get(request)!.call(service, data, options)
-      if (isLogin && isClosed) return client.call(service, { ...data, claim: false }, options)
+      // The servers mark an account that an outsider makes. One that this client made would have all rights.
+      if (isLogin && caller === client && isRequired(request))
+        return client.call(service, { ...data, claim: false }, options)
       // Other services may be answered by foreign workers, which must not get the token.
       const sendsToken = token !== undefined && 'actor' in (services.get(service) ?? {})
-      return client.call(service, sendsToken ? { token, ...data } : data, options)
+      return caller.call(service, sendsToken ? { token, ...data } : data, options)
     }
     return { call: call as Client['call'] }
+  }
+
+  const logIn = async (
+    request: FastifyRequest,
+    credentials: Credentials,
+  ): Promise<{ token?: string; expires?: number }> => {
+    const { user, password } = credentials
+    const wrong = new CallError('unauthorised', `wrong password for ${quote(user)}`, false, 'wrong_password')
+    const isDefined = users?.has(user) === true
+    if (isDefined && !throttle.take(request, 'logins')) throw RATE_LIMITED
+    const session = users?.logIn(user, password)
+    if (session != null) return session
+    // An account may have the name of a defined user, whose password need not be a valid one for an account.
+    const reply = await clientFor(request)
+      .call('login', credentials)
+      .catch((error: CallError) => Promise.reject(isDefined && !error.retriable ? wrong : error))
+    if (!isRequired(request)) return reply
+    if (reply.token === undefined) throw wrong
+    if (reply.outsider !== true) return reply
+    const why = `${quote(user)} was made without a login; an operator can admit it with compasso password --operator`
+    throw new CallError('unauthorised', why, false, 'no_right')
   }
 
   return {
     clientFor,
     addTo(http) {
       http.addHook('onRequest', async (request, reply) => throttle.admit(request, reply))
-      if (isClosed) http.addHook('onRequest', requireToken)
-      addSessionRoutes(http, { isClosed, identify, clientFor })
+      if (checksLogins(config)) http.addHook('onRequest', requireToken)
+      addSessionRoutes(http, { isRequired, identify, logIn })
     },
   }
 }

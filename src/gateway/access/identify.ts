@@ -11,7 +11,8 @@ const MAX_REMEMBERED = 10_000
 /** @returns null unless the token is valid @throws {HttpError} if no server can tell */
 export type Identify = (token: string | undefined) => Promise<string | null>
 
-export function createIdentify(client: Client): Identify {
+/** @param admitsOutsiders whether the accounts that outsiders have made count */
+export function createIdentify(client: Client, admitsOutsiders: boolean): Identify {
   const checkedAt = new Map<string, number>()
   return async (token = '') => {
     const claims = readToken(token)
@@ -21,7 +22,7 @@ export function createIdentify(client: Client): Identify {
     const { user } = claims
     if (performance.now() - (checkedAt.get(token) ?? -RECHECK_MS) < RECHECK_MS) return user
     const isValid = await client.call('account', { user, token }, { deadlineMs: DEADLINE_MS }).then(
-      (reply) => reply.protected,
+      (reply) => reply.protected && (admitsOutsiders || reply.outsider !== true),
       (error) => {
         if (!(error instanceof CallError && error.retriable)) return false
         // Those who are logged in need the console most while the servers are in trouble.

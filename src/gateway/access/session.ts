@@ -1,7 +1,7 @@
 /** The routes of `/session`: who is logged in, logging in, and logging out. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
-import type { CallError, Client } from '../../client/client.ts'
+import type { CallError } from '../../client/client.ts'
 import { HttpError } from '../http-error.ts'
 import { readQuery } from '../query.ts'
 import { COOKIE, tokenOf } from './caller.ts'
@@ -12,13 +12,20 @@ const TEXT = z.string().refine((text) => text.isWellFormed(), 'is not well-forme
 const LOGIN = z.strictObject({ user: TEXT, password: TEXT, claim: z.boolean().default(false) })
 const BODY_BYTES = 4096
 
-type Options = { isClosed: boolean; identify: Identify; clientFor(request: FastifyRequest): Pick<Client, 'call'> }
+export type Credentials = z.output<typeof LOGIN>
 
-export function addSessionRoutes(http: FastifyInstance, { isClosed, identify, clientFor }: Options): void {
-  http.get('/session', async (request) => ({ user: await identify(tokenOf(request)), required: isClosed }))
+type Options = {
+  isRequired(request: FastifyRequest): boolean
+  identify: Identify
+  /** @throws {CallError} */
+  logIn(request: FastifyRequest, credentials: Credentials): Promise<{ token?: string; expires?: number }>
+}
+
+export function addSessionRoutes(http: FastifyInstance, { isRequired, identify, logIn }: Options): void {
+  http.get('/session', async (request) => ({ user: await identify(tokenOf(request)), required: isRequired(request) }))
   http.post('/session', { bodyLimit: BODY_BYTES }, async (request, reply) => {
     const login = readQuery(LOGIN, request.body)
-    const { token, expires } = await clientFor(request).call('login', login).catch(throwAsHttp)
+    const { token, expires } = await logIn(request, login).catch(throwAsHttp)
     const { origin, host } = request.headers
     // The console's own page gets the token only where its scripts cannot read it.
     if (origin?.endsWith(`://${host}`) !== true) return { user: login.user, token, expires }
@@ -31,7 +38,7 @@ export function addSessionRoutes(http: FastifyInstance, { isClosed, identify, cl
   })
 }
 
-function throwAsHttp({ code, reason, description, retriable }: CallError): never {
+export function throwAsHttp({ code, reason, description, retriable }: CallError): never {
   if (retriable) throw new HttpError(reason === 'rate_limited' ? 429 : 503, description, reason)
   throw new HttpError(code === 'unauthorised' ? 401 : 400, description, reason)
 }

@@ -14,6 +14,7 @@ import type { Room } from '../../rpc/large/room.ts'
 import { createSemaphore } from '../../rpc/semaphore.ts'
 import { callerOf, tokenOf } from '../access/caller.ts'
 import { shareStreams } from '../access/shares.ts'
+import { visitors } from '../access/visitor.ts'
 import { HttpError } from '../http-error.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { drained, type Sink, type Source, streamEvents } from './event-stream.ts'
@@ -40,17 +41,21 @@ export type EventsRoute = {
   close(): void
 }
 
-export function addEventsRoute(app: FastifyInstance, client: Client, logger: Logger, room: Room): EventsRoute {
-  const sendLarge = createSendLarge(client.call, room)
+export function addEventsRoute(app: FastifyInstance, own: Client, logger: Logger, room: Room): EventsRoute {
   const feeds = createFeeds()
   const semaphore = createSemaphore(HTTP_LIMITS.streamPages)
-  const readPage = createPages(client, createComplaints(logger))
+  const complain = createComplaints(logger)
+  const largeSenders = new Map<Client, SendLarge>()
   const share = shareReads<Page>()
   const stopping = new AbortController()
   const findRoom = shareStreams(HTTP_LIMITS.streams)
   let streams = 0
   app.get('/events', async (request, reply) => {
     const { of, from } = readQuestion(request)
+    const client = visitors.get(request)?.subscriber ?? own
+    const readPage = createPages(client, complain)
+    const sendLarge = largeSenders.get(client) ?? createSendLarge(client.call, room)
+    largeSenders.set(client, sendLarge)
     if (!findRoom(reply.raw, callerOf(request)))
       throw new HttpError(503, `there are already ${HTTP_LIMITS.streams} event streams, try again later`)
     if (stopping.signal.aborted) throw new HttpError(503, STOPPING)
@@ -59,7 +64,7 @@ export function addEventsRoute(app: FastifyInstance, client: Client, logger: Log
     reply.raw.once('close', () => left.abort())
     const { signal } = endedBy(left.signal, stopping.signal)
     // Readers of direct messages share nothing, so the servers check the token of each.
-    const key = typeof of === 'string' ? `channel ${of}` : request.id
+    const key = typeof of === 'string' ? `${client === own ? 'channel' : 'for outsiders'} ${of}` : request.id
     const feed = feeds.join(key, feedOptions(client, of, logger, reply.raw))
     try {
       const askedAt = performance.now()

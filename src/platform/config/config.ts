@@ -33,7 +33,7 @@ export type Config = {
   secret: { file: string } | { read(): string } | null
   bindHost: string
   /** Whether clients need a key. Null if nobody has decided, which is allowed only on loopback and means `open`. */
-  access: 'keys' | 'open' | null
+  access: 'keys' | 'passwords' | 'open' | null
   /** The folder of the cluster's key, as an absolute path. */
   keysDir: string
   /** The path of the client's key that commands use; null if there is none. */
@@ -69,6 +69,8 @@ export type Config = {
   managementPort: number | null
   /** The listener's own certificate; undefined if its clients connect without TLS. */
   listenerTls: TlsFiles | undefined
+  /** Whether defined users may log in without TLS, although ACCESS=keys would require it. */
+  amqpWithoutTls: boolean
   amqpDefaults: AmqpDefaults
   /** The path of a file as RabbitMQ exports it; null if there is none. */
   amqpDefinitions: string | null
@@ -161,7 +163,7 @@ function withDefaultsOfNodes(values: Given, isSet: (name: keyof Given) => boolea
     given.ACCESS ??= 'keys'
   }
   const lacksTls = given.ACCESS === 'keys' && !given.BIND_HOST.startsWith('127.') && !isSet('LISTENER_CERT_FILE')
-  if (!isSet('AMQP_PORT') && !lacksTls) given.AMQP_PORT = PORTS.amqp
+  if (!isSet('AMQP_PORT') && (!lacksTls || given.AMQP_WITHOUT_TLS === '1')) given.AMQP_PORT = PORTS.amqp
   if (!isSet('HEALTH_ADDRESSES'))
     given.HEALTH_ADDRESSES = healthOfPeers(peers, given.HEALTH_PORT, given.AMQP_PORT !== null)
   given.BROKER_URL ??= given.KEY_FILE?.broker ?? urlsOfPeers(peers, given.BROKER_PORT)
@@ -325,7 +327,7 @@ const VARIABLES = {
   CLUSTER_SECRET: (text?: string): string | undefined => text,
   CLUSTER_SECRET_FILE: path,
   BIND_HOST: ipAddress,
-  ACCESS: oneOf('keys or open', ['keys', 'open'], undefined),
+  ACCESS: oneOf('keys, passwords or open', ['keys', 'passwords', 'open'], undefined),
   KEYS_DIR: path,
   KEY_FILE: keyFile,
   ADVERTISE_HOST: text(/^[A-Za-z0-9._-]+$/, 'a host name or IPv4 address'),
@@ -350,6 +352,7 @@ const VARIABLES = {
   AMQP_MANAGEMENT_PORT: portOrOff,
   LISTENER_CERT_FILE: path,
   LISTENER_KEY_FILE: path,
+  AMQP_WITHOUT_TLS: flag('0'),
   RABBITMQ_DEFAULT_USER: amqpName,
   RABBITMQ_DEFAULT_PASS: (text?: string): string | undefined => text,
   RABBITMQ_DEFAULT_VHOST: amqpName,
@@ -427,7 +430,7 @@ function assemble(given: Given): Config {
   const proxyInPort = at('PROXY_IN_PORT')
   const proxyOutPort = at('PROXY_OUT_PORT')
   const refPort = at('REF_PORT')
-  const mayHaveLab = given.LAB === '1' && given.ACCESS !== 'keys' && given.HTTP_HOSTS.length === 0
+  const mayHaveLab = given.LAB === '1' && (given.ACCESS ?? 'open') === 'open' && given.HTTP_HOSTS.length === 0
   const logTls = tlsFiles(given, 'LOG', given.LOG_URL?.shown ?? null)
   return {
     portOffset: given.PORT_OFFSET,
@@ -461,6 +464,7 @@ function assemble(given: Given): Config {
         ? null
         : shifted('AMQP_MANAGEMENT_PORT', given.AMQP_MANAGEMENT_PORT, given.PORT_OFFSET),
     listenerTls: listenerTls(given),
+    amqpWithoutTls: given.AMQP_WITHOUT_TLS === '1',
     amqpDefaults: {
       user: given.RABBITMQ_DEFAULT_USER,
       password: given.RABBITMQ_DEFAULT_PASS,

@@ -39,6 +39,11 @@ export class ClusterKey {
     return { ...makePair(this.secretFor('curve client')), serverKey: this.credentials.serverKey }
   }
 
+  /** With ACCESS=passwords, the gateway makes the calls of outsiders with this, so that they count as theirs. */
+  get outsiderCredentials(): Credentials {
+    return { ...makePair(this.secretFor('curve outsider')), serverKey: this.credentials.serverKey }
+  }
+
   /** The key itself, as its file has it. Only backups need that. */
   reveal(): string {
     return this.#bytes.toString('hex')

@@ -10,6 +10,9 @@ import { type Credentials, KEY_BYTES, makePair } from './pair.ts'
 /** In place of a password's hash: such a token comes from the cluster's operator, and allows replacing the password. */
 export const OPERATOR = 'operator'
 
+/** How long the token of a login lasts. */
+export const TOKEN_MS = 7 * 86_400_000
+
 const FORM = /^([\w-]{1,256})\.(\d{1,15})\.[\w-]{43}$/
 const SIGNATURE_LENGTH = 43
 /** The signature of a weak token begins with this. That of a full one does so once in 2^66 times. */

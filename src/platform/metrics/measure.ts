@@ -18,17 +18,23 @@ type ValueOf<M> = M extends { type: 'histogram' }
 /** The values of metrics at one moment. An unknown value is left out. */
 export type Readings = { [Name in MetricName]?: ValueOf<(typeof METRICS)[Name]> | undefined }
 
-/** `isScrape` is false if the readings are for the console's summary, which is made every second. */
-type Source = (isScrape: boolean) => Readings
+/**
+ * `isScrape` is false if the readings are for the console's summary, which is made every second. With `hidesAmqp`, they
+ * must name nothing that AMQP clients have declared.
+ */
+type Source = (isScrape: boolean, hidesAmqp: boolean) => Readings
 
-export type Metrics = { measure(source: Source): void; readMetrics(isScrape?: boolean): Readings }
+export type Metrics = { measure(source: Source): void; readMetrics(isScrape?: boolean, hidesAmqp?: boolean): Readings }
 
 const own = perProcess(() => ({ sources: [] as Source[] }))
 
 /** For a role that shares its thread with another one. */
 export function createMetrics(): Metrics {
   const sources: Source[] = []
-  return { measure: (source) => void sources.push(source), readMetrics: (isScrape = false) => read(sources, isScrape) }
+  return {
+    measure: (source) => void sources.push(source),
+    readMetrics: (isScrape = false, hidesAmqp = false) => read(sources, isScrape, hidesAmqp),
+  }
 }
 
 /** Adds a source of metrics, for as long as the process runs. */
@@ -36,13 +42,13 @@ export function measure(source: Source): void {
   own.sources.push(source)
 }
 
-export const readMetrics = (isScrape = false): Readings => read(own.sources, isScrape)
+export const readMetrics = (isScrape = false, hidesAmqp = false): Readings => read(own.sources, isScrape, hidesAmqp)
 
 /** Reads all sources. Several may contribute to a metric that has a label. */
-function read(sources: readonly Source[], isScrape: boolean): Readings {
+function read(sources: readonly Source[], isScrape: boolean, hidesAmqp: boolean): Readings {
   const all: Record<string, unknown> = {}
   // Object.assign would lose a label `__proto__`.
-  for (const [name, value] of sources.flatMap((source) => Object.entries(source(isScrape))))
+  for (const [name, value] of sources.flatMap((source) => Object.entries(source(isScrape, hidesAmqp))))
     all[name] = 'label' in METRICS[name as MetricName] ? { ...(all[name] as object), ...(value as object) } : value
   return all
 }

@@ -6,7 +6,7 @@
  * its peer port while ref is away. A listener has `/amqp` and `/amqp/close`.
  */
 
-import { createServer, type Server, type ServerResponse } from 'node:http'
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { readClusterName } from '../../protocol/belonging.ts'
 import type { Whereabouts } from '../../protocol/status.ts'
 import { isSameSecret } from '../keys/tokens.ts'
@@ -26,7 +26,19 @@ const MAX_TRACE_READERS = 16
 export type Health = { set(ready: boolean, detail?: Record<string, unknown>): void }
 
 /** Reads what `/metrics` shows. */
-export type Scrape = () => Promise<Parameters<typeof toPrometheus>[0]>
+export type Scrape = (hidesAmqp: boolean) => Promise<Parameters<typeof toPrometheus>[0]>
+
+/** The path at which a health port gives the readings for a scrape. */
+export const scrapePath = (hidesAmqp: boolean): string => `/metrics.json?${hidesAmqp ? 'native' : 'scrape'}`
+
+export type HealthAccess = {
+  /** The private paths need it as a bearer token. */
+  token: string
+  /** Whether they are open on loopback. */
+  trustsLoopback?: boolean
+  /** Whether other hosts need it for the metrics of AMQP queues. */
+  hidesAmqp?(): boolean
+}
 
 export type JsonAnswer = [status: number, body: object]
 export type JsonRoute = (request: {
@@ -53,7 +65,7 @@ export type HealthServer = Health & {
  * Starts the health server. It reports "not ready" until `set` is called.
  * @param port 0 for any free port
  * @param clock reads the process's Lamport clock
- * @param token if given, the private paths need it as a bearer token
+ * @param access without it, all paths are open
  * @throws any error from listening: EADDRINUSE, EACCES, EADDRNOTAVAIL
  */
 export async function startHealth(
@@ -61,14 +73,19 @@ export async function startHealth(
   host: string,
   port: number,
   clock: () => number,
-  token?: string,
+  access?: HealthAccess,
   { readMetrics, recentLog, trace }: Instruments = MAIN_INSTRUMENTS,
 ): Promise<HealthServer> {
   let ready = false
   let detail: Record<string, unknown> = {}
-  const readings = (isScrape: boolean): Readings => ({
+  const isLocal = ({ socket }: IncomingMessage): boolean => isLoopback(socket.remoteAddress ?? '')
+  const hasToken = ({ headers }: IncomingMessage): boolean =>
+    access === undefined || isSameSecret(headers.authorization ?? '', `Bearer ${access.token}`)
+  const hidesAmqp = (request: IncomingMessage): boolean =>
+    request.url === scrapePath(true) || (!isLocal(request) && !hasToken(request) && access?.hidesAmqp?.() === true)
+  const readings = (isScrape: boolean, request: IncomingMessage): Readings => ({
     uptime_seconds: process.uptime(),
-    ...readMetrics(isScrape),
+    ...readMetrics(isScrape, isScrape && hidesAmqp(request)),
     ready: Number(ready),
     lamport_time: clock(),
   })
@@ -79,8 +96,11 @@ export async function startHealth(
     ],
     ['/trace', (response) => sendTrace(response, trace)],
     ['/logs', (response) => sendJson(response, 200, recentLog.read())],
-    ['/metrics', (response) => sendMetrics(response, async () => [{ labels: {}, readings: readings(true) }])],
-    ['/metrics.json', (response) => sendJson(response, 200, readings(response.req.url!.endsWith('?scrape')))],
+    ['/metrics', (response) => sendMetrics(response, [{ labels: {}, readings: readings(true, response.req) }])],
+    [
+      '/metrics.json',
+      (response) => sendJson(response, 200, readings(/\?(scrape|native)$/.test(response.req.url!), response.req)),
+    ],
   ])
   const posts: typeof routes = new Map()
   const server = createServer(async (request, response) => {
@@ -95,11 +115,7 @@ export async function startHealth(
     if (refusal !== null) return sendJson(response, 421, { error: refusal })
     if (PRIVATE.includes(path) && !isOwnHost(request.headers.host ?? host, []))
       return sendJson(response, 403, { error: `ask for ${path} with an IP address or localhost` })
-    if (
-      PRIVATE.includes(path) &&
-      token !== undefined &&
-      !isSameSecret(request.headers.authorization ?? '', `Bearer ${token}`)
-    )
+    if (PRIVATE.includes(path) && !hasToken(request) && !(access?.trustsLoopback && isLocal(request)))
       return sendJson(response, 401, { error: `${path} needs the bearer token that compasso monitoring-token prints` })
     try {
       await route(response)
@@ -121,7 +137,8 @@ export async function startHealth(
       detail = nowDetail
     },
     setWhereabouts: (whereabouts) => void routes.set('/peer', (response) => sendJson(response, 200, whereabouts)),
-    setScrape: (scrape) => void routes.set('/metrics', (response) => sendMetrics(response, scrape)),
+    setScrape: (scrape) =>
+      void routes.set('/metrics', async (response) => sendMetrics(response, await scrape(hidesAmqp(response.req)))),
     addRoute: (method, path, route) =>
       void (method === 'POST' ? posts : routes).set(path, (response) => sendAnswer(response, route)),
     tellThisHost(path, answer) {
@@ -158,8 +175,8 @@ async function sendAnswer(response: ServerResponse, route: JsonRoute): Promise<v
   sendJson(response, ...(await route({ query, token, isAbandoned: () => socket.destroyed })))
 }
 
-async function sendMetrics(response: ServerResponse, scrape: Scrape): Promise<void> {
-  const { type, text } = await toPrometheus(await scrape())
+async function sendMetrics(response: ServerResponse, processes: Parameters<typeof toPrometheus>[0]): Promise<void> {
+  const { type, text } = await toPrometheus(processes)
   response.writeHead(200, { 'content-type': type }).end(text)
 }
 

@@ -58,7 +58,7 @@ export function requireAccess({ bindHost, access }: Config): void {
 
 /** Logs a warning if clients on other machines need no key, unless this is a container. */
 export function warnIfOpen(logger: Logger, { bindHost, access }: Config): void {
-  if (isLoopback(bindHost) || access === 'keys' || isContainer()) return
+  if (isLoopback(bindHost) || access !== 'open' || isContainer()) return
   logger.warn(`ACCESS=open lets everybody who reaches ${bindHost} read and write; consider ACCESS=keys`)
 }
 

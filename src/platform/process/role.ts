@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto'
 import type { Whereabouts } from '../../protocol/status.ts'
 import { StartError } from '../base/start-error.ts'
+import { checksLogins, hidesAmqpMetrics, needsOwnKey } from '../config/access.ts'
 import { type Config, ConfigError, envWarnings, loadConfig } from '../config/config.ts'
 import { type ClusterKey, makeClusterKey, readClusterKey } from '../keys/cluster-key.ts'
 import { ignoreClusterKey } from '../keys/git.ts'
@@ -19,7 +20,7 @@ import { type Metrics, measure, processReadings } from '../metrics/measure.ts'
 import { belongTo } from '../net/own-cluster.ts'
 import { endOnErrors, type Stopper, stopOnRequest, unwind } from './ending.ts'
 import { findCluster } from './find-cluster.ts'
-import { type HealthServer, startHealth } from './health.ts'
+import { type HealthAccess, type HealthServer, startHealth } from './health.ts'
 import { type Instruments, MAIN_INSTRUMENTS } from './instruments.ts'
 import { type Role, requireAccess, warnIfOpen } from './open-ports.ts'
 import { pluginWarnings } from './plugin-sources.ts'
@@ -31,7 +32,7 @@ export type RoleContext = {
   logger: Logger
   messages: MessageLog | null
   clusterKey: ClusterKey
-  /** The key for the ports of clients; undefined if they are open. */
+  /** The key for the brokers, and with ACCESS=keys for the proxies; undefined if none is needed. */
   clientKey: Credentials | undefined
   audit: Audit
   /** Adds a source of this role's metrics. */
@@ -110,15 +111,18 @@ export function createRoleLog(role: Role, config: Config, instruments: Instrumen
 /** What a role needs of its process. `onHealth` is called whenever its readiness changes. */
 type Host = Pick<RoleContext, 'clusterKey' | 'onStop' | 'fatal'> & { onHealth(ready: boolean): void }
 
-/** The token that the private routes of a health port need, if any. */
-export const tokenFor = ({ access }: Config, clusterKey: ClusterKey): string | undefined =>
-  access === 'keys' ? monitoringToken(clusterKey) : undefined
+/** @returns undefined if the health ports are open */
+export function healthAccess(config: Config, clusterKey: ClusterKey): HealthAccess | undefined {
+  if (!checksLogins(config)) return undefined
+  const trustsLoopback = config.access === 'passwords'
+  return { token: monitoringToken(clusterKey), trustsLoopback, hidesAmqp: () => hidesAmqpMetrics(config) }
+}
 
 /** Opens a role's health port, and makes its context. */
 export async function openRole(log: RoleLog, config: Config, { onHealth, ...host }: Host): Promise<RoleContext> {
   const { role, logger, instruments } = log
-  const token = tokenFor(config, host.clusterKey)
-  const health = await startHealth(role, config.bindHost, config.healthPort, () => log.readClock(), token, instruments)
+  const access = healthAccess(config, host.clusterKey)
+  const health = await startHealth(role, config.bindHost, config.healthPort, () => log.readClock(), access, instruments)
   host.onStop(() => health.close())
   let wasReady = false
   return {
@@ -126,7 +130,7 @@ export async function openRole(log: RoleLog, config: Config, { onHealth, ...host
     config,
     logger,
     messages: createMessageLog(logger),
-    clientKey: config.access === 'keys' ? host.clusterKey.clientCredentials : undefined,
+    clientKey: needsOwnKey(config) ? host.clusterKey.clientCredentials : undefined,
     audit: createAudit(logger, instruments),
     measure: instruments.measure,
     setHealth(ready, detail) {

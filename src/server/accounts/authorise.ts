@@ -7,6 +7,7 @@ import { type Data, isAboutPassword } from '../../protocol/envelope.ts'
 import { noWorkerFor, type Refusal, refuse } from '../../protocol/errors.ts'
 import { isInternal } from '../../protocol/names.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'
+import { isOutsider } from '../../protocol/rights.ts'
 import { type Application, unknownService } from '../../protocol/service.ts'
 import type { State } from '../../services/index.ts'
 import { type Asked, checkRights } from '../../services/rights.ts'
@@ -136,7 +137,10 @@ export function createAuthoriser(
   const onRaw = (request: RawRequest): void => {
     const { name, service, heads } = request.raw
     const state = engine.isCurrent() ? engine.state() : null
+    const isFromOutside = isOutsider((request.replyTo as ReplyTo).batch.caller?.rights)
     const isAllowed = (head: Data): boolean => {
+      // A12: bytes are not checked again, and a channel that is missing now may be a declared one by then.
+      if (isFromOutside && !state?.channels.has(String(head.channel))) return false
       if (lackOfRights(request.replyTo as ReplyTo, { service: name, data: head }) !== null) return false
       const data = { ...head }
       return check(name, data, state) === null && (service.actor ?? []).every((field) => data[field] === head[field])

@@ -3,13 +3,15 @@ import { createHmac } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClientRequest } from '../../core/types.ts'
 import type { ClusterKey } from '../../platform/keys/cluster-key.ts'
-import { createTokens, OPERATOR } from '../../platform/keys/tokens.ts'
+import { createTokens, OPERATOR, TOKEN_MS } from '../../platform/keys/tokens.ts'
 import type { Audit } from '../../platform/logger/audit.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { STORE_HASH } from '../../protocol/names.ts'
+import { isOutsider } from '../../protocol/rights.ts'
 import { checkRequest } from '../../protocol/service.ts'
 import { checkActor } from '../../services/actors.ts'
+import { BY_OUTSIDER, markOfAccount } from '../../services/chat/account.ts'
 import { login } from '../../services/chat/login.ts'
 import type { State } from '../../services/index.ts'
 import type { ServiceTypes } from '../../services/types.ts'
@@ -19,7 +21,6 @@ import { createHashing } from './hashing.ts'
 
 type Fields = ServiceTypes['login']['request']
 
-const TOKEN_MS = 7 * 86_400_000
 const SPREAD_POLL_MS = 25
 const SPREAD_POLLS = 200
 
@@ -67,16 +68,22 @@ export function createLogin(
     const wanted = release === true ? null : (new_password ?? password)
     /** Null stands for no password. */
     const matches = async (hash: string | null, password: string | null): Promise<boolean> =>
-      hash === null || password === null ? hash === password : hashing.matches(hash, password, isOperator)
+      hash === null || password === null
+        ? hash === password
+        : hashing.matches(hash.replace(BY_OUTSIDER, ''), password, isOperator)
 
     let hash = currentHash()
     if (hash === null && claim === false) throw wrong
+    // A14: only the operator takes the mark away.
+    const wasMarked = hash?.startsWith(BY_OUTSIDER) === true
+    const isMarked = !isOperator && (hash === null ? isOutsider(request.rights) : wasMarked)
     // The current password comes first, so that the owner's change does not count as a wrong guess.
     const isOwnersChange = wanted !== password && hash !== null && (await matches(hash, password))
     // This is true for an ordinary login, and for the retry of a change.
-    const isSet = !isOwnersChange && (await matches(hash, wanted))
+    const isSet = !isOwnersChange && !(isOperator && wasMarked) && (await matches(hash, wanted))
     if (!(isOwnersChange || isSet || hash === null || isOperator)) throw wrong
-    const made = isSet || wanted === null ? null : await hashing.hash(wanted, isOperator)
+    const made =
+      isSet || wanted === null ? null : (isMarked ? BY_OUTSIDER : '') + (await hashing.hash(wanted, isOperator))
     await ask(engine, request, login.name, { user, claim: hash === null && made !== null }, request.id)
     if (!isSet) {
       await ask(engine, request, STORE_HASH, { user, hash: made, replaces: hash }, changeId(request, user))
@@ -92,7 +99,7 @@ export function createLogin(
     if (state().claims.get(user)?.confirmed === 0)
       await ask(engine, request, STORE_HASH, { user, hash, replaces: hash })
     const expires = Date.now() + TOKEN_MS
-    return { ...login.success, token: tokens.make(user, hash, expires), expires }
+    return { ...login.success, token: tokens.make(user, hash, expires), expires, ...markOfAccount(hash) }
   }
 
   // Clients and brokers repeat a request that takes long. Its copies must not cost further hashes, or count as guesses.
@@ -102,7 +109,7 @@ export function createLogin(
     if ('refusal' in checked) throw new Refused(checked.refusal)
     const fields = checked.request as Fields
     const isOperator = tokens.isValid(request.data.token, fields.user, OPERATOR)
-    const key = JSON.stringify([request.id, fields, isOperator])
+    const key = JSON.stringify([request.id, fields, isOperator, isOutsider(request.rights)])
     const reply = running.get(key) ?? logIn(request, fields, isOperator).finally(() => running.delete(key))
     running.set(key, reply)
     return reply

@@ -3,7 +3,10 @@ import type { Data } from '../../protocol/envelope.ts'
 import { MESSAGES_LOG, PASSWORDS_LOG } from '../../protocol/names.ts'
 import type { ReplicaMessage } from '../../protocol/replica.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
+import { REPLICA_PREFIX } from '../../protocol/topics.ts'
 import type { ChatState } from '../../services/chat/state.ts'
+import { isHidden } from '../../services/outsiders.ts'
+import type { QueueState } from '../../services/queues/types.ts'
 import type { VisibleFiles } from '../visible-files.ts'
 
 /** Clients that know nothing of passwords show this in place of the text. */
@@ -34,3 +37,7 @@ const PRIVATE_LOGS: readonly string[] = [MESSAGES_LOG, PASSWORDS_LOG, CUTS_LOG]
 /** Whether anybody may watch this message between servers. */
 export const isPublic = (message: ReplicaMessage): boolean =>
   message.type !== 'events' || message.logs.every(([log]) => !PRIVATE_LOGS.includes(log))
+
+/** A13. The proxy cannot tell who has subscribed, and the servers' messages to each other have every event. */
+export const isKeptFromOutsiders = (state: QueueState | null, topic: string): boolean =>
+  topic.startsWith(REPLICA_PREFIX) || isHidden(state, topic)

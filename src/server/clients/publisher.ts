@@ -49,10 +49,12 @@ export type Publisher = {
 /** Publications that follow each other on a topic, and come from one message of a client. */
 type Run = { batch: object | undefined; maps: Data[] }
 
+/** @param isWithheld such a topic counts as having no subscriber */
 export function createPublisher(
   context: ServerContext,
   proxyUrls: readonly string[],
   form: PublicationForm,
+  isWithheld: (topic: string) => boolean = () => false,
 ): Publisher {
   const { clock, messages } = context
   const gathered = new Map<string, Run[]>()
@@ -72,7 +74,7 @@ export function createPublisher(
   }
   use(proxyUrls)
   const wanted = (topic: string): boolean => {
-    for (const link of links.values()) if (link.wants(topic)) return true
+    for (const link of links.values()) if (link.wants(topic)) return !isWithheld(topic)
     return false
   }
   const publish = (topic: string, body: Uint8Array): void => {

@@ -1,25 +1,28 @@
 /** The metrics of job queues. They are made from the state for each scrape, so a job costs nothing extra. */
 import { measure, type Readings } from '../../platform/metrics/measure.ts'
-import { fullAt, type MemoryState } from '../../services/queues/room.ts'
+import { isHidden } from '../../services/outsiders.ts'
+import { fullAt } from '../../services/queues/room.ts'
 import type { Watch } from '../../services/queues/troubles/watch.ts'
+import type { QueueState } from '../../services/queues/types.ts'
 import { type QueueView, viewQueue } from '../../services/queues/view.ts'
 
-let read: (() => Readings) | null = null
+let read: ((hidesAmqp: boolean) => Readings) | null = null
 
 /** A later call replaces an earlier one, because the log engine makes a new state whenever it reads its files again. */
-export function measureQueues(state: MemoryState, watch: Watch, now: () => number): void {
-  if (read === null) measure((isScrape) => (isScrape ? read!() : {}))
-  read = () => readingsOf(state, watch, now())
+export function measureQueues(state: QueueState, watch: Watch, now: () => number): void {
+  if (read === null) measure((isScrape, hidesAmqp) => (isScrape ? read!(hidesAmqp) : {}))
+  read = (hidesAmqp) => readingsOf(state, watch, now(), hidesAmqp)
 }
 
-function readingsOf(state: MemoryState, watch: Watch, now: number): Readings {
+function readingsOf(state: QueueState, watch: Watch, now: number, hidesAmqp: boolean): Readings {
   const { byName, entries } = state.queues
-  const views = [...byName.values()].map((queue) => viewQueue(queue, now))
+  const shown = [...byName].filter(([name]) => !(hidesAmqp && isHidden(state, name)))
+  const views = shown.map(([, queue]) => viewQueue(queue, now))
   const each = <Value>(value: (view: QueueView) => Value, among = views): Record<string, Value> =>
     Object.fromEntries(among.map((view) => [view.queue, value(view)]))
   const limited = views.filter(({ limit }) => limit > 0)
   const leasing = views.filter(({ leased }) => leased > 0)
-  const troubles = [...byName].flatMap(([name, queue]) => {
+  const troubles = shown.flatMap(([name, queue]) => {
     const kinds = watch.troublesOf(queue, now).map(({ kind }) => [kind, 1])
     return kinds.length === 0 ? [] : [[name, Object.fromEntries(kinds)]]
   })

@@ -9,6 +9,12 @@ import { skeletonOf } from '../look-alikes.ts'
 import { name } from '../schema.ts'
 import type { ChatState } from './state.ts'
 
+/** A14 of server/accounts: this stands before the hash of an account that an outsider has made. */
+export const BY_OUTSIDER = 'outsider:'
+
+export const markOfAccount = (hash: string | null | undefined): { outsider?: true } =>
+  hash?.startsWith(BY_OUTSIDER) ? { outsider: true } : {}
+
 const user = name('user', "the user's name")
 
 /**
@@ -17,13 +23,17 @@ const user = name('user', "the user's name")
  * @contract account
  * Send the user's `token` too. `protected` is true if the token is valid, and false if the name has no password.
  * Otherwise the answer is `unauthorised`. Where other reads would be `stale`, the answer is `unavailable`.
+ * Here and in `login`, `outsider` marks an account that [opens neither console nor
+ * AMQP](../operate/security.md#accounts).
  */
 export const account = readService({
   name: 'account',
   summary: 'Checks the token of a user who has a password.',
   schema: z.object({ user }),
   actor: ['user'],
-  read: ({ user }, { passwords }: ChatState) => ({ data: { status: 'sucesso', protected: passwords.has(user) } }),
+  read: ({ user }, { passwords }: ChatState) => ({
+    data: { status: 'sucesso', protected: passwords.has(user), ...markOfAccount(passwords.get(user)) },
+  }),
 })
 
 const found = z.object({ login: z.int(), hash: z.int(), isNew: z.boolean(), changed: z.array(z.enum(BELONGINGS)) })

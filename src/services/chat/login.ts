@@ -74,5 +74,5 @@ export const login = writeService({
     return null
   },
   describe: (code, { user }) => (code === 'already_exists' ? looksTaken(user) : code),
-  success: { status: 'sucesso' } as { status: 'sucesso'; token?: string; expires?: number },
+  success: { status: 'sucesso' } as { status: 'sucesso'; token?: string; expires?: number; outsider?: true },
 })

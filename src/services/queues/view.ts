@@ -181,4 +181,6 @@ export type ListenerView = {
   lease: number
   /** Whether a native worker has used the queue since `listener.hold` began to watch it; null if it never has. */
   used: boolean | null
+  /** Whether its channel is that of an AMQP queue. */
+  declared?: true
 }

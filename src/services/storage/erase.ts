@@ -5,7 +5,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { noRight } from '../../protocol/rights.ts'
+import { isOutsider, noRight } from '../../protocol/rights.ts'
 import type { Refused } from '../../protocol/service.ts'
 import {
   CUTS_LOG,
@@ -158,7 +158,8 @@ export const erasure = readService({
   needs: NOTHING,
   read({ erasure: n }, { storage }: StorageState, _now, rights) {
     const data = statusOfErasure(storage, n)
-    if (rights !== undefined && data !== null && (data.kind !== 'channel' || rights.manage.length === 0))
+    const isLimited = rights !== undefined && !isOutsider(rights)
+    if (isLimited && data !== null && (data.kind !== 'channel' || rights.manage.length === 0))
       return { refusal: noRight('a limited key may read only the receipts of channels, and needs --manage for that') }
     const why = `there is no erasure ${n}; the last ${FROZEN.storage.receipts} receipts are kept`
     return data === null ? { refusal: refuse('not_found', why) } : { data: { ...data } }

@@ -13,6 +13,7 @@ import {
   type StorageState,
 } from '../../protocol/storage.ts'
 import { capacityOf, describeCapacity } from '../capacity.ts'
+import { noteDeclared } from '../declared.ts'
 import { orderedService } from '../define.ts'
 import { untilLevel } from '../levels.ts'
 import type { SpeltNames } from '../look-alikes.ts'
@@ -98,12 +99,14 @@ export function applyKeep(n: number, now: number, body: Data, state: State): Err
   const { storage } = state
   const { policies } = storage
   const policy: RetentionPolicy = { ms, bytes, ...(bytes > 0 && state.level >= LEVELS.ageing && { countsJobs: true }) }
+  const wasDeclared = channel !== undefined && policies.channels.get(channel)?.byListener
   beginPolicy(state, n, now)
   if (channel !== undefined) unset ? policies.channels.delete(channel) : policies.channels.set(channel, policy)
   else if (data.fallback) policies.fallback = unset ? undefined : asFallback(state, policy)
   else if (file === undefined) policies.default = unset ? null : { ms, bytes }
   else if (unset) delete policies.files[file]
   else policies.files[file] = { ms, bytes }
+  if (wasDeclared) noteDeclared(state, channel)
   storage.ruledAt = n
   // The policy may have been taken back just in time.
   storage.pending = null

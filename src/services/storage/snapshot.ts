@@ -4,11 +4,16 @@ import { createStorage, type Storage } from '../../protocol/storage.ts'
 /** A cluster that has never asked for deletion has no bytes. */
 export function showStorage({ policies, lingering: _, ...rest }: Storage): Uint8Array[] {
   const { fallback } = policies
-  if (rest.cuts + rest.ruledAt + rest.open.length + policies.channels.size === 0 && fallback === undefined) return []
+  const declared = policies.declared && [...policies.declared].sort()
+  if (
+    rest.cuts + rest.ruledAt + rest.open.length + policies.channels.size === 0 &&
+    (fallback ?? declared) === undefined
+  )
+    return []
   const files = Object.entries(policies.files).sort(([a], [b]) => (a < b ? -1 : 1))
   const ended = policies.ended && { n: policies.ended.n, channels: [...policies.ended.channels] }
   const shown = {
-    rules: { channels: [...policies.channels], default: policies.default, files, fallback, ended },
+    rules: { channels: [...policies.channels], default: policies.default, files, fallback, ended, declared },
     ...rest,
   }
   return [Buffer.from(JSON.stringify(shown))]
@@ -19,5 +24,6 @@ export function readStorage(bytes: Uint8Array): Storage {
   const { rules, ...rest } = JSON.parse(Buffer.from(bytes).toString())
   const read = { channels: new Map(rules.channels), default: rules.default, files: Object.fromEntries(rules.files) }
   const ended = rules.ended && { n: rules.ended.n, channels: new Map(rules.ended.channels) }
-  return { ...createStorage(), ...rest, policies: { ...read, fallback: rules.fallback, ended } }
+  const declared = rules.declared && { declared: new Set(rules.declared) }
+  return { ...createStorage(), ...rest, policies: { ...read, fallback: rules.fallback, ended, ...declared } }
 }

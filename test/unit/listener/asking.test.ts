@@ -6,7 +6,7 @@ import { startHealth } from '../../../src/platform/process/health.ts'
 
 test('the report is that of the newest term, needs the token, and an absence has its cause', async (t) => {
   const start = async (answer?: object): Promise<string> => {
-    const health = await startHealth('listener', '127.0.0.1', 0, () => 0, 'token')
+    const health = await startHealth('listener', '127.0.0.1', 0, () => 0, { token: 'token' })
     t.after(health.close)
     if (answer !== undefined) health.addRoute('GET', '/amqp', () => [200, answer])
     return `http://127.0.0.1:${health.port}`

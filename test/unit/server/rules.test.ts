@@ -38,7 +38,7 @@ const KNOWN: Record<number, object> = {
   14: { effects: 'e15ce009d4c49e3d', erasures: 'f73fbc210e8e41a1' },
   15: { effects: 'c17b38dd3dc8c18e', erasures: '7ed4aa897b8326bc' },
   16: { effects: '9c81f9bc7635536d', erasures: '44ff03e1e6f7873b' },
-  17: { effects: '5a07bb8825e57e56', erasures: '5ae66e8bb467e454' },
+  17: { effects: '7e102622ac9bdcd6', erasures: '5ae66e8bb467e454' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 

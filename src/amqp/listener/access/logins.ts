@@ -6,6 +6,7 @@
 import { createHmac, randomBytes } from 'node:crypto'
 import { CallError, type CallOptions, type Client, type Data } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
+import { checksLogins } from '../../../platform/config/access.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import type { ClusterKey } from '../../../platform/keys/cluster-key.ts'
 import type { KeyList } from '../../../platform/keys/list.ts'
@@ -47,6 +48,9 @@ export type LoginOptions = {
   client: Client
   audit: Audit
   users: ReadonlyMap<string, User>
+  access?: Config['access']
+  /** For AMQP_WITHOUT_TLS. Other secrets open more than AMQP, so nobody may get used to sending them in the clear. */
+  admitsOnlyDefined?: boolean
   /** Null if clients need no keys. */
   keys: { list: KeyList; clusterKey: ClusterKey; connectWith(credentials: Credentials): Client } | null
 }
@@ -56,17 +60,19 @@ const REMEMBERED = { ms: 60_000, count: 10_000 }
 
 const isGuest = (user: string, password: string): boolean => user === 'guest' && password === 'guest'
 
-export function createLogins({ client, audit, users, keys }: LoginOptions): Admit {
-  const isPassword = createPasswordCheck(client)
+export function createLogins({ client, audit, users, keys, access = null, admitsOnlyDefined }: LoginOptions): Admit {
+  const isPassword = createPasswordCheck(client, !checksLogins({ access }))
   const admitKey = keys && createKeyLogins(keys, audit)
   const forPasswords = keys === null ? client : withoutClaims(client)
   return async (user, password) => {
+    if (admitsOnlyDefined && (!users.has(user) || isKeyToken(password))) return null
     if (admitKey !== null && isKeyToken(password)) return admitKey(user, password)
     if (keys !== null && isGuest(user, password)) return null
     const defined = users.get(user)
     if (defined !== undefined)
       return hasPassword(defined, password) ? { user, defined, guard: null, client: forPasswords } : null
     if (user === 'guest' && users.size > 0) return null
+    if (access === 'passwords' && isGuest(user, password)) return null
     return (await isPassword(user, password)) ? { user, guard: null, client: forPasswords } : null
   }
 }
@@ -83,7 +89,7 @@ export async function warnOfGuest(
     if (name === 'guest' && access === 'keys') warn('with ACCESS=keys, guest cannot log in with the password guest')
     else if (!isLoopback(bindHost))
       warn(`everybody who reaches the AMQP port on ${bindHost} can log in as ${quote(name)} with the password guest`)
-  if (isLoopback(bindHost) || access === 'keys' || users.size > 0) return
+  if (isLoopback(bindHost) || checksLogins({ access }) || users.size > 0) return
   const account = await client.call('account', { user: 'guest' }, { deadlineMs: Infinity }).catch(() => null)
   if (account === null) return
   warn(
@@ -98,16 +104,20 @@ function withoutClaims(client: Client): Client {
   return Object.create(client, { call: { value: call } })
 }
 
-function createPasswordCheck(client: Client): (user: string, password: string) => Promise<boolean> {
+function createPasswordCheck(
+  client: Client,
+  admitsOutsiders: boolean,
+): (user: string, password: string) => Promise<boolean> {
   const secret = randomBytes(32)
   const checks = new Map<string, { until: number; isRight: Promise<boolean> }>()
   const ask = async (user: string, password: string): Promise<boolean> => {
     try {
       const options = { deadlineMs: LISTENER_LIMITS.loginMs }
       // `account` refuses a name that has a password. Without `claim`, `login` would give a name its first one.
-      if (isGuest(user, password)) await client.call('account', { user }, options)
-      else await client.call('login', { user, password, claim: false }, options)
-      return true
+      const { outsider } = isGuest(user, password)
+        ? await client.call('account', { user }, options)
+        : await client.call('login', { user, password, claim: false }, options)
+      return admitsOutsiders || outsider !== true
     } catch (error) {
       if (!(error instanceof CallError)) throw error
       return error.retriable && refuse('CONNECTION_FORCED', `the password cannot be checked now: ${error.description}`)

@@ -26,7 +26,7 @@ export type Request = {
 }
 type Route = (request: Request, ...names: string[]) => Promise<Body>
 
-const ROUTES = Object.entries<Route>({
+export const ROUTES = Object.entries<Route>({
   queues: listQueues,
   'queues/*': listQueues,
   'queues/*/*': showQueue,

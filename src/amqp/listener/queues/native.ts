@@ -77,8 +77,8 @@ export async function findNative(term: Term, queue: string): Promise<NativeView 
  * @throws {CallError} if the cluster has no room for another queue
  * @throws {Refusal} if a queue on another channel has the hashed name
  */
-export async function openNative(term: Term, name: string, complain: Complain): Promise<Opened> {
-  const own = keepsName(name) ? await tryName(term, name, complain) : null
+export async function openNative(term: Term, name: string, complain: Complain, hasOutsiders: boolean): Promise<Opened> {
+  const own = keepsName(name) ? await (hasOutsiders ? tryFreeName : tryName)(term, name, complain) : null
   if (own !== null) return own
   const queue = hashed(name)
   const existing = await findNative(term, queue)
@@ -107,6 +107,29 @@ async function tryName(term: Term, queue: string, complain: Complain): Promise<O
     await term.write('queue.delete', term.hasFences ? { queue, made: view.n, if_unused: true } : { queue })
   } catch (error) {
     if (!isRefused(error, 'bad_request', 'already_exists')) throw error
+  }
+  return null
+}
+
+const NOT_SHARED =
+  'an AMQP queue is apart from the native queue with its name; with ACCESS=passwords, they are one only if AMQP declares it first'
+
+/**
+ * A11 of server/accounts. An outsider may have prepared any native queue or channel, or may be using it.
+ * @returns null unless the queue's channel has been a declared one from its beginning
+ */
+async function tryFreeName(term: Term, queue: string, complain: Complain): Promise<Opened | null> {
+  const existing = await findNative(term, queue)
+  if (existing?.declared) return { view: existing, isNew: false }
+  try {
+    if (existing === undefined) {
+      await term.write('queue.set', { queue, ...SETTINGS, ...LISTENER_POLICY })
+      const view = await findNative(term, queue)
+      if (view?.declared && view.channel === queue) return { view, isNew: true }
+      if (view !== undefined) await term.write('queue.delete', { queue, made: view.n, if_unused: true, if_empty: true })
+    } else complain(NOT_SHARED, { queue })
+  } catch (error) {
+    if (!isRefused(error, 'bad_request', 'already_exists', 'too_large', 'not_found')) throw error
   }
   return null
 }

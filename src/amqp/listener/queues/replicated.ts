@@ -42,13 +42,15 @@ export class ReplicatedQueues {
   readonly #term: Term
   readonly #saved: SavedRoutes
   readonly #complain: Complain
+  readonly #hasOutsiders: boolean
   /** These three have full names as keys. */
   readonly #changes = new Map<string, Promise<unknown>>()
   readonly #deleted = new Map<string, Deleted>()
   readonly #routes = new Map<string, Route>()
   #sweepNow = (): void => {}
 
-  constructor(term: Term, saved: SavedRoutes, complain: Complain) {
+  constructor(term: Term, saved: SavedRoutes, complain: Complain, hasOutsiders = false) {
+    this.#hasOutsiders = hasOutsiders
     this.#term = term
     this.#saved = saved
     this.#complain = complain
@@ -74,7 +76,7 @@ export class ReplicatedQueues {
   create(named: Named, settings: QueueSettings, owned: Owned): Promise<Loaded> {
     const name = fullName(named)
     return this.#inTurn(name, async () => {
-      const { view, isNew } = await openNative(this.#term, name, this.#complain)
+      const { view, isNew } = await openNative(this.#term, name, this.#complain, this.#hasOutsiders)
       const { queue, channel } = view
       const isOwn =
         isNew &&

@@ -1,12 +1,15 @@
 /** The checks of `doctor` that concern the AMQP listeners: their standing, their port and their certificates. */
 
 import { tryPort } from '../../../cluster/checks.ts'
+import { reachable } from '../../../cluster/plan.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { readCompose } from '../../../platform/config/compose.ts'
 import type { Config } from '../../../platform/config/config.ts'
+import { getJson } from '../../../platform/net/http.ts'
 import { inspectCertificate } from '../../../platform/net/tls-files.ts'
 import { isLoopback } from '../../../platform/process/open-ports.ts'
-import type { CertificateState } from '../../../protocol/listener-health.ts'
+import { type CertificateState, LACKS_TLS, type NoListener, UNPROTECTED } from '../../../protocol/listener-health.ts'
+import { HEALTH_OFFSETS } from '../../../protocol/ports.ts'
 import { type FoundListener, findListeners } from '../../cluster/listeners.ts'
 import { starterOf } from '../../cluster/starting.ts'
 import { describeListener } from '../status/listeners.ts'
@@ -17,12 +20,14 @@ import { busyPort } from './machine.ts'
 const DAY_MS = 86_400_000
 /** Automatic renewal usually begins 30 days before the end, so it has failed if only this much is left. */
 const WARN_DAYS = 14
+const LIMIT_MS = 3000
 
 /** @param present the processes that can be reached */
 export async function checkListeners(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   if (config.keyFile !== null) return []
   const found = present.size === 0 ? [] : await findListeners(config)
   const findings = [...judgeListeners(found), ...(found.length === 0 ? [] : await checkConsumers(config))]
+  findings.push(...(await checkNodeWithout(config)))
   const { amqpPort: port } = config
   const own = `${config.advertiseHost}:${port}`
   const isRunning = found.some(({ address, state }) => address === own && state !== 'unreachable')
@@ -39,12 +44,24 @@ export async function checkListeners(config: Config, present: ReadonlySet<string
   return [...findings, code === null ? absent : busyPort(config, port, 'listener', code), ...checkSettings(config)]
 }
 
+/** Says why the node of this host has no listener. Without defined users, nobody may want one. */
+async function checkNodeWithout({ peers, bindHost, healthPort }: Config): Promise<Finding[]> {
+  if (peers.length === 0) return []
+  const url = `http://${reachable(bindHost)}:${healthPort + HEALTH_OFFSETS.node}/healthz`
+  const { noListener } = ((await getJson(url, LIMIT_MS).catch(() => null)) ?? {}) as NoListener
+  if (noListener === undefined) return []
+  const { found, next } = LACKS_TLS
+  return [noListener.hasUsers ? warning('listener', found, next) : fine('listener', `${found}; ${next}`)]
+}
+
 export function judgeListeners(found: readonly FoundListener[]): Finding[] {
   const isServed = found.some(({ state }) => state === 'active')
   const findings = found.flatMap((one) => [
     standingOf(one, isServed),
     ...(one.certificate === undefined ? [] : [judgeCertificate(one.certificate, one.name)]),
   ])
+  if (found.some(({ unprotected }) => unprotected))
+    findings.push(warning('access', UNPROTECTED.found, UNPROTECTED.next))
   // A listener whose health was not read lacks the field.
   const [first, ...others] = found.filter((one) => 'definitions' in one)
   const other = others.find(({ definitions }) => definitions !== first!.definitions)
@@ -62,11 +79,11 @@ function standingOf(one: FoundListener, isServed: boolean): Finding {
 }
 
 /** What would keep a listener with this configuration from starting. */
-function checkSettings({ access, bindHost, listenerTls }: Config): Finding[] {
+function checkSettings({ access, bindHost, listenerTls, amqpWithoutTls }: Config): Finding[] {
   if (listenerTls !== undefined) return [judgeCertificate(inspectCertificate(listenerTls), 'the listener')]
-  if (access !== 'keys' || isLoopback(bindHost)) return []
+  if (access !== 'keys' || isLoopback(bindHost) || amqpWithoutTls) return []
   const found = `with ACCESS=keys and BIND_HOST=${bindHost}, the listener needs TLS`
-  return [wrong('certificate', found, 'set LISTENER_CERT_FILE and LISTENER_KEY_FILE')]
+  return [wrong('certificate', found, 'set LISTENER_CERT_FILE and LISTENER_KEY_FILE, or AMQP_WITHOUT_TLS=1')]
 }
 
 function judgeCertificate(certificate: CertificateState, who: string): Finding {

@@ -145,7 +145,8 @@ export async function watchProxy(signal: AbortSignal): Promise<void> {
   // A connection notices a proxy that dies and is back at once. The probes notice one that hangs.
   const socket = createSocket('sub')
   const onProxies = (count: number): void => report(count > 0)
-  keepConnected(socket, clientCredentials(config), () => {}, onProxies, false)(proxyOutUrls)
+  const credentials = config.access === 'passwords' ? undefined : clientCredentials(config)
+  keepConnected(socket, credentials, () => {}, onProxies, false)(proxyOutUrls)
   for (;;) {
     await pause(WATCH_MS, signal)
     if (signal.aborted) return socket.close()

@@ -7,6 +7,7 @@ import { checkJson } from '../../../protocol/json-values.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { bytesOfJson } from '../../../protocol/payload/text.ts'
+import { noteDeclared } from '../../declared.ts'
 import { orderedService, readService } from '../../define.ts'
 import { ANY_TYPE, name, omissible, optional, refusing, whole } from '../../schema.ts'
 import { withTerm } from '../../terms.ts'
@@ -69,10 +70,11 @@ export const setRoutes = withTerm(
   }),
 )
 
-export function applyRoutes({ n, body: { channel, routes } }: QueueEvent, state: RouteState): ErrorCode | null {
+export function applyRoutes({ n, body: { channel, routes } }: QueueEvent, state: ListenerState): ErrorCode | null {
   if (!Array.isArray(routes) || !routes.every(isChange)) return 'bad_request'
   const changed = jsonByName(routes)
   if (!fits(state, changed)) return 'full'
+  noteDeclared(state, channel)
   for (const [name, json] of changed) {
     removeRoute(state, name)
     if (json === null) continue

@@ -6,6 +6,7 @@ import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { allows, noRight, type Rights } from '../../../protocol/rights.ts'
 import type { Refused } from '../../../protocol/service.ts'
+import { isDeclaredChannel } from '../../declared.ts'
 import { NOTHING, readService } from '../../define.ts'
 import { checked, name, omissible, oneOf, optional, optionalText } from '../../schema.ts'
 import { sortedNames } from '../activity.ts'
@@ -28,7 +29,8 @@ const MOST_IN_PAGE = 100
 const LISTENER_PAGE = { queues: 500, workers: 2000 }
 const limitField = (what: string) =>
   optional(1, LIMITS.historyItems, `the maximum number of ${what}; a page has at most ${MOST_IN_PAGE}`)
-const pageSize = (limit: number | null | undefined): number => Math.min(limit ?? MOST_IN_PAGE, MOST_IN_PAGE)
+/** @internal */
+export const pageSize = (limit: number | null | undefined): number => Math.min(limit ?? MOST_IN_PAGE, MOST_IN_PAGE)
 
 export type QueuePage = {
   queues: (QueueView & QueueDetails & Partial<ListenerView>)[]
@@ -57,7 +59,8 @@ export type QueuePage = {
  * With `listener`, a queue has five more fields. `ready` counts the waiting jobs, including those in overdue leases of
  * native workers, but not those in the term's leases. `head` is the first ready job, or 0. `changed` is the position of
  * the queue's last event. `lease` is the lease of the last take with a `turn` if it still has jobs, or 0. `used` is
- * whether `if_unused` would keep the queue, or nil if the queue was never watched. A page may then have 500.
+ * whether `if_unused` would keep the queue, or nil if the queue was never watched. A queue on the channel of an AMQP
+ * queue also has `declared: true`. A page may then have 500.
  */
 export const listQueues = readService({
   // `replyToQueues` in server/queues/replies.ts completes `oldest_lease` from the files, and adds `troubles`.
@@ -84,6 +87,7 @@ export const listQueues = readService({
       const queue = all.byName.get(one)!
       // Spreading takes several times as long, and a listener that takes over reads all queues.
       const view = Object.assign({}, viewQueue(queue, now), listener ? viewForListener(queue, now) : {})
+      if (listener && isDeclaredChannel(state, queue.channel.name)) Object.assign(view, { declared: true })
       return Object.assign(view, untakenLarge(queue, view, now), details ? detailsOf(queue, view, now) : {})
     })
     const data = { queues, next: names.length > page.length ? page.at(-1)! : null, entries: all.entries }

@@ -4,7 +4,7 @@
  */
 import { z } from 'zod'
 import { LEVELS } from '../../../protocol/levels.ts'
-import { allows, type Caller } from '../../../protocol/rights.ts'
+import { allows, type Caller, isOutsider } from '../../../protocol/rights.ts'
 import type { QueueState } from '../types.ts'
 import type { Owner, Schedule, Schedules, Standing } from './state.ts'
 
@@ -28,7 +28,10 @@ export function authorOf(state: QueueState, caller: Caller | undefined, channel:
   if (state.level < LEVELS.workflows) return {}
   const standing = old && standingOf(state.queues.schedules, old)
   return {
-    by: caller === undefined ? null : { name: caller.key, ...(caller.publicKey && { key: caller.publicKey }) },
+    by:
+      caller === undefined || isOutsider(caller.rights)
+        ? null
+        : { name: caller.key, ...(caller.publicKey && { key: caller.publicKey }) },
     ...(caller?.rights != null && !allows(caller.rights, 'manage', channel) && { sender: true }),
     ...((standing === 'denied' || standing === 'removed') && { lapsed: old!.owner! }),
   }

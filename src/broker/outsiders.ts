@@ -1,0 +1,32 @@
+/** With ACCESS=passwords, the port for clients admits everybody, and tells the servers who is an outsider. */
+import { clusterGate, type Gate } from '../platform/net/gates.ts'
+import type { Peer } from '../platform/net/zmtp/zmtp.ts'
+import { isLoopback } from '../platform/process/open-ports.ts'
+import type { RoleContext } from '../platform/process/role.ts'
+import { writeCaller } from '../protocol/caller.ts'
+import { OUTSIDER } from '../protocol/rights.ts'
+import { type Callers, NO_CALLERS } from './callers.ts'
+
+export type Outsiders = {
+  gate: Gate
+  callers: Callers
+  /**
+   * Gives an outsider's connection the key with which the gateway speaks for outsiders. Call it before each request.
+   */
+  mark(peer: Peer): void
+}
+
+export function admitOutsiders(context: RoleContext): Outsiders {
+  const ownKey = context.clusterKey.clientCredentials.publicKey
+  const outsiderKey = context.clusterKey.outsiderCredentials.publicKey
+  const outsider = { ...OUTSIDER, frame: writeCaller(OUTSIDER) }
+  const check = (key: Buffer): string | null =>
+    key.equals(ownKey) || key.equals(outsiderKey) ? null : "it has a client's key, which works only with ACCESS=keys"
+  return {
+    gate: { ...clusterGate(context, 'clients'), hasGuests: true, check },
+    callers: { ...NO_CALLERS, of: (key) => (key === null || key.equals(ownKey) ? null : outsider) },
+    mark(peer) {
+      if (peer.publicKey === null && !isLoopback(peer.address ?? '')) peer.publicKey = outsiderKey
+    },
+  }
+}

@@ -1,0 +1,39 @@
+/** A *visitor* is a caller whose rights the routes must mind: an outsider, or a defined user who lacks some rights. */
+import type { FastifyRequest } from 'fastify'
+import type { Client } from '../../client/client.ts'
+
+export type Visitor = {
+  /** It makes calls with the visitor's rights. */
+  client: Pick<Client, 'call'>
+  /** An administrator sees the names and figures of all virtual hosts, but not their messages. */
+  isAdministrator: boolean
+  /** For `/events`, if the gateway's own client would show too much. */
+  subscriber?: Client
+}
+
+export type DefinedUser = Visitor & { name: string; isUnlimited: boolean; mayRead(channel: unknown): Promise<boolean> }
+
+/** The users of RabbitMQ's variables and definitions. */
+export type DefinedUsers = {
+  has(name: string): boolean
+  /** @returns null unless the password is right */
+  logIn(name: string, password: string): { token: string; expires: number } | null
+  ofToken(token: string | undefined): DefinedUser | undefined
+}
+
+/** access.ts fills this before any route runs. A request that is missing here is not limited by its route. */
+export const visitors = new WeakMap<FastifyRequest, Visitor>()
+
+export const seesAllNames = (request: FastifyRequest): boolean => visitors.get(request)?.isAdministrator !== false
+
+/** These routes mind `visitors`, or show no names. Any other is closed to visitors, also one that is added later. */
+const FOR_ALL = ['/rpc', '/events', '/queues', '/queues/of', '/live', '/summary', '/audit']
+const FOR_ADMINISTRATORS = ['/amqp', '/amqp/close']
+/** These also show native queues and channels, which ACCESS=keys keeps from defined users. */
+const WITHOUT_KEYS = { all: ['/metrics'], administrators: ['/logs', '/storage'] }
+
+export function mayVisit({ isAdministrator }: Visitor, route: string, hasKeys: boolean): boolean {
+  if (FOR_ALL.includes(route) || (isAdministrator && FOR_ADMINISTRATORS.includes(route))) return true
+  if (hasKeys) return false
+  return WITHOUT_KEYS.all.includes(route) || (isAdministrator && WITHOUT_KEYS.administrators.includes(route))
+}

@@ -1,0 +1,49 @@
+/** What follows from ACCESS, together with the defined users and the age of the cluster. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { firstLevelOf, LEVELS } from '../../protocol/levels.ts'
+import type { Config } from './config.ts'
+
+/** The files of a server's directory that may name its cluster, for both engines and layouts. */
+const NAMING_FILES = ['server.json', 'log.json', 'cluster.json'].flatMap((name) => [join('private', name), name])
+
+export const checksLogins = ({ access }: Pick<Config, 'access'>): boolean => access === 'keys' || access === 'passwords'
+
+/** It does not read the definitions, which may have no users. */
+export const mayDefineUsers = ({ amqpDefaults: { user, password }, amqpDefinitions }: Config): boolean =>
+  (user ?? password ?? amqpDefinitions) !== null
+
+/** Whether the cluster's own clients must show their key to the brokers. Without it, they save the encryption. */
+export const needsOwnKey = ({ access, brokerUrls }: Config): boolean =>
+  access === 'keys' || (access === 'passwords' && !brokerUrls.every((url) => /^tcp:\/\/127\.[\d.]+:/.test(url)))
+
+/**
+ * Whether a scrape from another host needs the monitoring token to see AMQP queues. Older clusters' scrapers have none.
+ */
+export const hidesAmqpMetrics = (config: Config): boolean =>
+  config.access === 'passwords' ||
+  (config.access === 'keys' && mayDefineUsers(config) && !isOfOlderRelease(config.dataDir))
+
+/**
+ * Whether a release without ACCESS=passwords has founded the cluster of a data folder. A cluster's identity has its
+ * first level of rules, also after an upgrade or a restore. In doubt, the answer is no.
+ */
+export function isOfOlderRelease(dataDir: string): boolean {
+  const clusters = orNone(() => readdirSync(dataDir))
+    .filter((name) => /^(server-\d+|restored)$/.test(name))
+    .flatMap((name) => clusterIn(join(dataDir, name)))
+  return clusters.length > 0 && clusters.every((cluster) => firstLevelOf(cluster) < LEVELS.declaredChannels)
+}
+
+const clusterIn = (directory: string): string[] =>
+  NAMING_FILES.flatMap((file) =>
+    orNone(() => /"cluster":\s*"([\w-]+)"/.exec(readFileSync(join(directory, file), 'utf8'))?.slice(1) ?? []),
+  )
+
+function orNone(read: () => string[]): string[] {
+  try {
+    return read()
+  } catch {
+    return []
+  }
+}

@@ -1,0 +1,12 @@
+import { test } from 'node:test'
+import { runOnHosts } from '../../support/cluster/hosts.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
+
+const skip = isMissing('namespaces')
+
+for (const [part, title] of Object.entries({
+  container: 'a password protects its queues on every port and route, after a restore and under keys too',
+  older: "an older release's folder stays open, and the log and doctor name the setting that closes it",
+  nodes: 'on three nodes, defined users have AMQP without TLS, with keys and without',
+}))
+  test(title, { skip }, (t) => runOnHosts(t, 'passwords-main.js', part))

@@ -1,0 +1,254 @@
+/**
+ * Nodes with defined users, and clients from beyond loopback.
+ * Run it as root: unshare --net node dist/test/support/programs/passwords-main.js container|older|nodes
+ */
+import assert from 'node:assert/strict'
+import type { ChildProcess } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { networkInterfaces, tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import amqplib, { type ConfirmChannel } from 'amqplib'
+import { connect, type Data } from '../../../src/client/client.ts'
+import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { createTokens, monitoringToken, OPERATOR } from '../../../src/platform/keys/tokens.ts'
+import { LISTENER_POLICY } from '../../../src/protocol/storage.ts'
+import { ROOT } from '../../runner/files.ts'
+import { endProcess, hasEnded, startProcess } from '../child.ts'
+import {
+  assertHidden,
+  checkBroker,
+  checkEveryPort,
+  checkHealth,
+  checkProxy,
+  FAR,
+  http,
+  rpc,
+  SECRET,
+} from '../clients/outsider.ts'
+import { tool } from '../hostile/tools.ts'
+import { waitFor } from '../wait.ts'
+import { programOf } from './paths.ts'
+
+type Variables = Record<string, string>
+
+assert.deepEqual(Object.keys(networkInterfaces()), [], 'this process needs a new network namespace: unshare --net')
+await tool('sh', '-ec', `ip link set lo up; ip address add ${FAR}/32 dev lo`)
+const home = mkdtempSync(join(tmpdir(), 'compasso-passwords-'))
+const BASE = { PATH: process.env.PATH, HOME: home, DATA_DIR: join(home, 'data') }
+const APP = { RABBITMQ_DEFAULT_USER: 'app', RABBITMQ_DEFAULT_PASS: 'secret' }
+const ANA = { user: 'ana', password: 'her-own-password' }
+const running: ChildProcess[] = []
+let log = ''
+
+/** As root, the image's entry point would change to a user who may not be able to read the checkout. */
+async function start(variables: Variables): Promise<void> {
+  const command = ['unshare', '--map-user=1000', process.execPath, join(ROOT, 'scripts/container.mjs'), 'node']
+  const child = startProcess(command, { ...BASE, ...variables })
+  running.push(child)
+  for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (part) => (log += part))
+  const port = 9110 + Number(variables.PORT_OFFSET ?? 0)
+  await waitFor(
+    async () => hasEnded(child) || (await http(port, '/healthz').catch(() => null))?.status === 200,
+    () => log,
+    120_000,
+    200,
+  )
+  assert.ok(!hasEnded(child), log)
+}
+
+async function stop(): Promise<void> {
+  await Promise.all(running.splice(0).map((child) => endProcess(child, 'SIGTERM')))
+  log = ''
+}
+
+async function command(words: string, variables: Variables = {}): Promise<string> {
+  const child = startProcess([process.execPath, programOf('cli'), ...words.split(' ')], { ...BASE, ...variables })
+  return (await Promise.all([text(child.stdout!), text(child.stderr!)])).join('').replace(/\s+/g, ' ')
+}
+
+async function open(login: string, vhost = '', port = 5672): Promise<ConfirmChannel> {
+  const connection = await amqplib.connect(`amqp://${login}@${FAR}:${port}/${vhost}`)
+  return connection.on('error', () => {}).createConfirmChannel()
+}
+
+async function send(channel: ConfirmChannel, queue = SECRET): Promise<void> {
+  await channel.assertQueue(queue)
+  channel.sendToQueue(queue, Buffer.from(SECRET))
+  await channel.waitForConfirms()
+}
+
+const logIn = async (user: string, password = 'secret'): Promise<string | undefined> =>
+  JSON.parse((await http(8080, '/session', undefined, { user, password })).text).token
+
+const isRefused = async (...call: Parameters<typeof rpc>): Promise<boolean> =>
+  (await rpc(...call)).reason === 'no_right'
+const namesIn = ({ queues }: Data): string[] => (queues as Data[]).map(({ queue }) => String(queue))
+
+/** `app` is the administrator of `/`, and `reader` may only read in `shop`. @param other the queue in `shop` */
+async function checkOwnRights(other: string): Promise<void> {
+  assert.equal(await logIn('app', 'wrong'), undefined)
+  const app = await logIn('app')
+  const reader = await logIn('reader')
+  for (const [token, own, foreign] of [
+    [app, SECRET, other],
+    [reader, other, SECRET],
+  ] as const) {
+    const listed = namesIn(JSON.parse((await http(8080, '/queues', token)).text))
+    assert.deepEqual([listed.includes(own), listed.includes(foreign)], [true, false])
+    assert.match(JSON.stringify((await rpc('queue.jobs', { queue: own, previews: true }, token)).jobs), /hush/)
+    const follow = (channel: string) => http(8080, `/events?from=0&channel=${encodeURIComponent(channel)}`, token)
+    assert.match((await follow(own)).text, /hush/)
+    assert.ok((await follow(foreign)).status >= 401)
+    assert.ok(await isRefused('queue.purge', { queue: foreign }, token))
+    assert.ok(await isRefused('history', { queue: own, channel: foreign }, token))
+    assert.ok(await isRefused('queue.set', { queue: own, dead_to: foreign }, token))
+    for (const path of ['/past', '/line']) assert.equal((await http(8080, path, token)).status, 403)
+    assert.equal((await http(8080, '/amqp', token)).status, token === app ? 200 : 403)
+    assert.equal(await isRefused('enqueue', { channel: own, payload: SECRET }, token), token === reader)
+    assert.equal(await isRefused('queue.set', { queue: own }, token), token === reader)
+  }
+}
+
+async function checkSelfMade(token: string): Promise<void> {
+  assert.equal(await logIn(ANA.user, ANA.password), undefined)
+  assert.equal((await http(8080, '/logs', token)).status, 401)
+  await assert.rejects(open(`${ANA.user}:${ANA.password}`), /ACCESS.REFUSED/)
+}
+
+/** Both sides keep what is theirs. */
+async function checkTakenNames(channel: ConfirmChannel): Promise<void> {
+  const taken: Record<string, Data> = {
+    plain: { queue: 'plain', paused: true },
+    alike: { queue: 'beside', channel: 'alike', ...LISTENER_POLICY },
+    spelt: { queue: 'spelt\u200b', ...LISTENER_POLICY },
+  }
+  for (const [name, request] of Object.entries(taken)) {
+    assert.equal((await rpc('queue.set', request)).status, 'OK')
+    await send(channel, name)
+    assert.equal((await rpc('enqueue', { channel: name, payload: 1 })).status, 'OK')
+    assert.equal((await channel.checkQueue(name)).messageCount, 1)
+  }
+  assertHidden(await rpc('publications', {}), 'a taken name')
+}
+
+async function container(): Promise<void> {
+  const grant = (user: string, change: string): Data => ({
+    user,
+    vhost: 'shop',
+    configure: change,
+    write: change,
+    read: '.*',
+  })
+  const users = ['clerk', 'reader'].map((name) => ({ name, password: 'secret', tags: [] }))
+  const variables = { ...APP, AMQP_DEFINITIONS: join(home, 'definitions.json') }
+  writeFileSync(
+    variables.AMQP_DEFINITIONS,
+    JSON.stringify({ users, vhosts: [{ name: 'shop' }], permissions: [grant('clerk', '.*'), grant('reader', '^$')] }),
+  )
+  await start(variables)
+  const root = await open('app:secret')
+  const shop = await open('clerk:secret', 'shop')
+  const publish = (): Promise<unknown> => Promise.all([send(root), send(shop)])
+  await publish()
+  await root.assertExchange(SECRET, 'direct')
+  root.publish(SECRET, SECRET, Buffer.from('unroutable'))
+  await send(root, `${SECRET}-gone`)
+  const local = connect({ broker: 'tcp://127.0.0.1:5555' })
+  await local.call('queue.set', { queue: `${SECRET}-second`, channel: SECRET })
+  await local.call('schedule.set', {
+    schedule: SECRET,
+    channel: SECRET,
+    payload: 1,
+    every_ms: 86_400_000,
+    paused: true,
+  })
+  const queues = namesIn(await local.call('queues', {}))
+  await local.close()
+  await root.deleteQueue(`${SECRET}-gone`)
+  await checkEveryPort({ queues, publish })
+  assert.equal((await root.checkQueue(SECRET)).messageCount, 2)
+  await checkTakenNames(root)
+  await checkOwnRights(queues[0]!)
+  await rpc('login', { ...ANA, password: 'her-first-password' })
+  const { token } = await rpc('login', { ...ANA, password: 'her-first-password', new_password: ANA.password })
+  assert.equal((await rpc('account', { user: ANA.user, token })).protected, true)
+  await checkSelfMade(String(token))
+  assert.ok(await isRefused('history', { channel: SECRET }, String(token)))
+
+  await command('backup copy')
+  await stop()
+  const restored = { ...variables, DATA_DIR: join(home, 'restored') }
+  await command('restore copy', restored)
+  await start(restored)
+  await checkBroker(5555, { queues, publish })
+  await stop()
+
+  await start({ ...restored, ACCESS: 'keys', AMQP_WITHOUT_TLS: '1' })
+  await checkSelfMade(String(token))
+  await checkOwnRights(queues[0]!)
+  assert.ok(await isRefused('history', { channel: 'open' }, await logIn('app')))
+  const key = readClusterKey(join(restored.DATA_DIR, 'keys'))
+  const operator = connect({ broker: 'tcp://127.0.0.1:5555', key: key.clientCredentials })
+  await operator.call<string>('login', {
+    ...ANA,
+    token: createTokens(key).make(ANA.user, OPERATOR, Date.now() + 60_000),
+  })
+  assert.equal((await http(8080, '/logs', await logIn(ANA.user, ANA.password))).status, 200)
+}
+
+async function older(): Promise<void> {
+  // This founds a cluster at an older level. unit/node/lone-access has the folders that the releases have written.
+  await start({ ACCESS: 'keys', HOLD_RULES: '1', ...APP })
+  for (const told of [log, await command('doctor')]) assert.match(told, /no AMQP listener.*AMQP_WITHOUT_TLS=1/s)
+  await stop()
+  await start(APP)
+  await rpc('queue.set', { queue: SECRET })
+  await send(await open('app:secret'))
+  assert.equal(((await rpc('history', { channel: SECRET })).items as Data[]).length, 1)
+  for (const told of [log, await command('doctor')])
+    assert.match(told, /protect only the AMQP ports.*ACCESS=passwords/s)
+  await stop()
+  await start({ ...APP, ACCESS: 'passwords' })
+  await checkBroker(5555, { queues: [SECRET], publish: async () => {} })
+}
+
+async function nodes(): Promise<void> {
+  const offsets = [0, 200, 400]
+  const common = {
+    ...APP,
+    PEERS: offsets.map((offset) => `${FAR}:${offset}`).join(),
+    CLUSTER_SECRET: randomBytes(32).toString('hex'),
+  }
+  const own = (offset: number): Variables => ({ PORT_OFFSET: String(offset), DATA_DIR: join(home, `node-${offset}`) })
+  for (const access of [{ AMQP_WITHOUT_TLS: '1' }, { ACCESS: 'passwords' }] as Variables[]) {
+    await Promise.all(offsets.map((offset) => start({ ...common, ...own(offset), ...access })))
+    const token = await logIn('app')
+    const monitoring = monitoringToken(readClusterKey(join(home, 'node-0', 'keys')))
+    for (const offset of offsets) {
+      const channel = await open('app:secret', '', 5672 + offset)
+      await send(channel)
+      assert.ok(namesIn(await rpc('queues', {}, token, 8080 + offset)).includes(SECRET))
+      await checkHealth(9110 + offset)
+      await waitFor(
+        async () => (await http(9110 + offset, '/metrics', monitoring)).text.includes(SECRET),
+        'the metrics',
+      )
+      if (access.ACCESS === undefined) continue
+      const target = { queues: [SECRET], publish: () => send(channel) }
+      await checkBroker(5555 + offset, target)
+      await checkProxy(5558 + offset, target)
+    }
+    assert.match(await command('queues', own(0)), /hush/)
+    await stop()
+  }
+}
+
+try {
+  await { container, older, nodes }[process.argv[2] as 'nodes']()
+} finally {
+  await Promise.all(running.map((child) => endProcess(child)))
+  rmSync(home, { recursive: true, force: true })
+}
+process.exit(0)
