@@ -37,6 +37,16 @@ async function fillDisks({ cluster, ledger }: Stage, ms: number): Promise<void> 
   for (const server of cluster.servers) server.setDisk('room')
 }
 
+/** Only its clients reach a listener, for about as long as it keeps them. */
+function cutOffListener({ cluster, random, ledger }: Stage, ms: number): Promise<void> {
+  const listeners = cluster.listeners.map(({ process }) => process)
+  const victim = random.pick(listeners)
+  ledger.count('listener is cut off')
+  cluster.note(`${victim.name} is cut off`)
+  cluster.network.separate([victim], [...cluster.brokers, ...listeners.filter((one) => one !== victim)], 10_000 + ms)
+  return sleep(10_000 + ms)
+}
+
 export const FAULTS: Readonly<Record<string, Fault>> = {
   /** A third of the stalls concern only producers. */
   'log stalls': (stage, ms) => (Math.floor(ms) % 3 === 0 ? fillDisks(stage, ms) : stage.cluster.log.stall(ms)),
@@ -68,7 +78,11 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     stage.ledger.count('direct connection closes')
     return leave(ms)
   },
-  'link to a listener stalls': (stage, ms) => linkTo(stage, anyListener(stage)).map((socket) => socket.stall(ms)),
+  /** A quarter of these stalls concern all its links. */
+  'link to a listener stalls': (stage, ms) =>
+    Math.floor(ms) % 4 === 0
+      ? cutOffListener(stage, ms)
+      : linkTo(stage, anyListener(stage)).map((socket) => socket.stall(ms)),
   'link to a listener breaks': (stage) => linkTo(stage, anyListener(stage)).map((socket) => socket.reset()),
   'broker is paused': (stage, ms) => anyBroker(stage).pause(ms),
   async 'broker is killed'(stage, ms) {

@@ -22,6 +22,22 @@ export class Network {
   /** Sees all that is sent, so that a fault can strike at a chosen moment. */
   onSend: ((from: VirtualSocket, bytes: Buffer) => void) | null = null
 
+  readonly #partitions: { one: readonly Process[]; other: readonly Process[]; until: number }[] = []
+
+  /** Nothing passes between two groups for this long, on new connections either. */
+  separate(one: readonly Process[], other: readonly Process[], ms: number): void {
+    this.#partitions.push({ one, other, until: running!.scheduler.now + ms })
+  }
+
+  /** Until when two processes are separated. */
+  mendedAt(from: Process, to: Process): number {
+    let at = 0
+    for (const { one, other, until } of this.#partitions)
+      if ((one.includes(from) && other.includes(to)) || (one.includes(to) && other.includes(from)))
+        at = Math.max(at, until)
+    return at
+  }
+
   /** The open sockets of a process that lead to another one. */
   between(from: Process, to: Process): VirtualSocket[] {
     return [...this.sockets].filter(({ owner, peer }) => owner === from && peer?.owner === to)
@@ -161,7 +177,11 @@ export class VirtualSocket extends Duplex {
     const { scheduler } = this.owner
     if (this.peer === null) return
     const delay = this.#network.latencyMs * (0.2 + 0.8 * scheduler.random.next())
-    this.#arrivalAt = Math.max(this.#arrivalAt, scheduler.now + delay)
+    this.#arrivalAt = Math.max(
+      this.#arrivalAt,
+      scheduler.now + delay,
+      this.#network.mendedAt(this.owner, this.peer.owner),
+    )
     scheduler.plan(this.peer.owner, this.#arrivalAt, onArrival)
   }
 

@@ -5,6 +5,8 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Requests } from '../../client/calls/requests.ts'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
+import { everySecond } from '../../platform/base/every-second.ts'
+import { slackMs } from '../../platform/base/own-slack.ts'
 import { aborted, endedBy, pause } from '../../platform/base/waiting.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -13,8 +15,8 @@ import type { TermOptions } from './common.ts'
 import { Connection } from './connection.ts'
 import { counts } from './counts.ts'
 import { addressOf, Origins } from './origins.ts'
-import { type Active, acceptStandby, follow, Relays } from './standby.ts'
-import { Term } from './term.ts'
+import { type Active, acceptStandby, Following, Relays } from './standby.ts'
+import { CUT_OFF, Term } from './term.ts'
 import { Vhosts } from './vhosts.ts'
 import { Refusal } from './wire/refusal.ts'
 
@@ -23,6 +25,13 @@ const PAUSE_MS = { challenging: 50, failed: 500, answered: 2500 }
 const DEADLINE_MS = 5000
 /** How long a new client waits for a listener to become active, ms. */
 const LOBBY_MS = 5000
+/**
+ * D22: after so many seconds in which it cannot serve them, a listener sends its clients away. An active one counts as
+ * cut off only after 3 s, so for both it is about ten.
+ */
+const SEND_AWAY_SECONDS = { active: 7, waiting: 10 }
+/** D23: of a challenger's wait for one answer of the cluster, at most this counts against the active listener. */
+const PROMPT_MS = 250
 /** How long a listener that stops waits for the publishes and acks that it has read, ms. */
 export const LAST_WRITES_MS = 1500
 
@@ -31,6 +40,9 @@ export type Standing =
   | { is: 'standby'; active: Active }
   | { is: 'active'; term: Term; vhosts: Vhosts }
 
+/** A new term, or why this listener does not get one. */
+type Outcome = number | 'answered' | 'overtaken'
+
 /** `name` stays the same when the listener restarts. */
 export type ListenerOptions = TermOptions & {
   /** That of a client whose key has all rights. */
@@ -38,6 +50,8 @@ export type ListenerOptions = TermOptions & {
   /** Where other listeners reach this one, as `host:port`. */
   address: string
   healthPort: number
+  /** Whether the configuration names other hosts. Without any, other listeners are known once they are met. */
+  hasPeers: boolean
   /** By this, the listeners of a cluster know each other. */
   secret: Buffer
   /** Adds TLS to a client's socket, if the listener has a certificate. */
@@ -60,22 +74,30 @@ export class Listener {
   /** Until this process has had a term, any term with its name is that of its previous run. */
   #lastTerm = Number.POSITIVE_INFINITY
   #name: string
+  /** Whether clients may have another listener to go to. */
+  #hasOthers: boolean
+  /** For how long this listener has been of no use to clients. A pause of this process does not count. */
+  #uselessSeconds = 0
+  /** It is aborted while clients are sent away. */
+  #sendingAway = new AbortController()
   #running: Promise<void> | null = null
 
   constructor(options: ListenerOptions) {
     this.#options = options
     this.#name = options.name
+    this.#hasOthers = options.hasPeers
   }
 
   start(): void {
     this.#running = this.#run()
+    everySecond(() => this.#reviewClients())
   }
 
   acceptClient(socket: Socket): void {
     const { standing } = this
     if (socket.destroyed || this.#stopping.signal.aborted) socket.destroy()
     else if (standing.is === 'standby') this.relays.add(socket, standing.active)
-    else if (standing.is === 'active') {
+    else if (standing.is === 'active' && !(this.#hasOthers && standing.term.isCutOff)) {
       const peer = addressOf(socket.remoteAddress, socket.remotePort)
       const connection = new Connection(this.#options.open(socket), standing.vhosts, this.#options.admit, peer)
       this.connections.add(connection)
@@ -84,16 +106,19 @@ export class Listener {
         counts.total.closed++
       })
     } else {
+      const why = standing.is === 'waiting' ? standing.why : CUT_OFF
       const turnAway = (): void => {
         this.#lobby.delete(socket.destroy())
-        this.#options.complain('refused a client, because no listener is active', { why: standing.why })
+        this.#options.complain('refused a client, because no listener is active', { why })
       }
-      this.#lobby.set(socket, setTimeout(turnAway, LOBBY_MS))
+      if (this.#sendingAway.signal.aborted) turnAway()
+      else this.#lobby.set(socket, setTimeout(turnAway, LOBBY_MS))
     }
   }
 
   acceptStandby(socket: Socket): void {
     if (this.#term === null) return void socket.destroy()
+    this.#hasOthers = true
     this.origins.read(socket)
     acceptStandby(socket, this.#term, this.#options.secret, this.#options.healthPort)
   }
@@ -109,11 +134,28 @@ export class Listener {
   #become(standing: Standing): void {
     this.standing = standing
     this.#options.onChange(standing)
-    if (standing.is !== 'waiting') this.#emptyLobby()
+    if (standing.is !== 'waiting') this.#welcomeClients()
+  }
+
+  /** D22. A client tries another address only when its connection ends or is refused. */
+  #reviewClients(): void {
+    const isUseful = this.#term === null ? this.standing.is === 'standby' : !this.#term.isCutOff
+    if (isUseful) return this.#welcomeClients()
+    const limit = SEND_AWAY_SECONDS[this.#term === null ? 'waiting' : 'active'] + slackMs() / 1000
+    if (++this.#uselessSeconds <= limit || !this.#hasOthers) return
+    this.#sendingAway.abort()
+    this.relays.keepOnly(null)
+    this.#emptyLobby()
+  }
+
+  #welcomeClients(): void {
+    this.#uselessSeconds = 0
+    if (this.#sendingAway.signal.aborted) this.#sendingAway = new AbortController()
+    if (this.standing.is !== 'waiting') this.#emptyLobby()
   }
 
   #emptyLobby(): void {
-    for (const [socket, timer] of this.#lobby) {
+    for (const [socket, timer] of [...this.#lobby]) {
       clearTimeout(timer)
       this.#lobby.delete(socket)
       this.acceptClient(socket)
@@ -126,13 +168,8 @@ export class Listener {
       try {
         const known = await this.#ask('listener', {})
         this.#avoidSameName(known)
-        const wasReached = known.term !== null && (await this.#standBy(known as Active))
-        const term = await this.#challenge(known.term)
-        if (typeof term === 'number') await this.#serve(new Term(this.#options.call, term))
-        else if (term === 'answered' && !wasReached) {
-          const why = `${known.name} is active, but does not answer at ${known.address}; check its ADVERTISE_HOST`
-          await this.#wait(why, PAUSE_MS.answered)
-        }
+        const outcome = await (known.term === null ? this.#challenge(null, null) : this.#standBy(known as Active))
+        if (typeof outcome === 'number') await this.#serve(new Term(this.#options.call, outcome))
       } catch (error) {
         // A request without an answer may have given this listener a term.
         this.#lastTerm = Number.POSITIVE_INFINITY
@@ -150,17 +187,33 @@ export class Listener {
     return this.#options.call(service, data, { builtIn: true, deadlineMs: DEADLINE_MS, signal: this.#stopping.signal })
   }
 
-  /** @returns whether the active listener has answered */
-  async #standBy({ term, name, address }: Active): Promise<boolean> {
+  /** Follows the active listener, and challenges it whenever it is silent. */
+  async #standBy({ term, name, address }: Active): Promise<Outcome> {
+    const { signal } = this.#stopping
     const active = { term, name, address }
-    const wasReached = await follow(active, this.#options.secret, this.#stopping.signal, (socket) => {
+    const following: Following = new Following(active, this.#options.secret, signal, (isHeard) => {
+      if (signal.aborted) return
+      if (!isHeard) return this.#become({ is: 'waiting', why: `${name} has stopped or fallen silent` })
+      this.#hasOthers = true
       this.relays.keepOnly(term)
-      this.relays.tellOrigins(socket)
+      this.relays.tellOrigins(following.socket)
       this.#become({ is: 'standby', active })
     })
-    if (wasReached && !this.#stopping.signal.aborted)
-      this.#become({ is: 'waiting', why: `${name} has stopped or fallen silent` })
-    return wasReached
+    try {
+      for (;;) {
+        await following.silence()
+        const { heardAt } = following
+        const outcome = await this.#challenge(term, following)
+        if (outcome !== 'answered') return outcome
+        if (following.heardAt === null) {
+          const why = `${name} is active, but does not answer at ${address}; check its ADVERTISE_HOST`
+          await this.#wait(why, PAUSE_MS.answered)
+        }
+        if (following.heardAt === heardAt) return outcome
+      }
+    } finally {
+      following.close()
+    }
   }
 
   /** A listener gets the term of one with its name at once. So two with one name would take turns for ever. */
@@ -170,30 +223,39 @@ export class Listener {
     this.#name = `${this.#name.slice(0, LIMITS.nameLength - 9)}~${randomBytes(4).toString('hex')}`
   }
 
-  /** @param old the term that may be over  @returns the new term, or why this listener does not get one */
-  async #challenge(old: unknown): Promise<number | 'answered' | 'overtaken'> {
+  /** @param old the term that may be over  @param following the connection to its listener */
+  async #challenge(old: number | null, following: Following | null): Promise<Outcome> {
     const request = { name: this.#name, address: this.#options.address }
+    const heardAt = following?.heardAt
     // A challenge may wait long to be ordered. The active listener's time to answer begins only then.
-    let orderedAt: number | null = null
+    let waitedMs: number | null = null
+    let answeredAt = 0
     for (; ; await pause(PAUSE_MS.challenging, this.#stopping.signal)) {
       const { term, name, challenged, stale } = await this.#ask('listener', {})
+      // D23: its renewal may wait behind its clients' messages.
+      if (following?.heardAt !== heardAt) return 'answered'
       if (stale === true) continue
       if (term !== null && term !== old) return 'overtaken'
-      if (term !== null && !challenged && orderedAt !== null) return 'answered'
+      if (term !== null && !challenged && waitedMs !== null) return 'answered'
       if (challenged && name !== this.#name) {
-        orderedAt ??= performance.now()
-        if (performance.now() - orderedAt < LIMITS.challengeMs) continue
+        const mayLive = following?.socket.destroyed === false
+        const passedMs = Math.min(performance.now() - answeredAt, mayLive ? PROMPT_MS : Infinity)
+        waitedMs = waitedMs === null ? 0 : waitedMs + passedMs
+        answeredAt = performance.now()
+        if (waitedMs < LIMITS.challengeMs + (mayLive ? 2 * slackMs() : 0)) continue
       }
       const reply = await this.#ask('listener.hold', request)
       if (reply.held === true) return reply.term as number
-      orderedAt ??= performance.now()
+      waitedMs ??= 0
+      answeredAt = performance.now()
     }
   }
 
   async #serve(term: Term): Promise<void> {
     const { signal } = this.#stopping
     const vhosts = new Vhosts(term, this.#options)
-    const over = endedBy(term.ended, signal)
+    this.#welcomeClients()
+    const over = endedBy(term.ended, signal, this.#sendingAway.signal)
     this.#term = term
     this.#lastTerm = term.n
     this.relays.keepOnly(null)
@@ -202,7 +264,11 @@ export class Listener {
       if (over.signal.aborted) return
       this.#become({ is: 'active', term, vhosts })
       await aborted(over.signal)
-      const why = signal.aborted ? 'the listener stops' : 'another listener has taken over'
+      const why = signal.aborted
+        ? 'the listener stops'
+        : term.ended.aborted
+          ? 'another listener has taken over'
+          : CUT_OFF
       this.#become({ is: 'waiting', why })
       vhosts.keepQueues()
       const closed = [...this.connections].map((connection) => connection.close(new Refusal('CONNECTION_FORCED', why)))

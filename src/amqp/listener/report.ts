@@ -14,6 +14,7 @@ import { counts } from './counts.ts'
 import { consumerRows } from './inspection/rows.ts'
 import type { Listener, Standing } from './listener.ts'
 import { isReplicated } from './queues/settings.ts'
+import { CUT_OFF } from './term.ts'
 import { listUnroutable } from './unroutable.ts'
 
 /** How often the health looks at the files of the certificate. */
@@ -88,7 +89,7 @@ const isCutOff = (standing: Standing): boolean => standing.is === 'active' && st
 
 /** An active listener that is cut off is not ready, so that a load balancer prefers another. */
 function healthOf({ config }: RoleContext, given: Standing): ListenerHealth & { name?: string } {
-  const standing: Standing = isCutOff(given) ? { is: 'waiting', why: 'the cluster does not answer it' } : given
+  const standing: Standing = isCutOff(given) ? { is: 'waiting', why: CUT_OFF } : given
   return {
     // The console calls a process by this name, or else by its role. Other names are those of a host or its server.
     ...(config.name.startsWith('listener') && { name: config.name }),

@@ -58,46 +58,66 @@ export function acceptStandby(socket: Socket, term: Term, secret: Buffer, health
 }
 
 /**
- * Follows until the active listener is silent or gone, or the signal is aborted.
- * @param onReached called when it first proves its term
- * @returns whether it has done so
+ * The standby's side of the connection. It stays open during a silence, because a listener that is merely busy would
+ * need several turns of its event loop to answer on a new one.
  */
-export function follow(
-  active: Active,
-  secret: Buffer,
-  signal: AbortSignal,
-  onReached: (socket: Socket) => void,
-): Promise<boolean> {
-  const socket = connectTo(active.address)
-  let [isReached, heardAt] = [false, 0]
-  // After a pause of this process, the timer comes before the beats that have arrived meanwhile.
-  const timer = setTimeout(
-    () => setImmediate(() => performance.now() - heardAt < SILENCE_MS / 2 || socket.destroy()),
-    SILENCE_MS,
-  )
-  const forget = onAbort(signal, () => socket.destroy())
-  const proof = proofOf(secret, active.term)
-  let first = ''
-  socket.write(greetingOf(secret))
-  socket.on('data', (chunk: Buffer) => {
-    heardAt = performance.now()
-    timer.refresh()
-    if (first.length >= 2 * proof.length) return
-    first += chunk.toString('latin1')
-    const port = /\nhealth (\d+)\n/.exec(first)?.[1]
-    if (port !== undefined) active.health = active.address.replace(/\d+$/, port)
-    if (isReached || first.length < proof.length) return
-    if (!isSameSecret(first.slice(0, proof.length), proof) || isStranger(active, first)) return void socket.destroy()
-    isReached = true
-    onReached(socket)
-  })
-  return new Promise((resolve) =>
-    socket.once('close', () => {
+export class Following {
+  readonly socket: Socket
+  /** When the active listener has last proved its term; null if it never has. */
+  heardAt: number | null = null
+  readonly #onChange: (isHeard: boolean) => void
+  #state: 'new' | 'heard' | 'silent' = 'new'
+  #onSilence = (): void => {}
+
+  /** @param signal closes the connection */
+  constructor(active: Active, secret: Buffer, signal: AbortSignal, onChange: (isHeard: boolean) => void) {
+    this.#onChange = onChange
+    this.socket = connectTo(active.address)
+    const checkSilence = (): void => {
+      if (this.heardAt === null || performance.now() - this.heardAt >= SILENCE_MS / 2) this.#become('silent')
+    }
+    // After a pause of this process, the timer comes before the beats that have arrived meanwhile.
+    const timer = setTimeout(() => setImmediate(checkSilence), SILENCE_MS)
+    const forget = onAbort(signal, () => this.close())
+    const proof = proofOf(secret, active.term)
+    let first = ''
+    this.socket.write(greetingOf(secret))
+    this.socket.on('data', (chunk: Buffer) => {
+      if (first.length < 2 * proof.length) {
+        first += chunk.toString('latin1')
+        const port = /\nhealth (\d+)\n/.exec(first)?.[1]
+        if (port !== undefined) active.health = active.address.replace(/\d+$/, port)
+        if (first.length < proof.length) return
+        if (!isSameSecret(first.slice(0, proof.length), proof) || isStranger(active, first)) this.close()
+      }
+      if (this.socket.destroyed) return
+      this.heardAt = performance.now()
+      timer.refresh()
+      this.#become('heard')
+    })
+    this.socket.once('close', () => {
       clearTimeout(timer)
       forget()
-      resolve(isReached)
-    }),
-  )
+      this.#become('silent')
+    })
+  }
+
+  /** Resolves when the active listener is silent or gone. */
+  async silence(): Promise<void> {
+    if (this.#state !== 'silent') await new Promise<void>((resolve) => (this.#onSilence = resolve))
+  }
+
+  close(): void {
+    this.socket.destroy()
+    this.#become('silent')
+  }
+
+  #become(state: 'heard' | 'silent'): void {
+    if (state === this.#state) return
+    this.#state = state
+    if (this.heardAt !== null) this.#onChange(state === 'heard')
+    if (state === 'silent') this.#onSilence()
+  }
 }
 
 /** A restored cluster remembers the listener of its origin, which has the same secret and may still have that term. */
@@ -135,6 +155,7 @@ export class Relays {
   }
 
   tellOrigins(following: Socket): void {
+    if (following === this.#following) return
     this.#following = following
     for (const line of this.#origins) following.write(line)
   }

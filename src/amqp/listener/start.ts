@@ -94,6 +94,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     name: `${config.name.slice(0, LIMITS.nameLength - 6)}:${port}`,
     address,
     healthPort: config.healthPort,
+    hasPeers: config.peers.length > 1,
     secret,
     defined,
     hasOutsiders: config.access === 'passwords',

@@ -1,0 +1,103 @@
+/** D22 and D23: a listener that is cut off sends its clients away, and one that is merely slow keeps its term. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Cluster } from '../../../sim/amqp/cluster/cluster.ts'
+import { IN_MEMORY, range, type Scene, virtualTest } from '../../support/virtual.ts'
+
+/** Runs the body when the listeners have met. */
+const withListeners = (listeners: number, title: string, body: (scene: Scene) => Promise<unknown>) =>
+  virtualTest(title, { listeners }, (scene) => sleep(1000).then(() => body(scene)))
+
+const cutOff = ({ network, listeners, brokers }: Cluster, indexes: number[], ms: number) => {
+  const all = listeners.map(({ process }) => process)
+  const some = indexes.map((index) => all[index]!)
+  network.separate(some, [...brokers, ...all.filter((one) => !some.includes(one))], ms)
+}
+
+for (const [who, cut] of Object.entries({ 'the active listener': [0], 'a standby': [1], 'both of them': [0, 1] }))
+  withListeners(3, `all clients publish within 15 s after the cluster has lost ${who}`, async (scene) => {
+    const { cluster, declare, open } = scene
+    await declare({ q: {} })
+    const clients = await Promise.all([0, 1, 2].map((index) => open(index)))
+    const publishFrom = (index: number): Promise<unknown> =>
+      open(index)
+        .then(({ send }) => send('q', 'again'))
+        .catch(() => publishFrom((index + 1) % 3))
+    cutOff(cluster, cut, 60_000)
+    const from = performance.now()
+    await Promise.all(clients.map(({ send }) => send('q', 'first').catch(() => publishFrom(0))))
+    assert.ok(performance.now() - from < 15_000, `${performance.now() - from} ms`)
+    await sleep(15_000)
+    for (const index of cut) await assert.rejects(open(index))
+    await sleep(60_000)
+    for (const index of cut) await (await open(index)).send('q', 'mended')
+  })
+
+withListeners(2, 'a listener that is cut off admits nobody, says 320, and deletes no queue', async (scene) => {
+  const { cluster, connection, channel, declare, collect, send, open } = scene
+  await declare({ q: { autoDelete: true } })
+  await channel.prefetch(1)
+  await collect('q', false)
+  await send('q', 'held')
+  const closed = once(connection, 'close')
+  cluster.log.stall(20_000)
+  await sleep(4000)
+  await assert.rejects(open(0))
+  assert.match(`${await closed}`, /320.*the cluster does not answer it/)
+  await sleep(20_000)
+  assert.deepEqual(await (await open(0)).drain('q'), ['held*'])
+})
+
+const HARMLESS: [listeners: number, what: string, fault: (cluster: Cluster) => unknown][] = [
+  [1, 'a long outage, if there is no other listener', ({ log }) => log.stall(40_000)],
+  [3, 'a short outage of the whole cluster', ({ log }) => log.stall(8000)],
+  [3, 'the sleep of the whole machine', ({ scheduler }) => scheduler.skip(40_000)],
+]
+for (const [listeners, what, fault] of HARMLESS)
+  withListeners(listeners, `clients stay through ${what}`, async ({ cluster, open }) => {
+    const { declare, send, drain } = await open(listeners - 1)
+    await declare({ q: IN_MEMORY })
+    await send('q', 'kept')
+    fault(cluster)
+    await sleep(6000)
+    await open(0)
+    await sleep(60_000)
+    assert.deepEqual(await drain('q'), ['kept'])
+  })
+
+withListeners(2, 'clients stay while the disks have no room to renew the term', async (scene) => {
+  const { cluster, declare, send, get, open } = scene
+  await declare({ q: {} })
+  await send('q', 'held')
+  await get('q')
+  for (const server of cluster.servers) server.setDisk('exhausted')
+  await sleep(100_000)
+  await open(1)
+  for (const server of cluster.servers) server.setDisk('room')
+  await send('q', 'later')
+})
+
+for (const turnMs of [900, 1800])
+  withListeners(3, `a listener keeps its term in a burst that leaves it a moment every ${turnMs} ms`, async (scene) => {
+    const { cluster, declare, send, depth } = scene
+    const { process } = cluster.active!
+    await declare({ q: {} })
+    const starve = async () => {
+      for (let turn = 0; turn < 20; turn++) {
+        process.pause(turnMs)
+        await new Promise<void>((resolve) => cluster.scheduler.kernel.after(turnMs + 0.1, resolve))
+      }
+    }
+    await Promise.all([starve(), send('q', ...range(500))])
+    assert.equal(await depth('q'), 500)
+  })
+
+withListeners(2, 'a listener keeps its term if the cluster stalls during a challenge', async (scene) => {
+  const { cluster, declare, send } = scene
+  await declare({ q: {} })
+  cluster.active!.process.pause(4500)
+  await sleep(1000)
+  cluster.log.stall(3000)
+  await send('q', 'confirmed')
+})
