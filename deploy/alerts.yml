@@ -30,6 +30,11 @@ groups:
         for: 3m
         annotations:
           summary: Requests fail because of overload, a full disk or a lost majority. See compasso top.
+      - alert: CompassoDiskSlow
+        expr: rate(compasso_fsync_seconds_sum[5m]) / rate(compasso_fsync_seconds_count[5m]) > 0.1
+        for: 5m
+        annotations:
+          summary: A server's fsyncs take over 0.1 s on average. If another server fails, all writes wait for this disk.
       - alert: CompassoDiskFull
         expr: compasso_disk_full == 1
         for: 1m

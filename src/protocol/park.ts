@@ -50,7 +50,7 @@ export function readPark(body: Uint8Array): { park: Park; reply: Buffer } | null
   return { park, reply: Buffer.from(reply.buffer, reply.byteOffset, reply.length) }
 }
 
-const WAKE = Buffer.from('wake')
+export const WAKE = Buffer.from('wake')
 const KEYS_IN_WAKE = 1000
 
 /** The messages that wake requests, each as its frames: usually one, and none for no keys. */

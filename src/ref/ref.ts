@@ -35,8 +35,8 @@ export type RefOptions = {
   audit: Audit
   /** The answer to `keys`: where commands on this machine find the cluster's key. Null if other machines can ask. */
   keysDir: string | null
-  /** Writes the state. It must be durable when this returns, because messages that depend on it are sent next. */
-  persist(state: Persisted): void
+  /** Writes the state. Messages that depend on it are sent when this returns, or when its promise resolves. */
+  persist(state: Persisted): unknown
   send(frames: Uint8Array[]): void
 }
 
@@ -52,6 +52,7 @@ export class Ref {
   /** `#unsaved` is written before the messages in `#unsent` are sent. */
   #unsaved: Persisted | null = null
   #unsent: Uint8Array[][] = []
+  #saving: Promise<void> | null = null
 
   constructor(options: RefOptions) {
     this.#options = options
@@ -93,9 +94,25 @@ export class Ref {
 
   /** Writes the state, once for all requests that arrived together, and then sends all messages that depend on it. */
   flush(): void {
-    if (this.#unsaved !== null) this.#options.persist(this.#unsaved)
+    if (this.#saving !== null) return
+    const saved = this.#unsaved === null ? null : this.#options.persist(this.#unsaved)
+    const messages = this.#unsent.splice(0)
     this.#unsaved = null
-    for (const frames of this.#unsent.splice(0)) this.#options.send(frames)
+    const send = (): void => {
+      this.#saving = null
+      for (const frames of messages) this.#options.send(frames)
+    }
+    if (saved instanceof Promise)
+      this.#saving = saved.then(() => {
+        send()
+        this.flush()
+      })
+    else send()
+  }
+
+  /** Resolves when nothing is being written. */
+  async saved(): Promise<void> {
+    while (this.#saving !== null) await this.#saving
   }
 
   #read(body: Buffer, hasKey: boolean): { requests: Request[]; batch: boolean } {

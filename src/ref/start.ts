@@ -21,7 +21,7 @@ import { applyDataMode } from '../store/directory/data-mode.ts'
 import { serversIn } from '../store/files/folder.ts'
 import { takeDirectory } from './directory.ts'
 import { Ref } from './ref.ts'
-import { loadState, saveState, stateFile } from './state-file.ts'
+import { createSaver, loadState, stateFile } from './state-file.ts'
 
 /** The time allowed for sending the last answers. */
 const LINGER_MS = 500
@@ -41,6 +41,7 @@ export async function startRef(context: RoleContext): Promise<string> {
   const keyFile = clusterKeyFile(config.keysDir)
   // A node's key follows from a secret, so it is new on a wiped host too.
   const mayBeAllNew = config.peers.length === 0 && (isLoopback(config.bindHost) || readCompose() !== null)
+  const save = createSaver(path)
   const ref = new Ref({
     state,
     logger,
@@ -48,7 +49,7 @@ export async function startRef(context: RoleContext): Promise<string> {
     keysDir: isLoopback(config.bindHost) ? config.keysDir : null,
     persist(now) {
       if (now.cluster !== NO_CLUSTER) markUsed(keyFile)
-      saveState(path, now)
+      return save(now)
     },
     send: (frames) => front.send(frames),
   })
@@ -94,10 +95,13 @@ export async function startRef(context: RoleContext): Promise<string> {
   logger.tell('info', 'taking heartbeats', { endpoint: front.endpoint, state: path, view: state.view?.number ?? 0 })
   ticker.update()
   setHealth(true)
-  onStop(() => {
+  onStop(async () => {
     ticker.stop()
     ref.flush()
-    return front.close(LINGER_MS)
+    await ref.saved()
+    await front.close(LINGER_MS)
+    // No write may outlast the lock.
+    await ref.saved()
   })
   return front.endpoint
 }

@@ -3,11 +3,12 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Persisted, readPersisted } from '../core/ref/state.ts'
 import { StartError } from '../platform/base/start-error.ts'
-import { replaceFileSync } from '../platform/disk/atomic.ts'
+import { replaceFile, replaceFileSync } from '../platform/disk/atomic.ts'
 import { readChecked, showChecked } from '../platform/disk/checked-json.ts'
 
 /** The format of the file. Early versions did not write it. */
 const FORMAT = 1
+const SLOW_MS = 200
 
 export const stateFile = (directory: string): string => join(directory, 'ref_servers.json')
 
@@ -40,5 +41,23 @@ export function loadState(path: string): Persisted | null {
 }
 
 /** Writes the state. It is durable when this returns. */
-export const saveState = (path: string, state: Persisted): void =>
-  replaceFileSync(path, showChecked({ format: FORMAT, ...state }))
+export const saveState = (path: string, state: Persisted): void => replaceFileSync(path, textOf(state))
+
+/**
+ * Blocking is quickest, and a change of view waits for it. But on a slow disk it would stop a node's server and broker.
+ * @returns a function that writes the state, and returns a promise if that is not durable yet
+ */
+export function createSaver(path: string): (state: Persisted) => Promise<void> | void {
+  let isSlow = false
+  return (state) => {
+    const from = performance.now()
+    const noteTime = (): void => {
+      isSlow = performance.now() - from > SLOW_MS
+    }
+    if (isSlow) return replaceFile(path, textOf(state)).then(noteTime)
+    saveState(path, state)
+    return noteTime()
+  }
+}
+
+const textOf = (state: Persisted): string => showChecked({ format: FORMAT, ...state })

@@ -1,7 +1,7 @@
 /**
  * The journal: a sequence of groups of records. Each group is durable before anybody is told of its content. One group
  * is written at a time. A small group is fsynced in the event loop, which takes 0.1 ms, less than handing it to a
- * thread and back. A large group is fsynced by a thread while the next one collects records.
+ * thread and back. A large group is fsynced by a thread while the next one collects records. On a slow disk, all are.
  *
  * An invalid group at the end was torn by a crash; an invalid group before a valid one is damaged. So that damage to
  * the last acknowledged group can be detected too, the journal appends an empty group after a moment without writes.
@@ -11,6 +11,7 @@
  */
 import { closeSync, fdatasyncSync, writeSync } from 'node:fs'
 import { bytesOf, groupPieces, idleNote, makeGroup, nextNote, type Pieces } from '../../core/records/journal.ts'
+import { syncPath, syncPathSync } from '../../platform/disk/atomic.ts'
 import { isFull } from '../../platform/disk/full.ts'
 import type { Claim } from './segments.ts'
 import { deleteFree, type JournalSegment, makeFree, makeSegment, releaseSegment, SEGMENT_BYTES } from './segments.ts'
@@ -68,6 +69,8 @@ export class Journal {
   #marked = true
   #closed = false
   #keepsFree = true
+  /** How many fsyncs of the directory are under way. */
+  #unsyncedNames = 0
   /** Whether a small group may be fsynced in the event loop. */
   mayBlock = true
 
@@ -82,6 +85,7 @@ export class Journal {
     this.#lastFree = Math.max(0, ...free)
     // Segments of earlier runs are never continued, because their ends may be torn.
     this.#current = makeSegment(options.directory, next, this.#free.shift())
+    syncPathSync(options.directory)
     this.#prepare()
   }
 
@@ -98,7 +102,7 @@ export class Journal {
   append(pieces: readonly Uint8Array[], done: () => void): boolean {
     // The first segment of a new directory has no prepared file. Fsyncing a file that grows takes several times as
     // long, so switch to a prepared file as soon as there is one.
-    if (this.#current.bytes === 0 && this.#free.length > 0) this.#next()
+    if (this.#current.bytes === 0 && this.#free.length > 0 && this.#unsyncedNames === 0) this.#next()
     let group = groupPieces(pieces, this.#current.commits + 1, this.#current.number)
     if (this.#current.end > 0 && this.#current.end + bytesOf(group) + NOTE_BYTES > this.#room) {
       this.#next()
@@ -156,6 +160,7 @@ export class Journal {
     this.#mark()
     this.#closed = true
     if (this.#idle !== null) clearTimeout(this.#idle)
+    await this.#writer.written()
     await this.#preparing
     for (const { descriptor } of [...this.#open.values(), this.#current]) closeSync(descriptor)
   }
@@ -174,7 +179,7 @@ export class Journal {
   /** Switches to a new segment, and closes the old one with a note that names the new one. */
   #next(): void {
     const old = this.#current
-    const next = makeSegment(this.#options.directory, old.number + 1, this.#free.shift())
+    const next = this.#makeSegment(old.number + 1)
     const note = nextNote({ segment: next.number, bytes: next.bytes })
     this.#put(groupPieces(note, old.commits + 1, old.number), () => {})
     this.#older.push(old.number)
@@ -182,6 +187,19 @@ export class Journal {
     this.#current = next
     this.#marked = true
     this.#prepare()
+  }
+
+  /** The segment's name is durable before any later group is written. */
+  #makeSegment(number: number): JournalSegment {
+    const { directory } = this.#options
+    // No crash may leave a segment without the one before it.
+    if (this.#unsyncedNames > 0) syncPathSync(directory)
+    const segment = makeSegment(directory, number, this.#free.shift())
+    if (this.#writer.isSlow) {
+      this.#unsyncedNames++
+      this.#writer.waitFor(syncPath(directory).then(() => void this.#unsyncedNames--))
+    } else syncPathSync(directory)
+    return segment
   }
 
   /** Prepares a free file for the next segment, if there is none or a longer one is due. */
@@ -245,7 +263,8 @@ export class Journal {
       for (let written = 0; written < bytes.length; ) {
         written += writeSync(descriptor, bytes, written, bytes.length - written, end + written)
       }
-      fdatasyncSync(descriptor)
+      if (this.#writer.isSlow) this.#writer.put(descriptor, [], end, () => {})
+      else fdatasyncSync(descriptor)
       this.#marked = true
     } catch (error) {
       // On a full disk the last group stays unprotected. The next real group reports the problem.

@@ -9,7 +9,6 @@
 import { fstatSync, openSync, renameSync, rmSync } from 'node:fs'
 import { type FileHandle, open, readdir, rename, stat, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { syncPathSync } from '../../platform/disk/atomic.ts'
 
 export const SEGMENT_BYTES = 16 << 20
 export const SEGMENT_ENDING = '.wal'
@@ -57,12 +56,11 @@ export async function findSegments(
   return { used: used.sort(ascending), free: free.sort(ascending) }
 }
 
-/** Makes a segment, from a free file if there is one. The segment's name is durable when this returns. */
+/** Makes a segment, from a free file if there is one. The caller must fsync the directory. */
 export function makeSegment(directory: string, number: number, free: number | undefined): JournalSegment {
   const path = segmentPath(directory, number)
   if (free !== undefined) renameSync(freePath(directory, free), path)
   const descriptor = openSync(path, free === undefined ? 'w' : 'r+')
-  syncPathSync(directory)
   return { number, descriptor, end: 0, commits: 0, groups: 0, bytes: fstatSync(descriptor).size }
 }
 

@@ -9,6 +9,12 @@ import { createHistogram, observe } from '../../platform/metrics/histogram.ts'
  * work, and its requests are spared the way to a thread and back.
  */
 const SYNC_BYTES = 32 * 1024
+/** An fsync is slow if it takes longer than this, and a millisecond more for so many bytes. */
+const SLOW_MS = 20
+const BYTES_PER_MS = 10_000
+/** Nothing blocks for so many times the length of a slow fsync, because a disk may be slow only now and then. */
+const WARY_TIMES = 20
+const LONGEST_WARY_MS = 60_000
 const RETRY_MS = 1000
 
 /** How long this process's fsyncs of the journal took. */
@@ -30,21 +36,34 @@ export type Writer = {
    * @returns whether the group is durable already
    */
   put(descriptor: number, pieces: readonly Uint8Array[], at: number, done: () => void): boolean
+  /** Later groups are written only after this work has succeeded. */
+  waitFor(work: Promise<void>): void
+  /** Whether the disk has lately been slow. An fsync in the event loop would then hold up all other servers. */
+  readonly isSlow: boolean
   /** Whether nothing is being written. */
   readonly isIdle: boolean
   /** Resolves when everything passed to `put` is durable. */
   written(): Promise<void>
 }
 
-/** `pieces` are still to be written, at the offset `at`. */
-type Write = { descriptor: number; pieces: Uint8Array[]; at: number; done: () => void }
+/** `pieces` are still to be written, at the offset `at`. `bytes` counts what has been written. */
+type Write = { descriptor: number; pieces: Uint8Array[]; at: number; bytes: number; done: () => void }
 
 /** @param mayBlock whether a small group may be fsynced in the event loop now */
 export function createWriter({ onFailure, onFull }: WriterOptions, mayBlock = (): boolean => true): Writer {
   /** The first group is being written, the others wait. */
-  const queue: Write[] = []
+  const queue: (Write | Promise<void>)[] = []
   let waiting: (() => void)[] = []
+  let wasLastSlow = false
+  let waryUntil = 0
 
+  const isSlow = (): boolean => wasLastSlow || performance.now() < waryUntil
+  const noteSync = ({ bytes }: Write, from: number): void => {
+    const now = performance.now()
+    observe(fsyncTimes, now - from)
+    wasLastSlow = now - from > SLOW_MS + bytes / BYTES_PER_MS
+    if (wasLastSlow) waryUntil = Math.max(waryUntil, now + Math.min(WARY_TIMES * (now - from), LONGEST_WARY_MS))
+  }
   /**
    * Copies the first group to the kernel, which is fast enough to need no thread.
    * @returns whether all of it was copied
@@ -55,6 +74,7 @@ export function createWriter({ onFailure, onFull }: WriterOptions, mayBlock = ()
       while (pieces.length > 0) {
         let written = writevSync(descriptor, pieces, group.at)
         group.at += written
+        group.bytes += written
         let whole = 0
         for (; whole < pieces.length && pieces[whole]!.length <= written; whole++) written -= pieces[whole]!.length
         pieces.splice(0, whole)
@@ -71,15 +91,15 @@ export function createWriter({ onFailure, onFull }: WriterOptions, mayBlock = ()
     }
   }
   /** Fsyncs the first group in the event loop. @returns whether that succeeded */
-  const syncNow = ({ descriptor }: Write): boolean => {
+  const syncNow = (group: Write): boolean => {
     const from = performance.now()
     try {
-      fdatasyncSync(descriptor)
+      fdatasyncSync(group.descriptor)
     } catch (error) {
       onFailure(error as Error)
       return false
     }
-    observe(fsyncTimes, performance.now() - from)
+    noteSync(group, from)
     queue.shift()
     return true
   }
@@ -88,7 +108,7 @@ export function createWriter({ onFailure, onFull }: WriterOptions, mayBlock = ()
     const from = performance.now()
     fdatasync(group.descriptor, (error) => {
       if (error !== null) return onFailure(error)
-      observe(fsyncTimes, performance.now() - from)
+      noteSync(group, from)
       queue.shift()
       next()
       group.done()
@@ -96,6 +116,13 @@ export function createWriter({ onFailure, onFull }: WriterOptions, mayBlock = ()
   }
   const next = (): void => {
     const group = queue[0]
+    if (group instanceof Promise) {
+      void group.then(() => {
+        void queue.shift()
+        next()
+      })
+      return
+    }
     if (group !== undefined) {
       if (copy(group)) sync(group)
       return
@@ -105,12 +132,19 @@ export function createWriter({ onFailure, onFull }: WriterOptions, mayBlock = ()
   }
   return {
     put(descriptor, pieces, at, done) {
-      const group = { descriptor, pieces: [...pieces], at, done }
+      const group = { descriptor, pieces: [...pieces], at, bytes: 0, done }
       queue.push(group)
       if (queue.length > 1 || !copy(group)) return false
-      if (group.at - at < SYNC_BYTES && mayBlock()) return syncNow(group)
+      if (group.bytes < SYNC_BYTES && mayBlock() && !isSlow()) return syncNow(group)
       sync(group)
       return false
+    },
+    waitFor(work) {
+      const succeeded = new Promise<void>((resolve) => work.then(resolve, onFailure))
+      if (queue.push(succeeded) === 1) next()
+    },
+    get isSlow() {
+      return isSlow()
     },
     get isIdle() {
       return queue.length === 0

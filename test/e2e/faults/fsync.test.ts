@@ -25,7 +25,7 @@ test('each server in turn exits after a failed fsync, and recovers', { skip }, a
   await finish()
 })
 
-test('a slow disk slows the cluster down, but breaks nothing', { skip }, async (t) => {
+test('a slow disk breaks nothing', { skip }, async (t) => {
   const { hostile, load, finish } = await startTrial(t)
   const { cluster, directory } = hostile
   const slow = await injectFsync(directory, cluster.pid('server-1')!, { delayMs: 100 })

@@ -22,6 +22,10 @@ const listeners = (metric: string, ...values: string[]): Series =>
   )
 const unacked = (kind: string): string => `compasso_listener_oldest_unacked_seconds{kind="${kind}"}`
 const unroutable = (name: string): string => `compasso_listener_unroutable_total{vhost="/",exchange="${name}"}`
+const fsyncs = (seconds: string, count: string): Series => ({
+  ...servers('fsync_seconds_sum', seconds),
+  ...servers('fsync_seconds_count', count),
+})
 const LOST_LETTERS = 'compasso_listener_dropped_total{reason="dead_letter"}'
 const OLDEST = 'job_oldest_seconds{queue="emails"}'
 const DONE = 'jobs_total{queue="emails",outcome="done"}'
@@ -74,6 +78,11 @@ export const CASES: Readonly<Record<string, readonly Case[]>> = {
     { when: 'servers refuse once, and restart later', series: all(UNAVAILABLE, '0 50x9 0x9') },
     { when: 'clients make mistakes', series: all('refusals_total{code="bad_request"}', '0+5x9') },
     { when: 'the broker is busy', series: { [broker('refused')]: '3x9', [broker('requests')]: '0+500x9' } },
+  ],
+  CompassoDiskSlow: [
+    { when: 'fsyncs take 0.8 s', series: fsyncs('0+48x9', '0+60x9'), firesAt: 6 },
+    { when: 'many fsyncs take 2 ms', series: fsyncs('0+48x9', '0+24000x9') },
+    { when: 'nothing is written', series: fsyncs('8x9', '10x9') },
   ],
   CompassoDiskFull: [
     { when: 'the disk stays full', series: servers('disk_full', '1x9'), firesAt: 1 },

@@ -43,7 +43,9 @@ test('every alert has a case in which it fires, and one in which it is silent', 
 test('the cases have the metrics and labels that the processes report', () => {
   const names = Object.values(CASES).flatMap((cases) => cases.flatMap(({ series }) => Object.keys(series)))
   for (const name of names.filter((one) => one !== 'up{}')) {
-    const metric = Object.entries<Metric>(METRICS).find(([key]) => name.startsWith(`compasso_${key}{`))?.[1]
+    const metric = Object.entries<Metric>(METRICS).find(([key, { type }]) =>
+      (type === 'histogram' ? ['_sum', '_count'] : ['']).some((ending) => name.startsWith(`compasso_${key}${ending}{`)),
+    )?.[1]
     assert.ok(metric, name)
     const labels = name.match(/\w+(?==")/g)!.filter((label) => !['process', 'role'].includes(label))
     assert.deepEqual(labels, [metric.label, metric.inner].filter(Boolean), name)

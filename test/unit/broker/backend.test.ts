@@ -2,8 +2,11 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createBackEnd } from '../../../src/broker/backend.ts'
 import { Dispatch } from '../../../src/broker/dispatch.ts'
+import { connectDirectly } from '../../../src/platform/net/direct.ts'
 import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { CHECKS_CALLERS } from '../../../src/protocol/caller.ts'
+import { readWakes } from '../../../src/protocol/park.ts'
+import { writePace } from '../../../src/protocol/slow-server.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
 import { openPeer } from '../../support/clients/zmtp.ts'
 import { waitFor } from '../../support/wait.ts'
@@ -164,4 +167,19 @@ test("a limited key's request never goes to an old server, also after it has wai
   for (let i = 0; i < 4; i++) send('limited')
   await waitFor(() => fresh.got.length === 4, 'all requests at the new server')
   assert.deepEqual(old.got, ['full'])
+})
+
+test('servers with slow disks get no requests while they are a minority', async (t) => {
+  const { backEnd, send } = await setUp(t)
+  const servers = [1, 2, 3].map(() => connectDirectly(backEnd.direct, { isOpen: () => true, onMessage() {} }))
+  const takers = () => [...new Set(Array.from({ length: 60 }, () => send('a').worker))].sort()
+  servers[2]!.send(writePace(true))
+  assert.deepEqual(takers(), [1, 2])
+  servers[1]!.send(writePace(true))
+  assert.deepEqual(takers(), [1, 2, 3])
+  servers[2]!.send(writePace(false))
+  assert.deepEqual(takers(), [1, 3])
+  servers[0]!.close()
+  assert.deepEqual(takers(), [2, 3])
+  assert.equal(readWakes(writePace(true)[1]!).size, 0, 'an older broker wakes nobody')
 })

@@ -28,6 +28,8 @@ export const requestOf = (id: string, service: string, data: Data): ClientReques
 export function startReplicas(count: number, options: Partial<Options> = {}) {
   const servers: Server[] = []
   const queue: { from: number; to: number; input: Input }[] = []
+  /** The ranks whose disks finish nothing. */
+  const heldDisks = new Set<number>()
   let now = 0
   const send = (from: number, to: number, message: ReplicaMessage): void => {
     if (to !== from) queue.push({ from, to, input: { type: 'message', message } })
@@ -62,7 +64,7 @@ export function startReplicas(count: number, options: Partial<Options> = {}) {
   const settle = (...ranks: number[]): void => {
     const goesOn = (rank: number): boolean => ranks.length === 0 || ranks.includes(rank)
     for (;;) {
-      const ready = queue.filter(({ from, to }) => goesOn(from) && goesOn(to))
+      const ready = queue.filter(({ from, to }) => goesOn(from) && goesOn(to) && !(from === to && heldDisks.has(to)))
       const next = ready.find(({ from, to }) => from !== to) ?? ready[0]
       if (next === undefined) return
       queue.splice(queue.indexOf(next), 1)
@@ -99,7 +101,7 @@ export function startReplicas(count: number, options: Partial<Options> = {}) {
     assert.equal(replica.position, 2)
     effects.length = 0
   }
-  return { servers, add, ask, feed, settle, pass }
+  return { servers, add, ask, feed, settle, pass, heldDisks }
 }
 
 function linesBetween(files: Server['files'], from: number, to: number): [string, Uint8Array][] {

@@ -20,7 +20,7 @@ after(() => rmSync(directory, { recursive: true, force: true }))
 
 type Reply = { service: string; id?: string; data: Record<string, unknown> }
 
-function createTestRef(persisted: Persisted | null = null) {
+function createTestRef(persisted: Persisted | null = null, saved?: () => Promise<void>) {
   const logged: string[] = []
   const logger = createLogger({ logLevel: 'info', logFormat: 'json' }, 'test', { write: (line) => logged.push(line) })
   const sent: Buffer[][] = []
@@ -34,6 +34,7 @@ function createTestRef(persisted: Persisted | null = null) {
       events.push('persist')
       // What is written must be readable at the next start.
       readPersisted(JSON.parse(JSON.stringify(state)))
+      return saved?.()
     },
     send: (frames) => {
       events.push('send')
@@ -71,6 +72,26 @@ const report = (rank: number, instance: string) => ({
   hears: [],
   clock: 7,
   endpoint: { peer: 'tcp://127.0.0.1:1' },
+})
+
+test('on a slow disk, one state is written at a time, and each reply waits for its own', async () => {
+  let finish = (): void => {}
+  const { ref, events } = createTestRef(null, () => new Promise((resolve) => (finish = resolve)))
+  for (const user of ['a', 'b', 'c']) {
+    ref.receive(
+      [Buffer.from(user), Buffer.alloc(0), Buffer.from(encode({ service: 'rank', data: { user } }))],
+      10_000,
+      true,
+    )
+    ref.flush()
+  }
+  assert.deepEqual(events.splice(0), ['persist'])
+  finish()
+  await new Promise(setImmediate)
+  assert.deepEqual(events.splice(0), ['send', 'persist'])
+  finish()
+  await ref.saved()
+  assert.deepEqual(events, ['send', 'send'])
 })
 
 test('a name keeps its rank permanently, and no rank is given twice', () => {

@@ -44,7 +44,9 @@ function numbersIn(directory: string, segments: readonly number[]): number[] {
   })
 }
 
-test('groups are read back in order, small ones written at once and large ones by a thread', async () => {
+test('groups are read back in order, small ones written at once and large ones by a thread', async (t) => {
+  // No fsync counts as slow.
+  t.mock.method(performance, 'now', () => 0)
   const directory = newDirectory()
   const journal = await openJournal(directory)
   const sizes = [10, 100_000, 20, 3_000_000, 30, 40_000, 12_000_000, 9_000_000, 50, 20_000_000, 60]
@@ -195,7 +197,7 @@ test('a journal leaves a first segment without allocated blocks as soon as it ca
   const journal = await openJournal(directory)
   await commit(journal, record(1, 100))
   await waitFor(() => journal.segment.number === 2 && journal.segment.bytes > 0, 'the journal')
+  await journal.close()
   const first = readSegment(readFileSync(segmentPath(directory, 1)), 1)
   assert.deepEqual(first.next, journal.segment.number === 2 && { segment: 2, bytes: journal.segment.bytes })
-  await journal.close()
 })
