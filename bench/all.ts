@@ -36,6 +36,7 @@ const STEPS: readonly Part[][] = [
   [bench('queues', '--work publish-queue,pipeline --rounds 3 --seconds 1')],
   [bench('retention', '--work retention --history 10 --rounds 2')],
   [bench('ageing', '--work ageing')],
+  [bench('sick-host', '--work sick-host')],
   [bench('failover', '--peers --work failover --rounds 2')],
   [
     bench('schedules', '--work idle-schedules --rounds 1'),

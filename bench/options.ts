@@ -12,6 +12,7 @@ import {
   LARGE_WORKS,
   MANY_WORKS,
   RETENTION_WORKS,
+  SICK_WORKS,
   STEADY_WORKS,
   WORKS,
 } from './works.ts'
@@ -26,7 +27,7 @@ export const USAGE = `usage: npm run bench -- [options]
                            amqp stands for ${AMQP_WORKS.join(', ')};
                            amqp-steady and amqp-many stand for all works that begin so;
                            backlog stands for ${BACKLOG_WORKS.join(', ')};
-                           retention and ageing stand for all works that begin so
+                           retention, ageing and sick-host stand for all works that begin so
   --against REVISION       also measures another version of this repository, in turns; prints ratios
   --engines                also measures Compasso on three nodes of etcd and of RabbitMQ; prints ratios
   --keys                   measures publish and jobs under ACCESS=keys, with a limited key and a full one
@@ -88,6 +89,7 @@ const GROUPS = new Map([
   ['amqp-steady', STEADY_WORKS],
   ['amqp-many', MANY_WORKS],
   ['backlog', BACKLOG_WORKS],
+  ['sick-host', SICK_WORKS],
   ['ageing', AGEING_WORKS],
   ['retention', RETENTION_WORKS],
 ])

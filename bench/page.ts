@@ -32,6 +32,7 @@ import {
   LARGE_WORKS,
   MANY_WORKS,
   ownBytesOf,
+  SICK_WORKS,
   STEADY_WORKS,
   usesQueues,
   WORKS,
@@ -228,6 +229,16 @@ function ageing(): string {
   return `${table(['MB read by', `with ${rows[0]!.base!.name}`, 'with the whole history', 'result'], costs)}\n${rows[0]!.note}\n`
 }
 
+function sickHost(): string {
+  const rows = largest((work) => SICK_WORKS.includes(work))
+  if (rows.length === 0) return ''
+  const results = rows.map(({ title, base, value, unit }) => [
+    title,
+    base ? `${base.multiple.low.toFixed(2)} of the usual rate` : `${figure(value.high, unit)} ${unit}`,
+  ])
+  return table(['workload', 'worst result'], results)
+}
+
 /** The other engines as multiples of the built-in one, from the last run that measured them. */
 function engines(): string {
   const rows = measuredOnEngines.at(-1) ?? []
@@ -301,6 +312,7 @@ const sections = {
   backlog: backlog(),
   retention: retention(),
   ageing: ageing(),
+  'sick-host': sickHost(),
   engines: engines(),
   nodes: nodes(),
   cpu: whereCpuGoes(compared),

@@ -13,6 +13,7 @@ import { describeSample, type Row, rowsOf, type Setting } from './report.ts'
 import { measureRetention } from './retention/run.ts'
 import { buildRevision, root } from './revision.ts'
 import { measureWork, type Sample, unitOf } from './rounds.ts'
+import { holdsUpClients, measureSickHost } from './sick-host/run.ts'
 import type { System } from './system.ts'
 import {
   AGEING_WORKS,
@@ -22,6 +23,7 @@ import {
   type LoneWork,
   MANY_WORKS,
   ownBytesOf,
+  SICK_WORKS,
   STEADY_WORKS,
   usesQueues,
   WORKS,
@@ -67,7 +69,7 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
   }
   for (const key of options.works.filter(isLone)) await attempt(key, () => measureLone(key, options, say))
   const plainWorks = options.works.filter(
-    (key) => !usesQueues(key) && !forgets(key) && !isLone(key) && !AGEING_WORKS.includes(key),
+    (key) => !usesQueues(key) && !forgets(key) && !isLone(key) && ![...AGEING_WORKS, ...SICK_WORKS].includes(key),
   )
   const measureAll = async (setting: Setting, clusters: readonly Cluster[]): Promise<void> => {
     for (const key of plainWorks) {
@@ -113,6 +115,15 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
       const rows = await measureAgeing(options, say)
       for (const { work } of rows.filter(missesGoal)) {
         outcome.failed.push(`${work}: reads more than its goal allows`)
+        say(outcome.failed.at(-1)!)
+      }
+      return rows
+    })
+  if (options.works.some((key) => SICK_WORKS.includes(key)))
+    await attempt('sick-host', async () => {
+      const rows = await measureSickHost(options, say)
+      for (const { work } of rows.filter(holdsUpClients)) {
+        outcome.failed.push(`${work}: holds up clients more than its goal allows`)
         say(outcome.failed.at(-1)!)
       }
       return rows

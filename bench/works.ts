@@ -91,7 +91,11 @@ export type ManyWork = {
 /** What a node reads with `--gigabytes` of history, against a tenth of that. */
 export type AgeingWork = { title: string; unit: 'MB read'; figure: 'get' | 'start' | 'compaction' | 'native' | 'amqp' }
 
+/** What one sick host of three costs: a rate beside its slow disk, or the outage when such a listener is cut off. */
+export type SickWork = { title: string; unit: 'per second' | 's'; figure: 'jobs' | 'amqp' | 'active' | 'standby' }
+
 export type Work =
+  | SickWork
   | AgeingWork
   | LoadWork
   | LifeWork
@@ -326,6 +330,10 @@ export const WORKS: Readonly<Record<string, Work>> = {
   ),
   'retention-start': retention('start', 'start of the cluster', 's', 'a tenth of the events'),
   'retention-rebase': retention('rebase', 'a server without its data, until it has all', 's', 'a tenth of the events'),
+  'sick-host-jobs': { title: 'enqueue beside a slow disk', unit: 'per second', figure: 'jobs' },
+  'sick-host-amqp': { title: 'AMQP publish beside a slow disk', unit: 'per second', figure: 'amqp' },
+  'sick-host-active': { title: 'the active listener is cut off, until all publish', unit: 's', figure: 'active' },
+  'sick-host-standby': { title: 'a standby is cut off, until all publish', unit: 's', figure: 'standby' },
   'ageing-get': ageing('get', 'get of an old job'),
   'ageing-start': ageing('start', 'a start'),
   'ageing-compaction': ageing('compaction', 'an hourly compaction'),
@@ -380,6 +388,9 @@ export const BACKLOG_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('
 
 /** The works that `--work ageing` stands for. */
 export const AGEING_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('ageing-'))
+
+/** The works that `--work sick-host` stands for. */
+export const SICK_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('sick-host-'))
 
 export const forgets = (key: string): boolean => 'forgets' in WORKS[key]!
 

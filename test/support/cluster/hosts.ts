@@ -36,6 +36,8 @@ export type Host = {
   output(name: string): string
   /** Connects the host to the bridge or takes it off. The host notices nothing but silence. */
   plug(isIn: boolean): Promise<void>
+  /** While this is on, nothing from the host reaches the other hosts. The calling process still reaches it. */
+  isolate(isOn: boolean): Promise<void>
 }
 
 /** The disks `server-1` … and `log-1` … are mounted in `dataDir`. */
@@ -53,14 +55,25 @@ export async function runOnHosts(t: TestContext, program: string, ...words: stri
 }
 
 export async function createSite(): Promise<Site> {
-  assert.deepEqual(Object.keys(networkInterfaces()), [], 'this process needs a new network namespace: unshare --net')
   const folder = mkdtempSync(join(tmpdir(), 'compasso-hosts-'))
+  const network = await createHosts(folder)
   const dataDir = join(folder, 'disks')
   const disks = await createDisks(
     folder,
     dataDir,
     NUMBERS.flatMap((number) => [`server-${number}`, `log-${number}`]),
   )
+  const stop = async (): Promise<void> => {
+    await network.stop()
+    disks.close()
+    rmSync(folder, { recursive: true, force: true })
+  }
+  return { hosts: network.hosts, dataDir, disks, stop }
+}
+
+/** The hosts without disks of their own. Their homes are in the folder. */
+export async function createHosts(folder: string): Promise<Pick<Site, 'hosts' | 'stop'>> {
+  assert.deepEqual(Object.keys(networkInterfaces()), [], 'this process needs a new network namespace: unshare --net')
   for (const words of ['link set lo up', 'link add switch up type bridge', 'address add 10.0.0.254/24 dev switch'])
     await ip(words)
   // Otherwise the bridge takes the address of one of its ports, and changes it when that host is taken off.
@@ -69,10 +82,8 @@ export async function createSite(): Promise<Site> {
   const hosts = await Promise.all(NUMBERS.map((number) => createHost(number, join(folder, `host-${number}`), all)))
   const stop = async (): Promise<void> => {
     await Promise.all(all.map((child) => endProcess(child)))
-    disks.close()
-    rmSync(folder, { recursive: true, force: true })
   }
-  return { hosts, dataDir, disks, stop }
+  return { hosts, stop }
 }
 
 async function createHost(number: number, home: string, all: ChildProcess[]): Promise<Host> {
@@ -118,6 +129,10 @@ async function createHost(number: number, home: string, all: ChildProcess[]): Pr
     isRunning: (name) => children.has(name) && !hasEnded(children.get(name)!),
     pause: (name) => void children.get(name)?.kill('SIGSTOP'),
     kill: (name) => endProcess(children.get(name) ?? null),
+    async isolate(isOn) {
+      for (const other of NUMBERS.filter((one) => one !== number))
+        await tool('nsenter', enter, 'ip', 'route', isOn ? 'add' : 'delete', 'blackhole', `10.0.0.${other}/32`)
+    },
     plug: async (isIn) => void (await ip(`link set cable${number} ${isIn ? 'master switch' : 'nomaster'}`)),
   }
 }
