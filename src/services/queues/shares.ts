@@ -25,6 +25,8 @@ const RESERVE = 1 / 8
 const LEAST = 1 / 10_000
 /** One queue's backlog can fill the whole budget. So this part of the room up to the overdraft counts as free. */
 const OF_OVERDRAFT = 1 / 16
+/** The jobs in memory use up to this part of the budget, because a compaction copies both kinds. */
+const IN_MEMORY = 1 / 6
 /** A key with less than this part of its queue's limit is small. */
 const SMALL_KEY = 1 / 200
 
@@ -41,7 +43,8 @@ function budgetOf(all: Queues): number {
 
 function shareOf(all: Queues, most: number, ofFree = SHARE_OF_FREE): number {
   const budget = budgetOf(all)
-  const used = all.packed * Math.max(1, budget * all.sharePerPackedJob)
+  const inMemory = IN_MEMORY * budget * Math.min(1, all.entries / FROZEN.jobsInMemory)
+  const used = inMemory + all.packed * Math.max(1, budget * all.sharePerPackedJob)
   const free = Math.max(budget - used, OF_OVERDRAFT * (OVERDRAFT * budget - used))
   return Math.ceil(Math.min(most, Math.max(ofFree * free, leastOf(all, budget))))
 }
