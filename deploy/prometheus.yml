@@ -13,5 +13,7 @@ rule_files: [alerts.yml]
 scrape_configs:
   # Each node reports its own roles. Do not add the consoles, because each of them repeats the metrics of all nodes.
   - job_name: compasso
+    # With defined AMQP users, put the output of compasso monitoring-token into this file, and enable the line.
+    #authorization: { credentials_file: /etc/prometheus/compasso-token }
     static_configs:
       - targets: ['10.0.0.1:9110', '10.0.0.2:9110', '10.0.0.3:9110']

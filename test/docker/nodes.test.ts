@@ -3,10 +3,11 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import amqplib from 'amqplib'
 import { connect } from '../../src/client/client.ts'
 import { DEPLOY } from '../support/cluster/hosts.ts'
 import { freePorts } from '../support/cluster/ports.ts'
-import { runScript, stepsWith } from './manual.ts'
+import { PASSWORD, runScript, stepsWith } from './manual.ts'
 import { createProject, MINUTE_MS } from './project.ts'
 
 const { name, dataDir: cwd, env, compose } = await createProject('nodes')
@@ -22,7 +23,12 @@ test('three nodes keep their jobs through a lost volume, and through a restore',
   writeFileSync(join(cwd, 'compose.yml'), file)
   await assert.rejects(shell('docker compose up --detach'), /CLUSTER_SECRET.*openssl rand/)
   t.after(() => shell('docker compose down --volumes'))
+  Object.assign(env, { RABBITMQ_DEFAULT_USER: 'shop', RABBITMQ_DEFAULT_PASS: PASSWORD, AMQP_WITHOUT_TLS: '1' })
   await shell(stepsWith('CLUSTER_SECRET='))
+  for (const address of file.match(/127\.0\.0\.1:\d+(?=:5672')/g)!) {
+    await (await amqplib.connect(`amqp://shop:${PASSWORD}@${address}`)).close()
+    await assert.rejects(amqplib.connect(`amqp://${address}`), /403/)
+  }
 
   const broker = file.match(/127\.0\.0\.1:\d+(?=:5555')/g)!.map((address) => `tcp://${address}`)
   const client = connect({ broker, proxy: [], key: join(cwd, 'ana.key') })
