@@ -1,4 +1,7 @@
-/** A cluster whose servers follow a log has no views. ref only gives it an identity, and remembers its log and its ranks. */
+/**
+ * A cluster whose servers follow a log has no views. ref only gives it an identity, and remembers its log and its
+ * ranks.
+ */
 import { NO_CLUSTER, type Report } from '../../protocol/replica.ts'
 import { mayFound } from './founding.ts'
 import { newCluster } from './make-view.ts'

@@ -12,7 +12,9 @@ import { commonCluster, type FoundDisk, ranksWithData } from './ranks.ts'
 import { conflictAmong, isRestored } from './restoring.ts'
 import { GRACE_MS, type RefState, reportsOf } from './state.ts'
 
-/** J6: what a server without a cluster adds to its heartbeats, because `ref` may have restarted since it gave the rank. */
+/**
+ * J6: what a server without a cluster adds to its heartbeats, because `ref` may have restarted since it gave the rank.
+ */
 export const foundFor = (cluster: unknown, disks: readonly FoundDisk[]): { found?: Rank[] } =>
   cluster === NO_CLUSTER ? { found: ranksWithData(disks) } : {}
 

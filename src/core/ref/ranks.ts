@@ -53,7 +53,9 @@ export function commonCluster(servers: readonly Registered[]): Cluster | null {
   return first[1] === second?.[1] ? null : first[0]
 }
 
-/** J3: whether a `ref` without a state need wait for no more reports: a quorum has this cluster, or all servers fit it. */
+/**
+ * J3: whether a `ref` without a state need wait for no more reports: a quorum has this cluster, or all servers fit it.
+ */
 export function isChoiceClear(state: RefState, cluster: Cluster): boolean {
   const fitting = reportsOf(state).filter((report) => mayBeSame(report.cluster, cluster))
   const holders = fitting.filter((report) => report.cluster === cluster)

@@ -1,5 +1,5 @@
 /**
- * What a server makes of an answer from `ref` (J2, J5). `ref` is a single process, and may itself have the wrong folder.
+ * What a server makes of an answer from `ref` (J2, J5). `ref` is one process, and may itself have the wrong folder.
  * So an answer that contradicts the server counts as no answer, unless the server is shown to be the one out of place.
  */
 import { KEEP_IT, START_EMPTY } from '../../protocol/advice.ts'
