@@ -61,6 +61,11 @@ groups:
         expr: quantile by (job) (0.5, compasso_erasure_age_seconds) > 24 * 3600
         annotations:
           summary: An erasure has been open for a day. Start the server that it waits for, or forget that server.
+      # For daily backups. It is silent until the first backup.
+      - alert: CompassoBackupOld
+        expr: min by (job) (compasso_backup_age_seconds) > 36 * 3600
+        annotations:
+          summary: No backup has been completed for a day and a half. Run compasso backup, and read what it says.
       - alert: CompassoQueueHoldsChannel
         expr: quantile by (job) (0.5, compasso_holding_queues) > 0
         for: 1h

@@ -344,7 +344,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a schedule outlives its key',
     file: 'services/queues/schedules/fire.js',
-    find: "standingOf(all.schedules, schedule) !== 'allowed'",
+    find: '!mayFire(standingOf(all.schedules, schedule))',
     replace: 'false',
     ...URGENT,
   },

@@ -1,23 +1,31 @@
 /**
  * E3: whether a cluster continues the backup that a folder holds. A cluster keeps its identity if it is started from an
  * old copy of its folders, or if only `ref` has kept its disk. The backup may then be the last copy of what is lost.
- * Files that a compaction has replaced since cannot be compared.
  */
+
 import { BLOCK_BYTES, BlockSums, wrongBlocks } from '../core/records/sums.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import type { RepairSource } from '../store/files/source.ts'
+import { keepAsEarlier } from './earlier.ts'
+import { shrinkTo } from './folder.ts'
 import type { Backup, BackupFile } from './format.ts'
+import { compareOverlap } from './overlap.ts'
+
+const LOST = 'has lines that the cluster no longer has, although no compaction has removed them'
+
+const refusal = ({ folder }: Backup, why: string): StartError =>
+  new StartError(`${folder} ${why} — keep it, and choose a new folder`)
 
 /**
+ * Before the copy: compares the files that no compaction has replaced.
  * @returns false if the source cannot show it now
  * @throws {StartError} if the cluster is another one, or has another past
  */
 export async function continues(old: Backup, next: Backup, source: RepairSource): Promise<boolean> {
-  const refusal = (why: string): StartError => new StartError(`${old.folder} ${why} — choose a new folder`)
   const [before, now] = [old.head, next.head]
   if (before.cluster !== now.cluster)
-    throw refusal(`holds a backup of cluster ${before.cluster}, and this is cluster ${now.cluster}`)
-  const lost = refusal('has lines that the cluster no longer has, although no compaction has removed them')
+    throw refusal(old, `holds a backup of cluster ${before.cluster}, and this is cluster ${now.cluster}`)
+  const lost = refusal(old, LOST)
   if (now.position < before.position || (now.position === before.position && now.digest !== before.digest)) throw lost
   // E4: this server has yet to switch to the backup's snapshot.
   if ((now.base?.cut ?? 0) < (before.base?.cut ?? 0)) return false
@@ -29,6 +37,21 @@ export async function continues(old: Backup, next: Backup, source: RepairSource)
     if (!isKept) throw lost
   }
   return true
+}
+
+/**
+ * After the copy, and before it replaces the old backup: judges the files that a compaction has replaced.
+ * @param marks those of the new backup's inventory
+ * @throws {StartError} if the cluster has another past
+ */
+export async function protectReplaced(old: Backup, next: Backup, marks: readonly string[]): Promise<void> {
+  const { base, digest } = old.head
+  if (next.head.base?.cut === base?.cut || next.head.digest === digest || marks.includes(digest)) return
+  const past = await compareOverlap(old, next)
+  if (past === 'unknown') await keepAsEarlier(old)
+  if (past !== 'other') return
+  await shrinkTo(old.folder, old.files)
+  throw refusal(old, LOST)
 }
 
 /** @returns null if the source no longer has the longer file */

@@ -18,7 +18,7 @@ export const BACKUP_FORMAT = 1
 export const HEAD_FILE = 'backup.json'
 export const FILES = 'files'
 
-const HEAD = INVENTORY.extend({
+const HEAD = INVENTORY.omit({ marks: true }).extend({
   /** When the backup began. */
   time: z.iso.datetime(),
   /** The cluster's key. */

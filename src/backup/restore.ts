@@ -20,24 +20,25 @@ import { partsOf, type Stage } from './check.ts'
 import { requireEmptyLog, type TargetLog, writeCheckpoint } from './checkpoint.ts'
 import { contentOf, showNames } from './folder.ts'
 import { type Backup, sizeOf } from './format.ts'
-import { requireSameKey, restoreKeys } from './keys.ts'
+import { chooseKey, type KeyChoice, restoreKeys } from './keys.ts'
 
-export type RestoreOptions = Pick<Config, 'dataDir' | 'keysDir'> & {
-  /** Null for the built-in engine. */
-  log: TargetLog | null
-  stage: Stage
-  /** Runs work on the folder of keys, which may belong to another user. */
-  asOwnerOfKeys<T>(work: () => Promise<T>): Promise<T>
-}
+export type RestoreOptions = Pick<Config, 'dataDir'> &
+  KeyChoice & {
+    /** Null for the built-in engine. */
+    log: TargetLog | null
+    stage: Stage
+    /** Runs work on the folder of keys, which may belong to another user. */
+    asOwnerOfKeys<T>(work: () => Promise<T>): Promise<T>
+  }
 
 /**
- * @returns the keys that work now
+ * @returns the keys of the list now
  * @throws {StartError | LogUnreachable} and errors of the file system
  */
 export async function restoreBackup(backup: Backup, options: RestoreOptions): Promise<ClientKey[]> {
-  const { dataDir, keysDir, log, asOwnerOfKeys } = options
+  const { dataDir, log, asOwnerOfKeys } = options
   await requireEmpty(options)
-  await asOwnerOfKeys(async () => requireSameKey(keysDir, backup.head))
+  await asOwnerOfKeys(async () => chooseKey(backup, options))
   if (log !== null) await requireEmptyLog(backup.head, log)
   const isNew = !existsSync(dataDir)
   const lock = await lockDirectory(dataDir)
@@ -79,7 +80,7 @@ async function install(backup: Backup, options: RestoreOptions): Promise<ClientK
     await copyFiles(backup, staging, options.stage)
     await writeCheckpoint(staging, backup.head, log)
     const hadKeys = existsSync(keysDir)
-    const keys = await asOwnerOfKeys(async () => restoreKeys(keysDir, backup.head))
+    const keys = await asOwnerOfKeys(async () => restoreKeys(backup, options))
     ignoreClusterKey(options)
     await giveToOwnerOf(dataDir, hadKeys ? [staging] : [staging, keysDir])
     await giveToOwnerOf(keysDir, [clusterKeyFile(keysDir), ...KEY_FOLDERS.map((name) => join(keysDir, name))])

@@ -25,7 +25,12 @@ export function chooseSources(all: readonly Answered[]): { sources: Answered[]; 
 }
 
 /** Its functions throw an `AskError` if the server refuses or does not answer. */
-export type Source = RepairSource & { inventory(after: number): Promise<Inventory>; close(): void }
+export type Source = RepairSource & {
+  inventory(after: number): Promise<Inventory>
+  /** It also works after `close`. */
+  mark(digest: string, replaces: string | undefined): Promise<unknown>
+  close(): void
+}
 
 export function connectSource({ url, status }: Answered, credentials: Credentials): Source {
   const to: AskTarget = { url, port: 'peers', credentials, limitMs: LIMIT_MS }
@@ -40,6 +45,7 @@ export function connectSource({ url, status }: Answered, credentials: Credential
         pages.push((await askStorage(to, 'inventory', { token, from })).bytes)
       return INVENTORY.parse(JSON.parse(Buffer.concat(pages).toString()))
     },
+    mark: (digest, replaces) => askStorage(to, 'backup', { digest, ...(replaces && { replaces }) }),
     async give(log, from, end) {
       const kept = idle.pop() ?? createExchanges(credentials)
       const { bytes } = await ask({ ...to, kept }, 'file', { log, from, to: end }).finally(() => idle.push(kept))

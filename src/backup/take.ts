@@ -1,4 +1,5 @@
 /** Makes a backup, or brings one up to date (E1 to E4). */
+
 import { mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -11,12 +12,12 @@ import type { ClusterKey } from '../platform/keys/cluster-key.ts'
 import { ignoreInGit } from '../platform/keys/git.ts'
 import { megabytes } from '../platform/logger/phrases.ts'
 import { AskError } from '../platform/net/ask.ts'
-import { NEWEST_LEVEL } from '../protocol/levels.ts'
+import { LEVELS, NEWEST_LEVEL } from '../protocol/levels.ts'
 import type { Inventory } from '../server/storage/inventory.ts'
 import { fetchManifest } from '../store/archive/fetch.ts'
 import { assemble, wantedFile } from '../store/files/assemble.ts'
 import { checkBackup, type Stage } from './check.ts'
-import { continues } from './continues.ts'
+import { continues, protectReplaced } from './continues.ts'
 import { contentOf, keepOnly, requireOwn, shrinkTo } from './folder.ts'
 import {
   type Backup,
@@ -29,6 +30,7 @@ import {
   sizeOf,
   writeHead,
 } from './format.ts'
+import { withLaterChanges } from './keys.ts'
 import { type Answered, chooseSources, connectSource, type Source } from './source.ts'
 
 /** How long a run waits for a server that gives bytes, and for erasures that are under way. */
@@ -46,9 +48,11 @@ export type TakeOptions = {
   /** Asks all servers for their status. */
   servers(): Promise<Answered[]>
   stage: Stage
-  /** Is told why the run takes longer. */
+  /** Is told why the run takes longer, or leaves no mark. */
   note(text: string): void
 }
+
+type Copy = { backup: Backup; source: Source; marks: readonly string[] }
 
 type Run = TakeOptions & {
   old: Backup | null
@@ -79,8 +83,9 @@ export async function takeBackup(options: TakeOptions): Promise<{ backup: Backup
     if (old === null) ignoreInGit(folder, '*')
     const start = { time: new Date().toISOString(), first: null, fetched: 0, advancedAt: performance.now() }
     const run: Run = { ...options, ...start, old, wanted: [], complete: new Map(), outdated: new Set() }
-    const backup = await copyAndCommit(run)
+    const { backup, source } = await copyAndCommit(run)
     await keepOnly(folder, backup.files)
+    await leaveMark(run, source, backup)
     return { backup, fetched: run.fetched }
   } finally {
     await lock.release()
@@ -95,17 +100,28 @@ async function openOld(folder: string): Promise<Backup | null> {
   }
 }
 
-async function copyAndCommit(run: Run): Promise<Backup> {
+/** The backup is good without its mark, so a cluster that cannot write now is no failure. */
+async function leaveMark({ old, note }: Run, source: Source, { head }: Backup): Promise<void> {
+  if (head.level < LEVELS.backupMarks) return
+  await source.mark(head.digest, old?.head.digest).catch((error: unknown) => {
+    if (!(error instanceof AskError)) throw error
+    note(`the cluster may not have noted this backup, so its age may be reported as too high (${error.description})`)
+  })
+}
+
+async function copyAndCommit(run: Run): Promise<Copy> {
   const { folder } = run
   try {
-    const backup = await copyFromAny(run)
+    const copy = await copyFromAny(run)
+    const { backup, marks } = copy
     await syncPath(join(folder, FILES))
     await syncPath(folder)
     // The user may have no right to read the folder above.
     await syncPath(dirname(folder)).catch(() => {})
     await checkBackup(backup, run.stage)
+    if (run.old !== null) await protectReplaced(run.old, backup, marks)
     writeHead(folder, backup.head)
-    return backup
+    return copy
   } catch (error) {
     if (!isFull(error as Error)) throw error
     // The error may have come just after the new backup.json got its name.
@@ -114,7 +130,7 @@ async function copyAndCommit(run: Run): Promise<Backup> {
   }
 }
 
-async function copyFromAny(run: Run): Promise<Backup> {
+async function copyFromAny(run: Run): Promise<Copy> {
   for (let turn = 0, copies = 0; ; turn++, await sleep(PAUSE_MS)) {
     const { fetched } = run
     const result = await attempt(run, turn)
@@ -126,8 +142,8 @@ async function copyFromAny(run: Run): Promise<Backup> {
   }
 }
 
-/** @returns the backup, or why this attempt has failed */
-async function attempt(run: Run, turn: number): Promise<Backup | string> {
+/** @returns the copy, or why this attempt has failed */
+async function attempt(run: Run, turn: number): Promise<Copy | string> {
   const servers = await run.servers()
   if (servers.length > 0 && servers.every(({ url }) => run.outdated.has(url))) {
     const advice = `upgrade one, or copy a stopped server's folder as ${packageFile('docs/operate/backup.md')} says`
@@ -165,14 +181,15 @@ async function awaitErasures(run: Run, source: Source, after: number): Promise<I
 }
 
 /** @returns null if the source no longer has the files of this inventory */
-async function copyFrom(run: Run, source: Source, inventory: Inventory): Promise<Backup | null> {
+async function copyFrom(run: Run, source: Source, { marks = [], ...inventory }: Inventory): Promise<Copy | null> {
   const { folder, old, complete } = run
   if (inventory.level > NEWEST_LEVEL)
     throw new StartError(`the cluster is at level ${inventory.level} of the rules — upgrade Compasso on this host`)
   const stored = inventory.base && (await fetchManifest(inventory.base, { source }))
   if (stored === null) return null
   const files = listFiles(inventory, stored ?? null)
-  const backup = { folder, files, head: { time: run.time, ...inventory, secret: run.key.reveal() } }
+  const keys = withLaterChanges(inventory.keys, old?.head.keys ?? [])
+  const backup = { folder, files, head: { time: run.time, ...inventory, keys, secret: run.key.reveal() } }
   if (old !== null && !(await continues(old, backup, source))) return null
   run.wanted = files
   const present = await contentOf(join(folder, FILES))
@@ -195,5 +212,5 @@ async function copyFrom(run: Run, source: Source, inventory: Inventory): Promise
     complete.set(name, stated.bytes)
     run.advancedAt = performance.now()
   }
-  return backup
+  return { backup, source, marks }
 }

@@ -40,10 +40,22 @@ export type SnapshotState = { checkpoint: Checkpoint; state: unknown; window: Wi
 export const readStateFile = (app: Application, shown: Uint8Array, windowPositions: number): SnapshotState =>
   restore(app, splitStateFile(app, shown), windowPositions)
 
+function readHead(bytes: Buffer): Head & { start: number } {
+  const start = bytes.indexOf(NEWLINE) + 1
+  return { ...(JSON.parse(bytes.toString('utf8', 0, start)) as Head), start }
+}
+
+/** Only the id window, and its last position. The window is null if it has another format or size. */
+export function readWindowOf(bytes: Buffer, windowPositions: number): { window: Window | null; position: number } {
+  const { formats, checkpoint, windowBytes, start } = readHead(bytes)
+  const shown = bytes.subarray(start, start + windowBytes)
+  const window = formats.window === WINDOW_FORMAT ? readWindow(windowPositions, shown) : null
+  return { window, position: checkpoint.position }
+}
+
 function splitStateFile(app: Application, shown: Uint8Array): CapturedState {
   const bytes = asBuffer(shown)
-  const start = bytes.indexOf(NEWLINE) + 1
-  const { formats, checkpoint, windowBytes } = JSON.parse(bytes.toString('utf8', 0, start)) as Head
+  const { formats, checkpoint, windowBytes, start } = readHead(bytes)
   if (!(formats.state <= app.stateCodec.format) || formats.window !== WINDOW_FORMAT)
     throw new Error(`the snapshot has the formats ${JSON.stringify(formats)}, which this version does not know`)
   const end = start + windowBytes

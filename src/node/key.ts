@@ -22,7 +22,7 @@ export function installKey(config: Config): ClusterKey {
   if (wanted !== null && existsSync(file) && tagOf(readClusterKey(keysDir)) !== tagOf(new ClusterKey(wanted))) {
     if (!isUnused(file))
       throw new StartError(
-        `the secret is not that of the key in ${file}; use the secret in that file, or delete its folder on all hosts to change the key`,
+        `the secret is not that of the key in ${file}; use the secret in that file, or run compasso keys retire on all stopped hosts to change the key`,
       )
     // A mistyped secret has kept this node out of its cluster.
     rmSync(file)

@@ -53,6 +53,8 @@ export const LEVELS = {
   ageing: 17,
   /** The state knows every channel of an AMQP queue, so that ACCESS=passwords can protect it. */
   declaredChannels: 17,
+  /** The state has marks of the last backups. */
+  backupMarks: 17,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

@@ -105,6 +105,8 @@ export type StorageReport = DiskStatus & {
   fallbackRule?: RetentionPolicy
   /** Older versions leave it out. */
   jump?: Jump | null
+  /** The time of the last backup, if one is marked. */
+  backupAt?: number
   base: SnapshotReport | null
   /** The last compaction that is agreed, or 0. It is above that of `base` until this server has switched to it. */
   agreed: number
@@ -199,6 +201,8 @@ export type SnapshotReply = SnapshotReport & { cluster: Cluster }
 export type StorageTools = {
   /** For a backup: `length` bytes of JSON in pages (server/storage/inventory.ts). `after` is a Lamport clock. */
   inventory: [{ after: number } | { token: string; from: number }, { token: string; length: number; bytes: Uint8Array }]
+  /** Marks the backup of an inventory that this process has given. Below level 17, it does nothing. */
+  backup: [{ digest: string; replaces?: string }, Record<string, never>]
   storage: [StorageRequest, StorageReport]
   keep: [KeepRequest, KeepReply]
   erase: [EraseRequest, ErasureReply]

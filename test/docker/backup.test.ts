@@ -22,6 +22,7 @@ test('a backup brings back the data folder and the volume of keys', async () => 
   const token = await inside('monitoring-token')
   make(backup)
   await compose('run', '--rm', '-v', `${backup}:/backup`, 'ref', 'compasso', 'backup', '/backup')
+  await compose('run', '--rm', '-v', `${backup}:/backup:ro`, 'ref', 'compasso', 'verify', '--data', '/backup')
   await compose('down', '--volumes')
   renameSync(dataDir, `${dataDir}.old`)
   make(dataDir)
@@ -32,4 +33,10 @@ test('a backup brings back the data folder and the volume of keys', async () => 
   assert.match(await inside('channels'), /before-the-backup/)
   assert.match(await inside('keys', 'list'), /shop/)
   assert.equal(await inside('monitoring-token'), token)
+
+  await compose('down')
+  await compose('run', '--rm', 'ref', 'compasso', 'keys', 'retire', '--yes')
+  await up()
+  assert.match(await inside('keys', 'list'), /shop.*retired/)
+  assert.notEqual(await inside('monitoring-token'), token)
 })

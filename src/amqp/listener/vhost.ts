@@ -6,7 +6,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import { EVENTS_EXCHANGE, type Owned, type SendNames, sendNameOf } from '../../protocol/forwarding.ts'
-import { Forwardings } from './access/forwardings.ts'
+import { Forwardings, LOST_KEY } from './access/forwardings.ts'
 import { type Declarer, ownedBy } from './access/owners.ts'
 import { sendNamesOf } from './access/rights.ts'
 import type { Common } from './common.ts'
@@ -100,7 +100,9 @@ export class Vhost {
           mayEnter(channelOf(queue) === channelOf(source) ? source.name : queue.name),
         ),
       forget: (queue) => this.#forgetQueue(queue),
-      whyStopped: (source) => this.#forwardings?.whyNoDeadLetters(source) ?? null,
+      whyStopped: (source, { message, keys, exchanges }) =>
+        this.#forwardings?.whyNoDeadLetters(source) ??
+        (this.exchanges.meetsOrphan(message, keys, exchanges) ? LOST_KEY : null),
       mayLackRoutes: ({ n }) => this.#host.keepsQueues || (n < term.n && common.awaitsClients),
       routingVersion: () =>
         (this.#forwardings?.changes ?? 0) +

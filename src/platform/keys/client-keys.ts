@@ -194,7 +194,7 @@ export function storeOrWithdraw(directory: string, entry: Entry): void {
 }
 
 /** This also works on a full disk. In this order, an interruption cannot leave a limited key with all rights. */
-function removeGrants(directory: string, hex: string): void {
+export function removeGrants(directory: string, hex: string): void {
   for (const folder of [FULL, LIMITED]) removeIfThere(fileOf(directory, folder, hex))
 }
 

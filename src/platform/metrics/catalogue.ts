@@ -133,6 +133,11 @@ export const METRICS = {
     help: 'How long a compaction has waited to be agreed; 0 if none waits.',
   },
   erasures_open: { type: 'gauge', from: 'server', help: 'Erasures that are not complete on all servers.' },
+  backup_age_seconds: {
+    type: 'gauge',
+    from: 'server',
+    help: 'The age of the last complete backup. It is absent until the first one.',
+  },
   erasure_age_seconds: {
     type: 'gauge',
     from: 'server',

@@ -1,8 +1,11 @@
 /** Looks the owners of schedules up in this server's list of keys. */
+
 import type { ClientKey } from '../../platform/keys/client-keys.ts'
 import type { KeyList } from '../../platform/keys/list.ts'
+import { isRetired, retiredKeyOf } from '../../platform/keys/retired.ts'
+import { ownerOf } from '../../protocol/forwarding.ts'
 import { allows } from '../../protocol/rights.ts'
-import type { Owner, Schedules } from '../../services/queues/schedules/state.ts'
+import type { Owner, Schedules, Standing } from '../../services/queues/schedules/state.ts'
 
 /** Looking for a key that the list lacks reads files, so it is done only so often, ms. */
 const LOOK_AGAIN_MS = 1000
@@ -17,12 +20,19 @@ export function judgeOwners(list: (() => KeyList | undefined) | undefined): Sche
     if (found == null) missedAt.set(key ?? name, performance.now())
     return found ?? null
   }
-  return (owner, channel) => {
-    const keys = list()
-    if (keys === undefined) return 'unknown'
+  const judge = (keys: KeyList, owner: Owner, channel: string): Standing => {
     if (owner.key !== undefined && keys.isRemoved(Buffer.from(owner.key, 'hex'))) return 'removed'
     const found = find(keys, owner)
     if (found === null) return owner.key === undefined ? 'removed' : 'unknown'
-    return found.rights === undefined || allows(found.rights, 'send', channel) ? 'allowed' : 'denied'
+    if (found.rights !== undefined && !allows(found.rights, 'send', channel)) return 'denied'
+    return isRetired(found) ? 'retired' : 'allowed'
+  }
+  return (owner, channel) => {
+    const keys = list()
+    if (keys === undefined) return 'unknown'
+    const standing = judge(keys, owner, channel)
+    if (standing !== 'unknown') return standing
+    const retired = retiredKeyOf(ownerOf(Buffer.from(owner.key!, 'hex')))
+    return judge(keys, { ...owner, key: retired.toString('hex') }, channel)
   }
 }

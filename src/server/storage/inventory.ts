@@ -1,4 +1,4 @@
-/** The service `inventory`: what a backup must copy to have this server's files at one position. */
+/** What a backup must copy to have this server's files at one position (`inventory`), and its mark (`backup`). */
 
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -7,20 +7,24 @@ import { showEntry } from '../../platform/keys/exchange.ts'
 import { brokerExchanges, readList } from '../../platform/net/share-keys.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isCount } from '../../protocol/replica.ts'
+import { markBackup } from '../../services/storage/backup.ts'
 import { SNAPSHOT_ID } from '../../store/directory/format.ts'
 import { CHUNK_BYTES } from '../../store/files/source.ts'
 import { hasAllSums } from '../../store/files/sums.ts'
 import { Refused } from '../own-request.ts'
-import { catchUp, type StorageHost } from './host.ts'
+import { catchUp, request, type StorageHost } from './host.ts'
 import { requireOpen } from './surveys.ts'
 
 const count = z.int().min(0)
+const DIGEST = z.string().regex(/^[0-9a-f]{16}$/)
+const MARK = z.object({ digest: DIGEST, replaces: DIGEST.optional() })
 export const INVENTORY = z.object({
   cluster: z.string().refine(isCluster),
   position: count,
-  digest: z.string().regex(/^[0-9a-f]{16}$/),
+  digest: DIGEST,
   clock: count,
   /** No origin has a higher number. */
   views: count,
@@ -34,35 +38,59 @@ export const INVENTORY = z.object({
   /** The list of keys, as brokers exchange it, and the brokers whose changes it may lack. */
   keys: z.array(z.unknown()),
   silentBrokers: z.array(z.string()),
+  /** The digests of the backups that this cluster is known to continue. */
+  marks: z.array(DIGEST).optional(),
 })
 export type Inventory = z.output<typeof INVENTORY>
 
 /** The checksums of large files do not fit into one reply. Such an inventory is kept this long for the next ones. */
 const KEEP_MS = 30_000
 const MAX_KEPT = 4
+const MAX_GIVEN = 1000
 /** E2: how long an inventory waits for a position that cuts no chain. */
 const CHAINS_MS = 2000
 const IN_CHAINS = refuse('unavailable', 'a list of jobs is stored only in part so far; try again')
 
-export function createInventories(host: StorageHost): (data: Data) => Promise<Data | Refusal> {
+export type Inventories = {
+  answer(data: Data): Promise<Data | Refusal>
+  mark(data: Data, id: string): Promise<Data | Refusal>
+}
+
+export function createInventories(host: StorageHost): Inventories {
+  /** The times of the inventories, by digest. A later process may run on an old copy, so it marks none of these. */
+  const given = new Map<string, number>()
   const kept = new Map<unknown, Buffer>()
   const page = (token: unknown, text: Buffer, from: number): Data => {
     if (from + CHUNK_BYTES >= text.length) kept.delete(token)
     return { token, length: text.length, bytes: text.subarray(from, from + CHUNK_BYTES) }
   }
-  return async ({ after, token, from }) => {
+  const answer: Inventories['answer'] = async ({ after, token, from }) => {
     if (isCount(from)) {
       const text = kept.get(token)
       return text === undefined ? refuse('not_found', 'this inventory is no longer kept') : page(token, text, from)
     }
     if (!isCount(after)) return refuse('bad_request', 'inventory needs after: a Lamport clock; or token and from')
-    const text = Buffer.from(JSON.stringify(await takeInventory(host, after)))
+    const inventory = await takeInventory(host, after)
+    given.set(inventory.digest, Math.floor(host.context.time.agreed()))
+    if (given.size > MAX_GIVEN) given.delete(given.keys().next().value!)
+    const text = Buffer.from(JSON.stringify(inventory))
     if (kept.size >= MAX_KEPT) return refuse('unavailable', 'too many backups are in progress; try again', 'overloaded')
     const made = randomUUID()
     kept.set(made, text)
     setTimeout(() => kept.delete(made), KEEP_MS).unref()
     return page(made, text, 0)
   }
+  const mark: Inventories['mark'] = async (fields, id) => {
+    const { data } = MARK.safeParse(fields)
+    if (data === undefined)
+      return refuse('bad_request', 'backup needs digest, and may have replaces: 16 hex digits each')
+    if (host.app.compactable === undefined || requireOpen(host).state.level < LEVELS.backupMarks) return {}
+    const now = given.get(data.digest)
+    if (now === undefined) return refuse('not_found', 'this server has given no such inventory since its start')
+    await request(host, markBackup.name, { ...data, now }, id)
+    return {}
+  }
+  return { answer, mark }
 }
 
 /** @param after E1 of src/backup: the files have all events up to this clock */
@@ -89,6 +117,7 @@ async function takeInventory(host: StorageHost, after: number): Promise<Inventor
     ...(base && { base }),
     files: snapshots.planSurvey().live,
     ...keys,
+    marks: state.storage.backups?.map((one) => one.digest),
   }
 }
 

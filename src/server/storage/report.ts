@@ -160,6 +160,7 @@ export function reportStorage(
     defaultRule: policies.default,
     ...(policies.fallback && { fallbackRule: policies.fallback }),
     jump: jumpOf(host, opened),
+    ...(storage.backups && { backupAt: storage.backups.at(-1)!.time }),
     base: snapshotOf(opened.snapshots),
     agreed: storage.bases.at(-1)?.cut ?? 0,
     cut: pending && {
@@ -195,6 +196,7 @@ export function createReadings(host: StorageHost): (isScrape: boolean) => Readin
       cut_age_seconds: ageOf(waiting?.since),
       erasures_open: erasures.length,
       erasure_age_seconds: ageOf(Math.min(now, ...erasures.map(({ time }) => time))),
+      ...(storage.backups && { backup_age_seconds: ageOf(storage.backups.at(-1)!.time) }),
       ...(isScrape && { holding_queues: heldOf(host, opened).length }),
     }
   }

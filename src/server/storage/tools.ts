@@ -34,12 +34,13 @@ type StorageService = keyof StorageTools
 export function createTools(host: StorageHost): (request: Request) => Promise<Data | Refusal> {
   const pending = createPending()
   const answerStorage = createReporter(host)
-  const answerInventory = createInventories(host)
+  const inventories = createInventories(host)
   const answer = async (service: StorageService, data: Data, call: ToolCall): Promise<Data | Refusal> => {
     try {
       if (service === 'base') return answerSnapshot(host)
       if (service === 'storage') return await answerStorage(data)
-      if (service === 'inventory') return await answerInventory(data)
+      if (service === 'inventory') return await inventories.answer(data)
+      if (service === 'backup') return await inventories.mark(data, call.id)
       if (host.app.compactable === undefined) return SWITCHED_OFF
       const answers = { keep: answerKeep, erase: answerErase, erasure: answerErasure, time: answerTime }
       return await answers[service](host, data, call)

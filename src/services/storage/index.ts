@@ -1,9 +1,11 @@
 /** The services of storage, and the one `apply` for all events of `cuts.jsonl`. */
+
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
 import type { ErasableState } from '../forget.ts'
 import { eraseAccount } from './account.ts'
+import { applyBackup, markBackup } from './backup.ts'
 import { applyBuilt, applyProposal, compact } from './compactions.ts'
 import { deleteChannel } from './delete-channel.ts'
 import { applyErase, erase, erasure } from './erase.ts'
@@ -14,7 +16,7 @@ import { applyTime, confirmTime } from './time.ts'
 /** @internal */
 export const STORAGE = {
   name: 'rules and erasures',
-  services: [erasure, eraseAccount, deleteChannel, keep, erase, confirmTime, { ...compact, apply }],
+  services: [erasure, eraseAccount, deleteChannel, keep, erase, confirmTime, markBackup, { ...compact, apply }],
 }
 
 function apply({ n, origin, body, time }: AppliedEvent, state: ErasableState): ErrorCode | null {
@@ -23,6 +25,8 @@ function apply({ n, origin, body, time }: AppliedEvent, state: ErasableState): E
   switch (body.op) {
     case 'time':
       return applyTime(n, now, state)
+    case 'backup':
+      return applyBackup(body, state)
     case 'keep':
       return applyKeep(n, now, body, state)
     case 'erase':

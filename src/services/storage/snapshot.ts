@@ -1,20 +1,18 @@
 /** The policies, erasures and compactions as bytes. */
 import { createStorage, type Storage } from '../../protocol/storage.ts'
 
-/** A cluster that has never asked for deletion has no bytes. */
-export function showStorage({ policies, lingering: _, ...rest }: Storage): Uint8Array[] {
+/** A cluster that has never asked for deletion, and has no mark of a backup, has no bytes. */
+export function showStorage({ policies, lingering: _, backups, ...rest }: Storage): Uint8Array[] {
   const { fallback } = policies
   const declared = policies.declared && [...policies.declared].sort()
-  if (
-    rest.cuts + rest.ruledAt + rest.open.length + policies.channels.size === 0 &&
-    (fallback ?? declared) === undefined
-  )
-    return []
+  const isUnused = rest.cuts + rest.ruledAt + rest.open.length + policies.channels.size === 0
+  if (isUnused && (fallback ?? declared ?? backups) === undefined) return []
   const files = Object.entries(policies.files).sort(([a], [b]) => (a < b ? -1 : 1))
   const ended = policies.ended && { n: policies.ended.n, channels: [...policies.ended.channels] }
   const shown = {
     rules: { channels: [...policies.channels], default: policies.default, files, fallback, ended, declared },
     ...rest,
+    backups,
   }
   return [Buffer.from(JSON.stringify(shown))]
 }

@@ -73,7 +73,8 @@ test('a second run copies only what is new, repairs damage, and drops erased lin
   await say('ana', 'one more')
   fs.writeFileSync(join(folder, 'files', 'logins.after-0.jsonl'), 'damaged')
   const second = await run()
-  assert.equal(second.position, first.position + 1)
+  // The first backup's mark, and the message.
+  assert.equal(second.position, first.position + 2)
   assert.ok(second.copied < 20_000, `${second.copied} bytes`)
 
   await succeeds(['erase', '--user', 'maria', '--yes', '--wait', '0'], env)

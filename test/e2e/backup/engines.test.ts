@@ -6,7 +6,7 @@ import { connect } from '../../../src/client/client.ts'
 import { envOf, fails, succeeds } from '../../support/backup.ts'
 import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { storedLines, untilSame } from '../../support/clients/storage.ts'
-import { startCluster } from '../../support/cluster/cluster.ts'
+import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { ENGINES, type TestEngine } from '../../support/cluster/engines.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
@@ -54,6 +54,8 @@ test('a backup of any engine and size restores into another', {
           )
           assert.equal(new Set(lines.map(({ origin }) => String(origin).split('@')[1])).size, said.length)
           await succeeds(['backup', next], envOf(cluster))
+          const marks = () => storedLines(cluster, 'server-1', 'cuts').filter(({ op }) => op === 'backup')
+          await waitFor(() => marks().length > 0, "the backup's mark")
           if (engine !== builtin) await fails(['restore', next], { ...env, DATA_DIR: join(root, 'x') }, /is not empty/)
         } finally {
           await client.close(0)

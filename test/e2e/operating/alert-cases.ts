@@ -118,6 +118,11 @@ export const CASES: Readonly<Record<string, readonly Case[]>> = {
     { when: 'the erasure ends in time', series: all('erasure_age_seconds', '86340 86400 0') },
     { when: 'one server has missed its end', series: servers('erasure_age_seconds', '0x9', '0x9', PAST_A_DAY) },
   ],
+  CompassoBackupOld: [
+    { when: 'a nightly backup is missed', series: all('backup_age_seconds', '129480+60x9'), firesAt: 3 },
+    { when: 'a backup is late', series: all('backup_age_seconds', '129540 129600 0') },
+    { when: 'one server has missed a backup', series: servers('backup_age_seconds', '0x9', '129480+60x9') },
+  ],
   CompassoQueueHoldsChannel: [
     { when: 'a queue stays behind', series: servers('holding_queues', '1x70', '1x70', '0x70'), firesAt: 60 },
     { when: 'the queue catches up', series: all('holding_queues', '1x59 0x9') },

@@ -4,10 +4,12 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { after } from 'node:test'
+import { after, mock } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { KEY } from '../../../sim/amqp/cluster/cluster.ts'
+import { Owners } from '../../../src/amqp/listener/access/owners.ts'
 import { storeEntry } from '../../../src/platform/keys/client-keys.ts'
+import { asRetired, retireKeys } from '../../../src/platform/keys/retired.ts'
 import { credentialsOfToken } from '../../../src/platform/keys/tokens.ts'
 import { NO_RIGHTS, type Rights } from '../../../src/protocol/rights.ts'
 import { deadTo, KINDS, range, type Scene, virtualTest } from '../../support/virtual.ts'
@@ -37,6 +39,7 @@ function createKeys(keysDir: string) {
         version: ++version,
         ...(rights && { rights: { ...NO_RIGHTS, ...rights } }),
       }),
+    retiredOf: (key: string) => asRetired({ ...entryOf(key), worker: null }),
     remove: (key: string) => storeEntry(keysDir, { ...entryOf(key), removed: true }),
   }
 }
@@ -48,12 +51,16 @@ type Keys = {
   remove(key: string): Promise<void>
   /** Deletes the files of all limited keys on the listener's host. */
   loseFiles(): Promise<void>
+  /** Restarts the listener with a list in which all keys but the scene's are retired, or missing. */
+  restartWith(keys: 'retired' | 'lost'): Promise<Connected>
+  /** As `keys lost` does. */
+  decide(key: string, fate: 'adopt' | 'remove'): Promise<void>
 }
 
 /** The scene's own connections have a key with all rights. */
 function keysTest(title: string, body: (scene: Scene, keys: Keys) => Promise<unknown>) {
   const keysDir = mkdtempSync(join(folder, 'keys-'))
-  const { store, remove, loginOf } = createKeys(keysDir)
+  const { store, remove, loginOf, retiredOf } = createKeys(keysDir)
   store('admin')
   virtualTest(title, { keysDir, login: loginOf('admin') }, (scene) =>
     body(scene, {
@@ -61,6 +68,20 @@ function keysTest(title: string, body: (scene: Scene, keys: Keys) => Promise<unk
         store(key, rights)
         await sleep(NOTICE_MS)
         return scene.open(0, loginOf(key))
+      },
+      restartWith(keys) {
+        // The simulated broker gives no list, so the listener would wait for one.
+        const waiting = mock.method(Owners.prototype, 'untilKnown', async () => {})
+        const change = async () => {
+          if (keys === 'retired') retireKeys(keysDir)
+          else rmSync(keysDir, { recursive: true })
+          store('admin')
+        }
+        return scene.restart(change).finally(() => waiting.mock.restore())
+      },
+      async decide(key, fate) {
+        storeEntry(keysDir, { ...retiredOf(key), ...(fate === 'remove' && { removed: true }) })
+        await sleep(NOTICE_MS)
       },
       async loseFiles() {
         rmSync(join(keysDir, 'limited'), { recursive: true })
@@ -126,6 +147,33 @@ for (const [kind, { declare, needs }] of Object.entries(FORWARDINGS)) {
       assert.equal(await passes(next), true)
     },
   )
+
+  keysTest(`${kind} of a retired key works until that is removed`, async (scene, keys) => {
+    await declareOut(scene)
+    await declare(await keys.set('app'))
+    const next = await keys.restartWith('retired')
+    assert.equal(await passes(next), true)
+    // Another host has known of a removal.
+    await keys.remove('app')
+    assert.equal(await passes(next), false)
+    assert.equal(await passes(await keys.restartWith('retired')), false)
+  })
+
+  for (const remedy of ['adopt', 'remove', 'declare', 'delete'] as const)
+    keysTest(`${kind} of a lost key refuses its messages, and one remedy is: ${remedy}`, async (scene, keys) => {
+      await declareOut(scene)
+      await declare(await keys.set('app'))
+      const next = await keys.restartWith('lost')
+      await assert.rejects(passes(next), /nack/)
+      const unconfirmed = await next.connection.createChannel()
+      unconfirmed.publish('from', 'key', Buffer.from('x'))
+      assert.match(String(await new Promise((resolve) => unconfirmed.on('error', resolve))), /406.*keys lost/)
+      assert.deepEqual(await next.drain('out'), [])
+      if (remedy === 'delete') await next.channel.deleteExchange('from')
+      await (remedy === 'adopt' || remedy === 'remove' ? keys.decide('app', remedy) : declare(next))
+      assert.equal(await passes(next), remedy !== 'remove')
+      assert.equal(scene.vhost().exchanges.hasOrphans, false)
+    })
 
   keysTest(`${kind} outlives its key only if another key with the rights has declared it`, async (scene, keys) => {
     await declareOut(scene)
@@ -283,3 +331,39 @@ keysTest('a consumer that loses its right leaves the stock to others, in order a
   const rest = (await scene.drain('q')).filter((text) => text !== `${got - 1}*`)
   assert.deepEqual(rest, range(1000 - got, got))
 })
+
+for (const list of ['retired', 'lost'] as const)
+  keysTest(`dead letters, delayed messages and events arrive once after their key was ${list}`, async (scene, keys) => {
+    const app = await keys.set('app')
+    await scene.client.call('queue.set', { queue: 'native' })
+    await scene.declare({ out: {}, events: {}, foreign: { messageTtl: 30_000, deadLetterExchange: 'amq.fanout' } })
+    await app.declare({ own: { messageTtl: 30_000, ...deadTo('out') } })
+    await app.channel.assertExchange('later', 'x-delayed-message', { arguments: { 'x-delayed-type': 'fanout' } })
+    for (const source of ['amq.fanout', 'later']) await app.channel.bindQueue('out', source, '')
+    await app.channel.bindQueue('events', 'compasso.events', '#')
+    scene.channel.publish('later', '', Buffer.from('delayed'), { headers: { 'x-delay': 30_000 } })
+    for (const queue of ['own', 'foreign']) await scene.send(queue, queue)
+    const next = await keys.restartWith(list)
+    await scene.client.call('enqueue', { channel: 'native', payload: 1 })
+    await sleep(120_000)
+    if (list === 'lost') {
+      assert.deepEqual([await next.depth('out'), await next.depth('events')], [0, 0])
+      await keys.decide('app', 'adopt')
+      await sleep(5000)
+    }
+    assert.deepEqual((await next.drain('out')).sort(), ['delayed', 'foreign', 'own'])
+    assert.equal(await next.depth('events'), 1)
+  })
+
+keysTest(
+  "a lost key's binding refuses no message that it would not match, or that arrives anyway",
+  async (scene, keys) => {
+    await scene.declare({ out: {} })
+    await (await keys.set('app')).channel.bindQueue('out', 'amq.topic', 'a.*')
+    await scene.channel.bindQueue('out', 'amq.topic', '*.b')
+    const { channel, drain } = await keys.restartWith('lost')
+    for (const key of ['a.b', 'c.b', 'c.c']) channel.publish('amq.topic', key, Buffer.from(key))
+    await channel.waitForConfirms()
+    assert.deepEqual(await drain('out'), ['a.b', 'c.b'])
+  },
+)

@@ -1,4 +1,5 @@
 /** Restores the fixtures of all formats, whole and spoiled. */
+
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +9,8 @@ import { BACKUP_FORMAT, openBackup } from '../../../src/backup/format.ts'
 import { restoreBackup } from '../../../src/backup/restore.ts'
 import { readChecked, showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { storeEntry } from '../../../src/platform/keys/client-keys.ts'
-import { makeClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { makeClusterKey, readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { isRetired, retireKeys } from '../../../src/platform/keys/retired.ts'
 import { levelOf } from '../../../src/protocol/levels.ts'
 import { takeRestored } from '../../../src/server/ref/restored.ts'
 import { createApplication, withInternal } from '../../../src/services/index.ts'
@@ -23,8 +25,15 @@ const SILENT: Stage = () => () => {}
 function prepare(t: TestContext, format = BACKUP_FORMAT) {
   const [folder, dataDir] = [unpackBackup(format, temporaryFolder(t)), temporaryFolder(t)]
   const keysDir = join(dataDir, 'keys')
-  const restore = async (stage = SILENT) =>
-    restoreBackup(await openBackup(folder), { dataDir, keysDir, log: null, stage, asOwnerOfKeys: (work) => work() })
+  const restore = async (stage = SILENT, choice = {}) =>
+    restoreBackup(await openBackup(folder), {
+      dataDir,
+      keysDir,
+      ...choice,
+      log: null,
+      stage,
+      asOwnerOfKeys: (work) => work(),
+    })
   const take = (rank: number) =>
     takeRestored({ dataDir, logAddress: null, replicas: 3 }, rank, join(dataDir, `server-${rank}`))
   const check = async () => checkBackup(await openBackup(folder), SILENT)
@@ -135,4 +144,25 @@ test('a restore that was killed just before its end is repeated', async (t) => {
   fs.renameSync(join(dataDir, 'restored'), join(dataDir, 'restoring'))
   await restore()
   assert.ok(take(1))
+})
+
+test("a new secret is never the backup's, retires its keys, and keeps later removals", async (t) => {
+  const { folder, dataDir, keysDir, restore } = prepare(t)
+  const { secret } = (await openBackup(folder)).head
+  const anew = (given?: string) => {
+    fs.rmSync(join(dataDir, 'restored'), { recursive: true, force: true })
+    return restore(SILENT, { isNewSecret: true, given })
+  }
+  await assert.rejects(anew(secret), /needs another secret/)
+  const keys = await restore()
+  await assert.rejects(anew(), /is not the key of a new secret/)
+  retireKeys(keysDir)
+  const retired = await anew()
+  assert.deepEqual(
+    retired.map(isRetired),
+    keys.map(() => true),
+  )
+  assert.notEqual(readClusterKey(keysDir).reveal(), secret)
+  storeEntry(keysDir, { ...retired[0]!, removed: true })
+  assert.deepEqual(await anew(), retired.slice(1))
 })

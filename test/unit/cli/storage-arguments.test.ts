@@ -151,6 +151,9 @@ test('doctor names a full disk, a queue that holds back, an open erasure, and an
     cut: { cut: 3, position: 6, time: 0, ranks: [1, 2, 3], built: [1] },
   } as unknown as StorageReport
   assert.deepEqual(storageFindings([quiet], 0), [])
+  const afterBackup = (hours: number) => storageFindings([{ ...quiet, backupAt: 0 }], hours * 3_600_000)
+  assert.deepEqual(afterBackup(36), [])
+  assert.match(JSON.stringify(afterBackup(37)), /the last backup is 37 hours old/)
   const findings = storageFindings([quiet, troubled], 600_000)
   assert.deepEqual(
     findings.map(({ state, found }) => `${state}: ${found}`),

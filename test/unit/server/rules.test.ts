@@ -38,7 +38,7 @@ const KNOWN: Record<number, object> = {
   14: { effects: 'e15ce009d4c49e3d', erasures: 'f73fbc210e8e41a1' },
   15: { effects: 'c17b38dd3dc8c18e', erasures: '7ed4aa897b8326bc' },
   16: { effects: '9c81f9bc7635536d', erasures: '44ff03e1e6f7873b' },
-  17: { effects: '7e102622ac9bdcd6', erasures: '5ae66e8bb467e454' },
+  17: { effects: '7e102622ac9bdcd6', erasures: '46588462d6a779c3' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
@@ -326,6 +326,8 @@ function erasures(level: number): unknown {
   call('(keep)', { default: true, bytes: 1000 })
   for (const subject of [{ message: jobs[2] }, { key: 'k4', channel: 'a' }, { channel: 'b' }, { user: 'Zoé' }])
     call('(erase)', { kind: Object.keys(subject)[0], ...subject })
+  if (level >= LEVELS.backupMarks)
+    for (let now = 0; now < 200; now++) call('(backup)', { digest: `${now}`, replaces: `${now - (now % 3)}`, now })
   cut()
   return stateBytes(state).toString('hex')
 }

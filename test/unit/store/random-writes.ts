@@ -153,6 +153,7 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
     ]),
   'account.erase': (random) => ({ user: random.pick(NAMES.slice(4)), token: 'checked' }),
   '(rules)': (random, { level }) => ({ level: Math.min(NEWEST_LEVEL, level + Number(random.chance(0.4))) }),
+  '(backup)': (random) => ({ digest: name(random), replaces: name(random), now: 1_700_000_000_000 }),
   '(time)': () => ({ time: 1_700_000_000_000 }),
   '(cut)': (_, { storage: { cuts, open } }) => {
     const terms = { after: 0, now: 1_700_000_000_000, ranks: [1], room: 1, piece: 1, eager: false }

@@ -16,6 +16,7 @@ import { BINDINGS_PER_TURN, type Exchanges } from '../routing/exchanges.ts'
 import type { Declarer, Owners } from './owners.ts'
 
 const NO_RIGHTS = 'no key that has declared them has the rights; declare them with one that has'
+export const LOST_KEY = 'the key that has declared the route is not in the list of keys; see compasso keys lost'
 
 type Host = { exchanges: Exchanges; complain: Complain; sendNames: SendNames }
 /** Stores the new owners. */
@@ -63,7 +64,8 @@ export class Forwardings {
   /** It is asked for each letter, because the needs depend on a queue that may be declared later. */
   whyNoDeadLetters(queue: Source): string | null {
     const { needs } = deadLetterForwarding(queue.name, queue.settings, this.#host.sendNames)!
-    return this.#owners.allow(queue, needs) ? null : NO_RIGHTS
+    if (this.#owners.allow(queue, needs)) return null
+    return this.#owners.hasLost(queue) ? LOST_KEY : NO_RIGHTS
   }
 
   /** For a repeated declaration, like the next two. */
@@ -110,8 +112,11 @@ export class Forwardings {
 
   #review(owned: Binding | Exchange, { what, needs }: Forwarding): void {
     const isStopped = !this.#owners.allow(owned, needs)
-    if (this.#host.exchanges.setStopped(owned, isStopped) && isStopped)
-      this.#host.complain('stopped passing messages on', { why: `${what}: ${NO_RIGHTS}` })
+    const isOrphan = isStopped && this.#owners.hasLost(owned)
+    const { exchanges, complain } = this.#host
+    exchanges.setOrphan(owned, isOrphan)
+    if (exchanges.setStopped(owned, isStopped) && isStopped)
+      complain('stopped passing messages on', { why: `${what}: ${isOrphan ? LOST_KEY : NO_RIGHTS}` })
   }
 
   async #reviewAll(): Promise<void> {

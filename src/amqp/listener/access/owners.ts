@@ -1,6 +1,8 @@
 /** The keys that may own forwardings (protocol/forwarding.ts), with the rights that they have now. */
+
 import { isDoneWithin } from '../../../platform/base/done-within.ts'
-import { type ClientKey, isRemoved } from '../../../platform/keys/client-keys.ts'
+import { type ClientKey, type Entry, isRemoved } from '../../../platform/keys/client-keys.ts'
+import { isRetired } from '../../../platform/keys/retired.ts'
 import type { SharedKeys } from '../../../platform/net/share-keys.ts'
 import { isAllowed, type Owned, ownerOf } from '../../../protocol/forwarding.ts'
 import type { Needs } from '../../../protocol/rights.ts'
@@ -20,21 +22,33 @@ export class Owners {
   onChange: (() => void) | null = null
   readonly #keys = new Map<string, ClientKey>()
   /** With the removed keys. */
-  readonly #known = new Set<string>()
+  readonly #known = new Map<string, Entry>()
   readonly #answered: Promise<void>
 
   constructor({ list, answered }: SharedKeys) {
     this.#answered = answered
-    for (const key of list.keys) this.#keys.set(ownerOf(key.publicKey), key)
-    for (const { entry } of list.after(0)) this.#known.add(ownerOf(entry.publicKey))
+    for (const { entry } of list.after(0)) this.#note(entry)
     // A binding serves the whole cluster, and would drop messages if it stopped for a file that this host has lost.
-    list.onEntry((key) => {
-      if (isRemoved(key)) this.#keys.delete(ownerOf(key.publicKey))
-      else this.#keys.set(ownerOf(key.publicKey), key)
-      this.#known.add(ownerOf(key.publicKey))
+    list.onEntry((entry) => {
+      this.#note(entry)
       this.changes++
       this.onChange?.()
     })
+  }
+
+  /** A key's own entry counts before its retired one, because another host may not have known of its removal. */
+  #note(entry: Entry): void {
+    const owner = ownerOf(entry.publicKey)
+    const known = this.#known.get(owner)
+    if (known !== undefined && !isRetired(known) && isRetired(entry)) return
+    this.#known.set(owner, entry)
+    if (isRemoved(entry)) this.#keys.delete(owner)
+    else this.#keys.set(owner, entry)
+  }
+
+  /** Whether an owner is neither listed nor removed. */
+  hasLost({ owners = [] }: Owned): boolean {
+    return owners.some((owner) => !this.#known.has(owner))
   }
 
   /** This host's folder may lack a new key, whose bindings would then miss messages. So that wait has no limit. */

@@ -13,6 +13,7 @@ import type { Large } from '../../../protocol/large.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { asExact } from '../../../protocol/msgpack/payload-values.ts'
 import { eventOf, POLL_MS } from '../../services/events.ts'
+import { LOST_KEY } from '../access/forwardings.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
 import { isFromListener } from '../queues/jobs.ts'
@@ -85,6 +86,7 @@ export class EventCopier {
       try {
         const page = await this.#read()
         checkFloor(page, this.#position)
+        if (this.#meetsOrphan(page)) throw new Error(LOST_KEY)
         const copies: Promise<unknown>[] = []
         for (const item of page.items.filter(isNative))
           if (item.large === undefined) copies.push(this.#publish(item))
@@ -104,6 +106,12 @@ export class EventCopier {
       }
     }
     this.#begun = null
+  }
+
+  #meetsOrphan({ items }: Page): boolean {
+    const { exchanges } = this.#vhost
+    const messages = exchanges.hasOrphans ? items.filter(isNative).map(messageOf) : []
+    return messages.some((message) => exchanges.meetsOrphan(message, [message.routingKey]))
   }
 
   /** The next events are not known yet, so every queue counts that they may reach. */

@@ -55,8 +55,8 @@ export type ForwarderHost = {
   readonly unacked: Budget
   readonly complain: Complain
   targetsOf(letter: DeadLetter, source: Source): Target[]
-  /** Why the queue may pass on no letters now, or null. */
-  whyStopped(source: Source): string | null
+  /** Why the queue may not pass this letter on now, or null. */
+  whyStopped(source: Source, letter: DeadLetter): string | null
   /** Whether clients may be about to declare again the routes that a delayed message has lost with a term. */
   mayLackRoutes(entry: Entry): boolean
   /** It rises whenever one of these three, or what a target takes, may have changed. */
@@ -129,7 +129,7 @@ export class Forwarder {
     const routed = this.#host.targetsOf(letter, this.#source)
     const targets = routed.filter((target) => !target.isFull() && target.deletion === null)
     counts.dropped.maxlen++
-    const whyStopped = this.#host.whyStopped(this.#source)
+    const whyStopped = this.#host.whyStopped(this.#source, letter)
     if (whyStopped !== null) return this.#noteDropped(1, whyStopped)
     if (routed.length === 0) return this.#noteDropped(1, this.#whyNoRoute(letter))
     this.#noteDropped(routed.length - targets.length + (await putAll(letter, targets)).length, FULL_OR_DELETED)
@@ -209,7 +209,7 @@ export class Forwarder {
   #trySend(dead: Dead, isNew: boolean): boolean {
     const letter = this.#letterOf(dead.entry.message, dead.reason)
     const routed = this.#host.targetsOf(letter, this.#source).filter((target) => !dead.reached?.includes(target))
-    const whyUnrouted = this.#host.whyStopped(this.#source) ?? this.#whyUnrouted(dead, letter, routed)
+    const whyUnrouted = this.#host.whyStopped(this.#source, letter) ?? this.#whyUnrouted(dead, letter, routed)
     const why = whyUnrouted ?? this.#whyWaits(dead, routed)
     if (why !== null && why !== dead.loggedWhy) this.#complain((what) => `${what}s wait in their queue`, why)
     dead.loggedWhy = why

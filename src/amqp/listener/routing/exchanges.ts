@@ -5,6 +5,7 @@ import type { Message } from '../message.ts'
 import { askedDelayOf, DELAY_QUEUE } from '../queues/delays.ts'
 import { refuse } from '../wire/refusal.ts'
 import { Address, type Binding, EXCHANGE_TYPES, Exchange, type ExchangeSettings, idOf } from './exchange.ts'
+import { Orphans } from './orphans.ts'
 
 /** Indexing all bindings at once could take so long that a standby takes over. */
 export const BINDINGS_PER_TURN = 1000
@@ -38,6 +39,7 @@ export class Exchanges {
   readonly #incoming = { queue: new Map<string, Set<Binding>>(), exchange: new Map<string, Set<Binding>>() }
   readonly #totals: Totals
   readonly #alternateByPolicy: AlternateByPolicy
+  readonly #orphans = new Orphans()
   #steps = 0
   #changes = 0
 
@@ -109,6 +111,23 @@ export class Exchanges {
     return true
   }
 
+  setOrphan(what: Binding | Exchange, isOrphan: boolean): void {
+    const source = what instanceof Exchange ? what : this.#byName.get(what.source)
+    if (source !== undefined && this.#orphans.set(source, what, isOrphan)) this.#changes++
+  }
+
+  get hasOrphans(): boolean {
+    return !this.#orphans.isEmpty
+  }
+
+  /** Whether a message must be refused or held, because `route` would leave out where an orphan leads. */
+  meetsOrphan(message: Message, keys: readonly string[], from?: readonly string[]): boolean {
+    if (this.#orphans.isEmpty) return false
+    const sources: string[] = []
+    this.route({ ...message }, keys, from, sources)
+    return sources.length > 0
+  }
+
   /** With the very object that `bind` has added, it undoes only that call. */
   unbind(binding: Binding): Removed {
     const known = this.#byName.get(binding.source)?.find(binding) ?? []
@@ -137,6 +156,7 @@ export class Exchanges {
       const others = incoming.get(binding.destination)!
       if (others.delete(binding) && others.size === 0) incoming.delete(binding.destination)
       source.remove(binding)
+      this.#orphans.set(source, binding, false)
       bindings.add(binding)
       if (source.settings.auto_delete && source.bindings.size === 0) exchanges.add(source)
     }
@@ -146,6 +166,7 @@ export class Exchanges {
       for (const binding of new Set([...outgoing.values(), ...(this.#incoming.exchange.get(name) ?? [])]))
         remove(binding)
     for (const { name } of exchanges) this.#byName.delete(name)
+    for (const exchange of exchanges) this.#orphans.set(exchange, exchange, false)
     this.#totals.exchanges -= exchanges.size
     this.#totals.bindings -= bindings.size
     this.#changes += exchanges.size + bindings.size
@@ -155,8 +176,14 @@ export class Exchanges {
   /**
    * The names of the queues for a message. If the delay queue is among them, the message gets its `delayedBy`.
    * @param keys its routing key, and those of `CC` and `BCC`
+   * @param orphaned gets the names of the exchanges in which an orphan matches
    */
-  route(message: Message, keys: readonly string[], from: readonly string[] = [message.exchange]): Set<string> {
+  route(
+    message: Message,
+    keys: readonly string[],
+    from: readonly string[] = [message.exchange],
+    orphaned?: string[],
+  ): Set<string> {
     const [address, queues] = [new Address(message, keys), new Set<string>()]
     const reached = new Set(from)
     let delayedBy: string[] | undefined
@@ -173,6 +200,7 @@ export class Exchanges {
       }
       const { found, steps } = exchange.search(address)
       this.#steps += steps
+      if (orphaned !== undefined && this.#orphans.matches(exchange, address, found)) orphaned.push(name)
       for (const destination of found) (destination.to === 'queue' ? queues : reached).add(destination.name)
       if (found.size === 0 && exchange.alternate !== null) reached.add(exchange.alternate)
     }

@@ -18,12 +18,15 @@ It installs a backup in DATA_DIR, which must be empty. One host of the cluster i
 folders, in any order. With LOG_URL, that log must be empty too. A restore brings back the lines that were erased and
 the keys that were removed since the backup. docs/operate/backup.md has the steps for Docker and for several hosts.
 
+Use --new-secret for a rehearsal, and for a backup from before a change of the secret. The cluster then gets the secret
+in CLUSTER_SECRET or CLUSTER_SECRET_FILE, or else the key in its folder of keys, or else a random one.
+
 Examples:
   ./compasso restore /mnt/backups/compasso
-  DATA_DIR=/tmp/try ./compasso restore /mnt/backups/compasso
+  DATA_DIR=/tmp/try ./compasso restore --new-secret /mnt/backups/compasso
 `
 
-type Options = { json?: true }
+type Options = { json?: true; newSecret?: true }
 
 /** A variable that a script has not set must not stand for the working directory. */
 function folderOf(typed: string): string {
@@ -45,9 +48,10 @@ export function addBackup(program: Command): void {
     .command('restore')
     .description('Install a backup in an empty data directory.')
     .argument('<directory>', 'the folder that backup has written')
+    .option('--new-secret', "use another secret than the backup's, and retire the backup's keys")
     .option('--json', 'print JSON')
     .addHelpText('after', RESTORE_HELP)
-    .action(async (typed: string, { json }: Options) =>
-      (await import('./restore.ts')).restore(folderOf(typed), json === true),
+    .action(async (typed: string, { json, newSecret }: Options) =>
+      (await import('./restore.ts')).restore(folderOf(typed), json === true, newSecret === true),
     )
 }

@@ -15,7 +15,7 @@ export function summaryOf({ folder, head: { cluster, time, position, erasing }, 
 }
 
 export const describeBackup = ({ head, files }: Backup): string =>
-  `${count(head.position, 'event')} in ${showBytes(sizeOf(files))}, as of ${showTime(head.time)}`
+  `${count(head.position, 'event')} in ${showBytes(sizeOf(files))}, as of ${showTime(head.time)}, from cluster ${head.cluster}`
 
 export const showTime = (time: string): string => `${time.slice(0, 19).replace('T', ' ')} UTC`
 

@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import type { TargetLog } from '../../../backup/checkpoint.ts'
-import { type Backup, HEAD_FILE, openBackup } from '../../../backup/format.ts'
+import { type Backup, openBackup } from '../../../backup/format.ts'
 import { restoreBackup } from '../../../backup/restore.ts'
 import { LogUnreachable } from '../../../new-log/begin.ts'
 import { commandName } from '../../../platform/base/installation.ts'
@@ -11,6 +11,7 @@ import { readCompose } from '../../../platform/config/compose.ts'
 import { type Config, loadConfig } from '../../../platform/config/config.ts'
 import { keyOfSecret } from '../../../platform/config/secret.ts'
 import { clusterKeyFile } from '../../../platform/keys/cluster-key.ts'
+import { isRetired } from '../../../platform/keys/retired.ts'
 import { listed } from '../../../platform/logger/phrases.ts'
 import { loadServices } from '../../../platform/process/plugins.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
@@ -22,21 +23,19 @@ import { EXIT, Failure, fileError } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { describeBackup, showTime, summaryOf, withProgress } from './report.ts'
 
-export async function restore(folder: string, json: boolean): Promise<void> {
+export async function restore(folder: string, json: boolean, isNewSecret: boolean): Promise<void> {
   const config = loadConfig()
   const { dataDir, keysDir } = config
   const mask = process.umask(maskOf(config.dataMode))
   try {
     const backup = await openBackup(folder)
-    if (config.secret !== null && keyOfSecret(config)!.toString('hex') !== backup.head.secret)
-      throw new StartError(
-        `the backup's cluster had another secret — give all hosts the "secret" in ${folder}/${HEAD_FILE}`,
-      )
+    const choice = { keysDir, given: keyOfSecret(config)?.toString('hex'), isNewSecret }
     const log = await targetLog(config)
-    const keys = await withProgress((stage) => restoreBackup(backup, { dataDir, keysDir, log, stage, asOwnerOfKeys }))
-    const names = keys.map(({ name }) => name)
-    if (json) printJson({ ...summaryOf(backup), dataDir, keys: names })
-    else for (const line of describe(config, backup, names)) print(escapeControls(line))
+    const keys = await withProgress((stage) => restoreBackup(backup, { dataDir, ...choice, log, stage, asOwnerOfKeys }))
+    const names = keys.filter((key) => !isRetired(key)).map(({ name }) => name)
+    const retired = [...new Set(keys.filter(isRetired).map(({ name }) => name))]
+    if (json) printJson({ ...summaryOf(backup), dataDir, keys: names, retired })
+    else for (const line of describe(config, backup, names, retired)) print(escapeControls(line))
   } catch (error) {
     const why = fileError(error as NodeJS.ErrnoException)
     if (why === null && !(error instanceof StartError || error instanceof LogUnreachable)) throw error
@@ -54,7 +53,12 @@ async function targetLog({ logAddress, servicesDir }: Config): Promise<TargetLog
   return { address: logAddress, writes }
 }
 
-function describe({ dataDir, keysDir, logAddress }: Config, backup: Backup, keys: readonly string[]): string[] {
+function describe(
+  { dataDir, keysDir, logAddress }: Config,
+  backup: Backup,
+  keys: readonly string[],
+  retired: readonly string[],
+): string[] {
   const { time, position, erasing } = backup.head
   const compose = readCompose()
   const others = [
@@ -74,6 +78,12 @@ function describe({ dataDir, keysDir, logAddress }: Config, backup: Backup, keys
       : [
           `- These keys work: ${keys.join(', ')}.`,
           `  Repeat later changes with ${commandName()} keys remove NAME and keys set NAME.`,
+        ]),
+    ...(retired.length === 0
+      ? []
+      : [
+          `- These keys are retired, and admit nobody: ${retired.join(', ')}.`,
+          `  Their schedules and AMQP bindings go on, unless you run ${commandName()} keys remove NAME.`,
         ]),
     '- Repeat later changes of passwords and of retention policies.',
   ]

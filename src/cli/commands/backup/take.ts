@@ -1,4 +1,7 @@
 /** The work of `compasso backup`: it finds the servers and their key, and says what it has copied. */
+
+import { join } from 'node:path'
+import { earlierIn } from '../../../backup/earlier.ts'
 import { requireOutsideData } from '../../../backup/folder.ts'
 import type { Answered } from '../../../backup/source.ts'
 import { NoSource, takeBackup } from '../../../backup/take.ts'
@@ -36,7 +39,10 @@ export async function take(folder: string, json: boolean): Promise<void> {
     if (erasing.length > 0)
       say(`the backup still has the lines of erasure ${listed(erasing)} — run it again when that is complete`)
     if (silentBrokers.length > 0) say(`the list of keys may lack the changes of ${silentBrokers.join(', ')}`)
-    if (json) return printJson({ ...summaryOf(backup), copied: fetched })
+    const earlier = (await earlierIn(folder)).map((name) => join(folder, name))
+    for (const path of earlier)
+      say(`${path} is kept, with any lines that were erased since, because it may have writes that the cluster lacks`)
+    if (json) return printJson({ ...summaryOf(backup), copied: fetched, earlier })
     print(escapeControls(`The backup in ${folder} is complete and checked.`))
     print(`It has ${describeBackup(backup)}. This run has copied ${showBytes(fetched)}.`)
   } catch (error) {

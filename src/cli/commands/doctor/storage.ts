@@ -1,4 +1,4 @@
-/** The check of `doctor` that concerns storage: full disks, and whatever keeps lines from being removed. */
+/** The check of `doctor` that concerns storage: full disks, old backups, and whatever holds up removals. */
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
@@ -11,6 +11,9 @@ import { type Finding, firstOf, MAKE_ROOM, warning, wrong } from './finding.ts'
 
 /** A compaction that is younger is simply being built. */
 const COMPACTION_OVERDUE_MS = 60_000
+const HOUR_MS = 3_600_000
+/** deploy/alerts.yml has the same time. */
+const BACKUP_OVERDUE_MS = 36 * HOUR_MS
 
 export async function checkStorage(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   // The other checks say why the servers cannot be asked.
@@ -34,7 +37,7 @@ function diskFindings({ rank, diskFull, diskExhausted, diskFullInMs }: StorageRe
 export function storageFindings(reports: readonly StorageReport[], now: number): Finding[] {
   const [furthest] = reports.toSorted((a, b) => b.position - a.position)
   if (furthest === undefined) return []
-  const { channels, cut, erasures, jump } = furthest
+  const { channels, cut, erasures, jump, backupAt = now } = furthest
   const command = commandName()
   const held = channels.flatMap(({ channel, heldBy }) => {
     if (heldBy === null) return []
@@ -48,6 +51,10 @@ export function storageFindings(reports: readonly StorageReport[], now: number):
       return warning('storage', `erasure ${one.erasure} is not complete: ${showProgress(one)}`, next)
     })
   const findings = [...reports.flatMap(diskFindings), ...firstOf(held, 'storage'), ...firstOf(open, 'storage')]
+  if (now - backupAt > BACKUP_OVERDUE_MS) {
+    const what = `the last backup is ${Math.floor((now - backupAt) / HOUR_MS)} hours old`
+    findings.push(warning('storage', what, `run ${command} backup, and check the job that should run it`))
+  }
   if (jump != null) {
     const next = `correct the servers' clocks; if they are right, run ${command} keep --confirm-time`
     findings.push(warning('storage', describeJump(jump), next))

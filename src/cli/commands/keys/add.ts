@@ -1,4 +1,5 @@
 /** `compasso keys add`: makes a key, and gives its owner a file or a bearer token. */
+
 import { existsSync, writeFileSync } from 'node:fs'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
@@ -8,6 +9,7 @@ import type { ClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { isSeenByGit } from '../../../platform/keys/git.ts'
 import { formatKeyFile, type KeyFile } from '../../../platform/keys/key-file.ts'
 import { makePair } from '../../../platform/keys/pair.ts'
+import { isRetired } from '../../../platform/keys/retired.ts'
 import { credentialsOfToken, makeKeyToken } from '../../../platform/keys/tokens.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
 import { quote } from '../../../protocol/errors.ts'
@@ -54,7 +56,8 @@ export function defineAdd(command: Command): void {
 async function add(name: string, options: Options): Promise<void> {
   const { http, out = http ? '-' : `${name}.key`, json } = options
   const rights = rightsOf(options)
-  const { config, clusterKey, keys, change } = await openList()
+  const { config, clusterKey, keys: listed, change } = await openList()
+  const keys = listed.filter((key) => !isRetired(key))
   if (keys.some((key) => key.name === name))
     throw new Failure(`${name} has a key already — to replace it, first run ${commandName()} keys remove ${name}`)
   if (keys.length >= KEY_LIMITS.keys)

@@ -1,13 +1,17 @@
 /** `compasso keys`: manages the keys of clients and workers. */
+
 import { type Command, InvalidArgumentError } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { type ClientKey, isKeyName, type RemovedKey } from '../../../platform/keys/client-keys.ts'
 import { fingerprint } from '../../../platform/keys/pair.ts'
+import { isRetired } from '../../../platform/keys/retired.ts'
 import { showRights } from '../../../platform/keys/show-rights.ts'
 import { Failure, misuse } from '../../failure.ts'
 import { print, printJson, say, tableOf } from '../../terminal/output.ts'
 import { defineAdd } from './add.ts'
 import { tellConsequences } from './consequences.ts'
+import { defineLost } from './lost.ts'
+import { defineRetire } from './retire.ts'
 import { PATTERNS_HELP, type RightsOptions, rightsOf, tellRights, withRights, withRightsOptions } from './rights.ts'
 import { describeKey, NEEDS_ACCESS, nextChange, openList } from './shared-list.ts'
 
@@ -59,6 +63,8 @@ export function addKeys(program: Command): void {
     .option('--json', 'print JSON')
     .addHelpText('after', '\nExamples:\n  ./compasso keys remove ana\n')
     .action(remove)
+  defineRetire(keys.command('retire'))
+  defineLost(keys.command('lost'))
 }
 
 async function set(name: string, options: SetOptions): Promise<void> {
@@ -89,14 +95,18 @@ async function list({ json }: Options): Promise<void> {
 
 function warnOfTwins(keys: readonly ClientKey[]): void {
   for (const name of new Set(keys.map((key) => key.name))) {
-    const twins = keys.filter((key) => key.name === name).map(({ publicKey }) => fingerprint(publicKey))
+    const twins = keys
+      .filter((key) => key.name === name && !isRetired(key))
+      .map(({ publicKey }) => fingerprint(publicKey))
     if (twins.length < 2) continue
     const has = `${name} has ${twins.length} keys (${twins.sort().join(', ')})`
     say(`${has}, which were added on different hosts; keys set and keys remove apply to all of them`)
   }
 }
 
-function rowOf({ name, publicKey, worker, serves, http, rights }: ClientKey): string[] {
+function rowOf(key: ClientKey): string[] {
+  const { name, publicKey, worker, serves, http, rights } = key
+  if (isRetired(key)) return [name, fingerprint(publicKey), `nobody (retired), ${showRights(rights)}`]
   const service = serves ?? worker
   const role = service !== null ? `workers of ${service}` : http ? 'an HTTP client' : 'a client'
   return [name, fingerprint(publicKey), worker !== null ? role : `${role}, ${showRights(rights)}`]

@@ -23,9 +23,11 @@ import {
 import { type ClusterKey, clusterKeyFile, readClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { KeyList } from '../../../platform/keys/list.ts'
 import { fingerprint } from '../../../platform/keys/pair.ts'
+import { isRetired } from '../../../platform/keys/retired.ts'
 import { showRights } from '../../../platform/keys/show-rights.ts'
 import type { AskError } from '../../../platform/net/ask.ts'
 import { isListening } from '../../../platform/net/listening.ts'
+import { ownerOf } from '../../../protocol/forwarding.ts'
 import { hostOf, isLocal } from '../../cluster/probe.ts'
 import { Failure } from '../../failure.ts'
 import { say } from '../../terminal/output.ts'
@@ -44,9 +46,11 @@ export type SharedList = {
   config: Config
   clusterKey: ClusterKey
   keys: ClientKey[]
+  /** All keys by `ownerOf`, with the removed ones. */
+  owners: ReadonlySet<string>
   /** The brokers of an older release that may have another folder. */
   olderBrokers: string[]
-  /** Keys may be added on several hosts at once, so a name can have more than one. @throws {Failure} if none */
+  /** A name has several if hosts add it at once, or if some are retired. Those come last. @throws {Failure} if none */
   keysOf(name: string): ClientKey[]
   /** The brokers that have answered each time. */
   reached(): string[]
@@ -85,11 +89,12 @@ export async function openList(): Promise<SharedList> {
     config,
     clusterKey,
     keys,
+    owners: new Set([...list.after(0)].map(({ entry }) => ownerOf(entry.publicKey))),
     reached,
     olderBrokers: [...failures].flatMap(([url, error]) => (isFromOlderBroker(error) && !isLocal(url) ? url : [])),
     keysOf(name) {
       const found = keys.filter((key) => key.name === name)
-      if (found.length > 0) return found
+      if (found.length > 0) return found.sort((a, b) => Number(isRetired(a)) - Number(isRetired(b)))
       const where = failures.size > 0 && isAlone() ? ' on this host, and no broker gives its list' : ''
       throw new Failure(`${name} has no key${where} — ${commandName()} keys list shows who has`)
     },
@@ -181,4 +186,5 @@ export const describeKey = ({ name, publicKey, worker, serves, http, rights }: C
   worker: serves ?? worker,
   http,
   rights,
+  ...(isRetired({ publicKey }) && { retired: true }),
 })

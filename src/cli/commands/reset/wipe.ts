@@ -5,17 +5,16 @@ import { join, relative } from 'node:path'
 import { SKIPPED } from '../../../core/records/lines.ts'
 import { readCompose } from '../../../platform/config/compose.ts'
 import { type Config, loadConfig } from '../../../platform/config/config.ts'
-import { type DirectoryLock, holderOf, lockDirectory } from '../../../platform/disk/lock.ts'
+import { type DirectoryLock, lockDirectory } from '../../../platform/disk/lock.ts'
 import { loadServices } from '../../../platform/process/plugins.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { createApplication, NO_HOST } from '../../../services/index.ts'
 import { planPath } from '../../../store/directory/format.ts'
 import { asOwnerOfKeys } from '../../cluster/keys.ts'
-import { probe } from '../../cluster/probe.ts'
-import { Failure } from '../../failure.ts'
 import { print } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
 import { type Folder, findData, findKeys, lockedPlaces } from './find.ts'
+import { requireStopped } from './stopped.ts'
 
 const compose = readCompose()
 const isRoot = (): boolean => process.getuid?.() === 0
@@ -24,7 +23,7 @@ const tell = (line: string): void => print(escapeControls(line))
 export async function wipe(isConfirmed: boolean): Promise<void> {
   const config = loadConfig()
   const where = compose?.dataDir ?? config.dataDir
-  await requireStopped(config, where)
+  await requireStopped(config, 'nothing was deleted')
   const logs = await logsOf(config)
   const data = await findData(config.dataDir, logs)
   // A folder of keys elsewhere may serve other clusters too.
@@ -37,21 +36,10 @@ export async function wipe(isConfirmed: boolean): Promise<void> {
   if (data.length === 0 && keys === null) return
   if (!isConfirmed) await confirm('Delete all this for good?', 'nothing was deleted')
   // The cluster may have been started while the question was open.
-  await requireStopped(config, where)
+  await requireStopped(config, 'nothing was deleted')
   await removeData(config.dataDir, logs)
   if (keys !== null) await asOwnerOfKeys(() => removeFiles(keys).then(() => removeIfEmpty(keys)))
   tell('The data was deleted. The next start makes a new cluster.')
-}
-
-async function requireStopped({ dataDir, brokerUrls, proxyOutUrls }: Config, where: string): Promise<void> {
-  const advice = 'stop the cluster first: Ctrl-C, systemctl stop, docker stop or docker compose down'
-  for (const place of await lockedPlaces(dataDir)) {
-    const holder = await holderOf(place)
-    if (holder !== null) throw new Failure(`${where} is in use (${holder}), so nothing was deleted — ${advice}`)
-  }
-  // These containers lock nothing, but they would keep the old key.
-  if (compose !== null && (await Promise.all([...brokerUrls, ...proxyOutUrls].map(probe))).includes('there'))
-    throw new Failure(`a broker or proxy is running, so nothing was deleted — ${advice}`)
 }
 
 /** A broken plug-in must not prevent a reset. */

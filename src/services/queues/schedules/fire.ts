@@ -18,7 +18,7 @@ import { QUEUES_LOG } from '../logs.ts'
 import { holderOfName } from '../names.ts'
 import { hasRoomAhead } from '../shares.ts'
 import type { QueueEvent, QueueState } from '../types.ts'
-import { standingOf } from './owners.ts'
+import { mayFire, standingOf } from './owners.ts'
 import { JUMP_MS, placeAt, placeToReturnTo } from './rewind.ts'
 import { awaitedQueue, dedupeOf, queuesOf } from './runs.ts'
 import {
@@ -85,7 +85,7 @@ const awaitsJobs = (state: QueueState, schedule: Schedule): boolean =>
 export function isHeld(state: QueueState, schedule: Schedule): boolean {
   if (schedule.next === UNPLACED) return false
   const all = state.queues
-  return standingOf(all.schedules, schedule) !== 'allowed' || awaitsJobs(state, schedule)
+  return !mayFire(standingOf(all.schedules, schedule)) || awaitsJobs(state, schedule)
 }
 
 /** Q52: another job may take the name between a `fire` and its follow-up, which then has no effect. */

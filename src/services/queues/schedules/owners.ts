@@ -15,7 +15,7 @@ export const authorSchema = z.object({
   by: owner.nullish(),
   /** Set if that key may not manage the channel. */
   sender: z.literal(true).optional(),
-  /** The schedule's owner, if that has lost its right. */
+  /** The schedule's owner, if that has lost its right, or is a retired key with the name of the request's key. */
   lapsed: owner.optional(),
 })
 
@@ -24,16 +24,20 @@ export type Author = z.output<typeof authorSchema>
 export const standingOf = (all: Schedules, { owner, channel }: Schedule): Standing =>
   owner == null ? 'allowed' : all.standingOf(owner, channel)
 
+export const mayFire = (standing: Standing): standing is 'allowed' | 'retired' =>
+  standing === 'allowed' || standing === 'retired'
+
 export function authorOf(state: QueueState, caller: Caller | undefined, channel: string, old?: Schedule): Author {
   if (state.level < LEVELS.workflows) return {}
   const standing = old && standingOf(state.queues.schedules, old)
+  const isHeir = standing === 'retired' && caller?.key === old!.owner!.name
   return {
     by:
       caller === undefined || isOutsider(caller.rights)
         ? null
         : { name: caller.key, ...(caller.publicKey && { key: caller.publicKey }) },
     ...(caller?.rights != null && !allows(caller.rights, 'manage', channel) && { sender: true }),
-    ...((standing === 'denied' || standing === 'removed') && { lapsed: old!.owner! }),
+    ...((standing === 'denied' || standing === 'removed' || isHeir) && { lapsed: old!.owner! }),
   }
 }
 

@@ -5,7 +5,7 @@ import { firstOfKey } from '../key-order.ts'
 import { holderOfName } from '../names.ts'
 import { DEAD, type Job, type Queue, type QueueState } from '../types.ts'
 import { whyAmbiguous } from './dialects.ts'
-import { standingOf } from './owners.ts'
+import { mayFire, standingOf } from './owners.ts'
 import { isAhead, JUMP_MS } from './rewind.ts'
 import { awaitedQueue, backlogIn, dedupeOf, queuesOf } from './runs.ts'
 import { type Schedule, UNPLACED } from './state.ts'
@@ -34,7 +34,7 @@ const NOTABLE_BACKLOG = 3
 const LAPSES = {
   denied: 'has lost the right --send for the channel',
   removed: 'has been removed',
-  unknown: "is not in a server's list of keys",
+  unknown: "is not in a server's list of keys; see compasso keys lost",
 }
 
 /** @internal */
@@ -42,7 +42,7 @@ export function problemOf(state: QueueState, schedule: Schedule, now: number): P
   const { paused, owner, timing, next, last, setAt } = schedule
   if (paused) return undefined
   const standing = standingOf(state.queues.schedules, schedule)
-  if (standing !== 'allowed')
+  if (!mayFire(standing))
     return { reason: 'no_right', description: `it is stopped, because its key ${owner!.name} ${LAPSES[standing]}` }
   const unreadable = whyUnreadable(timing)
   if (unreadable !== null)

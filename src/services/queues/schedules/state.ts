@@ -24,8 +24,8 @@ export type Plan = {
 /** A client's key. `key` is the public key in hex, which an older broker does not tell. */
 export type Owner = { name: string; key?: string | undefined }
 
-/** What a server's list of keys says of an owner's right to send to a channel. */
-export type Standing = 'allowed' | 'denied' | 'removed' | 'unknown'
+/** What a server's list of keys says of an owner's right to send to a channel. A `retired` key still has it. */
+export type Standing = 'allowed' | 'retired' | 'denied' | 'removed' | 'unknown'
 
 /** A job of a schedule. */
 export type Run = { n: number; isUrgent: boolean }

@@ -1,0 +1,38 @@
+/**
+ * E3: keeps a backup of which nobody can tell whether the cluster continues it. It becomes a folder inside the new one.
+ */
+import { copyFile, link, mkdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { StartError } from '../platform/base/start-error.ts'
+import { syncPath } from '../platform/disk/atomic.ts'
+import { contentOf } from './folder.ts'
+import { type Backup, FILES, pathIn, writeHead } from './format.ts'
+
+const MAX_EARLIER = 7
+
+/** The names of such folders. */
+export const earlierIn = async (folder: string): Promise<string[]> =>
+  (await contentOf(folder)).filter((name) => /^earlier-\d+-[0-9a-f]{16}$/.test(name))
+
+/** @throws {StartError} if the folder has too many already */
+export async function keepAsEarlier({ folder, head, files }: Backup): Promise<void> {
+  const own = `earlier-${head.position}-${head.digest}`
+  if ((await earlierIn(folder)).filter((name) => name !== own).length >= MAX_EARLIER)
+    throw new StartError(
+      `${folder} has ${MAX_EARLIER} earlier backups that could not be compared with the cluster — keep its folders earlier-* elsewhere, or choose a new folder`,
+    )
+  const target = join(folder, own)
+  await mkdir(join(target, FILES), { recursive: true, mode: 0o700 })
+  const present = new Set(await contentOf(join(folder, FILES)))
+  for (const { name } of files.filter((file) => present.has(file.name))) {
+    const from = pathIn(folder, name)
+    const to = pathIn(target, name)
+    // An interrupted run may have left it.
+    await rm(to, { force: true })
+    await link(from, to).catch(() => copyFile(from, to))
+    await syncPath(to)
+  }
+  await syncPath(join(target, FILES))
+  writeHead(target, head)
+  await syncPath(folder)
+}
