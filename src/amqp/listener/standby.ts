@@ -5,9 +5,10 @@
  */
 
 import { createHmac } from 'node:crypto'
-import { connect, type Socket } from 'node:net'
+import { connect, Socket } from 'node:net'
 import { onAbort } from '../../platform/base/waiting.ts'
 import { isSameSecret } from '../../platform/keys/tokens.ts'
+import { isFormerAddress } from '../../platform/net/former-addresses.ts'
 import { sharedLookup } from '../../platform/net/names.ts'
 import { meet, ownCluster } from '../../platform/net/own-cluster.ts'
 import { isFounded } from '../../protocol/belonging.ts'
@@ -34,6 +35,7 @@ export const httpPrefixOf = (secret: Buffer): Buffer => Buffer.from(`standby ${s
 const proofOf = (secret: Buffer, term: number): string => `${signed(secret, `term ${term}`)}\n`
 
 function connectTo(address: string): Socket {
+  if (isFormerAddress(address)) return new Socket().destroy()
   const colon = address.lastIndexOf(':')
   const port = Number(address.slice(colon + 1))
   // Any client with all rights can have stored the address. No connection to port 0 succeeds.

@@ -4,10 +4,11 @@ import { dirname } from 'node:path'
 import type { Config } from '../../platform/config/config.ts'
 import { showPeer } from '../../platform/config/peers.ts'
 import { awaitsFounding, clustersIn } from '../../platform/disk/marks.ts'
-import { notedPeers } from '../../platform/process/peers-note.ts'
 import { clusterKeyFile } from '../../platform/keys/cluster-key.ts'
 import { type Belonging, undecidedAt } from '../../platform/net/own-cluster.ts'
 import { dial } from '../../platform/net/zmtp/zmtp.ts'
+import { avoidFormerPeers, formerPeers, listLeft } from '../../platform/process/former-peers.ts'
+import { notedPeers } from '../../platform/process/peers-note.ts'
 import { isFounded, majorityOf } from '../../protocol/belonging.ts'
 import type { Cluster } from '../../protocol/replica.ts'
 import { Failure } from '../failure.ts'
@@ -18,6 +19,8 @@ const LIMIT_MS = 1500
 
 /** @throws {Failure} if the brokers are of several clusters, and nothing says which one is meant */
 export async function chooseCluster(config: Config, mayBeUnclear: boolean): Promise<Belonging> {
+  if (isOwnNode(config)) avoidFormerPeers(config)
+  else if (!mayBeUnclear) requireNoFormerPeer(config)
   const names = ofOwnFolder(config) === undefined && config.brokerUrls.length > 1 ? await askBrokers(config, true) : []
   const founded = [...new Set(names.filter(isFounded))]
   // The folder of an empty node must not give its keys to the only stranger that answers.
@@ -49,6 +52,16 @@ export async function chooseCluster(config: Config, mayBeUnclear: boolean): Prom
 
 const isOwnNode = ({ dataDir, peers }: Config): boolean =>
   peers.length > 1 && notedPeers(dataDir) === peers.map(showPeer).join()
+
+/** The folder may be a copy, and that peer a host of the original, which has the same identity (J9). */
+function requireNoFormerPeer(config: Config): void {
+  const { dataDir, peers } = config
+  if (peers.length < 2 || !clustersIn(dataDir).some(isFounded)) return
+  const former = [...formerPeers(dataDir), ...listLeft(config)]
+  const found = peers.map(showPeer).find((entry) => former.includes(entry))
+  if (found !== undefined)
+    throw new Failure(`${dataDir} may be a copy of the cluster that runs on ${found} — correct PEERS or DATA_DIR`)
+}
 
 /** DATA_DIR has a default. So it counts only if its node has these peers, or if the command uses its keys. */
 function ofOwnFolder(config: Config): Cluster | undefined {

@@ -5,9 +5,10 @@
  * message. Here, everything runs on the event loop.
  */
 import { once } from 'node:events'
-import { connect, createServer, type Socket } from 'node:net'
+import { connect, createServer, Socket } from 'node:net'
 import { everySecond } from '../../base/every-second.ts'
 import type { Credentials } from '../../keys/pair.ts'
+import { isFormerAddress } from '../former-addresses.ts'
 import type { Gate } from '../gates.ts'
 import { isStray, PORT_NAMES, type Port } from '../ports.ts'
 import { closeWhenMoved, readUrl, routeTo } from './address.ts'
@@ -247,7 +248,8 @@ export function dial(
     },
   }
   const open = (): void => {
-    const socket = openSocket(url, (bytes) => made.copy(bytes))
+    const isAvoided = port === 'peers' && isFormerAddress(url)
+    const socket = isAvoided ? new Socket().destroy() : openSocket(url, (bytes) => made.copy(bytes))
     // A client needs no particular broker, and the name of a load balancer may change its addresses all the time.
     if (port === 'peers' || port === 'servers') closeWhenMoved(socket, url)
     const made = new Peer(socket, options, events)

@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { loadConfig } from '../../../src/platform/config/config.ts'
+import { avoidAddresses, isFormerAddress } from '../../../src/platform/net/former-addresses.ts'
+import { areApart, avoidFormerPeers } from '../../../src/platform/process/former-peers.ts'
+
+test('no step of a rolling change sets two lists apart', () => {
+  const isApart = (pair: string): boolean => areApart([...pair.split(' ')[0]!], [...pair.split(' ')[1]!])
+  for (const pair of ['a abc', 'abc abcdefg', 'abc ab', 'abc xbc', 'ab ax', 'abcde abcxy'])
+    assert.ok(!isApart(pair), pair)
+  for (const pair of ['abc xyz', 'abc xyc', 'abc x', 'abc xc', 'ab xy', 'abcd abxy']) assert.ok(isApart(pair), pair)
+})
+
+test('a former host is avoided whole, unless a peer shares it', (t) => {
+  const DATA_DIR = mkdtempSync(join(tmpdir(), 'compasso-former-'))
+  t.after(() => {
+    avoidAddresses(() => [])
+    rmSync(DATA_DIR, { recursive: true })
+  })
+  const config = loadConfig({ DATA_DIR, PEERS: 'x,y,old2' })
+  avoidFormerPeers(config)
+  writeFileSync(join(DATA_DIR, '.former-peers'), 'old,x:100\n')
+  for (const address of ['tcp://OLD:1', `x:${config.peerPort + 100}`]) assert.ok(isFormerAddress(address), address)
+  for (const address of ['old2:1', `x:${config.peerPort}`, 'new:1']) assert.ok(!isFormerAddress(address), address)
+})
