@@ -20,6 +20,22 @@ x-locks: &locks locks:/locks
 x-lab: &lab lab:/lab
 x-lab-orders: &lab-orders lab:/lab:ro
 
+# Without ACCESS, each container chooses it from these two. It then gives up root, and cannot reach them any more.
+x-host-data: &host-data
+  type: bind
+  source: ${DATA_DIR:-./data}
+  target: /root/host/data
+  read_only: true
+  bind:
+    create_host_path: true
+x-host-users: &host-users
+  type: bind
+  source: ${AMQP_DEFINITIONS:-/dev/null}
+  target: /root/host/definitions.json
+  read_only: true
+  bind:
+    create_host_path: false
+
 x-process: &process
   # Built once, by the service ref; all services use it.
   image: ${IMAGE:-compasso}
@@ -30,7 +46,7 @@ x-process: &process
   init: true
   read_only: true
   tmpfs: /tmp
-  volumes: [*keys]
+  volumes: [*host-data, *host-users, *keys]
   cap_drop: [ALL]
   # SETUID and SETGID: to become the owner of /data. KILL: so that init, which stays root, can still signal the process.
   cap_add: [SETUID, SETGID, KILL]
@@ -60,7 +76,11 @@ x-process: &process
 x-environment: &environment
   BIND_HOST: 0.0.0.0
   # Clients need no key, because their ports are published on 127.0.0.1 only.
-  ACCESS: ${ACCESS:-open}
+  # The default is open, or with defined users passwords (docs/operate/security.md).
+  ACCESS: ${ACCESS:-}
+  COMPOSE_HOST_DIR: /root/host
+  COMPOSE_HAS_USER: ${RABBITMQ_DEFAULT_USER:+1}${RABBITMQ_DEFAULT_PASS:+1}
+  COMPOSE_HAS_DEFINITIONS: ${AMQP_DEFINITIONS:+1}
   KEYS_DIR: /keys
   # The Lab lets whoever reaches the console break servers. Before you publish more widely: docs/operate/security.md.
   LAB: ${LAB:-1}
@@ -172,7 +192,7 @@ services:
     environment: &locking
       <<: *environment
       TMPDIR: /locks
-    volumes: [*keys, *locks, *data, *checkout, *plugins, *log-ca, *log-cert, *log-key]
+    volumes: [*host-data, *host-users, *keys, *locks, *data, *checkout, *plugins, *log-ca, *log-cert, *log-key]
     # CHOWN: to give away a data folder that Docker has created.
     cap_add: [SETUID, SETGID, KILL, CHOWN]
 
@@ -208,7 +228,8 @@ services:
     <<: *process
     command: [server]
     environment: *locking
-    volumes: [*keys, *locks, *data, *checkout, *plugins, *lab-orders, *log-ca, *log-cert, *log-key]
+    volumes:
+      [*host-data, *host-users, *keys, *locks, *data, *checkout, *plugins, *lab-orders, *log-ca, *log-cert, *log-key]
     depends_on: [ref]
     deploy:
       replicas: ${REPLICAS:-3}
@@ -216,7 +237,7 @@ services:
   console:
     <<: *process
     command: [console]
-    volumes: [*keys, *plugins, *lab, *definitions, 'graphs:/graphs']
+    volumes: [*host-data, *host-users, *keys, *plugins, *lab, *definitions, 'graphs:/graphs']
     environment:
       <<: *environment
       # The console stores only the history of the queues, and has no access to the servers' data.
@@ -252,7 +273,7 @@ services:
     <<: *process
     profiles: [amqp]
     command: [listener]
-    volumes: [*keys, *plugins, *listener-cert, *listener-key, *definitions]
+    volumes: [*host-data, *host-users, *keys, *plugins, *listener-cert, *listener-key, *definitions]
     environment: &listening
       <<: *environment
       AMQP_PORT: 5672
@@ -286,7 +307,7 @@ services:
     <<: *process
     profiles: [rabbitmq]
     command: [amqp]
-    volumes: [*keys, *plugins]
+    volumes: [*host-data, *host-users, *keys, *plugins]
     environment:
       <<: *environment
       AMQP_URL: amqp://guest:guest@rabbitmq:5672

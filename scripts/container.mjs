@@ -10,6 +10,7 @@ import { resolvePtr } from 'node:dns/promises'
 import { chownSync, existsSync, readdirSync, statSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { resolve } from 'node:path'
+import { chooseComposeAccess } from './container/compose.mjs'
 import { dataFolder, isOnMount } from './container/data-folder.mjs'
 import {
   DATA,
@@ -95,6 +96,8 @@ async function replaceRabbit() {
 }
 
 async function prepareProcess() {
+  if (process.env.COMPOSE_HOST_DIR && !process.env.ACCESS)
+    await chooseComposeAccess().catch((error) => fail(error.message, 2))
   // The keys belong to root, because the containers that share them run as different users.
   const { KEYS_DIR } = process.env
   // These two write the data as its owner, and the keys as root.

@@ -54,9 +54,9 @@ export async function openLoneNode() {
   if (env.BIND_HOST === '0.0.0.0') env.ADVERTISE_HOST ||= '127.0.0.1'
   if (env.ACCESS) return
   const { loadConfig } = await import('../../dist/src/platform/config/config.js')
-  const { loneAccess } = await import('../../dist/src/node/lone-access.js')
+  const { defaultAccess, definesUsers } = await import('../../dist/src/node/default-access.js')
   const config = loadConfig()
-  env.ACCESS = config.access ?? loneAccess(config)
+  Object.assign(env, config.access === null ? defaultAccess(config, definesUsers(config)) : { ACCESS: config.access })
   if (env.ACCESS === 'keys') return
   const what = env.ACCESS === 'open' ? '' : ' native queues, but not those of AMQP users'
   process.stderr.write(

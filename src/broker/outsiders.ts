@@ -1,4 +1,5 @@
 /** With ACCESS=passwords, the port for clients admits everybody, and tells the servers who is an outsider. */
+import { createHash } from 'node:crypto'
 import { clusterGate, type Gate } from '../platform/net/gates.ts'
 import type { Peer } from '../platform/net/zmtp/zmtp.ts'
 import { isLoopback } from '../platform/process/open-ports.ts'
@@ -14,6 +15,8 @@ export type Outsiders = {
    * Gives an outsider's connection the key with which the gateway speaks for outsiders. Call it before each request.
    */
   mark(peer: Peer): void
+  /** A client may choose its identity as on an open port, but an outsider cannot take that of a local one. */
+  identityOf(peer: Peer): Buffer
 }
 
 export function admitOutsiders(context: RoleContext): Outsiders {
@@ -25,6 +28,8 @@ export function admitOutsiders(context: RoleContext): Outsiders {
   return {
     gate: { ...clusterGate(context, 'clients'), hasGuests: true, check },
     callers: { ...NO_CALLERS, of: (key) => (key === null || key.equals(ownKey) ? null : outsider) },
+    identityOf: ({ address, identity }) =>
+      isLoopback(address ?? '') ? identity : createHash('sha256').update(identity).digest(),
     mark(peer) {
       if (peer.publicKey === null && !isLoopback(peer.address ?? '')) peer.publicKey = outsiderKey
     },

@@ -22,7 +22,7 @@ export type CertificateState = { until: number } | { problem: string }
 export const UNPROTECTED = {
   found:
     'the passwords of AMQP users protect only the AMQP ports: whoever reaches the broker or the console can read and delete their queues',
-  next: 'set ACCESS=passwords',
+  next: 'set ACCESS=passwords, and review the accounts that doctor names',
 }
 export const LACKS_TLS = {
   found: 'there is no AMQP listener, because with ACCESS=keys it needs TLS',

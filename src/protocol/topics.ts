@@ -5,6 +5,9 @@
 /** The maximum length of a topic, bytes. Names have 64 characters, so at most 192 bytes. */
 export const TOPIC_BYTES = 256
 
+/** A server adds this frame to a publication that outsiders must not get. A proxy that cannot tell them drops it. */
+export const ONLY_LOCAL = Buffer.from('local')
+
 export const REPLICA_PREFIX = 'replica'
 
 /** The topic for everything that a server publishes to the other servers. */

@@ -15,7 +15,7 @@ import { mergeClient, mergeTrusted, tick } from '../protocol/lamport.ts'
 import { firstClock, lastClock, withLastClock } from '../protocol/msgpack/carried.ts'
 import { encode } from '../protocol/msgpack/codec.ts'
 import { INBOX_PREFIX } from '../protocol/route.ts'
-import { REPLICA_PREFIX, ROLL_CALL_PREFIX, TOPIC_BYTES } from '../protocol/topics.ts'
+import { ONLY_LOCAL, REPLICA_PREFIX, ROLL_CALL_PREFIX, TOPIC_BYTES } from '../protocol/topics.ts'
 import { WELCOME_TOPIC, WHICH_CLUSTER_PREFIX } from '../protocol/welcome.ts'
 import { Inboxes } from './inboxes.ts'
 import { Naming } from './naming.ts'
@@ -33,6 +33,8 @@ const NOTHING = { publications: 0, bytes: 0, subscriptions: 0, malformed: 0 }
 export type ForwardOptions = {
   logger: Logger
   toSubscribers(frames: Uint8Array[]): void
+  /** To the subscribers on loopback. Missing if the proxy cannot tell them from others. */
+  toLocal?: ((frames: Uint8Array[]) => void) | undefined
   toPublishers(frames: Uint8Array[]): void
 }
 
@@ -70,9 +72,10 @@ export class Forward {
     return this.#topics.count
   }
 
-  /** Handles a message from a publisher: `[topic, body]`. */
+  /** Handles a message from a publisher: `[topic, body]`, perhaps followed by ONLY_LOCAL. */
   publication(frames: Buffer[]): void {
-    if (frames.length !== 2) {
+    const toLocal = frames.length === 3 && frames[2]!.equals(ONLY_LOCAL) ? this.#options.toLocal : undefined
+    if (frames.length !== 2 && toLocal === undefined) {
       this.#counts.malformed++
       this.#complain('dropped a publication: a topic and a body were expected', { frames: frames.length })
       return
@@ -100,7 +103,8 @@ export class Forward {
       frames[1] = withLastClock(body, 'sent', this.#clock)
       this.#messages?.sent('proxy>client', frames[1], this.#clock)
     }
-    this.#options.toSubscribers(frames)
+    if (toLocal === undefined) this.#options.toSubscribers(frames)
+    else toLocal(frames.slice(0, 2))
   }
 
   /** Merges the clock of a foreign publisher. Its message is forwarded unchanged. */

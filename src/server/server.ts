@@ -160,9 +160,9 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   const advertised = (endpoint: string): string => `tcp://${config.advertiseHost}:${endpoint.split(':').at(-1)}`
   // Under Compose, a name stands for all containers of a service, which come and go.
   const isComposed = readCompose() !== null
-  const isWithheld = (topic: string): boolean =>
+  const isOnlyLocal = (topic: string): boolean =>
     config.access === 'passwords' && isKeptFromOutsiders(engine?.state() ?? null, topic)
-  const publisher = createPublisher(context, isComposed ? [] : config.proxyInUrls, config, isWithheld)
+  const publisher = createPublisher(context, isComposed ? [] : config.proxyInUrls, config, isOnlyLocal)
   if (isComposed) onStop(followInstances(config.proxyInUrls, publisher.use))
   let tools: Tools = mending.tools
   measure(() => serverReadings(tools, app.logs))

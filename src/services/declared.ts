@@ -36,12 +36,27 @@ export function noteDeclared(state: Pick<QueueState, 'channels'> & StorageState,
   policies.declared.add(channel)
 }
 
+/**
+ * Call this when an event has set a queue or a schedule. What an outsider has set up would go on reading or feeding
+ * the channel. Any other channel becomes declared when the listener sets its queue without asking for a policy.
+ */
+export function noteSetUp(state: QueueState, channel: unknown, { outsider, dead_to, term, keep_ms }: Data): void {
+  if (state.level < LEVELS.declaredChannels || typeof channel !== 'string') return
+  const { policies } = state.storage
+  if (outsider === true) {
+    policies.ofOutsiders ??= new Set()
+    policies.ofOutsiders.add(channel)
+    if (typeof dead_to === 'string' && dead_to !== '') policies.ofOutsiders.add(dead_to)
+  } else if (term != null && keep_ms == null && !policies.ofOutsiders?.has(channel)) noteDeclared(state, channel)
+}
+
 export function forgetDeclared({ storage: { policies } }: StorageState, channel: string): void {
-  if (policies.declared?.delete(channel) && policies.declared.size === 0) delete policies.declared
+  for (const marks of ['declared', 'ofOutsiders'] as const)
+    if (policies[marks]?.delete(channel) && policies[marks].size === 0) delete policies[marks]
 }
 
 /** A12: whether an outsider's event names something that was declared while the event was on its way. */
-export const isTooLate = ({ outsider, queue, channel }: Data, state: QueueState): boolean =>
+export const isTooLate = ({ outsider, queue, channel, dead_to }: Data, state: QueueState): boolean =>
   outsider === true &&
   state.level >= LEVELS.declaredChannels &&
-  [queue, channel].some((name) => typeof name === 'string' && isDeclared(state, name))
+  [queue, channel, dead_to].some((name) => typeof name === 'string' && isDeclared(state, name))

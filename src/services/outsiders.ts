@@ -27,8 +27,8 @@ const OPEN_SERVICES: ReadonlySet<string> = new Set([
   'publications',
 ])
 
-/** Other events of a queue need a lease, or a channel that exists. Neither can come to be of a declared queue. */
-const FENCED: readonly unknown[] = ['set', 'delete', 'take', 'purge', 'retry', 'drop']
+/** Any other event on its way only adds or ends a native job, as it could have done just before the declaration. */
+const FENCED: readonly unknown[] = ['set', 'delete', 'take', 'purge', 'retry', 'drop', 'schedule', 'unschedule']
 
 /** A state below that level cannot tell what is declared, so everything counts. */
 export const isHidden = (state: QueueState | null, name: string): boolean =>

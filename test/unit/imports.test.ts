@@ -25,7 +25,7 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   client: SHARED,
   rpc: [...SHARED, 'client'],
   gateway: [...SHARED, 'client', 'rpc'],
-  console: [...SHARED, ...STORAGE, 'client', 'rpc', 'services', 'gateway', 'amqp'],
+  console: [...SHARED, ...STORAGE, 'client', 'rpc', 'services', 'gateway'],
   amqp: [...SHARED, 'client', 'rpc', 'services'],
   listener: ['platform', 'amqp'],
   cluster: [...SHARED, 'core'],
@@ -98,6 +98,8 @@ test('no file imports from a higher or a sibling layer', () => {
       const target = unitOf(join(dirname(file), name))
       // Types cost nothing at run time, so the library may use those of the services.
       if (unit === 'client' && target === 'services') return typesOf(file).includes(name)
+      // The listener's users log in to the console, and both must read their permissions alike.
+      if (isBelow(file, 'src/console/users') && target === 'amqp') return true
       // These run whole processes, whose timers and sockets `sim/virtual` replaces.
       if (isBelow(file, 'sim/amqp') || isBelow(file, 'sim/virtual') || isBelow(file, 'sim/year')) return true
       return target === unit || MAY[unit]!.includes(target)

@@ -8,7 +8,7 @@ import { findClusterKey } from '../cluster/keys.ts'
 import { request, setDefaultUser, withClient } from '../cluster/session.ts'
 import { savedTokens } from '../cluster/tokens.ts'
 import { misuse } from '../failure.ts'
-import { JSON_OPTION, print, printJson } from '../terminal/output.ts'
+import { JSON_OPTION, print, printJson, say } from '../terminal/output.ts'
 import { askPasswords } from '../terminal/password.ts'
 
 const OPERATOR_TOKEN_MS = 60_000
@@ -93,7 +93,19 @@ async function setPassword(
   if (!remove && answers[0] === password) throw misuse('the new password must differ from the current one')
   const token = tokens?.make(user, OPERATOR, Date.now() + OPERATOR_TOKEN_MS)
   const change = { user, password, new_password: answers[0], release: remove, token }
-  await withClient((client) => client.call('login', change), { anonymous: operator === true })
+  const { outsider } = await withClient((client) => client.call('login', change), { anonymous: operator === true })
+  if (outsider && !needsCurrent) await admit(user, answers[0]!)
   if (json === true) printJson({ user, protected: !remove })
   else print(`${escapeControls(user)} has ${remove ? 'no' : 'a new'} password`)
+}
+
+/** A14 of server/accounts: whoever can read the cluster's key is no outsider. */
+async function admit(user: string, password: string): Promise<void> {
+  try {
+    const token = createTokens(await findClusterKey(loadConfig())).make(user, OPERATOR, Date.now() + OPERATOR_TOKEN_MS)
+    if (!(await withClient((client) => client.call<string>('login', { user, password, token }))).outsider) return
+  } catch {
+    // The password is set in any case.
+  }
+  say("unless ACCESS is open, the console and AMQP admit this name only after --operator on the cluster's host")
 }

@@ -7,6 +7,12 @@ import type { Config } from './config.ts'
 /** The files of a server's directory that may name its cluster, for both engines and layouts. */
 const NAMING_FILES = ['server.json', 'log.json', 'cluster.json'].flatMap((name) => [join('private', name), name])
 
+/** Only a container's entry point sets this variable (node/default-access.ts). */
+export const LEFT_OPEN = 'COMPASSO_LEFT_OPEN'
+
+/** Whether a cluster with defined users is open only because an older release has founded it. */
+export const isLeftOpen = (): boolean => process.env[LEFT_OPEN] === '1'
+
 export const checksLogins = ({ access }: Pick<Config, 'access'>): boolean => access === 'keys' || access === 'passwords'
 
 /** It does not read the definitions, which may have no users. */

@@ -2,10 +2,13 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { MESSAGES_LOG, PASSWORDS_LOG } from '../../protocol/names.ts'
 import type { ReplicaMessage } from '../../protocol/replica.ts'
+import { INBOX_PREFIX } from '../../protocol/route.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
-import { REPLICA_PREFIX } from '../../protocol/topics.ts'
+import { REPLICA_PREFIX, SERVERS_TOPIC } from '../../protocol/topics.ts'
 import type { ChatState } from '../../services/chat/state.ts'
+import { isClosed } from '../../services/closed.ts'
 import { isHidden } from '../../services/outsiders.ts'
+import { PUBLICATIONS } from '../../services/publication.ts'
 import type { QueueState } from '../../services/queues/types.ts'
 import type { VisibleFiles } from '../visible-files.ts'
 
@@ -38,6 +41,10 @@ const PRIVATE_LOGS: readonly string[] = [MESSAGES_LOG, PASSWORDS_LOG, CUTS_LOG]
 export const isPublic = (message: ReplicaMessage): boolean =>
   message.type !== 'events' || message.logs.every(([log]) => !PRIVATE_LOGS.includes(log))
 
-/** A13. The proxy cannot tell who has subscribed, and the servers' messages to each other have every event. */
-export const isKeptFromOutsiders = (state: QueueState | null, topic: string): boolean =>
-  topic.startsWith(REPLICA_PREFIX) || isHidden(state, topic)
+/** A13. The servers' messages to each other have every event, and only those to an inbox are sealed. */
+export function isKeptFromOutsiders(state: QueueState | null, topic: string): boolean {
+  if (topic === SERVERS_TOPIC || topic.startsWith(INBOX_PREFIX)) return false
+  if (state === null || topic.startsWith(REPLICA_PREFIX) || isHidden(state, topic)) return true
+  // An erasure in the step of the message has taken the channel's mark away.
+  return state.storage.open.length > 0 && isClosed(state.storage, PUBLICATIONS, { channel: topic })
+}

@@ -8,7 +8,7 @@ import { createSocket, readLoop, SocketWriter } from '../../platform/net/libzmq/
 import { meet, ownCluster } from '../../platform/net/own-cluster.ts'
 import { areStrangers } from '../../protocol/belonging.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
-import { clusterOfTopic } from '../../protocol/topics.ts'
+import { clusterOfTopic, ONLY_LOCAL } from '../../protocol/topics.ts'
 import type { ServerContext } from '../context.ts'
 import { createSubscriptions } from './subscriptions.ts'
 
@@ -27,7 +27,7 @@ const REFUSED =
 export type ProxyLink = {
   /** Whether the proxy has a subscriber for a topic, and is no stranger. */
   wants(topic: string): boolean
-  send(topic: string, body: Uint8Array): void
+  send(topic: string, body: Uint8Array, isOnlyLocal: boolean): void
   close(): void
 }
 
@@ -44,8 +44,9 @@ export function connectProxy({ complain, clusterKey }: ServerContext, url: strin
   /** Saves the comparison for each publication. A server never changes its cluster. */
   let isOwn = false
   const isStranger = (): boolean => !isOwn && naming.cluster !== '' && areStrangers(ownCluster(), naming.cluster)
-  const send = (topic: string, body: Uint8Array): void => {
-    if (!writer.send([topic, body])) complain('dropped a publication: the queue is full')
+  const send = (topic: string, body: Uint8Array, isOnlyLocal = false): void => {
+    if (!writer.send(isOnlyLocal ? [topic, body, ONLY_LOCAL] : [topic, body]))
+      complain('dropped a publication: the queue is full')
   }
   const compare = (): void => {
     const { topic, cluster } = naming

@@ -49,12 +49,12 @@ export type Publisher = {
 /** Publications that follow each other on a topic, and come from one message of a client. */
 type Run = { batch: object | undefined; maps: Data[] }
 
-/** @param isWithheld such a topic counts as having no subscriber */
+/** @param isOnlyLocal such a topic reaches only the subscribers on a proxy's loopback */
 export function createPublisher(
   context: ServerContext,
   proxyUrls: readonly string[],
   form: PublicationForm,
-  isWithheld: (topic: string) => boolean = () => false,
+  isOnlyLocal: (topic: string) => boolean = () => false,
 ): Publisher {
   const { clock, messages } = context
   const gathered = new Map<string, Run[]>()
@@ -74,11 +74,11 @@ export function createPublisher(
   }
   use(proxyUrls)
   const wanted = (topic: string): boolean => {
-    for (const link of links.values()) if (link.wants(topic)) return !isWithheld(topic)
+    for (const link of links.values()) if (link.wants(topic)) return true
     return false
   }
   const publish = (topic: string, body: Uint8Array): void => {
-    for (const link of links.values()) if (link.wants(topic)) link.send(topic, body)
+    for (const link of links.values()) if (link.wants(topic)) link.send(topic, body, isOnlyLocal(topic))
   }
   /** @param maps what the bodies contain; the trace needs only their ids */
   const publishAll = (topic: string, bodies: readonly Buffer[], maps: readonly Data[]): void => {

@@ -5,12 +5,21 @@ import { createStorage, type Storage } from '../../protocol/storage.ts'
 export function showStorage({ policies, lingering: _, backups, ...rest }: Storage): Uint8Array[] {
   const { fallback } = policies
   const declared = policies.declared && [...policies.declared].sort()
+  const ofOutsiders = policies.ofOutsiders && [...policies.ofOutsiders].sort()
   const isUnused = rest.cuts + rest.ruledAt + rest.open.length + policies.channels.size === 0
-  if (isUnused && (fallback ?? declared ?? backups) === undefined) return []
+  if (isUnused && (fallback ?? declared ?? ofOutsiders ?? backups) === undefined) return []
   const files = Object.entries(policies.files).sort(([a], [b]) => (a < b ? -1 : 1))
   const ended = policies.ended && { n: policies.ended.n, channels: [...policies.ended.channels] }
   const shown = {
-    rules: { channels: [...policies.channels], default: policies.default, files, fallback, ended, declared },
+    rules: {
+      channels: [...policies.channels],
+      default: policies.default,
+      files,
+      fallback,
+      ended,
+      declared,
+      ofOutsiders,
+    },
     ...rest,
     backups,
   }
@@ -23,5 +32,10 @@ export function readStorage(bytes: Uint8Array): Storage {
   const read = { channels: new Map(rules.channels), default: rules.default, files: Object.fromEntries(rules.files) }
   const ended = rules.ended && { n: rules.ended.n, channels: new Map(rules.ended.channels) }
   const declared = rules.declared && { declared: new Set(rules.declared) }
-  return { ...createStorage(), ...rest, policies: { ...read, fallback: rules.fallback, ended, ...declared } }
+  const ofOutsiders = rules.ofOutsiders && { ofOutsiders: new Set(rules.ofOutsiders) }
+  return {
+    ...createStorage(),
+    ...rest,
+    policies: { ...read, fallback: rules.fallback, ended, ...declared, ...ofOutsiders },
+  }
 }

@@ -7,6 +7,7 @@ const skip = isMissing('namespaces')
 for (const [part, title] of Object.entries({
   container: 'a password protects its queues on every port and route, after a restore and under keys too',
   older: "an older release's folder stays open, and the log and doctor name the setting that closes it",
+  compose: 'the processes of docker-compose.yml choose passwords alike, and share queues with loopback',
   nodes: 'on three nodes, defined users have AMQP without TLS, with keys and without',
 }))
   test(title, { skip }, (t) => runOnHosts(t, 'passwords-main.js', part))

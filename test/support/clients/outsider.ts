@@ -228,7 +228,10 @@ const PORTS: Readonly<Record<number, (port: number, target: Target) => Promise<v
 
 export async function checkEveryPort(target: Target): Promise<void> {
   const sockets = ['tcp', 'tcp6'].map((name) => readFileSync(`/proc/net/${name}`, 'utf8')).join()
-  const listening = [...sockets.matchAll(/:(\w{4}) 0+:0000 0A /g)].map(([, port]) => Number.parseInt(port!, 16))
+  // No outsider reaches the two sockets behind the proxy's port, which are on 127.0.0.1.
+  const listening = [...sockets.matchAll(/(?<! 0100007F):(\w{4}) 0+:0000 0A /g)].map(([, port]) =>
+    Number.parseInt(port!, 16),
+  )
   assert.deepEqual(new Set(listening), new Set(Object.keys(PORTS).map(Number)))
   for (const [port, check] of Object.entries(PORTS)) await check(Number(port), target)
 }

@@ -1,11 +1,11 @@
 /**
  * Nodes with defined users, and clients from beyond loopback.
- * Run it as root: unshare --net node dist/test/support/programs/passwords-main.js container|older|nodes
+ * Run it as root: unshare --net node dist/test/support/programs/passwords-main.js container|older|compose|nodes
  */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { networkInterfaces, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -13,6 +13,7 @@ import amqplib, { type ConfirmChannel } from 'amqplib'
 import { connect, type Data } from '../../../src/client/client.ts'
 import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { createTokens, monitoringToken, OPERATOR } from '../../../src/platform/keys/tokens.ts'
+import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { LISTENER_POLICY } from '../../../src/protocol/storage.ts'
 import { ROOT } from '../../runner/files.ts'
 import { endProcess, hasEnded, startProcess } from '../child.ts'
@@ -27,6 +28,7 @@ import {
   rpc,
   SECRET,
 } from '../clients/outsider.ts'
+import { checkIdentities, checkRaces, checkSharing } from '../clients/sharing.ts'
 import { tool } from '../hostile/tools.ts'
 import { waitFor } from '../wait.ts'
 import { programOf } from './paths.ts'
@@ -43,12 +45,12 @@ const running: ChildProcess[] = []
 let log = ''
 
 /** As root, the image's entry point would change to a user who may not be able to read the checkout. */
-async function start(variables: Variables): Promise<void> {
-  const command = ['unshare', '--map-user=1000', process.execPath, join(ROOT, 'scripts/container.mjs'), 'node']
+async function start(variables: Variables, role = 'node'): Promise<void> {
+  const command = ['unshare', '--map-user=1000', process.execPath, join(ROOT, 'scripts/container.mjs'), role]
   const child = startProcess(command, { ...BASE, ...variables })
   running.push(child)
   for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (part) => (log += part))
-  const port = 9110 + Number(variables.PORT_OFFSET ?? 0)
+  const port = Number(variables.HEALTH_PORT ?? 9110) + Number(variables.PORT_OFFSET ?? 0)
   await waitFor(
     async () => hasEnded(child) || (await http(port, '/healthz').catch(() => null))?.status === 200,
     () => log,
@@ -63,8 +65,11 @@ async function stop(): Promise<void> {
   log = ''
 }
 
-async function command(words: string, variables: Variables = {}): Promise<string> {
-  const child = startProcess([process.execPath, programOf('cli'), ...words.split(' ')], { ...BASE, ...variables })
+async function command(words: string, variables: Variables = {}, input = ''): Promise<string> {
+  const child = startProcess(
+    ['sh', '-c', 'echo "$0" | "$@"', input, process.execPath, programOf('cli'), ...words.split(' ')],
+    { ...BASE, ...variables },
+  )
   return (await Promise.all([text(child.stdout!), text(child.stderr!)])).join('').replace(/\s+/g, ' ')
 }
 
@@ -199,19 +204,60 @@ async function container(): Promise<void> {
 }
 
 async function older(): Promise<void> {
-  // This founds a cluster at an older level. unit/node/lone-access has the folders that the releases have written.
+  // This founds a cluster at an older level. unit/node/default-access has the folders that the releases have written.
   await start({ ACCESS: 'keys', HOLD_RULES: '1', ...APP })
   for (const told of [log, await command('doctor')]) assert.match(told, /no AMQP listener.*AMQP_WITHOUT_TLS=1/s)
+  await command('password early', {}, ANA.password)
   await stop()
   await start(APP)
   await rpc('queue.set', { queue: SECRET })
   await send(await open('app:secret'))
   assert.equal(((await rpc('history', { channel: SECRET })).items as Data[]).length, 1)
-  for (const told of [log, await command('doctor')])
-    assert.match(told, /protect only the AMQP ports.*ACCESS=passwords/s)
+  await waitFor(async () => (await rpc('queues', { details: true })).level === NEWEST_LEVEL, 'the newest level')
+  await rpc('login', ANA)
+  const token = await logIn(ANA.user, ANA.password)
+  await open(`${ANA.user}:${ANA.password}`)
+  await command('password later', {}, ANA.password)
+  const findings = await command('doctor')
+  for (const told of [log, findings]) assert.match(told, /protect only the AMQP ports.*ACCESS=passwords/s)
   await stop()
   await start({ ...APP, ACCESS: 'passwords' })
   await checkBroker(5555, { queues: [SECRET], publish: async () => {} })
+  await checkSelfMade(token!)
+  for (const user of ['early', 'later']) await open(`${user}:${ANA.password}`)
+  assert.match(findings, /all rights, whatever ACCESS is: "early", "later" /)
+}
+
+/** As in docker-compose.yml, the processes reach each other from beyond loopback, and only two have the users. */
+async function compose(): Promise<void> {
+  mkdirSync(BASE.DATA_DIR)
+  const ports = { BROKER: 5555, BROKER_BACK: 5556, PROXY_IN: 5557, PROXY_OUT: 5558, REF: 5559 }
+  const roles = { ref: 9100, broker: 9101, proxy: 9102, server: 9111, console: 9103, listener: 9105 }
+  const common = {
+    ...Object.fromEntries(Object.entries(ports).map(([name, port]) => [`${name}_URL`, `tcp://${FAR}:${port}`])),
+    BIND_HOST: '0.0.0.0',
+    ADVERTISE_HOST: FAR,
+    REPLICAS: '1',
+    AMQP_PORT: '5672',
+    KEYS_DIR: join(home, 'keys'),
+    HEALTH_ADDRESSES: Object.values(roles)
+      .map((port) => `${FAR}:${port}`)
+      .join(),
+    COMPOSE_HOST_DIR: home,
+    COMPOSE_HAS_USER: '1',
+  }
+  const starts = Object.entries(roles).map(([role, port]) =>
+    start({ ...common, HEALTH_PORT: String(port), ...(['console', 'listener'].includes(role) && APP) }, role),
+  )
+  await Promise.all(starts)
+  const channel = await open('app:secret')
+  const target = { queues: [SECRET], publish: () => send(channel) }
+  await target.publish()
+  await checkBroker(5555, target)
+  await checkProxy(5558, target)
+  assert.match((await http(8080, '/queues', await logIn('app'))).text, /hush/)
+  await checkSharing((queue) => send(channel, queue))
+  await checkIdentities()
 }
 
 async function nodes(): Promise<void> {
@@ -222,7 +268,7 @@ async function nodes(): Promise<void> {
     CLUSTER_SECRET: randomBytes(32).toString('hex'),
   }
   const own = (offset: number): Variables => ({ PORT_OFFSET: String(offset), DATA_DIR: join(home, `node-${offset}`) })
-  for (const access of [{ AMQP_WITHOUT_TLS: '1' }, { ACCESS: 'passwords' }] as Variables[]) {
+  for (const access of [{ AMQP_WITHOUT_TLS: '1' }, { ACCESS: 'passwords', REPLICA_ROUTE: 'proxy' }] as Variables[]) {
     await Promise.all(offsets.map((offset) => start({ ...common, ...own(offset), ...access })))
     const token = await logIn('app')
     const monitoring = monitoringToken(readClusterKey(join(home, 'node-0', 'keys')))
@@ -239,6 +285,7 @@ async function nodes(): Promise<void> {
       const target = { queues: [SECRET], publish: () => send(channel) }
       await checkBroker(5555 + offset, target)
       await checkProxy(5558 + offset, target)
+      await checkRaces(5555 + offset, channel)
     }
     assert.match(await command('queues', own(0)), /hush/)
     await stop()
@@ -246,7 +293,7 @@ async function nodes(): Promise<void> {
 }
 
 try {
-  await { container, older, nodes }[process.argv[2] as 'nodes']()
+  await { container, older, compose, nodes }[process.argv[2] as 'nodes']()
 } finally {
   await Promise.all(running.map((child) => endProcess(child)))
   rmSync(home, { recursive: true, force: true })

@@ -6,8 +6,9 @@ import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { OUTSIDER } from '../../../src/protocol/rights.ts'
-import type { ReadService, WriteService } from '../../../src/protocol/service.ts'
+import { checkRequest, type ReadService, type WriteService } from '../../../src/protocol/service.ts'
 import { LISTENER_POLICY } from '../../../src/protocol/storage.ts'
+import { isKeptFromOutsiders } from '../../../src/server/accounts/privacy.ts'
 import { isDeclared } from '../../../src/services/declared.ts'
 import { outsiderRights } from '../../../src/services/outsiders.ts'
 import { checkRights } from '../../../src/services/rights.ts'
@@ -49,6 +50,42 @@ test("an outsider's request or event has no effect on a queue that is declared w
   }
 })
 
+const SET_UPS: [service: string, request: Data][] = [
+  ['queue.set', { queue, paused: true }],
+  ['queue.set', { queue: 'second', channel: queue }],
+  ['queue.set', { queue: 'own', dead_to: queue }],
+  ['schedule.set', { schedule: 's', channel: queue, payload: 1, every_ms: HOUR }],
+]
+
+test("of an outsider's set-up and the listener's adoption of a native queue, only the first takes effect", () => {
+  for (const [name, request] of SET_UPS)
+    for (const isAdoptedFirst of [true, false]) {
+      const { state, call, apply, caller, term } = setUp()
+      call('queue.set', { queue })
+      const service = app.services.get(name) as WriteService<unknown>
+      const occasion = { id: 'late', now: START, caller }
+      const { body } = service.prepare(
+        (checkRequest(service.schema, request) as { request: Data }).request,
+        state,
+        occasion,
+      ) as { body: Data }
+      if (isAdoptedFirst) call('queue.set', { queue, term })
+      assert.equal(apply('queues', body), isAdoptedFirst ? 'unavailable' : null)
+      call('queue.set', { queue, term })
+      assert.equal(isDeclared(state, queue), isAdoptedFirst, JSON.stringify(request))
+    }
+})
+
+test("the mark of an outsider's channel is stored, and ends with the channel", () => {
+  const { state, call, caller } = setUp()
+  call('queue.set', { queue }, caller)
+  const fixture = readFileSync(join(ROOT, 'test/vectors/outsiders-level-17.bin'))
+  for (const stored of [fixture, Buffer.concat(showStorage(state.storage))])
+    assert.deepEqual(readStorage(stored).policies.ofOutsiders, new Set([queue]))
+  call('(erase)', { kind: 'channel', channel: queue })
+  assert.equal(state.storage.policies.ofOutsiders, undefined)
+})
+
 test('no spelling or twin of a hashed name is free, and other names with its prefix are', () => {
   const { state, call, caller } = setUp()
   for (const start of ['amqp.', 'am\u200bqp.', ' amqp.', '\u0430mqp.'])
@@ -67,6 +104,7 @@ test("a channel stays declared under an operator's policy and without its queue,
   assert.ok(isDeclared(state, queue))
   call('(erase)', { kind: 'channel', channel: queue })
   assert.ok(!isDeclared(state, queue))
+  assert.ok(isKeptFromOutsiders(state, queue), 'a message of the same step is published after the erasure')
 })
 
 test('the mark of a channel ends with its lines', () => {

@@ -112,24 +112,33 @@ async function tryName(term: Term, queue: string, complain: Complain): Promise<O
 }
 
 const NOT_SHARED =
-  'an AMQP queue is apart from the native queue with its name; with ACCESS=passwords, they are one only if AMQP declares it first'
+  'an AMQP queue is apart from the native queue with its name, which a client without a login has set up; to share queues with other hosts, use ACCESS=keys'
 
 /**
- * A11 of server/accounts. An outsider may have prepared any native queue or channel, or may be using it.
- * @returns null unless the queue's channel has been a declared one from its beginning
+ * A11 of server/accounts. The servers decide whether a native queue that is there first becomes a declared one.
+ * @returns null unless the queue's channel is declared
  */
 async function tryFreeName(term: Term, queue: string, complain: Complain): Promise<Opened | null> {
-  const existing = await findNative(term, queue)
-  if (existing?.declared) return { view: existing, isNew: false }
-  try {
-    if (existing === undefined) {
-      await term.write('queue.set', { queue, ...SETTINGS, ...LISTENER_POLICY })
-      const view = await findNative(term, queue)
-      if (view?.declared && view.channel === queue) return { view, isNew: true }
-      if (view !== undefined) await term.write('queue.delete', { queue, made: view.n, if_unused: true, if_empty: true })
-    } else complain(NOT_SHARED, { queue })
-  } catch (error) {
-    if (!isRefused(error, 'bad_request', 'already_exists', 'too_large', 'not_found')) throw error
+  const write = (service: string, fields: Data): Promise<boolean> =>
+    term.write(service, { queue, ...fields }).then(
+      () => true,
+      (error) => !isRefused(error, 'bad_request', 'already_exists', 'too_large', 'not_found') && Promise.reject(error),
+    )
+  let view = await findNative(term, queue)
+  if (view === undefined) {
+    // It fails if a native program makes the queue at the same time.
+    const isMade = await write('queue.set', { ...SETTINGS, ...LISTENER_POLICY })
+    view = await findNative(term, queue)
+    if (view === undefined) return null
+    if (isMade) {
+      if (view.declared && view.channel === queue) return { view, isNew: true }
+      await write('queue.delete', { made: view.n, if_unused: true, if_empty: true })
+      return null
+    }
   }
+  if (!view.declared && (await write('queue.set', { channel: view.channel, from: 'last' })))
+    view = await findNative(term, queue)
+  if (view?.declared) return { view, isNew: false }
+  complain(NOT_SHARED, { queue })
   return null
 }

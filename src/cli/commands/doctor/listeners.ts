@@ -13,6 +13,7 @@ import { HEALTH_OFFSETS } from '../../../protocol/ports.ts'
 import { type FoundListener, findListeners } from '../../cluster/listeners.ts'
 import { starterOf } from '../../cluster/starting.ts'
 import { describeListener } from '../status/listeners.ts'
+import { checkAccounts } from './accounts.ts'
 import { checkConsumers } from './consumers.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 import { busyPort } from './machine.ts'
@@ -27,7 +28,10 @@ export async function checkListeners(config: Config, present: ReadonlySet<string
   if (config.keyFile !== null) return []
   const found = present.size === 0 ? [] : await findListeners(config)
   const findings = [...judgeListeners(found), ...(found.length === 0 ? [] : await checkConsumers(config))]
-  findings.push(...(await checkNodeWithout(config)))
+  const missing = await checkNodeWithout(config)
+  findings.push(...missing)
+  if (found.some(({ definitions }) => definitions !== undefined) || missing.some(({ state }) => state !== 'ok'))
+    findings.push(...(await checkAccounts(found.some(({ unprotected }) => unprotected))))
   const { amqpPort: port } = config
   const own = `${config.advertiseHost}:${port}`
   const isRunning = found.some(({ address, state }) => address === own && state !== 'unreachable')

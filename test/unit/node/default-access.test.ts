@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { loneAccess } from '../../../src/node/lone-access.ts'
+import { defaultAccess, definesUsers } from '../../../src/node/default-access.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import { restoredIdentity } from '../../../src/protocol/restored.ts'
 import { unpackData } from '../../support/fixtures/old-data.ts'
@@ -12,8 +12,11 @@ import { newDirectory, removeDirectories } from '../store/store-harness.ts'
 after(removeDirectories)
 
 const USER = { RABBITMQ_DEFAULT_PASS: 'secret' }
-const accessWith = (variables: Record<string, string>): string =>
-  loneAccess(loadConfig({ DATA_DIR: newDirectory(), ...variables }))
+
+function accessWith(variables: Record<string, string>): string | undefined {
+  const config = loadConfig({ DATA_DIR: newDirectory(), ...variables })
+  return defaultAccess(config, definesUsers(config)).ACCESS
+}
 
 test('users from the variables or from the definitions close a new folder', () => {
   assert.equal(accessWith({ RABBITMQ_DEFAULT_VHOST: 'shop' }), 'open')

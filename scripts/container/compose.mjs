@@ -1,0 +1,33 @@
+/**
+ * Chooses ACCESS for a container of docker-compose.yml. All must choose alike, so each has the data folder and the
+ * definitions in COMPOSE_HOST_DIR, which it can no longer reach once it has given up root.
+ */
+import { statSync } from 'node:fs'
+
+const { env } = process
+
+export async function chooseComposeAccess() {
+  env.ACCESS = 'open'
+  if (!env.COMPOSE_HAS_USER && !env.COMPOSE_HAS_DEFINITIONS) return
+  const { defaultAccess, hasUsersIn } = await import('../../dist/src/node/default-access.js')
+  const hasUsers = Boolean(env.COMPOSE_HAS_USER) || asOwnerOf('definitions.json', hasUsersIn)
+  const choose = (dataDir) => defaultAccess({ dataDir, holdRules: env.HOLD_RULES === '1' }, hasUsers)
+  Object.assign(env, asOwnerOf('data', choose))
+}
+
+/** Root lacks the capability to read the files of others, and their owner can reach them only by a relative path. */
+function asOwnerOf(name, read) {
+  const [folder, uid] = [process.cwd(), process.geteuid()]
+  try {
+    process.chdir(env.COMPOSE_HOST_DIR)
+    if (uid === 0) process.seteuid(statSync(name).uid)
+  } catch ({ code }) {
+    throw new Error(`cannot look at ${env.COMPOSE_HOST_DIR}/${name} (${code}); set ACCESS to keys, passwords or open`)
+  }
+  try {
+    return read(name)
+  } finally {
+    process.seteuid(uid)
+    process.chdir(folder)
+  }
+}

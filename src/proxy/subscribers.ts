@@ -1,0 +1,90 @@
+/** The port for subscribers, with the one or two sockets behind it. */
+import type { KeyList } from '../platform/keys/list.ts'
+import { clientGate } from '../platform/net/gates.ts'
+import { bindGuarded } from '../platform/net/libzmq/guarded.ts'
+import { readLoop, SocketWriter } from '../platform/net/libzmq/sockets.ts'
+import { createPortLog } from '../platform/net/zmtp/port-log.ts'
+import type { RoleContext } from '../platform/process/role.ts'
+import { INNER_URL, mergeSubscriptions, relayToAudiences } from './audiences.ts'
+
+/**
+ * The number of messages, of about 64 KiB at most, queued for one subscriber. A slower subscriber misses some. ZeroMQ
+ * learns late what has left, so only half of this is sure to be free for a burst.
+ */
+const SUBSCRIBER_QUEUE = 4000
+/** The maximum size of a frame from a subscriber: a subscription, or a handshake with the longest identity. */
+const SUBSCRIPTION_BYTES = 1024
+
+export type Subscribers = {
+  endpoint: string
+  send(frames: Uint8Array[]): void
+  /** Only with ACCESS=passwords. */
+  sendLocally?(frames: Uint8Array[]): void
+  /** Null unless the output is busy. */
+  drained(): Promise<void> | null
+  read(onSubscription: (frames: Buffer[]) => void): void
+  close(): void
+}
+
+type OnPeers = (count: number) => void
+
+export async function bindSubscribers(
+  context: RoleContext,
+  keys: KeyList | undefined,
+  onPeers: OnPeers,
+): Promise<Subscribers> {
+  const { access, bindHost, proxyOutPort } = context.config
+  if (access !== 'passwords') return bindOne(context, keys, `tcp://${bindHost}:${proxyOutPort}`, onPeers)
+  const peers = { local: 0, outsiders: 0 }
+  const bind = (audience: keyof typeof peers): Promise<Subscribers> =>
+    bindOne(context, keys, INNER_URL, (count) => {
+      peers[audience] = count
+      onPeers(peers.local + peers.outsiders)
+    })
+  const [local, outsiders] = [await bind('local'), await bind('outsiders')]
+  const endpoints = { local: local.endpoint, outsiders: outsiders.endpoint }
+  const relay = await relayToAudiences(bindHost, proxyOutPort, endpoints, context.logger)
+  return {
+    endpoint: relay.endpoint,
+    send(frames) {
+      local.send(frames)
+      outsiders.send(frames)
+    },
+    sendLocally: local.send,
+    drained: () => local.drained() ?? outsiders.drained(),
+    read(onSubscription) {
+      const take = mergeSubscriptions(onSubscription)
+      local.read((frames) => take(frames, 'local'))
+      outsiders.read((frames) => take(frames, 'outsiders'))
+    },
+    close() {
+      for (const one of [relay, local, outsiders]) one.close()
+    },
+  }
+}
+
+async function bindOne(
+  context: RoleContext,
+  keys: KeyList | undefined,
+  url: string,
+  onPeers: OnPeers,
+): Promise<Subscribers> {
+  // Subscribers send only subscriptions. ZeroMQ disconnects a client that sends a longer frame, before the frame takes
+  // any memory.
+  const { socket, endpoint, close } = await bindGuarded('xpub', {
+    url,
+    gate: clientGate(context, keys, 'subscribers'),
+    log: createPortLog(context.logger, 'the port for subscribers'),
+    sendHighWaterMark: SUBSCRIBER_QUEUE,
+    maxMessageSize: SUBSCRIPTION_BYTES,
+    onPeers,
+  })
+  const writer = new SocketWriter(socket)
+  return {
+    endpoint,
+    send: (frames) => void writer.send(frames),
+    drained: () => (writer.queued > 1 ? writer.drained() : null),
+    read: (onSubscription) => void readLoop(socket, onSubscription),
+    close,
+  }
+}
