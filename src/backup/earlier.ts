@@ -3,25 +3,17 @@
  */
 import { copyFile, link, mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { StartError } from '../platform/base/start-error.ts'
 import { syncPath } from '../platform/disk/atomic.ts'
 import { contentOf } from './folder.ts'
 import { type Backup, FILES, pathIn, writeHead } from './format.ts'
-
-const MAX_EARLIER = 7
 
 /** The names of such folders. */
 export const earlierIn = async (folder: string): Promise<string[]> =>
   (await contentOf(folder)).filter((name) => /^earlier-\d+-[0-9a-f]{16}$/.test(name))
 
-/** @throws {StartError} if the folder has too many already */
+/** Only the operator deletes these. A cap would have to drop what may be the only copy, or stop the backups. */
 export async function keepAsEarlier({ folder, head, files }: Backup): Promise<void> {
-  const own = `earlier-${head.position}-${head.digest}`
-  if ((await earlierIn(folder)).filter((name) => name !== own).length >= MAX_EARLIER)
-    throw new StartError(
-      `${folder} has ${MAX_EARLIER} earlier backups that could not be compared with the cluster — keep its folders earlier-* elsewhere, or choose a new folder`,
-    )
-  const target = join(folder, own)
+  const target = join(folder, `earlier-${head.position}-${head.digest}`)
   await mkdir(join(target, FILES), { recursive: true, mode: 0o700 })
   const present = new Set(await contentOf(join(folder, FILES)))
   for (const { name } of files.filter((file) => present.has(file.name))) {

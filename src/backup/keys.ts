@@ -7,8 +7,9 @@ import { type ClientKey, isRemoved } from '../platform/keys/client-keys.ts'
 import { clusterKeyFile, makeClusterKey, readClusterKey } from '../platform/keys/cluster-key.ts'
 import { entryOf, showEntry } from '../platform/keys/exchange.ts'
 import { KeyList } from '../platform/keys/list.ts'
+import { commonRights, isWithin } from '../platform/keys/narrowing.ts'
 import { KEY_BYTES } from '../platform/keys/pair.ts'
-import { asRetired } from '../platform/keys/retired.ts'
+import { asRetired, retireKeys } from '../platform/keys/retired.ts'
 import { markUsed } from '../platform/keys/unused.ts'
 import { readList } from '../platform/net/share-keys.ts'
 import { type Backup, HEAD_FILE, type Head } from './format.ts'
@@ -46,7 +47,10 @@ export function chooseKey({ folder, head }: Backup, { keysDir, given, isNewSecre
 /** E9: under another key than the backup's, its clients' keys are retired. @returns the keys of the list now */
 export function restoreKeys(backup: Backup, choice: KeyChoice): ClientKey[] {
   const { keysDir } = choice
-  makeClusterKey(keysDir, Buffer.from(chooseKey(backup, choice), 'hex'))
+  const key = chooseKey(backup, choice)
+  // A list without the cluster's key is left from another secret.
+  if (choice.isNewSecret && existsSync(keysDir) && !existsSync(clusterKeyFile(keysDir))) retireKeys(keysDir)
+  makeClusterKey(keysDir, Buffer.from(key, 'hex'))
   // Another process may have been first.
   chooseKey(backup, choice)
   markUsed(clusterKeyFile(keysDir))
@@ -54,12 +58,18 @@ export function restoreKeys(backup: Backup, choice: KeyChoice): ClientKey[] {
   for (const fields of backup.head.keys) {
     const entry = entryOf(fields)!
     const isKnown = list.nameOf(entry.publicKey) !== undefined
-    // A key that was removed after its retirement stays removed, also if the cluster returns to its old secret.
-    if (!isRemoved(entry) && list.isRemoved(asRetired(entry).publicKey)) continue
-    list.merge(choice.isNewSecret && !isRemoved(entry) && !isKnown ? asRetired(entry) : entry)
+    if (isRemoved(entry) || isKnown) list.merge(entry)
+    else list.merge(choice.isNewSecret ? asRetired(entry) : withinRetired(entry, list))
   }
   list.store()
   return list.keys
+}
+
+/** A key that returns with its old secret regains no right that it has lost while it was retired. */
+function withinRetired(key: ClientKey, list: KeyList): ClientKey {
+  const retired = list.find(asRetired(key).publicKey)
+  if (retired === null || isWithin(key.rights, retired.rights)) return key
+  return { ...key, version: (key.version ?? 0) + 1, rights: commonRights(key.rights, retired.rights)! }
 }
 
 /** The list of keys has no position, so an old copy of a cluster may lack only removals and changes of rights. */

@@ -80,7 +80,9 @@ export function readClusterKey(directory: string): ClusterKey {
   }
   const key = parseClusterKey(text)
   if (key === null)
-    throw new StartError(`${path} is damaged; restore it, or stop the cluster and delete it to get a new key`)
+    throw new StartError(
+      `${path} is damaged; restore it, or run compasso keys retire on all stopped hosts to get a new key`,
+    )
   return key
 }
 

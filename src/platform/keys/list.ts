@@ -2,7 +2,8 @@
  * The list of keys as one process knows it: the files of its host, and what other hosts have told it (exchange.ts).
  * Lists that are merged in any order end up equal, so a key can be changed or removed without a majority.
  *
- * - R1: a removal is final. No file and no other host brings the key back.
+ * - R1: a removal is final. No file and no other host brings the key back. It holds for both a key and its retired
+ *   form, because a host may have missed either the removal or the retirement.
  * - R2: a key never returns to a lower version.
  * - R3: a change takes effect when it is known, also if it cannot be stored. The files then grant no more than it does.
  * - R4: a key whose file is deleted or damaged stops working in this process, and is not passed on. That is no removal,
@@ -23,6 +24,7 @@ import {
 } from './client-keys.ts'
 import { clusterKeyFile } from './cluster-key.ts'
 import { mergeEntries, versionOf } from './merging.ts'
+import { asRetired, isRetired } from './retired.ts'
 
 export type KeyChange = 'added' | 'changed' | 'removed'
 
@@ -45,6 +47,8 @@ export class KeyList {
   readonly #directory: string | null
   /** By public key, in the order of their last changes. */
   readonly #known = new Map<string, Known>()
+  /** From a public key to that of its retired form, and back. */
+  readonly #otherForms = new Map<string, string>()
   #marks = new Map<string, KeyFiles>()
   #changes = 0
   /** The entries whose last attempt at storing has failed. */
@@ -179,6 +183,19 @@ export class KeyList {
   }
 
   #set(hex: string, entry: Entry, files: Known['files']): void {
+    if (!isRetired(entry) && !this.#otherForms.has(hex)) {
+      const retired = asRetired(entry).publicKey.toString('hex')
+      this.#otherForms.set(hex, retired).set(retired, hex)
+    }
+    const other = this.#known.get(this.#otherForms.get(hex) ?? '')?.entry
+    const remove = ({ name, publicKey }: Entry): void =>
+      this.#setOne(publicKey.toString('hex'), { name, publicKey, removed: true }, 'behind')
+    if (other !== undefined && isRemoved(other) && !isRemoved(entry)) remove(entry)
+    else this.#setOne(hex, entry, files)
+    if (other !== undefined && isRemoved(entry) && !isRemoved(other)) remove(other)
+  }
+
+  #setOne(hex: string, entry: Entry, files: Known['files']): void {
     const known = this.#known.get(hex)
     if (
       known !== undefined &&

@@ -8,7 +8,7 @@ import { rmSync } from 'node:fs'
 import { ownerOf } from '../../protocol/forwarding.ts'
 import { StartError } from '../base/start-error.ts'
 import { syncPathSync } from '../disk/atomic.ts'
-import { type ClientKey, type Entry, isRemoved, listFiles, readEntry, removeGrants, storeEntry } from './client-keys.ts'
+import { type Entry, isRemoved, listFiles, readEntry, removeGrants, storeEntry } from './client-keys.ts'
 import { clusterKeyFile } from './cluster-key.ts'
 
 const ENDING = Buffer.from('a retired key (compasso)')
@@ -18,7 +18,10 @@ export const retiredKeyOf = (owner: string): Buffer => Buffer.concat([Buffer.fro
 export const isRetired = ({ publicKey }: Pick<Entry, 'publicKey'>): boolean =>
   publicKey.subarray(-ENDING.length).equals(ENDING)
 
-export const asRetired = (key: ClientKey): ClientKey => ({ ...key, publicKey: retiredKeyOf(ownerOf(key.publicKey)) })
+export const asRetired = <Key extends Entry>(key: Key): Key => ({
+  ...key,
+  publicKey: retiredKeyOf(ownerOf(key.publicKey)),
+})
 
 /**
  * Retires all keys of a stopped host. The cluster's key goes last, so no node starts with a new secret before that.

@@ -70,7 +70,7 @@ export function createInventories(host: StorageHost): Inventories {
       return text === undefined ? refuse('not_found', 'this inventory is no longer kept') : page(token, text, from)
     }
     if (!isCount(after)) return refuse('bad_request', 'inventory needs after: a Lamport clock; or token and from')
-    const inventory = await takeInventory(host, after)
+    const inventory = await takeInventory(host, after, [...given.keys()])
     given.set(inventory.digest, Math.floor(host.context.time.agreed()))
     if (given.size > MAX_GIVEN) given.delete(given.keys().next().value!)
     const text = Buffer.from(JSON.stringify(inventory))
@@ -93,8 +93,11 @@ export function createInventories(host: StorageHost): Inventories {
   return { answer, mark }
 }
 
-/** @param after E1 of src/backup: the files have all events up to this clock */
-async function takeInventory(host: StorageHost, after: number): Promise<Inventory> {
+/**
+ * @param after E1 of src/backup: the files have all events up to this clock
+ * @param given the digests of this process's inventories. It continues those also if the cluster could store no mark.
+ */
+async function takeInventory(host: StorageHost, after: number, given: readonly string[]): Promise<Inventory> {
   const keys = await listKeys(host)
   host.context.clock.merge(after)
   await catchUp(host)
@@ -117,7 +120,7 @@ async function takeInventory(host: StorageHost, after: number): Promise<Inventor
     ...(base && { base }),
     files: snapshots.planSurvey().live,
     ...keys,
-    marks: state.storage.backups?.map((one) => one.digest),
+    marks: [...(state.storage.backups ?? []).map((one) => one.digest), ...given],
   }
 }
 

@@ -26,6 +26,12 @@ for (const hasMarks of [true, false])
       for (let payload = 0; payload < count; payload++) await client.call('enqueue', { channel, payload })
     }
     const erase = (channel: string) => succeeds(['erase', '--channel', channel, '--yes', '--wait', '60'], env)
+    /** The server then no longer remembers which backups it has given. */
+    const restart = () => end().then(() => start())
+    const damage = async (): Promise<void> => {
+      const { files } = await openBackup(nightly)
+      writeFileSync(pathIn(nightly, files.find(({ remote }) => remote === 'publications')!.name), 'damaged')
+    }
     const hasAge = async () => /^compasso_backup_age_seconds/m.test(await (await fetch(`${health}/metrics`)).text())
 
     await start()
@@ -41,17 +47,23 @@ for (const hasMarks of [true, false])
     cpSync(nightly, first, { recursive: true })
 
     // The backup's last line goes in the first compaction, and stays in the second.
+    if (!hasMarks) await restart()
     await erase('precious')
     for (const channel of ['second', 'third', 'lasting']) await fill(channel, 1)
     assert.deepEqual(await backUp(), [])
     assert.deepEqual(tracesIn(nightly, ['precious']), [])
+    if (!hasMarks) await restart()
     await erase('second')
     await fill('lasting', 1)
     assert.deepEqual(await backUp(), [])
 
-    // Only its mark can show that the cluster continues a backup whose last lines are unreadable.
-    const { files } = await openBackup(nightly)
-    writeFileSync(pathIn(nightly, files.find(({ remote }) => remote === 'publications')!.name), 'damaged')
+    // Only its mark or its source can show that the cluster continues a backup whose last lines are unreadable.
+    await damage()
+    await erase('third')
+    await fill('lasting', 1)
+    assert.deepEqual(await backUp(), [])
+    await damage()
+    await restart()
     await erase('lasting')
     assert.equal((await backUp()).length, hasMarks ? 0 : 1)
 

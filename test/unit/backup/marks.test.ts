@@ -25,11 +25,11 @@ test('a folder has one mark, the marks are bounded, and they are stored as in th
   assert.equal(state.storage.backups!.length, 100)
 })
 
-test('seven earlier backups are kept, each whole by itself', async (t) => {
+test('earlier backups are kept, each whole by itself, and stop no later one', async (t) => {
   const backup = await openBackup(unpackBackup(1, temporaryFolder(t)))
   const keep = (position: number) => keepAsEarlier({ ...backup, head: { ...backup.head, position } })
-  for (const position of [1, 2, 3, 4, 5, 6, 7, 7]) await keep(position)
-  await assert.rejects(keep(8), /has 7 earlier backups/)
+  for (const position of [1, 2, 3, 4, 5, 6, 7, 7, 8]) await keep(position)
+  assert.equal((await earlierIn(backup.folder)).length, 8)
   rmSync(join(backup.folder, 'files'), { recursive: true })
   await checkBackup(await openBackup(join(backup.folder, (await earlierIn(backup.folder))[6]!)), () => () => {})
 })

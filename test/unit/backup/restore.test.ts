@@ -10,8 +10,9 @@ import { restoreBackup } from '../../../src/backup/restore.ts'
 import { readChecked, showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { storeEntry } from '../../../src/platform/keys/client-keys.ts'
 import { makeClusterKey, readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
-import { isRetired, retireKeys } from '../../../src/platform/keys/retired.ts'
+import { asRetired, isRetired, retireKeys } from '../../../src/platform/keys/retired.ts'
 import { levelOf } from '../../../src/protocol/levels.ts'
+import { NO_RIGHTS } from '../../../src/protocol/rights.ts'
 import { takeRestored } from '../../../src/server/ref/restored.ts'
 import { createApplication, withInternal } from '../../../src/services/index.ts'
 import { loadDirectory } from '../../../src/store/directory/load.ts'
@@ -165,4 +166,20 @@ test("a new secret is never the backup's, retires its keys, and keeps later remo
   assert.notEqual(readClusterKey(keysDir).reveal(), secret)
   storeEntry(keysDir, { ...retired[0]!, removed: true })
   assert.deepEqual(await anew(), retired.slice(1))
+})
+
+test('a new secret also retires a list that was kept without the key of its cluster', async (t) => {
+  const { dataDir, keysDir, restore } = prepare(t)
+  const keys = await restore()
+  for (const path of [join(dataDir, 'restored'), join(keysDir, 'cluster.json')]) fs.rmSync(path, { recursive: true })
+  assert.deepEqual(await restore(SILENT, { isNewSecret: true }), keys.map(asRetired))
+})
+
+test('a return to the old secret gives no key the rights back that it has lost since', async (t) => {
+  const { dataDir, keysDir, restore } = prepare(t)
+  const key = (await restore())[0]!
+  retireKeys(keysDir)
+  storeEntry(keysDir, { ...asRetired(key), version: key.version! + 1, rights: NO_RIGHTS })
+  fs.rmSync(join(dataDir, 'restored'), { recursive: true })
+  assert.deepEqual((await restore()).find(({ publicKey }) => publicKey.equals(key.publicKey))!.rights, NO_RIGHTS)
 })

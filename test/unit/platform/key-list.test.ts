@@ -8,6 +8,7 @@ import { nextChange, nextVersion } from '../../../src/cli/commands/keys/shared-l
 import { type ClientKey, type Entry, readEntry, storeEntry } from '../../../src/platform/keys/client-keys.ts'
 import { answerExchanges, exchangeWith } from '../../../src/platform/keys/exchange.ts'
 import { KeyList } from '../../../src/platform/keys/list.ts'
+import { asRetired } from '../../../src/platform/keys/retired.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
@@ -362,4 +363,19 @@ test('more rights that cannot be stored leave the old file', (t) => {
   host.list.merge(keyOf(1, { version: 1 }))
   assert.throws(() => host.settle())
   assert.deepEqual(new KeyList(host.folder).keys, [limited])
+})
+
+test('a removal holds for a key and for its retired form, whichever a host hears of first', () => {
+  const key = { name: 'ana', publicKey: Buffer.alloc(32, 1), worker: null }
+  const removal = { name: 'ana', publicKey: key.publicKey, removed: true as const }
+  for (const entries of [
+    [key, asRetired(removal)],
+    [asRetired(key), removal],
+  ])
+    for (const order of [entries, entries.toReversed()]) {
+      const list = new KeyList(null)
+      for (const entry of order) list.merge(entry)
+      assert.deepEqual(list.keys, [])
+      assert.ok(entries.every(({ publicKey }) => list.isRemoved(publicKey)))
+    }
 })
