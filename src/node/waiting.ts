@@ -4,8 +4,9 @@ import type { Config } from '../platform/config/config.ts'
 import { type Peer, showPeer } from '../platform/config/peers.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { getJson } from '../platform/net/http.ts'
+import { forgottenPeers } from '../platform/process/peers-note.ts'
+import { escapeControls } from '../platform/text/controls.ts'
 import { isMap } from '../protocol/envelope.ts'
-import { quote } from '../protocol/errors.ts'
 import { HEALTH_OFFSETS } from '../protocol/ports.ts'
 
 /** What a node tells of itself under `/healthz`. All but `server` must be the same on its peers. */
@@ -13,6 +14,8 @@ export type Identity = { server: string; peers: string; key: string; access: str
 
 const EVERY_MS = 4000
 const LIMIT_MS = 2000
+/** Characters of a peer's list. Two lists may differ only at their ends. */
+const MAX_SHOWN = 2000
 
 export const othersOf = ({ peers, peerName }: Config): Peer[] =>
   peers.filter((peer) => peerName !== null && showPeer(peer) !== peerName)
@@ -32,6 +35,7 @@ export async function explainWaits(
   waitsFor: () => string[],
 ): Promise<void> {
   const others = othersOf(config)
+  const forgotten = forgottenPeers(config)
   for (let told = ''; ; ) {
     const wasReady = waitsFor().length === 0
     await sleep(EVERY_MS)
@@ -40,6 +44,7 @@ export async function explainWaits(
       continue
     }
     const faults = (await Promise.all(others.map((peer) => faultOf(peer, config, own)))).filter((one) => one !== null)
+    if (forgotten !== null) faults.push(`it has no peers, but its folder has run with --peers ${forgotten}`)
     const text = faults.join('; ') || `it waits for its ${waitsFor().join(', ')}`
     if (text !== told && waitsFor().length > 0) logger.warn(`this node is not ready: ${text}`)
     told = text
@@ -58,7 +63,8 @@ async function faultOf(peer: Peer, config: Config, own: Identity): Promise<strin
   }
   if (!isMap(its) || its.role !== 'node') return `no node answers at ${peer.host}, port ${port}`
   if (its.key !== own.key) return `${name} has another secret`
-  if (its.peers !== own.peers) return `${name} has another list of peers, ${quote(its.peers)}`
+  if (its.peers !== own.peers)
+    return `${name} has another list of peers, "${escapeControls(String(its.peers).slice(0, MAX_SHOWN))}"`
   if (its.server === own.server) return `${name} runs ${own.server} too; check --name`
   return its.access === own.access ? null : `${name} has another ACCESS`
 }

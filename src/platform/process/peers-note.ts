@@ -26,6 +26,12 @@ export function notedPeers(dataDir: string): string | null {
   }
 }
 
+/** The peers with which the folder of a node that is now alone has run; null if there were none. */
+export function forgottenPeers({ dataDir, peers }: Config): string | null {
+  const noted = peers.length === 1 ? notedPeers(dataDir) : null
+  return noted?.startsWith(RANK) ? null : noted
+}
+
 /** A node that runs alone on existing data keeps the note, because its operator may only have forgotten the peers. */
 export const notePeers = ({ dataDir, peers }: Config): void => writeNote(dataDir, peers.map(showPeer))
 

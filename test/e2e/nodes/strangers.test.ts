@@ -129,6 +129,11 @@ test('a restored cluster with the addresses of its origin exchanges nothing with
     await sleep(2500)
     assert.match(await run(production.env, 'keys', 'list'), /app/)
   })
+  await t.test('doctor names a stranger to a restored folder', async () => {
+    const restored = { ...production.env, DATA_DIR: join(folder, 'rehearsal') }
+    await run(restored, 'restore', join(folder, 'backup'))
+    assert.match((await compasso(['doctor'], restored)).out, /✗ strangers .* belongs to cluster/)
+  })
   await t.test('logs and doctor name the stranger', async () => {
     for (const node of [production, staging]) {
       assert.match(node.log(), REFUSED)

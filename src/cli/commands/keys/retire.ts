@@ -45,5 +45,7 @@ async function retire({ yes, json }: Options): Promise<void> {
   const retired = retireKeys(keysDir)
   if (json) return printJson({ retired })
   print('This host can take a new secret. Repeat this on all other hosts before you start any.')
-  if (retired.length > 0) print(`Then make new keys with ${commandName()} keys add, for: ${retired.join(', ')}.`)
+  if (retired.length === 0) return
+  print(`Then make new keys with ${commandName()} keys add, for: ${retired.join(', ')}.`)
+  print(`They inherit no limits, so repeat the options that ${commandName()} keys list shows.`)
 }
