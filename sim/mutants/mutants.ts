@@ -3,6 +3,7 @@
  * not find a similar mistake either. `find` must occur exactly once in the compiled file.
  */
 
+import { BELONGING_MUTANTS } from './belonging.ts'
 import { CAPTURE_MUTANTS } from './captures.ts'
 import { CARELESS_MUTANTS } from './careless.ts'
 import { CUT_MUTANTS } from './cuts.ts'
@@ -80,6 +81,14 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'have[origin] = all',
     profile: 'blackouts',
     seeds: 300,
+  },
+  {
+    name: 'a slow disk claims what it has only promised',
+    file: 'core/acks.js',
+    find: 'have[origin] = committed',
+    replace: 'have[origin] = r.now < r.diskPace.slowUntil ? all : committed',
+    profile: 'slow disks',
+    seeds: 40,
   },
   {
     name: 'answered before a quorum holds it',
@@ -331,6 +340,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   ...ISSUER_MUTANTS,
   ...CARELESS_MUTANTS,
+  ...BELONGING_MUTANTS,
   ...REFUSAL_MUTANTS,
   ...RAW_MUTANTS,
   ...DISK_MUTANTS,

@@ -3,6 +3,7 @@
  * loaded the core, and then a `Trial` for each seed, as a line of JSON.
  */
 import { writeSync } from 'node:fs'
+import { BELONGING, tryBelonging } from '../careless/belonging.ts'
 import { runOne } from '../run.ts'
 import { isYear, judgeYear } from '../year/run.ts'
 
@@ -18,12 +19,16 @@ export type Trial = {
 /** Writes at once, because the process may die in the next seed. */
 const print = (line: string): number => writeSync(1, `${line}\n`)
 
+async function run(profile: string, seed: number) {
+  if (isYear(profile)) return judgeYear(profile)
+  if (profile === BELONGING) return { failures: tryBelonging(seed), crashed: false, childMs: 0 }
+  return { ...(await runOne(seed, { profile })), childMs: 0 }
+}
+
 const [profile, ...seeds] = process.argv.slice(2)
 print('loaded')
 for (const seed of seeds.map(Number)) {
-  const { failures, crashed, childMs } = isYear(profile!)
-    ? await judgeYear(profile!)
-    : { ...(await runOne(seed, { profile })), childMs: 0 }
+  const { failures, crashed, childMs } = await run(profile!, seed)
   const verdict = failures.length === 0 ? 'passed' : crashed ? 'crashed' : 'caught'
   const { user, system } = process.cpuUsage()
   const trial: Trial = {

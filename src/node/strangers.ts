@@ -2,20 +2,22 @@
  * Compares the cluster of a node's folder with those of its peers (J2 and J3). The first comparison comes before any
  * role starts, because the folder of a cluster of one needs no peer in order to serve.
  */
-import { KEEP_IT } from '../protocol/advice.ts'
+
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Config } from '../platform/config/config.ts'
 import { type Peer, readPeer, showPeer } from '../platform/config/peers.ts'
 import { awaitsFounding, clusterOfFolder, clusterOfRestored } from '../platform/disk/marks.ts'
-import { notedPeers } from '../platform/process/peers-note.ts'
 import type { ClusterKey } from '../platform/keys/cluster-key.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { askServerStatus } from '../platform/net/ask.ts'
 import { settleCluster } from '../platform/net/own-cluster.ts'
+import { notedPeers } from '../platform/process/peers-note.ts'
+import { KEEP_IT } from '../protocol/advice.ts'
 import { contradicts, isFounded, judgeNode, majorityOf } from '../protocol/belonging.ts'
 import { isMap } from '../protocol/envelope.ts'
 import { type Cluster, isCluster, NO_CLUSTER } from '../protocol/replica.ts'
+import { loneFolder } from './lone-folder.ts'
 import { askNode, type Identity, othersOf } from './waiting.ts'
 
 /** The pauses between two comparisons: until a majority agrees, and afterwards. */
@@ -23,6 +25,7 @@ const UNSURE_MS = 1000
 const SURE_MS = 10_000
 /** A folder that has run alone waits this long for silent peers, which may be starting too. */
 const PATIENCE_MS = 3000
+const UNUSED = 'it has only run alone, has no data of clients, and too few of its peers answer'
 
 type Answer = { peer: Peer; cluster: Cluster; peers: string }
 type Node = { config: Config; identity: Identity; clusterKey: ClusterKey; logger: Logger; fatal(why: string): never }
@@ -37,7 +40,9 @@ export async function watchForStrangers(node: Node): Promise<void> {
   if (config.peers.length === 1) return
   const noted = notedPeers(config.dataDir)
   const isRestored = awaitsFounding(config.dataDir)
-  const patientUntil = noted === null && isFounded(clusterOfNode(config)) ? performance.now() + PATIENCE_MS : 0
+  const lone = loneFolder(config)
+  const mayBeAlone = noted === null || lone !== null
+  const patientUntil = mayBeAlone && isFounded(clusterOfNode(config)) ? performance.now() + PATIENCE_MS : 0
   let told = ''
   const warn = (text: string): void => {
     if (text !== told && text !== '') logger.warn(text)
@@ -46,13 +51,15 @@ export async function watchForStrangers(node: Node): Promise<void> {
   const compare = async (isStarting: boolean): Promise<'sure' | 'unsure' | 'wait'> => {
     const answers = await askPeers(node, isStarting)
     const own = clusterOfNode(config)
-    const names = answers.map(({ cluster }) => cluster)
-    const verdict = judgeNode(own, names, noted !== identity.peers)
+    const names = answers.map(({ cluster, peers }) => (peers === '' ? null : cluster))
+    const verdict = judgeNode({ cluster: own, isNewcomer: noted !== identity.peers, lone }, names)
     const what = describeDifference(config, own, answers)
     if (verdict === 'stop')
-      node.fatal(`${what}, so this node stops. Correct its peers, or give it another DATA_DIR to join theirs. ${KEEP_IT}`)
+      node.fatal(
+        `${what}, so this node stops. Correct its peers, or give it another DATA_DIR to join theirs. ${KEEP_IT}`,
+      )
     if (isStarting) {
-      const why = verdict === 'wait' ? what : isFounded(own) ? null : await whyNoPlace(node, answers)
+      const why = verdict === 'wait' ? (what ?? UNUSED) : isFounded(own) ? null : await whyNoPlace(node, answers)
       if (why !== null) {
         warn(`this node waits: ${why}; check the list of peers, and start those that are missing`)
         return 'wait'
@@ -79,7 +86,8 @@ function describeDifference({ dataDir }: Config, own: Cluster, answers: readonly
   const theirs = answers
     .filter(({ cluster }) => (own === NO_CLUSTER ? isFounded(cluster) : contradicts(cluster, own)))
     .map(({ peer, cluster }) => `${showPeer(peer)} has cluster ${cluster}`)
-  const content = own === NO_CLUSTER ? 'is empty' : isFounded(own) ? `belongs to cluster ${own}` : 'has a restored backup'
+  const content =
+    own === NO_CLUSTER ? 'is empty' : isFounded(own) ? `belongs to cluster ${own}` : 'has a restored backup'
   return theirs.length === 0 ? null : `this node's folder ${dataDir} ${content}, but ${theirs.join(' and ')}`
 }
 

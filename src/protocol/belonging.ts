@@ -20,6 +20,14 @@ export const areStrangers = (a: Cluster, b: Cluster): boolean => isFounded(a) &&
 /** Whether requests and keys may pass. An undecided process talks only to those that wait for the same ref. */
 export const mayConnect = (a: Cluster, b: Cluster): boolean => a === '' || b === '' || a === b
 
+/**
+ * Whether a server sends publications to a proxy. One that waits for the same ref gets them, or it would lose some
+ * at each start. An empty server has none, but may need the proxy as its route to the others.
+ * @param atOwnRef the name of an undecided process with this server's ref; null if that ref contradicts the server
+ */
+export const mayPublish = (server: Cluster, proxy: Cluster, atOwnRef: Cluster | null): boolean =>
+  !isFounded(server) || mayConnect(server, proxy) || proxy === atOwnRef
+
 /** The cluster that more than half of `total` processes name, if there is one. */
 export function majorityOf(names: readonly Cluster[], total: number): Cluster | undefined {
   return names.find((name) => isFounded(name) && 2 * names.filter((one) => one === name).length > total)
@@ -29,25 +37,61 @@ export function majorityOf(names: readonly Cluster[], total: number): Cluster | 
 export const contradicts = (theirs: Cluster, folder: Cluster): boolean =>
   isFounded(theirs) && folder !== '' && theirs !== folder && !isFoundedOn(theirs, folder)
 
-/**
- * What a node does after it has asked its peers. `wait` matters only before it starts its roles.
- * @param folder the identity in its folder; empty if there is none
- * @param others what each other peer has named; empty if it has not answered
- * @param isNewcomer whether the folder has not run with this list of peers before
- */
-export function judgeNode(folder: Cluster, others: readonly Cluster[], isNewcomer: boolean): 'go' | 'wait' | 'stop' {
-  const majority = majorityOf([folder, ...others], others.length + 1)
-  if (majority !== undefined) return contradicts(majority, folder) ? 'stop' : 'go'
-  if (folder === '') return new Set(others.filter(isFounded)).size > 1 ? 'wait' : 'go'
-  // A restored folder may go on, because it serves nobody until its cluster is founded.
-  return isNewcomer && others.some((theirs) => areStrangers(theirs, folder)) ? 'wait' : 'go'
+/** A node's folder. */
+export type Folder = {
+  /** Empty if it has no identity. */
+  cluster: Cluster
+  /** Whether it has not run with this list of peers before. */
+  isNewcomer: boolean
+  /** For a cluster of one, whether a client has written to it. */
+  lone: 'used' | 'unused' | null
 }
 
 /**
- * The cluster of a process that has no server's folder, and whose ref has never answered.
- * @param heard what its servers, or else its brokers, have named lately
- * @returns null if it must stay undecided. Among older releases it names nothing, as they do.
+ * What a node does after it has asked its peers. `wait` matters only before it starts its roles.
+ * @param answers what each other peer has named; null if it has not answered
  */
+export function judgeNode(folder: Folder, answers: readonly (Cluster | null)[]): 'go' | 'wait' | 'stop' {
+  const { cluster, isNewcomer, lone } = folder
+  const names = [cluster, ...answers.filter((one) => one !== null)]
+  const total = answers.length + 1
+  const majority = majorityOf(names, total)
+  if (majority !== undefined) return contradicts(majority, cluster) ? 'stop' : 'go'
+  if (cluster === '') return new Set(names.filter(isFounded)).size > 1 ? 'wait' : 'go'
+  // Silence may mean that the cluster grows, but this folder has nothing that clients would miss meanwhile.
+  if (lone === 'unused' && 2 * names.length <= total) return 'wait'
+  // A restored folder may go on, because it serves nobody until its cluster is founded.
+  return (isNewcomer || lone !== null) && names.some((theirs) => areStrangers(theirs, cluster)) ? 'wait' : 'go'
+}
+
+/** What a separate process other than a server knows of its cluster. */
+export type Clues = {
+  /** That of a server which runs in its DATA_DIR. */
+  running?: Cluster | undefined
+  /** That of its note there, and that of a server's folder there. Both may be out of date. */
+  noted?: Cluster | undefined
+  folder?: Cluster | undefined
+  ref?: Cluster | undefined
+  /** Whether ref's cluster is large enough, and named by enough brokers, to overrule a folder. */
+  isRefBacked: boolean
+  /** What its servers, or else its brokers, have named lately, and whether all have had time for that. */
+  heard: readonly Cluster[]
+  hasListened: boolean
+  /** Whether it must do without ref, and which cluster it has served in that way. */
+  mayGuess: boolean
+  guessed?: Cluster | undefined
+}
+
+/** @returns null if the process must stay undecided. Among older releases it names nothing, as they do. */
+export function clusterOfProcess(clues: Clues): Cluster | null {
+  const { running, noted, folder, ref, heard } = clues
+  const ifHeard = (cluster?: Cluster): Cluster | undefined => heard.find((one) => one === cluster)
+  // A restore or a reset shows like this: the old cluster is silent, and ref and the callers agree on a new one.
+  const mayMove = clues.hasListened && (folder === undefined || clues.isRefBacked)
+  const living = running ?? ifHeard(noted) ?? ifHeard(folder) ?? (mayMove ? ifHeard(ref) : undefined)
+  return living ?? noted ?? folder ?? ref ?? ifHeard(clues.guessed) ?? (clues.mayGuess ? guessCluster(heard) : null)
+}
+
 export function guessCluster(heard: readonly Cluster[]): Cluster | null {
   const [first, ...more] = new Set(heard.filter(isFounded))
   if (first === undefined) return heard.includes('') ? '' : null

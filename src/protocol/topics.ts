@@ -24,7 +24,7 @@ const NAMING_PREFIX = `${ROLL_CALL_PREFIX}cluster/`
 
 export const namingTopic = (cluster: string, nonce: string): string => `${NAMING_PREFIX}${cluster}/${nonce}`
 
-/** Null for any other topic, and empty if the proxy is undecided. */
+/** Null for any other topic, and empty if the proxy names no cluster. */
 export const clusterOfTopic = (topic: string): string | null =>
   topic.startsWith(NAMING_PREFIX) ? topic.slice(NAMING_PREFIX.length).split('/')[0]! : null
 

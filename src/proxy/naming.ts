@@ -4,7 +4,6 @@
  */
 import { randomBytes } from 'node:crypto'
 import { meet, ownCluster } from '../platform/net/own-cluster.ts'
-import { isFounded } from '../protocol/belonging.ts'
 import { isMap } from '../protocol/envelope.ts'
 import { tryDecode } from '../protocol/msgpack/codec.ts'
 import { isCluster } from '../protocol/replica.ts'
@@ -21,7 +20,7 @@ export class Naming {
 
   /** Call this at the start, and every second. */
   review(): void {
-    const cluster = isFounded(ownCluster()) ? ownCluster() : ''
+    const cluster = ownCluster()
     if (cluster === clusterOfTopic(this.#topic)) return
     if (this.#topic !== '') this.#tell(this.#topic, false)
     // A server does not hear of a topic that an earlier proxy at this address has subscribed to.

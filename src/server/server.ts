@@ -162,7 +162,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   const isComposed = readCompose() !== null
   const isOnlyLocal = (topic: string): boolean =>
     config.access === 'passwords' && isKeptFromOutsiders(engine?.state() ?? null, topic)
-  const publisher = createPublisher(context, isComposed ? [] : config.proxyInUrls, config, isOnlyLocal)
+  const publisher = createPublisher(context, isComposed ? [] : config.proxyInUrls, config, isOnlyLocal, ref.atOwnRef)
   if (isComposed) onStop(followInstances(config.proxyInUrls, publisher.use))
   let tools: Tools = mending.tools
   measure(() => serverReadings(tools, app.logs))

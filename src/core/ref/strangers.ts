@@ -49,3 +49,9 @@ export function isContested(state: RefState): boolean {
   const own = reportsOf(state).filter(({ cluster }) => cluster !== NO_CLUSTER).length
   return own < quorumOf(state.configured) && clusterWith(state, own) !== undefined
 }
+
+/** J2: whether most of the configured servers report here with another cluster, and too few with that of `ref`. */
+export function isDeserted(state: RefState): boolean {
+  const majority = quorumOf(state.configured)
+  return reportsOf(state).length < majority && clusterWith(state, majority) !== undefined
+}

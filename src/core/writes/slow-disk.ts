@@ -9,7 +9,8 @@
  * A change of view does wait for every member's disk. So a server that was left out, and whose disk is too slow to
  * install a view in time, tries only every ten minutes. If the others need it for a quorum, it is admitted anyway.
  *
- * No rule of safety depends on what is decided here.
+ * No rule of safety depends on what is decided here. No promise needs a disk: it binds one origin in one view, and a
+ * server that restarts gets a new origin in a new view.
  */
 import type { DiskPace, Replica } from '../state.ts'
 

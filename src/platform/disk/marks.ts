@@ -22,15 +22,18 @@ export const clusterOfFolder = (directory: string): Cluster =>
 export const clusterOfRestored = (dataDir: string): Cluster =>
   readIdentity(join(dataDir, 'restored'), ['private/server.json', 'private/log.json'])
 
-/** The different identities of the folders `server-N`. */
-export function clustersIn(dataDir: string): Cluster[] {
+/** The paths of the folders `server-N`. */
+export function serverFolders(dataDir: string): string[] {
   try {
-    const folders = readdirSync(dataDir).filter((name) => /^server-\d+$/.test(name))
-    return [...new Set(folders.map((name) => clusterOfFolder(join(dataDir, name))))].filter((one) => one !== NO_CLUSTER)
+    return readdirSync(dataDir).flatMap((name) => (/^server-\d+$/.test(name) ? join(dataDir, name) : []))
   } catch {
     return []
   }
 }
+
+/** Their different identities. */
+export const clustersIn = (dataDir: string): Cluster[] =>
+  [...new Set(serverFolders(dataDir).map(clusterOfFolder))].filter((one) => one !== NO_CLUSTER)
 
 /** Whether there is a restored backup whose cluster has not begun. It is a stranger to every cluster that runs. */
 export const awaitsFounding = (dataDir: string): boolean =>

@@ -6,7 +6,7 @@ import { everySecond } from '../../platform/base/every-second.ts'
 import { keepConnected } from '../../platform/net/libzmq/retry.ts'
 import { createSocket, readLoop, SocketWriter } from '../../platform/net/libzmq/sockets.ts'
 import { meet, ownCluster } from '../../platform/net/own-cluster.ts'
-import { areStrangers } from '../../protocol/belonging.ts'
+import { isFounded, mayPublish } from '../../protocol/belonging.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
 import { clusterOfTopic, ONLY_LOCAL } from '../../protocol/topics.ts'
 import type { ServerContext } from '../context.ts'
@@ -32,6 +32,8 @@ export type ProxyLink = {
 }
 
 type Events = {
+  /** As for `mayPublish`. */
+  atOwnRef(): string | null
   onSignal(topic: string): void
   /** The link must be replaced: it keeps the stranger's name, and an older proxy at this address would give none. */
   onStrangerGone(): void
@@ -43,14 +45,15 @@ export function connectProxy({ complain, clusterKey }: ServerContext, url: strin
   let naming = { topic: '', cluster: '' }
   /** Saves the comparison for each publication. A server never changes its cluster. */
   let isOwn = false
-  const isStranger = (): boolean => !isOwn && naming.cluster !== '' && areStrangers(ownCluster(), naming.cluster)
+  const isStranger = (): boolean =>
+    !isOwn && naming.cluster !== '' && !mayPublish(ownCluster(), naming.cluster, events.atOwnRef())
   const send = (topic: string, body: Uint8Array, isOnlyLocal = false): void => {
     if (!writer.send(isOnlyLocal ? [topic, body, ONLY_LOCAL] : [topic, body]))
       complain('dropped a publication: the queue is full')
   }
   const compare = (): void => {
     const { topic, cluster } = naming
-    isOwn = cluster !== '' && cluster === ownCluster()
+    isOwn = isFounded(cluster) && cluster === ownCluster()
     if (topic === '') return
     meet({ cluster, port: 'publishers', address: url })
     // So the proxy can log a stranger, and knows whether its own cluster still runs.

@@ -49,12 +49,16 @@ export type Publisher = {
 /** Publications that follow each other on a topic, and come from one message of a client. */
 type Run = { batch: object | undefined; maps: Data[] }
 
-/** @param isOnlyLocal such a topic reaches only the subscribers on a proxy's loopback */
+/**
+ * @param isOnlyLocal such a topic reaches only the subscribers on a proxy's loopback
+ * @param atOwnRef as for `mayPublish`
+ */
 export function createPublisher(
   context: ServerContext,
   proxyUrls: readonly string[],
   form: PublicationForm,
   isOnlyLocal: (topic: string) => boolean = () => false,
+  atOwnRef: () => string | null = () => null,
 ): Publisher {
   const { clock, messages } = context
   const gathered = new Map<string, Run[]>()
@@ -64,7 +68,11 @@ export function createPublisher(
     links.get(url)?.close()
     links.set(
       url,
-      connectProxy(context, url, { onSignal: (topic) => onSignal(topic), onStrangerGone: () => connect(url) }),
+      connectProxy(context, url, {
+        atOwnRef,
+        onSignal: (topic) => onSignal(topic),
+        onStrangerGone: () => connect(url),
+      }),
     )
   }
   let isClosed = false

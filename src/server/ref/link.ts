@@ -2,6 +2,7 @@
 import { foundFor } from '../../core/ref/founding.ts'
 import { createTrust, isOfOtherCluster, judgeAnswer, type Standing, type Trust } from '../../core/ref/trust.ts'
 import { slackMs } from '../../platform/base/own-slack.ts'
+import { undecidedAt } from '../../platform/net/own-cluster.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { NO_CLUSTER } from '../../protocol/replica.ts'
@@ -20,12 +21,16 @@ export type RefLinkOptions = Pick<RoleContext, 'config' | 'fatal'> & {
 export type RefLink = PeerLink & {
   /** Call this when the server has its directory. */
   settle(ranked: RankedDirectory): void
+  /** The name of an undecided process with this ref; null if its last answer has contradicted this server. */
+  atOwnRef(): string | null
 }
 
 export function connectRef(context: ServerContext, options: RefLinkOptions): RefLink {
   const { instance, complain } = context
   const { config, fatal, engineAdvice, onAnswer } = options
   let settled: (RankedDirectory & { trust: Trust }) | null = null
+  let isBelieved = true
+  const undecided = undecidedAt(config.refUrl)
 
   const standing = ({ rank, disks }: RankedDirectory): Standing => {
     const roster = options.roster()
@@ -44,11 +49,13 @@ export function connectRef(context: ServerContext, options: RefLinkOptions): Ref
     const verdict = judgeAnswer(settled.trust, own, data, performance.now())
     if (verdict.type === 'stop') fatal(verdict.why)
     if (verdict.type === 'ignore') complain(verdict.why)
-    return verdict.type === 'take'
+    isBelieved = verdict.type === 'take'
+    return isBelieved
   }
   const link = connectLink(context, { url: config.refUrl, identity: instance, peer: 'ref', accepts, onAnswer })
   return {
     ...link,
+    atOwnRef: () => (isBelieved ? undecided : null),
     tell: (service, data) => link.tell(service, { ...data, ...foundFor(data.cluster, settled?.disks ?? []) }),
     settle(ranked) {
       const { rank, directory } = ranked

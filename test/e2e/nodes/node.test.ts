@@ -173,7 +173,7 @@ test('nodes name a mistyped secret, and have keys, TLS and commands on every hos
 })
 
 test('a single node grows to three, and shrinks to two', async (t) => {
-  const { nodes, remove, start } = await planNodes(3, { CLUSTER_SECRET: '' })
+  const { nodes, remove } = await planNodes(3, { CLUSTER_SECRET: '' })
   t.after(remove)
   const [first, second, third] = nodes as [TestNode, TestNode, TestNode]
   void first.start({ PEERS: '' })
@@ -181,7 +181,10 @@ test('a single node grows to three, and shrinks to two', async (t) => {
   await send(first.amqp, 'early')
   await first.end()
   for (const { env } of nodes) env.CLUSTER_SECRET_FILE = join(first.config.keysDir, 'cluster.json')
-  await start()
+  for (const node of nodes) {
+    void node.start()
+    await node.ready()
+  }
   assert.match(await run(third, 'status'), /members 1, 2, 3 of 3 servers, quorum 2/)
   assert.equal(await receive(third.amqp), 'early')
   await third.end()

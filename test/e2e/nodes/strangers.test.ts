@@ -2,14 +2,17 @@
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { existsSync, rmSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Subscriber } from 'zeromq'
 import { type Client, type ClientOptions, connect } from '../../../src/client/client.ts'
 import { prepare } from '../../../src/cluster/checks.ts'
+import { WELCOME_TOPIC } from '../../../src/protocol/welcome.ts'
 import { endProcess, startProcess } from '../../support/child.ts'
 import { compasso, startCommand } from '../../support/clients/command.ts'
+import { ENGINES, type TestEngine } from '../../support/cluster/engines.ts'
 import { planNodes, type TestNode } from '../../support/cluster/nodes.ts'
 import { programOf } from '../../support/programs/paths.ts'
 import { waitFor } from '../../support/wait.ts'
@@ -50,8 +53,25 @@ const shows = (log: () => string, pattern: RegExp) =>
     60_000,
   )
 
-test('a first node that has run alone stops itself before it serves, and the others go on', async (t) => {
-  const cluster = await plan(t, 3)
+/** A new log, as a value for LOG_URL. */
+async function logOf(t: TestContext, engine: TestEngine): Promise<string> {
+  const log = await engine.startLog(1)
+  t.after(() => log.stop())
+  return log.url
+}
+
+for (const engine of ENGINES) {
+  const options = { skip: engine.isMissing() }
+  test(`${engine.name}: a first node that has run alone stops before it serves, and the others go on`, options, (t) =>
+    startAlone(t, engine),
+  )
+  test(`${engine.name}: a restored cluster with the addresses of its origin exchanges nothing with it`, options, (t) =>
+    rehearse(t, engine),
+  )
+}
+
+async function startAlone(t: TestContext, engine: TestEngine): Promise<void> {
+  const cluster = await plan(t, 3, { LOG_URL: await logOf(t, engine) })
   const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
   const alone = await plan(t, 1, { CLUSTER_SECRET: first.env.CLUSTER_SECRET! })
   await Promise.all([cluster.start(), alone.start()])
@@ -74,13 +94,24 @@ test('a first node that has run alone stops itself before it serves, and the oth
   assert.doesNotMatch(log, /broker|server-1/)
   for (const [index, { broker }] of [second, third].entries())
     await clientOf(t, { broker }).call('channel', { channel: `after-${index}` }, PATIENT)
+}
+
+test('a lone node without data of clients waits for a peer, and then grows', async (t) => {
+  const [first, second] = (await plan(t, 3)).nodes as [TestNode, TestNode]
+  await start(first, { PEERS: '' })
+  await first.end()
+  void first.start()
+  await shows(first.log, /this node waits: it has only run alone/)
+  await assert.rejects(clientOf(t, { broker: first.broker }).call('channels', {}, { deadlineMs: 5000 }))
+  await start(second)
+  await first.ready()
 })
 
-test('a restored cluster with the addresses of its origin exchanges nothing with it', async (t) => {
+async function rehearse(t: TestContext, engine: TestEngine): Promise<void> {
   const variables = { ACCESS: 'keys', AMQP_PORT: '5672', CLUSTER_SECRET: randomBytes(32).toString('hex') }
-  const { nodes, folder } = await plan(t, 1, variables)
+  const { nodes, folder } = await plan(t, 1, { ...variables, LOG_URL: await logOf(t, engine) })
   const production = nodes[0]!
-  const staging = (await plan(t, 1, variables)).nodes[0]!
+  const staging = (await plan(t, 1, { ...variables, LOG_URL: await logOf(t, engine) })).nodes[0]!
   const key = join(folder, 'app.key')
   await start(production)
   await run(production.env, 'keys', 'add', 'app', '--out', key)
@@ -124,6 +155,12 @@ test('a restored cluster with the addresses of its origin exchanges nothing with
     await tail.printed('the last')
     assert.doesNotMatch(tail.out(), /of production/)
   })
+  await t.test('key files', async () => {
+    const file = join(folder, 'new.key')
+    await run(staging.env, 'keys', 'add', 'new', '--out', file)
+    const addresses = readFileSync(file, 'utf8').match(/tcp:[/\d.:]+/g)
+    assert.equal(addresses?.join(), at(staging.config.brokerPort, staging.config.proxyOutPort))
+  })
   await t.test('keys', async () => {
     await run(staging.env, 'keys', 'remove', 'app')
     await sleep(2500)
@@ -140,7 +177,7 @@ test('a restored cluster with the addresses of its origin exchanges nothing with
       assert.match((await compasso(['doctor'], node.env)).out, /strangers .* belongs to cluster/)
     }
   })
-})
+}
 
 test('separate processes keep to their cluster', async (t) => {
   const { nodes, folder } = await planNodes(3)
@@ -153,7 +190,11 @@ test('separate processes keep to their cluster', async (t) => {
   const KEYS_DIR = join(folder, 'keys')
   const { refPort, brokerBackPort } = one.config
   let log = ''
-  const launch = (role: 'ref' | 'broker' | 'server', { env }: TestNode, more: Record<string, string> = {}) => {
+  const launch = (
+    role: 'ref' | 'broker' | 'proxy' | 'server',
+    { env }: TestNode,
+    more: Record<string, string> = {},
+  ) => {
     const addresses = { REF_URL: at(refPort), BROKER_BACK_URL: at(brokerBackPort), HEALTH_PORT: '0' }
     const own = {
       PATH: process.env.PATH,
@@ -167,17 +208,45 @@ test('separate processes keep to their cluster', async (t) => {
     children.push(child)
     return child
   }
-  const launchBroker = () => launch('broker', one, { DATA_DIR: join(folder, 'none') })
+  const launchBroker = (more: Record<string, string> = {}) =>
+    launch('broker', one, { DATA_DIR: join(folder, 'none'), ...more })
   const found = (name: string): ChildProcess[] => [
     launch('ref', one, { DATA_DIR: join(folder, name, '1') }),
     ...[one, two].map((host, i) =>
       launch('server', host, { DATA_DIR: join(folder, name, `${i + 1}`), SERVER_NAME: `server-${i + 1}` }),
     ),
   ]
-  await start(other, { PEERS: '', KEYS_DIR, BROKER_BACK_URL: at(other.config.brokerBackPort, brokerBackPort) })
+  await start(other, {
+    PEERS: '',
+    KEYS_DIR,
+    BROKER_BACK_URL: at(other.config.brokerBackPort, brokerBackPort),
+    PROXY_IN_URL: at(other.config.proxyInPort, one.config.proxyInPort),
+  })
+  await t.test('a proxy whose cluster has not begun gets no publications of another', async (t) => {
+    const ref = launch('ref', one)
+    await shows(() => log, /taking heartbeats/)
+    const proxy = launch('proxy', one)
+    t.after(() => Promise.all([ref, proxy].map((child) => endProcess(child))))
+    await shows(() => log, /publishers\W+1/)
+    const stranger = clientOf(t, { broker: other.broker })
+    const socket = new Subscriber({ linger: 0, receiveTimeout: 60_000 })
+    t.after(() => socket.close())
+    socket.connect(at(one.config.proxyOutPort))
+    socket.subscribe('ana', `${WELCOME_TOPIC}/test`)
+    await stranger.call('login', { user: 'ana' }, PATIENT)
+    await socket.receive()
+    await stranger.call('message', { src: 'ana', dst: 'ana', message: 'foreign' }, PATIENT)
+    socket.receiveTimeout = 1000
+    await assert.rejects(socket.receive(), { code: 'EAGAIN' })
+  })
+  log = ''
   const old = found('old')
   await shows(() => log, /taking heartbeats/)
-  const broker = launchBroker()
+  let broker = launchBroker()
+  const restartBroker = async (more?: Record<string, string>): Promise<void> => {
+    await endProcess(broker)
+    broker = launchBroker(more)
+  }
   const client = clientOf(t, { broker: one.broker })
 
   await t.test('a broker without a folder takes the cluster of its ref, not the first that calls', async () => {
@@ -185,10 +254,20 @@ test('separate processes keep to their cluster', async (t) => {
     for (let i = 0; i < 10; i++) assert.equal(await channelsOf(client), 'old')
     assert.equal(await channelsOf(clientOf(t, { broker: other.broker })), '')
   })
+  await t.test('it keeps that cluster if it restarts with a foreign ref', async () => {
+    await waitFor(() => existsSync(join(folder, 'none', '.cluster')), 'the note')
+    await restartBroker({ REF_URL: at(other.config.refPort) })
+    assert.equal(await channelsOf(client), 'old')
+  })
+  await t.test('or without ref, while only the stranger calls', async () => {
+    await Promise.all(old.map((child) => endProcess(child)))
+    await restartBroker()
+    await assert.rejects(client.call('channels', {}, { deadlineMs: 7000 }))
+  })
   await t.test("neither the launcher nor a lone node makes a cluster of one host's folder", async () => {
     const dataDir = join(folder, 'old', '1')
     await waitFor(() => existsSync(join(dataDir, '.peers')), 'the note')
-    await Promise.all([other.end(), ...old.map((child) => endProcess(child))])
+    await other.end()
     await assert.rejects(
       prepare({ ...one.config, dataDir }, []),
       /only some servers of a cluster of separate processes/,
@@ -200,11 +279,22 @@ test('separate processes keep to their cluster', async (t) => {
     )
     await other.end()
   })
-  await t.test('the broker outlives its cluster, and can start while ref is away', async () => {
-    const [ref] = found('new')
+  const [ref] = found('new')
+  await t.test('the broker outlives its cluster', async () => {
     await client.call('channel', { channel: 'new' }, PATIENT)
-    await Promise.all([ref!, broker].map((child) => endProcess(child)))
-    launchBroker()
+  })
+  await t.test('a stale folder beside it does not make it a stranger', async () => {
+    await restartBroker({ DATA_DIR: join(folder, 'old', '2') })
+    assert.equal(await channelsOf(client), 'new')
+  })
+  await t.test('a new broker can start while ref is away, or has the folder of another cluster', async () => {
+    await endProcess(ref!)
+    await restartBroker({ DATA_DIR: join(folder, 'second') })
+    assert.equal(await channelsOf(client), 'new')
+    log = ''
+    launch('ref', one, { DATA_DIR: other.config.dataDir })
+    await shows(() => log, /taking heartbeats/)
+    await restartBroker({ DATA_DIR: join(folder, 'third') })
     assert.equal(await channelsOf(client), 'new')
   })
 })

@@ -6,6 +6,7 @@ import { SKIPPED } from '../../../core/records/lines.ts'
 import { readCompose } from '../../../platform/config/compose.ts'
 import { type Config, loadConfig } from '../../../platform/config/config.ts'
 import { type DirectoryLock, lockDirectory } from '../../../platform/disk/lock.ts'
+import { noteCluster } from '../../../platform/process/cluster-note.ts'
 import { loadServices } from '../../../platform/process/plugins.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { createApplication, NO_HOST } from '../../../services/index.ts'
@@ -74,6 +75,7 @@ async function removeData(dataDir: string, logs: readonly string[]): Promise<voi
   try {
     for (const place of [dataDir, ...folders.map(({ path }) => path)]) locks.push(await lockDirectory(place))
     for (const folder of folders) await removeFiles(folder)
+    noteCluster(dataDir, undefined)
     // The plan of an interrupted `compasso new-log` would keep a new cluster from starting.
     for (const ending of ['', '.new']) await rm(planPath(dataDir) + ending, { force: true })
   } finally {

@@ -24,8 +24,7 @@ export function followOwnProxies(urls: readonly string[], options: Options, use:
     keepConnected(socket, options.credentials, options.onRefused, undefined, false)([url])
     socket.subscribe(topic)
     void readLoop(socket, (frames) => {
-      const answer = tryDecode(frames.at(-1)!)
-      cluster = readClusterName(isMap(answer) && answer.cluster)
+      cluster = clusterIn(frames)
       if (meet({ cluster, port: 'subscribers', address: url }) === null) own.add(url)
       else own.delete(url)
       use([...own])
@@ -42,4 +41,27 @@ export function followOwnProxies(urls: readonly string[], options: Options, use:
       socket.close()
     })
   }
+}
+
+/** @returns the cluster that a proxy names; empty if it names none in time */
+export function askProxy(url: string, credentials: Credentials | undefined, limitMs: number): Promise<string> {
+  const socket = createSocket('sub')
+  const use = keepConnected(socket, credentials, () => {}, undefined, false)
+  use([url])
+  socket.subscribe(WHICH_CLUSTER_PREFIX + randomUUID())
+  return new Promise((resolve) => {
+    const end = (cluster: string): void => {
+      clearTimeout(timer)
+      use([])
+      socket.close()
+      resolve(cluster)
+    }
+    const timer = setTimeout(end, limitMs, '')
+    void readLoop(socket, (frames) => end(clusterIn(frames)))
+  })
+}
+
+function clusterIn(welcome: Buffer[]): string {
+  const answer = tryDecode(welcome.at(-1)!)
+  return readClusterName(isMap(answer) && answer.cluster)
 }

@@ -1,0 +1,31 @@
+/** Recognises the folder of a cluster of one, which would serve without any peer. */
+import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Config } from '../platform/config/config.ts'
+import { RULES_LOG } from '../protocol/levels.ts'
+import { CUTS_LOG } from '../protocol/storage.ts'
+import { loadState, stateFile } from '../ref/state-file.ts'
+
+/** A cluster writes to these files by itself, and its listener writes these lines of the routes. */
+const OF_CLUSTER = [CUTS_LOG, RULES_LOG].map((log) => `${log}.jsonl`)
+const OF_TERM = /"op":"(?:hold|release)"/
+
+/** @returns null for any other folder; `unused` if no client has written to it */
+export function loneFolder({ dataDir, name }: Config): 'used' | 'unused' | null {
+  try {
+    if (loadState(stateFile(join(dataDir, 'ref')))?.ranks.length !== 1) return null
+    const directory = join(dataDir, name)
+    return readdirSync(directory).some((entry) => hasWrites(directory, entry)) ? 'used' : 'unused'
+  } catch {
+    // ref and the server report what is wrong with their folders.
+    return null
+  }
+}
+
+function hasWrites(directory: string, entry: string): boolean {
+  if (OF_CLUSTER.includes(entry)) return false
+  const path = join(directory, entry)
+  if (entry !== 'routes.jsonl') return entry === 'archive' || (entry.endsWith('.jsonl') && statSync(path).size > 0)
+  const lines = readFileSync(path, 'latin1').split('\n')
+  return lines.some((line) => line !== '' && !OF_TERM.test(line))
+}
