@@ -31,6 +31,10 @@ spec:
       securityContext:
         allowPrivilegeEscalation: false
         capabilities: { drop: [ALL] }
+      env:
+        - name: CLUSTER_SECRET
+          valueFrom:
+            secretKeyRef: { name: compasso, key: secret }
       volumeMounts:
         - { name: data, mountPath: /data }
   volumes:

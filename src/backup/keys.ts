@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { StartError } from '../platform/base/start-error.ts'
 import { MAKE_SECRET } from '../platform/config/secret.ts'
-import { type ClientKey, isRemoved } from '../platform/keys/client-keys.ts'
+import { type ClientKey, isRemoved, removeGrants } from '../platform/keys/client-keys.ts'
 import { clusterKeyFile, makeClusterKey, readClusterKey } from '../platform/keys/cluster-key.ts'
 import { entryOf, showEntry } from '../platform/keys/exchange.ts'
 import { KeyList } from '../platform/keys/list.ts'
@@ -59,16 +59,19 @@ export function restoreKeys(backup: Backup, choice: KeyChoice): ClientKey[] {
     const entry = entryOf(fields)!
     const isKnown = list.nameOf(entry.publicKey) !== undefined
     if (isRemoved(entry) || isKnown) list.merge(entry)
-    else list.merge(choice.isNewSecret ? asRetired(entry) : withinRetired(entry, list))
+    else list.merge(choice.isNewSecret ? asRetired(entry) : endRetirement(entry, list, keysDir))
   }
   list.store()
   return list.keys
 }
 
 /** A key that returns with its old secret regains no right that it has lost while it was retired. */
-function withinRetired(key: ClientKey, list: KeyList): ClientKey {
+function endRetirement(key: ClientKey, list: KeyList, keysDir: string): ClientKey {
   const retired = list.find(asRetired(key).publicKey)
-  if (retired === null || isWithin(key.rights, retired.rights)) return key
+  if (retired === null) return key
+  removeGrants(keysDir, retired.publicKey.toString('hex'))
+  list.review()
+  if (isWithin(key.rights, retired.rights)) return key
   return { ...key, version: (key.version ?? 0) + 1, rights: commonRights(key.rights, retired.rights)! }
 }
 

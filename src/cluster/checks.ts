@@ -5,9 +5,9 @@ import { createServer } from 'node:net'
 import { StartError } from '../platform/base/start-error.ts'
 import type { Config } from '../platform/config/config.ts'
 import { DirectoryInUse, type DirectoryLock, lockDirectory } from '../platform/disk/lock.ts'
-import { requireNoPeers } from '../platform/process/peers-note.ts'
 import { ignoreInGit } from '../platform/keys/git.ts'
 import { IN_USE_BY_RABBITMQ, listenerVariableOf } from '../platform/process/open-ports.ts'
+import { requireNoPeers } from '../platform/process/peers-note.ts'
 import { type ProcessPlan, portsOf } from './plan.ts'
 
 /**

@@ -35,6 +35,10 @@ export function serverFolders(dataDir: string): string[] {
 export const clustersIn = (dataDir: string): Cluster[] =>
   [...new Set(serverFolders(dataDir).map(clusterOfFolder))].filter((one) => one !== NO_CLUSTER)
 
+/** The identities of the restored backups whose cluster has not begun. */
+export const unfoundedIn = (dataDir: string): Cluster[] =>
+  [clusterOfRestored(dataDir), ...clustersIn(dataDir)].filter(isUnfounded)
+
 /** Whether there is a restored backup whose cluster has not begun. It is a stranger to every cluster that runs. */
 export const awaitsFounding = (dataDir: string): boolean =>
   existsSync(join(dataDir, 'restored')) || clustersIn(dataDir).some(isUnfounded)

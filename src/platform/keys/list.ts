@@ -10,6 +10,7 @@
  *   because a lost folder must not destroy the keys of the cluster. The process does not take the same version again,
  *   because older releases remove a key in this way.
  * - R5: if neither of two changes knew of the other, the key keeps only the rights that both give. No clock decides.
+ * - R6: beside its retired form, a key counts as lost. So a host that was not retired brings no key back.
  */
 import { existsSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
@@ -191,8 +192,14 @@ export class KeyList {
     const remove = ({ name, publicKey }: Entry): void =>
       this.#setOne(publicKey.toString('hex'), { name, publicKey, removed: true }, 'behind')
     if (other !== undefined && isRemoved(other) && !isRemoved(entry)) remove(entry)
-    else this.#setOne(hex, entry, files)
+    else this.#setOne(hex, entry, this.#hasRetiredForm(entry) ? 'lost' : files)
+    if (other !== undefined && this.#hasRetiredForm(other)) this.#setOne(other.publicKey.toString('hex'), other, 'lost')
     if (other !== undefined && isRemoved(entry) && !isRemoved(other)) remove(other)
+  }
+
+  #hasRetiredForm(entry: Entry): boolean {
+    if (isRemoved(entry) || isRetired(entry)) return false
+    return keyOf(this.#known.get(this.#otherForms.get(entry.publicKey.toString('hex'))!)) !== null
   }
 
   #setOne(hex: string, entry: Entry, files: Known['files']): void {

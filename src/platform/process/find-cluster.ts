@@ -3,12 +3,12 @@
  * restore or a reset, so it looks again whenever it meets another name.
  */
 
-import { type Clues, clusterOfProcess, isFounded } from '../../protocol/belonging.ts'
+import { type Clues, clusterOfProcess, contradicts, isFounded } from '../../protocol/belonging.ts'
 import { type Cluster, isCluster } from '../../protocol/replica.ts'
 import { everySecond } from '../base/every-second.ts'
 import type { Config } from '../config/config.ts'
 import { holderOf } from '../disk/lock.ts'
-import { awaitsFounding, clusterOfFolder, clustersIn, serverFolders } from '../disk/marks.ts'
+import { awaitsFounding, clusterOfFolder, clustersIn, serverFolders, unfoundedIn } from '../disk/marks.ts'
 import type { ClusterKey } from '../keys/cluster-key.ts'
 import type { Complain } from '../logger/complaints.ts'
 import { ask } from '../net/ask.ts'
@@ -56,6 +56,7 @@ export async function findCluster(
     if (status?.deserted === true) {
       if (status.cluster === clues.ref) clues.ref = undefined
     } else if (!isHeld && isCluster(status?.cluster) && isFounded(status.cluster)) {
+      if (unfoundedIn(dataDir).some((backup) => contradicts(status.cluster as Cluster, backup))) return
       clues.ref = status.cluster
       isRefLarge = 2 * Number(status.total) > replicas
     }

@@ -239,6 +239,15 @@ test('separate processes keep to their cluster', async (t) => {
     socket.receiveTimeout = 1000
     await assert.rejects(socket.receive(), { code: 'EAGAIN' })
   })
+  await t.test("a broker beside a restored backup does not take the cluster of a stranger's ref", async (t) => {
+    const [backup, DATA_DIR] = [join(folder, 'backup'), join(folder, 'trial')]
+    assert.equal((await compasso(['backup', backup], { ...other.env, PEERS: '', KEYS_DIR })).code, 0)
+    assert.equal((await compasso(['restore', backup], { DATA_DIR, KEYS_DIR })).code, 0)
+    const broker = launchBroker({ DATA_DIR, REF_URL: at(other.config.refPort) })
+    t.after(() => endProcess(broker))
+    await assert.rejects(clientOf(t, { broker: one.broker }).call('channels', {}, { deadlineMs: 10_000 }))
+    assert.equal(broker.exitCode, null)
+  })
   log = ''
   const old = found('old')
   await shows(() => log, /taking heartbeats/)

@@ -17,6 +17,7 @@ test('drawn mistakes mislead no process that can know better', () => {
 })
 
 test('the note of a cluster is one line, and a torn one counts as none', (t) => {
+  assert.equal(notedCluster(join(import.meta.dirname, '../../../../test/vectors/notes-1')), 'e58d96631244-r17')
   const folder = mkdtempSync(join(tmpdir(), 'compasso-note-'))
   t.after(() => rmSync(folder, { recursive: true }))
   for (const [text, cluster] of [['e58d96631244-r17\n', 'e58d96631244-r17'], ['e58d'], ['\0\0\n'], ['']]) {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -22,7 +22,7 @@ test('a former host is avoided whole, unless a peer shares it', (t) => {
   })
   const config = loadConfig({ DATA_DIR, PEERS: 'x,y,old2' })
   avoidFormerPeers(config)
-  writeFileSync(join(DATA_DIR, '.former-peers'), 'old,x:100\n')
+  cpSync(join(import.meta.dirname, '../../../../test/vectors/notes-1'), DATA_DIR, { recursive: true })
   for (const address of ['tcp://OLD:1', `x:${config.peerPort + 100}`]) assert.ok(isFormerAddress(address), address)
   for (const address of ['old2:1', `x:${config.peerPort}`, 'new:1']) assert.ok(!isFormerAddress(address), address)
 })

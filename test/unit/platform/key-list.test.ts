@@ -379,3 +379,13 @@ test('a removal holds for a key and for its retired form, whichever a host hears
       assert.ok(entries.every(({ publicKey }) => list.isRemoved(publicKey)))
     }
 })
+
+test('R6: a host that was not retired brings no key back', () => {
+  const key = { name: 'ana', publicKey: Buffer.alloc(32, 1), worker: null }
+  const entries = [key, asRetired(key)]
+  for (const order of [entries, entries.toReversed()]) {
+    const list = new KeyList(null)
+    for (const entry of order) list.merge(entry)
+    assert.deepEqual([list.find(key.publicKey), list.keys], [null, [asRetired(key)]])
+  }
+})

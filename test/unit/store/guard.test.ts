@@ -198,7 +198,10 @@ for (const [what, putBack] of [
     putBack(`${one.path}.bak`, one.path)
     await one.isRepaired()
     assert.equal(said().length, 3)
-    assert.match(said()[1]!, /^no server has a good copy of publications\.jsonl\. .*backup.* the only copy of confirmed writes$/)
+    assert.match(
+      said()[1]!,
+      /^no server has a good copy of publications\.jsonl\. .*backup.* the only copy of confirmed writes$/,
+    )
   })
 
 test('a stop right after a replacement leaves a directory that opens without help', async () => {

@@ -73,8 +73,7 @@ export async function createFront(options: FrontOptions): Promise<Front> {
     onMessage: (frames, peer) => onMessage([peer.identity, ...frames], peer.publicKey !== null, peer),
     onOpen(client) {
       // A peer that chooses an identity gets its replies. Behind a gate, only the cluster's processes may do that.
-      const mayChoose =
-        gate === undefined || identityOf !== undefined || client.publicKey?.equals(gate.pair.publicKey)
+      const mayChoose = gate === undefined || identityOf !== undefined || client.publicKey?.equals(gate.pair.publicKey)
       // A chosen identity in the form of the assigned ones could be that of another client.
       const looksAssigned = client.identity.length === IDENTITY_BYTES && client.identity[0] === 0
       if (client.identity.length === 0 || looksAssigned || !mayChoose) client.identity = nextIdentity()
