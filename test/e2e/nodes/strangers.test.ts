@@ -167,7 +167,7 @@ async function rehearse(t: TestContext, engine: TestEngine): Promise<void> {
     assert.match(await run(production.env, 'keys', 'list'), /app/)
   })
   await t.test('doctor names a stranger to a restored folder', async () => {
-    const restored = { ...production.env, DATA_DIR: join(folder, 'rehearsal') }
+    const restored = { ...production.env, DATA_DIR: join(folder, 'rehearsal'), LOG_URL: '' }
     await run(restored, 'restore', join(folder, 'backup'))
     assert.match((await compasso(['doctor'], restored)).out, /✗ strangers .* belongs to cluster/)
   })
