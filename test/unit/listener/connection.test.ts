@@ -66,7 +66,7 @@ for (const [outageMs, answer] of [
     t.mock.timers.enable({ apis: ['setTimeout'] })
     const call = (_: string, __: object, { deadlineMs }: CallOptions) =>
       new Promise((resolve, reject) => {
-        setTimeout(resolve, outageMs)
+        setTimeout(resolve, outageMs, {})
         setTimeout(reject, deadlineMs, new CallError('unavailable', 'the view changes', true))
       })
     const admit = createLogins({ client: { call } as Client, audit() {}, users: new Map(), keys: null })

@@ -91,6 +91,7 @@ test('the description of a parameter matches its schema', () => {
     [
       ['limit', false],
       ['after', false],
+      ['accounts', false],
     ],
   )
 })
