@@ -42,7 +42,9 @@ export function startedAlone(cluster: Whole): void {
   // The operator empties the server's folder, and forgets that of `ref`.
   restart(cluster, servers[0]!, createDisk())
   wait(cluster, 1500)
-  demand(cluster, servers[0]!.replica!.cluster === NO_CLUSTER, 'J3: an empty server has joined the wrong cluster')
+  // A deputy that still knows its address may admit it to the right one.
+  const isRight = [NO_CLUSTER, cluster.check.identity()].includes(servers[0]!.replica!.cluster)
+  demand(cluster, isRight, 'J3: an empty server has joined the wrong cluster')
   shutDown(other)
 }
 

@@ -206,7 +206,14 @@ export const ERASING: Readonly<Record<string, Habit>> = {
   },
 }
 
-export const HABITS: Readonly<Record<string, Habit>> = { ...OF_JOBS, ...OF_AMQP, ...OF_USERS, ...ERASING }
+/** A nightly backup into one folder, without the copying. */
+const backup: Habit = async ({ tools }) => {
+  const { bytes } = await askStorage(tools, 'inventory', { after: 0 })
+  const { digest, marks } = JSON.parse(Buffer.from(bytes).toString())
+  await askStorage(tools, 'backup', { digest, ...(marks && { replaces: marks.at(-1) }) })
+}
+
+export const HABITS: Readonly<Record<string, Habit>> = { ...OF_JOBS, ...OF_AMQP, ...OF_USERS, backup, ...ERASING }
 
 /** It restarts the node, which would hide what others leave in memory. So it runs only once, before them. */
 export const wrongClock: Habit = inQueue(async (node, schedule, channel) => {

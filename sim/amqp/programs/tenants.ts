@@ -135,9 +135,10 @@ async function settle(stage: Stage, ledger: TenantLedger, client: Client, worker
   await client.call('enqueue', { channel: queue, payload: 0 }).catch(unlessRefused)
   const { jobs } = await client.call('queue.take', { queue })
   if (jobs.length > 0 && stage.random.chance(0.5)) await dropWhenDead(ledger, client, jobs[0]!.n)
-  await releaseLate(ledger, client).catch(unlessRefused)
   const unreported = (): number[] =>
     ledger.where((job) => job.state === 'leased' || (job.owed.length > 0 && !job.isErased))
+  await waitForNone(unreported, 'is never reported')
+  await releaseLate(ledger, client).catch(unlessRefused)
   await waitForNone(unreported, 'is never reported')
   await client.call('queue.set', { queue, dead_keep_ms: stage.random.pick([1000, 10_000]) })
   if (stage.ledger.cases.has('clock is wrong')) skipAhead(stage, 60_000)

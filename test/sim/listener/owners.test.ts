@@ -8,7 +8,7 @@ import { after, mock } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { KEY } from '../../../sim/amqp/cluster/cluster.ts'
 import { Owners } from '../../../src/amqp/listener/access/owners.ts'
-import { storeEntry } from '../../../src/platform/keys/client-keys.ts'
+import { removeGrants, storeEntry } from '../../../src/platform/keys/client-keys.ts'
 import { asRetired, retireKeys } from '../../../src/platform/keys/retired.ts'
 import { credentialsOfToken } from '../../../src/platform/keys/tokens.ts'
 import { NO_RIGHTS, type Rights } from '../../../src/protocol/rights.ts'
@@ -75,6 +75,7 @@ function keysTest(title: string, body: (scene: Scene, keys: Keys) => Promise<unk
         const change = async () => {
           if (keys === 'retired') retireKeys(keysDir)
           else rmSync(keysDir, { recursive: true })
+          removeGrants(keysDir, retiredOf('admin').publicKey.toString('hex'))
           store('admin')
         }
         return scene.restart(change).finally(() => waiting.mock.restore())

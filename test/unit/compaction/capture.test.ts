@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { ownLogs } from '../../../src/compaction/build.ts'
 import { type FoldOptions, foldUpTo } from '../../../src/compaction/state-file.ts'
 import { REFUSALS } from '../../../src/core/records/lines.ts'
+import { orderedSeqs } from '../../../src/core/state.ts'
 import type { CapturedState } from '../../../src/core/types.ts'
 import { CAPTURE_LIMITS, captureAtCut } from '../../../src/core/writes/capture.ts'
 import { showWindow } from '../../../src/core/writes/window.ts'
@@ -27,6 +28,15 @@ test('a fold from the live state reads no line, unless that state is of another 
   const access = { ...history.access(), read: () => assert.fail('a file was read') }
   assert.equal(foldUpTo(history.app, access, { ...optionsOf(history), captured }).position, 4)
   assert.equal(foldUpTo(history.app, history.access(), { ...optionsOf(history), position: 3, captured }).position, 3)
+})
+
+test('a live state that has forgotten an origin with new lines is not used', () => {
+  const history = new History()
+  history.publish('a', 3)
+  const live = propose(history)!
+  const pastFrom = (captured: CapturedState | null) =>
+    orderedSeqs(foldUpTo(history.app, history.access(), { ...optionsOf(history), captured }))
+  assert.deepEqual(pastFrom({ ...live, checkpoint: { ...live.checkpoint, ordered: {} } }), live.checkpoint.ordered)
 })
 
 test('the attempt after a compaction without agreement folds', () => {
