@@ -126,10 +126,13 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
     }
     if (captured?.checkpoint.position === position) {
       countFault(world, 'build from the live state')
-      const [live, folded] = [captured, null].map((one) =>
+      // A replica forgets finished origins, but few seeds have that between two compactions without an erasure.
+      const ordered = Object.fromEntries(Object.entries(captured.checkpoint.ordered).slice(1))
+      const forgetful = { ...captured, checkpoint: { ...captured.checkpoint, ordered } }
+      const [folded, ...live] = [null, captured, forgetful].map((one) =>
         stateFileOf(replica.app, access, { ...options, captured: one }),
       )
-      if (!live!.equals(folded!))
+      if (!live.every((one) => one.equals(folded!)))
         check.fail(`K16: the live state of ${server.name} at cut ${cut} is not that of a fold`)
     }
     const manifest = build(replica.app, { ...access, share }, { ...options, captured })
