@@ -2,6 +2,7 @@
  * Tries the rules of protocol/belonging.ts on drawn mistakes. Each scene knows the truth, gives a process only what it
  * could see, and checks where it ends up. There are no sockets and no time here; e2e/nodes/strangers has those.
  */
+import { areApart } from '../../src/platform/process/former-peers.ts'
 import {
   areStrangers,
   type Clues,
@@ -14,6 +15,7 @@ import {
 } from '../../src/protocol/belonging.ts'
 import { foundOn, restoredIdentity } from '../../src/protocol/restored.ts'
 import { createRandom, type Random } from '../random.ts'
+import { REF_SCENES } from './refs.ts'
 
 export const BELONGING = 'belonging'
 
@@ -24,7 +26,7 @@ const THEIRS = foundOn(RESTORED, 'staging')
 const AT_OUR_REF = `${UNDECIDED}1`
 const AT_THEIR_REF = `${UNDECIDED}2`
 
-type Scene = (random: Random, check: (holds: boolean, otherwise: string) => void) => void
+export type Scene = (random: Random, check: (holds: boolean, otherwise: string) => void) => void
 
 /** What some peers answer, of which any may be silent. */
 const answersOf = (random: Random, clusters: readonly string[]): (string | null)[] =>
@@ -101,7 +103,20 @@ const outlivingBroker: Scene = (random, check) => {
   check(clusterOfProcess({ ...clues, ref: 'third' }) === THEIRS, 'J2: a ref alone takes a broker')
 }
 
+/** Some nodes of a list get other hosts, and others are added. */
+const changedList: Scene = (random, check) => {
+  const old = Array.from({ length: random.between(2, 7) }, (_, index) => `old-${index}`)
+  const moved = random.between(0, old.length)
+  const list = old.map((host, index) => (index < moved ? `new-${index}` : host))
+  if (2 * moved > old.length) check(areApart(old, list), 'J9: a majority of copies dials the original')
+  else if (2 * moved < old.length || moved === 1) check(!areApart(old, list), 'a moved node avoids its cluster')
+  else check(areApart(old, list), 'J9: copies of half of the nodes dial the original')
+  check(!areApart(old, [...old, ...times(random.between(1, 7), 'added')]), 'a cluster that grows avoids itself')
+}
+
 const SCENES = [
+  ...REF_SCENES,
+  changedList,
   memberAmongStrangers,
   strangerAmongMembers,
   growth,

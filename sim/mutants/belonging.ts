@@ -1,7 +1,20 @@
 /** Mutants of the rules by which connections and nodes tell a stranger. */
 import type { Mutant } from './mutant.ts'
 
-const CHANGES: readonly [name: string, find: string, replace: string][] = [
+const LISTS = 'platform/process/former-peers'
+const TRUST = 'core/ref/trust'
+
+const CHANGES: readonly [name: string, find: string, replace: string, file?: string][] = [
+  ['half of a list is no copy', '2 * shared <=', '2 * shared <', LISTS],
+  ['two copies dial the original', 'shared === 0', 'false', LISTS],
+  ['a longer list is a copy', 'Math.min(', 'Math.max(', LISTS],
+  ['the first follower wins an empty ref', '!isChoiceClear(state, known)', 'false', 'core/ref/followers'],
+  ['a follower of another log is counted', 'log !== state.log', 'false', 'core/ref/followers'],
+  ['a server follows any log', 'log !== answer.log', 'false', TRUST],
+  ['a lone ref stops a follower', 'majorityIn(answer) > 0', 'true', TRUST],
+  ['a new follower ignores its ref', '!trust.isVouchedFor || ', '', TRUST],
+  ['no ref is deserted', 'reportsOf(state).length < majority', 'false', 'core/ref/strangers'],
+  ['a ref with a majority is deserted', 'reportsOf(state).length < majority', 'true', 'core/ref/strangers'],
   ['an undecided process counts as a cluster', ' && !name.startsWith(UNDECIDED)', ''],
   ['a backup counts as a cluster', ' && !isUnfounded(name)', ''],
   ['nobody is a stranger', 'isFounded(b) && a !== b', 'false'],
@@ -31,9 +44,9 @@ const CHANGES: readonly [name: string, find: string, replace: string][] = [
   ['a broker takes the first of two clusters', 'more.length === 0', 'true'],
 ]
 
-export const BELONGING_MUTANTS: readonly Mutant[] = CHANGES.map(([name, find, replace]) => ({
+export const BELONGING_MUTANTS: readonly Mutant[] = CHANGES.map(([name, find, replace, file]) => ({
   name: `belonging: ${name}`,
-  file: 'protocol/belonging.js',
+  file: `${file ?? 'protocol/belonging'}.js`,
   find,
   replace,
   profile: 'belonging',

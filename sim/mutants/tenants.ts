@@ -20,6 +20,13 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
   mutant('Q59: a job that was dropped in the backlog is loaded', 'feed', '!isMarkedDropped(queue, message.n)', 'true'),
   mutant('Q60: packed dead jobs never expire', 'dead-expiry', 'dueBy(DEAD, time)', 'dueBy(DEAD, 0)'),
   mutant('Q60: dead jobs expire by the wall clocks', 'dead-expiry', 'lastAsOldAs(state, ms)]', 'Infinity]'),
+  // The request and the event each have this check.
+  mutant(
+    'Q62: a release revives a dead job',
+    'finish',
+    'import { LEVELS }',
+    'const LEVELS = { ...REAL, revivals: Infinity }; import { LEVELS as REAL }',
+  ),
   mutant('Q61: no job waits for an overtaker', 'jobs', ' || queue.overtakers?.has(job.key)', ''),
   mutant('Q61: an overtaken job waits for ever', 'feed', 'freeOvertaken(queue, now)', ''),
 ]

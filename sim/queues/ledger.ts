@@ -15,6 +15,8 @@ type Entry = Handed & {
   due: number
   lease: number
   until: number | null
+  /** The earliest end that its last lease has had. */
+  earliestUntil?: number
   isFinal: boolean
   hasRunOut?: boolean
   /** 0 unless the message is younger than the queue. */
@@ -93,6 +95,7 @@ export class Ledger {
           lease,
           due: 0,
           until: Math.min(now + lease_ms, deadline),
+          earliestUntil: Math.min(now + lease_ms, deadline),
           deadline,
           isNew: false,
           isOfTerm: body.term !== undefined,
@@ -182,10 +185,10 @@ export class Ledger {
     return jobs.every((job) => (lease === undefined ? this.#ofTerm.includes(job!) : job?.lease === lease))
   }
 
-  /** Q62. @param mayBeOverdue whether a job counts whose last lease no event has ended */
-  releasesDead({ released = [] }: Data, level: number, mayBeOverdue = false): boolean {
+  /** Q62. @param refusedAt the time of a refusal, at which a last lease counts that no event has ended yet */
+  releasesDead({ released = [] }: Data, level: number, refusedAt = 0): boolean {
     const jobs = level < LEVELS.revivals ? [] : (released as number[]).flatMap((n) => this.open.get(n) ?? [])
-    return jobs.some((job) => this.isDead(mayBeOverdue ? { ...job, until: null } : job))
+    return jobs.some((job) => this.isDead(job.earliestUntil! <= refusedAt ? { ...job, until: null } : job))
   }
 
   get #ofTerm(): Entry[] {
@@ -249,7 +252,10 @@ export class Ledger {
     const jobs = this.#runningIn(lease)
     if (progress !== undefined) this.#judge.count('progress')
     if (!this.mayExtend(lease, now as number)) this.#fail(`lease ${lease} is extended after its end`)
-    for (const job of jobs) job.until = Math.min((now as number) + this.rules.lease_ms, job.deadline)
+    for (const job of jobs) {
+      job.until = Math.min((now as number) + this.rules.lease_ms, job.deadline)
+      job.earliestUntil = Math.min(job.earliestUntil!, job.until)
+    }
     this.#judge.count('lease extended')
   }
 

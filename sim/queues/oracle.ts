@@ -163,7 +163,7 @@ export class Oracle {
   }
 
   /** A refusal must be true. A lease that is lost stays lost, so its refusal is still true when that is ordered. */
-  #skipped({ id, log, skipped, body }: ParsedLine): void {
+  #skipped({ id, time, log, skipped, body }: ParsedLine): void {
     const { fail, count } = this.#judge
     if (log === 'publications' && body.with !== undefined && skipped === 'already_exists') {
       if (body.index !== undefined) count('job of a batch existed')
@@ -188,7 +188,7 @@ export class Oracle {
       isTrue =
         (isEarly && data.lease === undefined) ||
         !ledger?.mayFinish(data) ||
-        ledger.releasesDead(data, this.level, isEarly)
+        ledger.releasesDead(data, this.level, isEarly ? time : 0)
     } else if (skipped === 'lease_lost' && service.startsWith('upload:')) {
       const { queue, job, lease } = [...this.#calls.values()].find((one) => one.data.upload === data.upload)!.data
       isTrue = !this.ledgers.get(queue as string)?.mayFinish({ lease, done: [{ n: job }] })
