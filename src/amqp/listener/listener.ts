@@ -32,6 +32,8 @@ const LOBBY_MS = 5000
 const SEND_AWAY_SECONDS = { active: 7, waiting: 10 }
 /** D23: of a challenger's wait for one answer of the cluster, at most this counts against the active listener. */
 const PROMPT_MS = 250
+/** D24: how much longer a listener that is heard may take to show that it belongs to this cluster, ms. */
+const PROOF_MS = 10_000
 /** How long a listener that stops waits for the publishes and acks that it has read, ms. */
 export const LAST_WRITES_MS = 1500
 
@@ -74,6 +76,8 @@ export class Listener {
   /** Until this process has had a term, any term with its name is that of its previous run. */
   #lastTerm = Number.POSITIVE_INFINITY
   #name: string
+  /** D24: until this process has seen a term begin or be renewed, the term may have come with copied folders. */
+  #mayBeCopy = true
   /** Whether clients may have another listener to go to. */
   #hasOthers: boolean
   /** For how long this listener has been of no use to clients. A pause of this process does not count. */
@@ -168,7 +172,8 @@ export class Listener {
       try {
         const known = await this.#ask('listener', {})
         this.#avoidSameName(known)
-        const outcome = await (known.term === null ? this.#challenge(null, null) : this.#standBy(known as Active))
+        const outcome = await this.#seekTerm(known.term === null ? null : (known as Active))
+        this.#mayBeCopy = false
         if (typeof outcome === 'number') await this.#serve(new Term(this.#options.call, outcome))
       } catch (error) {
         // A request without an answer may have given this listener a term.
@@ -185,6 +190,24 @@ export class Listener {
 
   #ask(service: string, data: Data): Promise<Data> {
     return this.#options.call(service, data, { builtIn: true, deadlineMs: DEADLINE_MS, signal: this.#stopping.signal })
+  }
+
+  #seekTerm(active: Active | null): Promise<Outcome> {
+    if (active === null) return this.#challenge(null, null)
+    return this.#mayBeCopy ? this.#demandRenewal(active) : this.#standBy(active)
+  }
+
+  /** D24. The listener of a copy's original has the same secret, identity and term, but never sees this challenge. */
+  async #demandRenewal(active: Active): Promise<Outcome> {
+    let onHeard = (): void => {}
+    const following = new Following(active, this.#options.secret, this.#stopping.signal, () => onHeard())
+    try {
+      await Promise.race([following.silence(), new Promise<void>((resolve) => (onHeard = resolve))])
+      if (following.heardAt !== null && active.name === this.#name) this.#rename()
+      return await this.#challenge(active.term, following)
+    } finally {
+      following.close()
+    }
   }
 
   /** Follows the active listener, and challenges it whenever it is silent. */
@@ -218,8 +241,11 @@ export class Listener {
 
   /** A listener gets the term of one with its name at once. So two with one name would take turns for ever. */
   #avoidSameName({ term, name }: Data): void {
-    if (name !== this.#name || (term as number) <= this.#lastTerm) return
-    this.#options.complain('another listener has this name; give each its own SERVER_NAME', { name })
+    if (name === this.#name && (term as number) > this.#lastTerm) this.#rename()
+  }
+
+  #rename(): void {
+    this.#options.complain('another listener has this name; give each its own SERVER_NAME', { name: this.#name })
     this.#name = `${this.#name.slice(0, LIMITS.nameLength - 9)}~${randomBytes(4).toString('hex')}`
   }
 
@@ -233,7 +259,8 @@ export class Listener {
     for (; ; await pause(PAUSE_MS.challenging, this.#stopping.signal)) {
       const { term, name, challenged, stale } = await this.#ask('listener', {})
       // D23: its renewal may wait behind its clients' messages.
-      if (following?.heardAt !== heardAt) return 'answered'
+      const isHeard = following?.heardAt !== heardAt
+      if (isHeard && !this.#mayBeCopy) return 'answered'
       if (stale === true) continue
       if (term !== null && term !== old) return 'overtaken'
       if (term !== null && !challenged && waitedMs !== null) return 'answered'
@@ -242,7 +269,8 @@ export class Listener {
         const passedMs = Math.min(performance.now() - answeredAt, mayLive ? PROMPT_MS : Infinity)
         waitedMs = waitedMs === null ? 0 : waitedMs + passedMs
         answeredAt = performance.now()
-        if (waitedMs < LIMITS.challengeMs + (mayLive ? 2 * slackMs() : 0)) continue
+        const graceMs = mayLive ? 2 * slackMs() + (isHeard ? PROOF_MS : 0) : 0
+        if (waitedMs < LIMITS.challengeMs + graceMs) continue
       }
       const reply = await this.#ask('listener.hold', request)
       if (reply.held === true) return reply.term as number

@@ -1,12 +1,15 @@
-/** Copies of a cluster's folders run on other hosts, and leave the original alone (J9). */
+/** Copies of a cluster's folders run on other hosts, and leave the original alone (J9, J10, D24). */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { cpSync, lstatSync } from 'node:fs'
+import { cpSync, lstatSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import amqp from 'amqplib'
 import { connect } from '../../../src/client/client.ts'
 import { formerPeers } from '../../../src/platform/process/former-peers.ts'
 import { compasso } from '../../support/clients/command.ts'
+import { startCluster } from '../../support/cluster/cluster.ts'
 import { planNodes, type TestNode } from '../../support/cluster/nodes.ts'
 import { waitFor } from '../../support/wait.ts'
 
@@ -118,4 +121,41 @@ test('the copy of a single node passes no AMQP client to the original', async (t
   await staging.start()
   assert.deepEqual(await write(copy, 's1'), { channels: 's1', port: copy.config.amqpPort })
   assert.equal((await write(production.nodes[0]!, 'p1')).channels, 'p1')
+})
+
+test('the copy of a running `npm start` has its own queues, and never calls the servers of the original', async (t) => {
+  const env = { AMQP_PORT: '5672', LOG_LEVEL: 'debug' }
+  const original = await startCluster({ env })
+  t.after(() => original.stop())
+  await original.ready
+  /** @returns how many messages the queue has afterwards */
+  const publish = async ({ config }: typeof original): Promise<number> => {
+    const connection = await amqp.connect(`amqp://127.0.0.1:${config.amqpPort}`)
+    const channel = await connection.createConfirmChannel()
+    await channel.assertQueue('orders')
+    channel.sendToQueue('orders', Buffer.from('one'), { persistent: true })
+    await channel.waitForConfirms()
+    const { messageCount } = await channel.checkQueue('orders')
+    await connection.close()
+    return messageCount
+  }
+  assert.equal(await publish(original), 1)
+  const dataDir = mkdtempSync(join(tmpdir(), 'compasso-copy-'))
+  const pids = [1, 2, 3].map((rank) => original.pid(`server-${rank}`)!)
+  for (const pid of pids) process.kill(pid, 'SIGSTOP')
+  cpSync(original.dataDir, dataDir, { recursive: true, filter: (path) => !lstatSync(path).isSocket() })
+  for (const pid of pids) process.kill(pid, 'SIGCONT')
+
+  const copy = await startCluster({ dataDir, env })
+  t.after(() => copy.stop().then(() => rmSync(dataDir, { recursive: true, force: true })))
+  await copy.ready
+  await t.test('queues', async () => assert.deepEqual([await publish(copy), await publish(original)], [2, 2]))
+  await t.test('servers', () => {
+    const reportsIn = (cluster: typeof original, msg: string): unknown[] =>
+      cluster.records().flatMap((one) => (one.link === 'server>server report' && one.msg === msg ? [one.message] : []))
+    const ofCopy = new Set(reportsIn(copy, 'sent'))
+    assert.equal(ofCopy.size, 3)
+    assert.ok(!reportsIn(original, 'received').some((sender) => ofCopy.has(sender)))
+    assert.match(copy.log(), /this folder is a copy of a running server/)
+  })
 })

@@ -1,4 +1,4 @@
-/** D22 and D23: a listener that is cut off sends its clients away, and one that is merely slow keeps its term. */
+/** D22 to D24: a listener that is cut off sends its clients away, and one that is merely slow keeps its term. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -100,4 +100,29 @@ withListeners(2, 'a listener keeps its term if the cluster stalls during a chall
   await sleep(1000)
   cluster.log.stall(3000)
   await send('q', 'confirmed')
+})
+
+withListeners(2, 'a starved listener keeps its term when a standby starts', async (scene) => {
+  const { cluster, declare, send, open } = scene
+  await declare({ q: IN_MEMORY })
+  cluster.listeners[1]!.process.kill()
+  cluster.startListener(1)
+  for (let turn = 0; turn < 10; turn++) {
+    cluster.listeners[0]!.process.pause(1800)
+    await new Promise<void>((resolve) => cluster.scheduler.kernel.after(1800.1, resolve))
+  }
+  await send('q', 'kept')
+  assert.deepEqual(await (await open(1)).drain('q'), ['kept'])
+})
+
+withListeners(2, 'a listener that starts passes no client to one that only proves the term', async (scene) => {
+  const { cluster, open } = scene
+  cluster.listeners[1]!.process.kill()
+  cluster.network.separate([cluster.listeners[0]!.process], cluster.brokers, 60_000)
+  cluster.startListener(1)
+  for (let step = 0; step < 300; step++) {
+    await sleep(50)
+    assert.notEqual(cluster.listeners[1]!.listener?.standing.is, 'standby')
+  }
+  await (await open(1)).declare({ q: {} })
 })
