@@ -148,11 +148,15 @@ test('the copy of a running `npm start` has its own queues, and never calls the 
 
   const copy = await startCluster({ dataDir, env })
   t.after(() => copy.stop().then(() => rmSync(dataDir, { recursive: true, force: true })))
+  const reportsIn = (cluster: typeof original, msg: string): unknown[] =>
+    cluster.records().flatMap((one) => (one.link === 'server>server report' && one.msg === msg ? [one.message] : []))
+  // Without their ref, the servers have only the stored view.
+  await waitFor(() => copy.pid('ref') !== undefined, copy.log)
+  copy.kill('ref', 'SIGSTOP')
+  await waitFor(() => reportsIn(copy, 'sent').length > 30, copy.log, 60_000).finally(() => copy.kill('ref', 'SIGCONT'))
   await copy.ready
   await t.test('queues', async () => assert.deepEqual([await publish(copy), await publish(original)], [2, 2]))
   await t.test('servers', () => {
-    const reportsIn = (cluster: typeof original, msg: string): unknown[] =>
-      cluster.records().flatMap((one) => (one.link === 'server>server report' && one.msg === msg ? [one.message] : []))
     const ofCopy = new Set(reportsIn(copy, 'sent'))
     assert.equal(ofCopy.size, 3)
     assert.ok(!reportsIn(original, 'received').some((sender) => ofCopy.has(sender)))
