@@ -11,7 +11,7 @@ const DELAYS = `${QUEUES}/delays.js`
 const STORE = `${QUEUES}/cluster-store.js`
 const LETTERS = `${QUEUES}/letter-sender.js`
 const STOCK = `${QUEUES}/stock.js`
-const AHEAD = 'client/queues/ahead.js'
+const AHEAD = 'client/queues/lease/prefetch.js'
 const FENCES = 'services/queues/listeners/fences.js'
 
 const ROWS: readonly Row[] = [
@@ -129,7 +129,7 @@ const ROWS: readonly Row[] = [
     'answer, 0',
   ],
   ['a stock is forgotten', 'quickConsumers', STOCK, 'this.#source.release(entry)', 'Promise.resolve()'],
-  ['a stock of a worker needs no places', 'quickWorkers', AHEAD, 'splice(0, most)', 'splice(0)'],
+  ['a stock of a worker needs no places', 'quickWorkers', AHEAD, 'Math.min(slots, this.size)', 'this.size'],
   ['a stock of a worker is forgotten', 'quickWorkers', AHEAD, 'this.#onRelease(job)', 'void job'],
   ['a dormant queue misses a native job', 'quietQueue, dormant', `${QUEUES}/dormancy.js`, 'void this.#poll()', ''],
   [

@@ -1,5 +1,5 @@
 /**
- * Waits for the ends of jobs. Those of one queue that are awaited in one turn of the event loop share a long poll.
+ * Waits for the ends of jobs. Those of one queue that are awaited in one tick of the event loop share a long poll.
  *
  * Q41: a reader never joins a poll that is under way, because its answer may be older than an erasure that the reader
  * knows of. A job with two readers is named twice, so each gets a value of its own.
@@ -14,7 +14,7 @@ import { isEarly, pauseAfter } from './polling.ts'
 /** A cluster without `queue:results` is asked again after this time, because it may have been upgraded. */
 const ASK_AGAIN_MS = 60_000
 /** The wait of a poll while others wait for their turn. */
-const TURN_MS = 1000
+const SHORT_POLL_MS = 1000
 const ENDS: readonly unknown[] = ['done', 'dead', 'dropped']
 
 /** Makes a request, and repeats it until it is answered or the signal is aborted. */
@@ -95,7 +95,7 @@ export class AwaitedJobs {
     setImmediate(() => {
       this.#isScheduled = false
       this.#gathering.clear()
-      const waitMs = this.#polls + this.#unsent.length >= this.#mostPolls ? TURN_MS : LIMITS.waitMs
+      const waitMs = this.#polls + this.#unsent.length >= this.#mostPolls ? SHORT_POLL_MS : LIMITS.waitMs
       for (const gathered of this.#unsent.splice(0, this.#mostPolls - this.#polls)) {
         const readers = gathered.filter(({ isSettled }) => !isSettled)
         if (readers.length > 0) void this.#run({ readers, ended: new AbortController() }, waitMs)
@@ -105,7 +105,9 @@ export class AwaitedJobs {
   }
 
   async #run(poll: Poll, waitMs: number): Promise<void> {
-    const [{ readers }, { signal }, sentAt] = [poll, poll.ended, performance.now()]
+    const { readers } = poll
+    const { signal } = poll.ended
+    const sentAt = performance.now()
     for (const reader of readers) reader.poll = poll
     this.#polls++
     try {

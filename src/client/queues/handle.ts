@@ -91,7 +91,7 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
   }
   const addMany = async (jobs: readonly NewJob<Payload>[], trace: Carrier | null): Promise<AddedJob<Result>[]> => {
     const added: AddedJob<Result>[] = []
-    // The adds of this turn come first.
+    // The adds of this tick come first.
     adding.flush()
     try {
       for (const part of partsOf(jobs.map((job, index) => packNew(job, index, trace)))) await addHalving(part, added)

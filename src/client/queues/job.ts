@@ -51,7 +51,8 @@ export class Unstorable extends CallError {
   readonly final = this.code !== 'unknown_channel' && this.code !== 'expired'
 
   constructor(what: string, why: Error) {
-    const [code, text] = why instanceof CallError ? [why.code, why.description] : ['bad_request', why.message]
+    const code = why instanceof CallError ? why.code : 'bad_request'
+    const text = why instanceof CallError ? why.description : why.message
     super(code, `the handler has run, but ${what} cannot be stored: ${text}`, false)
   }
 }
@@ -189,7 +190,8 @@ export class Attempt implements Job {
     if (this.#hasEnded) throw new TypeError(`job ${this.n} cannot send anything after its handler has ended`)
     this.#send ??= []
     try {
-      const [followUp, trace] = [makeFollowUp(), this.#trace]
+      const followUp = makeFollowUp()
+      const trace = this.#trace
       if (trace !== null) addTrace(followUp, trace)
       this.#send.push(followUp)
     } catch (error) {

@@ -3,7 +3,8 @@
  * no other suspect of the process, so that of all jobs that crashed together only the guilty one dies.
  */
 import { perProcess } from '../../platform/base/per-process.ts'
-import type { Lease, Taken } from './lease.ts'
+import type { Lease } from './lease/lease.ts'
+import type { Taken } from './lease/types.ts'
 
 /** A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue. */
 const ISOLATION_TIMEOUT_MS = 60_000

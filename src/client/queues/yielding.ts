@@ -6,32 +6,32 @@
 import v8 from 'node:v8'
 import { perProcess } from '../../platform/base/per-process.ts'
 
-/** A turn of the event loop that has run handlers for longer than this starts no further ones. */
-const TURN_MS = 20
+/** A tick of the event loop that has run handlers for longer than this starts no further ones. */
+const TICK_MS = 20
 
 /** `catchUp` makes the requests that are due. If there are any, it returns the function that sends them at once. */
 type OpenLease = { catchUp(isBlocked: boolean): (() => void) | null }
 
 export const handlers = perProcess(() => ({
   openLeases: new Set<OpenLease>(),
-  turnBeganAt: null as number | null,
+  tickBeganAt: null as number | null,
   caughtUpAt: 0,
   isHooked: false,
 }))
 
-const endTurn = (): void => {
-  handlers.turnBeganAt = null
+const endTick = (): void => {
+  handlers.tickBeganAt = null
 }
 
-/** @returns whether another handler may start in this turn */
+/** @returns whether another handler may start in this tick */
 export function betweenHandlers(onlyIfBlocked = false): boolean {
   const now = performance.now()
-  if (handlers.turnBeganAt === null) {
-    handlers.turnBeganAt = now
-    setImmediate(endTurn)
+  if (handlers.tickBeganAt === null) {
+    handlers.tickBeganAt = now
+    setImmediate(endTick)
   }
-  const isBlocked = now - handlers.turnBeganAt > TURN_MS
-  if (now - handlers.caughtUpAt > TURN_MS && (isBlocked || !onlyIfBlocked)) {
+  const isBlocked = now - handlers.tickBeganAt > TICK_MS
+  if (now - handlers.caughtUpAt > TICK_MS && (isBlocked || !onlyIfBlocked)) {
     handlers.caughtUpAt = now
     for (const flush of new Set([...handlers.openLeases].map((lease) => lease.catchUp(isBlocked)))) flush?.()
   }

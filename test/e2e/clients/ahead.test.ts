@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { startCluster } from '../../../src/testing/testing.ts'
 
-test('a lone worker keeps the order when a handler blocks the event loop until its stock is released', async (t) => {
+test('a lone worker keeps the order when a handler blocks the event loop until its buffer is released', async (t) => {
   const { broker, stop } = await startCluster()
   const client = connect({ broker })
   t.after(() => client.close(0).then(stop))

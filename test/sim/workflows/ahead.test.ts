@@ -34,7 +34,7 @@ for (const [what, options, ms, level, largest] of [
     { level },
   )
 
-workflowTest('behind a slow job, the stock is released, and a dropped job never begins', async (scene) => {
+workflowTest('behind a slow job, the buffer is released, and a dropped job never begins', async (scene) => {
   const [q, begun] = [await scene.queue('q'), [] as unknown[]]
   const ns = await fill(scene.client, 6)
   q.work(AHEAD, async ({ payload }) => {
@@ -48,7 +48,7 @@ workflowTest('behind a slow job, the stock is released, and a dropped job never 
   assert.deepEqual([begun, largestLease(scene.cluster)], [[0, 1, 2, 4, 5], 5])
 })
 
-workflowTest('a stop releases the stock', async ({ client, queue, fate }) => {
+workflowTest('a stop releases the buffer', async ({ client, queue, fate }) => {
   const q = await queue('q')
   const ns = await fill(client, 4)
   const worker = q.work(AHEAD, ({ payload }): void => void (payload === 2 && worker.stop()))

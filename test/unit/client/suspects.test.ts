@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Lease, Taken } from '../../../src/client/queues/lease.ts'
+import type { Lease } from '../../../src/client/queues/lease/lease.ts'
+import type { Taken } from '../../../src/client/queues/lease/types.ts'
 import { Suspects } from '../../../src/client/queues/suspects.ts'
 
 test('a suspect that hangs keeps its worker from other jobs for a minute only', (t) => {

@@ -38,7 +38,8 @@ const decoded = (payload: unknown): unknown =>
 /** @returns a path such as `payload.items.0.at`. It has no values, which must not outlive their erasure in a log. */
 function changedField(stored: unknown, given: unknown, path = 'payload'): string {
   if (!(isMap(stored) && isMap(given)) && !(Array.isArray(stored) && Array.isArray(given))) return path
-  const [before, now] = [stored as Data, given as Data]
+  const before = stored as Data
+  const now = given as Data
   const key = [...Object.keys(now), ...Object.keys(before)].find((one) => !isDeepStrictEqual(before[one], now[one]))
   return key === undefined ? path : changedField(before[key], now[key], `${path}.${key}`)
 }

@@ -58,7 +58,8 @@ export class StepResults {
   async #pollLinked(signal: AbortSignal): Promise<void> {
     const { queue, n, lease } = this.#host.parent
     for (let early = 0; this.#linked.size > 0; ) {
-      const [sentAt, after] = [performance.now(), this.#after]
+      const sentAt = performance.now()
+      const after = this.#after
       const max = Math.min(Math.max(this.#linked.size, LEAST_ASKED), LIMITS.leaseJobs)
       const reply = await this.#host.ask('step:wait', { queue, n, lease, after, max, wait_ms: LIMITS.waitMs }, signal)
       signal.throwIfAborted()
@@ -110,7 +111,7 @@ const NEEDS: Readonly<Record<Deadlock['needs'], string>> = {
   order: 'behind it in a serial queue; use another queue',
 }
 
-/** A parent that fails gives up its place, but keeps its key and its position in a serial queue. */
+/** A parent that fails gives up its slot, but keeps its key and its position in a serial queue. */
 function errorOfDeadlock({ queue, n }: Parent, { step, needs, queues }: Deadlock): CallError {
   const path = [...queues, queue].map(quote).join(' → ')
   const description = `job ${n} waits for job ${step} through the queues ${path}, but that waits ${NEEDS[needs]}`

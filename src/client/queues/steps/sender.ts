@@ -74,14 +74,16 @@ export class StepSender {
   }
 
   async #send(part: readonly Step[]): Promise<void> {
-    const [{ ask, parent, signal }, to] = [this.#host, this.#queue]
+    const { ask, parent, signal } = this.#host
+    const to = this.#queue
     const { queue, n, lease, inherit } = parent
     const jobs = part.map(({ fields }) => fields)
     const reply = await (this.#isLinked
       ? ask('step:add', { queue, n, lease, inherit, to, jobs })
       : ask('enqueue', { channel: to, jobs }))
     for (const [index, number] of (reply.ns as number[]).entries()) part[index]!.n = number
-    const [stored, again] = [part.filter((step) => step.n > 0), part.filter((step) => step.n === 0)]
+    const stored = part.filter((step) => step.n > 0)
+    const again = part.filter((step) => step.n === 0)
     for (const step of stored) step.fields = {}
     this.#unsent.splice(0, part.length, ...again)
     this.#most = Math.min(2 * this.#most, LIMITS.leaseJobs)

@@ -104,7 +104,8 @@ export class Steps {
     options: StepOptions,
     trace: Carrier | null = null,
   ): Promise<unknown> {
-    const [step, { signal }] = [new Step(name, queue), this.#ended]
+    const step = new Step(name, queue)
+    const { signal } = this.#ended
     if (this.#isSuspended) return step.promise
     this.#pending.add(step)
     if (signal.aborted) this.abort(signal.reason)
@@ -179,7 +180,8 @@ export class Steps {
   }
 
   #prepare(step: Step, payload: unknown, options: StepOptions, trace: Carrier | null): void {
-    const [{ name, queue }, { parent }] = [step, this.#senderHost]
+    const { name, queue } = step
+    const { parent } = this.#senderHost
     if (typeof name !== 'string' || typeof queue !== 'string' || queue === '')
       throw new TypeError("step needs a name and a queue, as in job.step('resize', client.queue('photos'), payload)")
     if (this.#names.has(name))

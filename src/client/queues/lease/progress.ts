@@ -1,8 +1,8 @@
 /** Sends the progress of a lease's jobs: the newest value of each, at most once a second. */
-import { capturePlain } from '../../protocol/capture.ts'
-import { type Data, isMap } from '../../protocol/envelope.ts'
-import { checkJson } from '../../protocol/json-values.ts'
-import { LIMITS } from '../../protocol/limits.ts'
+import { capturePlain } from '../../../protocol/capture.ts'
+import { type Data, isMap } from '../../../protocol/envelope.ts'
+import { checkJson } from '../../../protocol/json-values.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
 
 const PAUSE_MS = 1000
 

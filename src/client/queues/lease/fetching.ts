@@ -1,8 +1,8 @@
 /** Fetches the large payload of a leased job. An outage costs no attempt, because the fetch has no deadline. */
-import { pause } from '../../platform/base/waiting.ts'
-import { InvalidValue } from '../large/value.ts'
-import { JobError } from './job.ts'
-import { isRetriable } from './polling.ts'
+import { pause } from '../../../platform/base/waiting.ts'
+import { InvalidValue } from '../../large/value.ts'
+import { JobError } from '../job.ts'
+import { isRetriable } from '../polling.ts'
 
 /** An erased job leaves its lease within so many tries. A job that stays fails, so that it cannot block its queue. */
 const MOST_REFUSALS = 6

@@ -1,5 +1,5 @@
 /** Extends one lease. Times are measured on this machine, from the sending of each request. */
-import type { Data } from '../../protocol/envelope.ts'
+import type { Data } from '../../../protocol/envelope.ts'
 
 /** A lease is extended after this part of its time, so that an extension may be late. */
 const EXTEND_AFTER = 1 / 3

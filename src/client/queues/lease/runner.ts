@@ -1,0 +1,154 @@
+/** Runs the handlers of a lease's pending jobs, and makes an outcome of what each returns or throws. */
+import { type Attempt, GIVE_BACK, JobError, type Outcome } from '../job.ts'
+import type { Failure } from '../steps/steps.ts'
+import { betweenHandlers, handlers, watchPromises } from '../yielding.ts'
+import { fetchPayload } from './fetching.ts'
+import type { AttemptStates } from './states.ts'
+import type { Holder } from './types.ts'
+
+export type RunnerHost = {
+  isSerial: boolean
+  /** Ends the attempt. With null, the cluster is told nothing. */
+  end(job: Attempt, outcome: Outcome | null): void
+  /** Gives back the jobs that have not begun. */
+  release(): void
+  /** Asks which jobs have left the lease, and acts on the answer. */
+  check(): Promise<void>
+}
+
+export class Runner {
+  readonly #states: AttemptStates
+  readonly #holder: Holder
+  readonly #host: RunnerHost
+  /** When it was first run, how many jobs have begun since, and the most slots that they have had at one time. */
+  #pace: { since: number; begun: number; slots: number } | null = null
+  #fetch: AbortController | null = null
+
+  constructor(states: AttemptStates, holder: Holder, host: RunnerHost) {
+    this.#states = states
+    this.#holder = holder
+    this.#host = host
+  }
+
+  get wasRun(): boolean {
+    return this.#pace !== null
+  }
+
+  /** Tells the worker about how long each job has had its slot. Call this when all have ended. */
+  reportPace(): void {
+    const pace = this.#pace
+    if (pace?.begun) this.#holder.onTimed((performance.now() - pace.since) / Math.ceil(pace.begun / pace.slots))
+  }
+
+  /** Starts the jobs. Each gets a callback of its own, so that what its promises do is over before the next begins. */
+  run(): void {
+    this.#pace ??= { since: performance.now(), begun: 0, slots: 0 }
+    this.#pace.slots = Math.max(this.#pace.slots, this.#states.usedSlots)
+    const first = this.#states.first('pending')
+    if (first?.unfetched !== undefined) return void this.#fetchAndRun(first)
+    const hasNeighbours = this.#states.held > 1 || handlers.openLeases.size > 1
+    if (hasNeighbours) watchPromises()
+    const callbacks = this.#host.isSerial ? 1 : this.#states.count('pending')
+    for (let i = 1; i < callbacks; i++) setImmediate(this.#startNext)
+    this.#startNext()
+  }
+
+  /** The caller must end the attempt that is `fetching`, if there is one. */
+  abortFetch(): void {
+    this.#fetch?.abort()
+    this.#fetch = null
+  }
+
+  /** A job with a large payload is alone in its lease. It has not begun, so a stop or a lost lease releases it. */
+  async #fetchAndRun(job: Attempt): Promise<void> {
+    this.#states.move(job, 'fetching')
+    this.#fetch = new AbortController()
+    const { signal } = this.#fetch
+    try {
+      const payload = await fetchPayload(() => this.#holder.fetch(job, signal), this.#host.check, signal)
+      Object.assign(job, { payload, message: '' })
+    } catch (error) {
+      if (signal.aborted) return
+      this.abortFetch()
+      return this.#fail(job, error)
+    }
+    this.#fetch = null
+    if (!signal.aborted) this.#states.move(job, 'pending')
+    this.#holder.onChange()
+    this.run()
+  }
+
+  readonly #startNext = (): void => {
+    while (this.#states.count('pending') > 0) {
+      if (!betweenHandlers()) return void setImmediate(this.#startNext)
+      this.#start(this.#states.first('pending')!)
+      const isNextDue = this.#host.isSerial && this.#states.count('running') + this.#states.count('lost') === 0
+      if (!isNextDue) return
+    }
+  }
+
+  #start(job: Attempt): void {
+    this.#states.move(job, 'running')
+    this.#pace!.begun++
+    try {
+      const result = job.run(this.#holder.queue, this.#holder.handler)
+      if (!isThenable(result) && job.steps === null) {
+        job.handlerRun.end()
+        return this.#succeed(job, result)
+      }
+      Promise.resolve(result).then(
+        (value) => this.#afterHandler(job, value, null),
+        (error) => this.#afterHandler(job, undefined, { error }),
+      )
+    } catch (error) {
+      this.#afterHandler(job, undefined, { error })
+    }
+  }
+
+  /** A job keeps running until the steps that its handler has begun are stored. */
+  #afterHandler(job: Attempt, result: unknown, thrown: Failure | null): void {
+    job.handlerRun.end(thrown?.error)
+    if (job.handlerRun.isCutShort && thrown === null) {
+      const about = { queue: this.#holder.queue, n: job.n }
+      this.#holder.warn('a handler has returned after close() interrupted it, so its job will run again', about)
+    }
+    const conclude = (failure: Failure | null): void => {
+      if (job.handlerRun.isCutShort) return this.#fail(job, GIVE_BACK)
+      if (failure !== null) return this.#fail(job, failure.error)
+      this.#succeed(job, result)
+      if (this.#host.isSerial) this.#startNext()
+    }
+    if (job.steps === null) conclude(thrown)
+    else void job.steps.close(thrown).then(conclude)
+  }
+
+  #succeed(job: Attempt, result: unknown): void {
+    try {
+      const outcome = job.done(result)
+      if (!this.#hasEnded(job)) this.#host.end(job, outcome)
+      betweenHandlers()
+    } catch (error) {
+      this.#fail(job, error)
+    }
+  }
+
+  #fail(job: Attempt, error: unknown): void {
+    if (this.#hasEnded(job)) return
+    const outcome = error === GIVE_BACK ? job.released() : job.failed(error)
+    // The abort has probably caused the failure, and the job's history is to say that its lease ran out.
+    const isCausedByLoss = this.#states.of(job) === 'lost' && !(error instanceof JobError)
+    this.#host.end(job, isCausedByLoss ? null : outcome)
+    if (this.#host.isSerial) this.#host.release()
+    if (error !== GIVE_BACK) this.#holder.onError(error, job)
+    betweenHandlers()
+  }
+
+  /** A stop or the time limit may end an attempt before its handler does. */
+  #hasEnded(job: Attempt): boolean {
+    const state = this.#states.of(job)
+    return state === 'ended' || state === 'settled'
+  }
+}
+
+const isThenable = (value: unknown): value is PromiseLike<unknown> =>
+  typeof (value as PromiseLike<unknown> | null | undefined)?.then === 'function'
