@@ -1,18 +1,13 @@
 /** K17: tells from a part's summary whether open jobs still need the expired lines that it holds for them. */
 import { crc32 } from 'node:zlib'
+import { firstWhere } from '../protocol/search.ts'
 import type { Holds } from '../protocol/storage.ts'
 import type { LogPart } from './manifest.ts'
 
 const NONE = new Float64Array()
 
 function countBelow(positions: Float64Array, n: number): number {
-  let low = 0
-  for (let high = positions.length; low < high; ) {
-    const middle = (low + high) >>> 1
-    if (positions[middle]! < n) low = middle + 1
-    else high = middle
-  }
-  return low
+  return firstWhere(positions.length, (index) => positions[index]! >= n)
 }
 
 /** The pinned positions of a log from `first` to `last`. */

@@ -1,7 +1,9 @@
 /** The packed jobs of one queue, by number, by key and by due time. */
+
+import { firstWhere } from '../../../protocol/search.ts'
 import { BLOCKED, DEAD, type Job, TIMED } from '../job.ts'
 import type { Row } from './page.ts'
-import { countBefore, Table } from './table.ts'
+import { Table } from './table.ts'
 
 /** Stands for the number of a job that does not exist, and comes after all others. */
 export const NO_JOB = Number.POSITIVE_INFINITY
@@ -45,7 +47,7 @@ function jobOf(row: Row, place: number): Job {
 }
 
 const isAmong = (sorted: Float64Array, n: number): boolean =>
-  sorted[countBefore(sorted.length, (at) => sorted[at]! < n)] === n
+  sorted[firstWhere(sorted.length, (at) => sorted[at]! >= n)] === n
 
 export class PackedJobs {
   readonly #timed = new Table()

@@ -3,6 +3,8 @@
  *
  * A state file has the pages as they are. So the points at which they split and merge belong to the rules.
  */
+
+import { firstWhere } from '../../../protocol/search.ts'
 import { Page, type Reader, type Row } from './page.ts'
 
 const PAGE_ROWS = 256
@@ -15,17 +17,6 @@ function compare(page: Page, at: number, prefix: Row): number {
     if (difference !== 0) return difference
   }
   return 0
-}
-
-/** @param isBefore true up to some index, and false from there on */
-export function countBefore(length: number, isBefore: (index: number) => boolean): number {
-  let low = 0
-  for (let high = length; low < high; ) {
-    const middle = (low + high) >> 1
-    if (isBefore(middle)) low = middle + 1
-    else high = middle
-  }
-  return low
 }
 
 export class Table {
@@ -139,9 +130,9 @@ export class Table {
 
   #seek(prefix: Row): Cursor {
     const pages = this.#pages
-    const index = countBefore(pages.length, (one) => compare(pages[one]!, pages[one]!.size - 1, prefix) < 0)
+    const index = firstWhere(pages.length, (one) => compare(pages[one]!, pages[one]!.size - 1, prefix) >= 0)
     const page = pages[index]
-    return { index, at: page === undefined ? 0 : countBefore(page.size, (at) => compare(page, at, prefix) < 0) }
+    return { index, at: page === undefined ? 0 : firstWhere(page.size, (at) => compare(page, at, prefix) >= 0) }
   }
 
   #isAt({ index, at }: Cursor, prefix: Row): boolean {

@@ -5,6 +5,7 @@
  */
 import { Cron } from 'croner'
 import { quote } from '../../../protocol/errors.ts'
+import { firstWhere } from '../../../protocol/search.ts'
 import { firstLine } from '../../../protocol/service.ts'
 import { fieldsOf, whyMisread } from './dialects.ts'
 import { explainMistake, strangeCharacter } from './mistakes.ts'
@@ -38,13 +39,8 @@ function place(timezone: string, local: number): number {
   const times = [...new Set(offsets)].map((offset) => local - offset).sort((a, b) => a - b)
   const real = times.length === 1 ? times[0] : times.find((time) => time + offsetAt(timezone, time) === local)
   if (real !== undefined) return real
-  let [before, after] = times as [number, number]
-  while (after - before > 1) {
-    const middle = Math.floor((before + after) / 2)
-    if (offsetAt(timezone, middle) === offsets[0]) before = middle
-    else after = middle
-  }
-  return after
+  const [before, after] = times as [number, number]
+  return before + 1 + firstWhere(after - before - 1, (ms) => offsetAt(timezone, before + 1 + ms) !== offsets[0])
 }
 
 /** `local` is what the zone's clocks show then, in ms as if that were UTC. Only an expression has it. */
