@@ -218,7 +218,7 @@ export class History {
     const [loaded, needed] = [new Map<string, number>(), new Set<number>()]
     for (const { channel, jobs, loaded: upTo } of this.state.queues.byName.values()) {
       loaded.set(channel.name, Math.min(upTo, loaded.get(channel.name) ?? upTo))
-      for (const job of jobs.values()) needed.add(job.n).add(job.failedAt).add(job.namedAt)
+      for (const job of jobs.values()) needed.add(job.n).add(job.failedAt).add(job.lastLine)
     }
     for (const step of this.state.queues.workflows.steps.keys()) needed.add(step)
     const erasures = this.erasures.filter(({ upTo, removedBy }) => upTo > 0 && removedBy === 0)

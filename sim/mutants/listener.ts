@@ -10,7 +10,7 @@ const DEFINITIONS = 'amqp/listener/definitions'
 const DELAYS = `${QUEUES}/delays.js`
 const STORE = `${QUEUES}/cluster-store.js`
 const LETTERS = `${QUEUES}/letter-sender.js`
-const STOCK = `${QUEUES}/stock.js`
+const STOCK = `${QUEUES}/prefetch-buffer.js`
 const AHEAD = 'client/queues/lease/prefetch.js'
 const FENCES = 'services/queues/listeners/fences.js'
 
@@ -114,11 +114,11 @@ const ROWS: readonly Row[] = [
   ],
   ['the deaths before a publish make a cycle', 'delays', `${QUEUES}/dead-letters.js`, '!old.has(one)', 'true'],
   ['a new term looks for no spent messages', 'poison', `${QUEUES}/queue.js`, 'await this.#dropSpent(', 'void ('],
-  ['a stock overtakes a requeue', 'soleGetter', STORE, 'this.#stock.noteReturn(answered)', ''],
-  ['a stock is not counted', 'soleGetter', STORE, 'return this.#stock.release()', 'return null'],
+  ['a stock overtakes a requeue', 'soleGetter', STORE, 'this.#prefetched.noteReturn(answered)', ''],
+  ['a stock is not counted', 'soleGetter', STORE, 'return this.#prefetched.release()', 'return null'],
   ['a stock overtakes a priority', 'soleGetter', STORE, '!forbidsStock(settings)', 'true'],
   ['a stock that is released is redelivered', 'soleGetter', STORE, "{ how: 'released' }", "{ how: 'requeued' }"],
-  ['a stock hides new messages from a count', 'soleGetter', STORE, 'this.#stock.noteAdded(numbers)', ''],
+  ['a stock hides new messages from a count', 'soleGetter', STORE, 'this.#prefetched.noteAdded(numbers)', ''],
   ['a stock is overtaken on its way back', 'soleGetter', STOCK, 'await this.#releases.settled', ''],
   ['a stock outlives a native purge', 'soleGetter', 'services/queues/purge.js', '= lease.isOfTerm', '= false'],
   [

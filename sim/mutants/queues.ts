@@ -33,7 +33,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     file: 'services/queues/take.js',
     find: 'const isAlone = ',
     replace:
-      'const allowsAhead = () => count === 0 || first.attempt >= mostAttempts(queue), isAlone = wanted === max && ',
+      'const allowsAhead = () => count === 0 || first.attempt >= mostAttempts(queue), isAlone = most <= demand.max && ',
     ...CALM,
   },
   {
@@ -105,7 +105,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'queues: a key is free while its job backs off',
     file: 'services/queues/jobs.js',
     find: 'isBehindKey(queue, job)',
-    replace: 'isBehindKey(queue, job) && !(job.before?.place === TIMED && job.before.attempt > 0)',
+    replace: 'isBehindKey(queue, job) && !(job.before?.state === TIMED && job.before.attempt > 0)',
     ...CALM,
   },
   {
@@ -125,7 +125,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a busy worker gets a suspect',
     file: 'services/queues/take.js',
-    find: 'busy === true && isSuspect(queue, job)',
+    find: 'body.busy === true && isSuspect(queue, job)',
     replace: 'false',
     ...CALM,
   },
@@ -170,7 +170,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: no limit on their entries',
     file: 'services/queues/room.js',
-    find: 'placesFor(state, queue) > 0 &&',
+    find: 'roomFor(state, queue) > 0 &&',
     replace: '',
     ...CALM,
     seeds: 100,
@@ -214,7 +214,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a snapshot forgets the priorities',
     file: 'services/queues/snapshot.js',
-    find: 'PLACES * job.priority',
+    find: 'STORED_STATES * job.priority',
     replace: '0',
     ...URGENT,
   },
@@ -300,7 +300,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a schedule never goes back',
     file: 'services/queues/schedules/firing.js',
-    find: 'ahead.add(schedule)',
+    find: 'inFuture.add(schedule)',
     replace: '',
     profile: 'amqp schedules',
     seeds: 100,

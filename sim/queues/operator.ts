@@ -29,12 +29,12 @@ export function startOperator(
 
   const hasWrongClocks = weather.jump > 0 || weather.profile === CLOCKS_PROFILE
   const isFar = (queue: Queue, job: Job): boolean => {
-    const time = job.place === LEASED ? queue.leases.get(job.lease)!.until : job.due
+    const time = job.state === LEASED ? queue.leases.get(job.lease)!.until : job.due
     return servers.some((server) => server.replica?.active && time > times.agreed(server) + FAR_MS)
   }
   const repair = (queue: Queue): Order | null => {
     if (queue.settings.paused) return ['queue.set', { queue: queue.name, paused: false }]
-    const stuck = [...queue.jobs.values()].filter((job) => job.place === DEAD || (hasWrongClocks && isFar(queue, job)))
+    const stuck = [...queue.jobs.values()].filter((job) => job.state === DEAD || (hasWrongClocks && isFar(queue, job)))
     return stuck.length === 0 ? null : ['queue.retry', { queue: queue.name, jobs: stuck.map(({ n }) => n) }]
   }
   const meddle = (queue: Queue): Order | null => {

@@ -276,9 +276,9 @@ export class Oracle {
       else if (job === undefined && this.#fromStart.has(ledger) && this.hasExpired(entry.n, since))
         ledger.open.delete(entry.n)
       else if (job === undefined) fail(`Q1: queue ${name} has lost job ${entry.n}`)
-      else if ((job.place === DEAD) !== ledger.isDead(entry))
+      else if ((job.state === DEAD) !== ledger.isDead(entry))
         fail(`Q7: queue ${name} is wrong on whether ${job.n} is dead`)
-      else if (entry.until === null && job.place === LEASED) fail(`Q20: the lease of job ${job.n} has not ended`)
+      else if (entry.until === null && job.state === LEASED) fail(`Q20: the lease of job ${job.n} has not ended`)
       else if (entry.until !== null && entry.until !== leases.get(job.lease)?.until)
         fail(`Q15: the lease of job ${job.n} does not end at ${entry.until}`)
       else inMemory++

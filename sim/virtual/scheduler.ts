@@ -16,7 +16,7 @@ const EVENTS_PER_TURN = 256
 const realImmediate = setImmediate
 
 /** Setting `action` to null cancels it. */
-export type Planned = { n: number; at: number; time: number; owner: Process; action: (() => void) | null }
+export type Planned = { n: number; heapIndex: number; time: number; owner: Process; action: (() => void) | null }
 
 /** The process whose code runs now; null outside a simulation. */
 export let running: Process | null = null
@@ -105,7 +105,7 @@ export class Scheduler {
   }
 
   plan(owner: Process, time: number, action: () => void): Planned {
-    const planned: Planned = { n: ++this.#last, at: 0, time, owner, action }
+    const planned: Planned = { n: ++this.#last, heapIndex: 0, time, owner, action }
     this.#planned.add(planned)
     return planned
   }

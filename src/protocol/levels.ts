@@ -24,25 +24,25 @@ import type { StorageState } from './storage.ts'
 export const LEVELS = {
   /** Servers with earlier rules cannot work with any others. */
   first: 6,
-  /** K13 to K15 of src/compaction/INVARIANTS.md. */
+  /** No client cancels a compaction, and retention counts only time that servers have measured. */
   safeDeletion: 7,
-  /** Q7, Q10 and Q13 of services/queues/README.md. */
+  /** A suspect job runs alone, an outage ends no lease, and the queues keep fewer jobs in memory. */
   fairAttempts: 8,
-  /** Q14 to Q18 there, with `meta`, time limits, progress and `queue.purge`. */
+  /** Priorities, rates, lists of jobs, schedules, `meta`, time limits, progress and `queue.purge`. */
   fullJobs: 9,
-  /** Q19 to Q21 there, with routes, `upto`, `keep_bytes` and `channel.delete`. */
+  /** The terms of listeners, with routes, `upto`, `keep_bytes` and `channel.delete`. */
   terms: 10,
-  /** Q22 to Q26 there, with a larger `meta` for listeners. */
+  /** A listener's write states what it rests on, so a late copy does no harm. Its `meta` may be larger. */
   fences: 11,
-  /** Q27 and the later ones there: steps that belong to their parents, and schedules with owners that recover. */
+  /** Steps that belong to their parents, and schedules with owners that recover. */
   workflows: 12,
   /** Jobs that a worker takes ahead, and other work that shares a commit. */
   fewerCommits: 13,
-  /** H1 to H7 of services/queues/uploads/README.md. */
+  /** Payloads and results that are stored in pieces. */
   largeValues: 14,
   /** More queues and retention policies, larger segments for them, and `listener:queues`. */
   manyQueues: 15,
-  /** Q45 and the later ones: `dedupe_until`, `dead_to` and `per_key`. */
+  /** `dedupe_until`, `dead_to` and `per_key`. */
   fairJobs: 16,
   /**
    * The retry of a step revives the parent that has died of it. All new rules of version 0.4.0 share this level, so it

@@ -7,7 +7,7 @@ import { capacityOf } from './capacity.ts'
 import type { State } from './index.ts'
 import { nonEmptyQueues } from './queues/activity.ts'
 import { bytesOf } from './queues/listeners/state.ts'
-import { fullAt, stockOf } from './queues/room.ts'
+import { countReady, fullAt } from './queues/room.ts'
 import { countBlocked, countTimed, mostDelayed, mostIdle } from './queues/shares.ts'
 import type { Queue, Route } from './queues/types.ts'
 import { senderOf } from './queues/uploads/shares.ts'
@@ -28,7 +28,7 @@ const ofLargestQueue = (amountOf: (queue: Queue) => number): Pick<Cap<State>, 'u
 function countInMemory({ queues, level }: State): number {
   let count = queues.entries
   for (const queue of level < LEVELS.ageing ? [] : nonEmptyQueues(queues))
-    count -= Math.max(0, stockOf(queue) - queue.jobs.urgent)
+    count -= Math.max(0, countReady(queue) - queue.jobs.urgent)
   return count
 }
 

@@ -4,7 +4,7 @@
  */
 
 import type { Duplex } from 'node:stream'
-import { setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as tick } from 'node:timers/promises'
 import { onAbort } from '../../platform/base/waiting.ts'
 import type { Admit, Login } from './access/logins.ts'
 import { Blocked } from './blocked.ts'
@@ -48,7 +48,7 @@ const LOW_ON_DISK = 'low on disk'
 /** How long a client has to answer `connection.close`, and to close its socket after `close-ok`. */
 const CLOSING_MS = 3000
 /** So many steps of routing take some tens of ms. */
-const STEPS_PER_TURN = 20_000
+const STEPS_PER_TICK = 20_000
 
 export class Connection implements Link, Holder {
   /** D21. It has the term, a serial number and the time, because a restored cluster may repeat a term. */
@@ -428,8 +428,8 @@ export class Connection implements Link, Holder {
   /** One read may have thousands of messages, and each may go to thousands of queues. */
   #yieldIfDue(): Promise<unknown> | null {
     const { exchanges } = this.vhost
-    if (exchanges.steps - this.#yieldedAt < STEPS_PER_TURN) return null
-    return turn().then(() => {
+    if (exchanges.steps - this.#yieldedAt < STEPS_PER_TICK) return null
+    return tick().then(() => {
       this.#yieldedAt = exchanges.steps
     })
   }
@@ -462,7 +462,7 @@ export class Connection implements Link, Holder {
       if (this.#fullBudget === undefined && isTurn()) return
       await this.#untilRoom(isTurn, giveUpTurn)
       // Small messages and deliveries that have waited for the same room go first.
-      await turn()
+      await tick()
     }
     // The previous message may have ended the admission.
     this.#account()

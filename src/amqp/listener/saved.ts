@@ -30,8 +30,8 @@ type Route =
 export const ROOT = '/'
 
 /** `vhost` is missing for `/`. */
-export type Place = { vhost?: string }
-export type Saved = Route & Place
+export type VhostField = { vhost?: string }
+export type Saved = Route & VhostField
 
 /** Older listeners know only `/`, and ignore a kind that they do not know. So other hosts' routes are wrapped. */
 type Stored = Route | { kind: 'vhost'; vhost: string; route: Route }
@@ -40,7 +40,7 @@ const wrap = ({ vhost, ...route }: Saved): Stored => (vhost === undefined ? rout
 const unwrap = (stored: Stored): Saved => (stored.kind === 'vhost' ? { ...stored.route, vhost: stored.vhost } : stored)
 
 /** Unique among all virtual hosts, because no name has a line feed. */
-export const fullName = ({ vhost, name }: Place & { name: string }): string =>
+export const fullName = ({ vhost, name }: VhostField & { name: string }): string =>
   vhost === undefined ? name : `${vhost}\n${name}`
 
 export async function readRoutes(readPage: (after: unknown) => Promise<Data>): Promise<Saved[]> {

@@ -61,7 +61,7 @@ export function acceptStandby(socket: Socket, term: Term, secret: Buffer, health
 
 /**
  * The standby's side of the connection. It stays open during a silence, because a listener that is merely busy would
- * need several turns of its event loop to answer on a new one.
+ * need several ticks of its event loop to answer on a new one.
  */
 export class Following {
   readonly socket: Socket

@@ -3,7 +3,7 @@
  * its method is answered when the part that must outlive the listener is saved.
  */
 
-import { setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as tick } from 'node:timers/promises'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import { EVENTS_EXCHANGE, type Owned, type SendNames, sendNameOf } from '../../protocol/forwarding.ts'
 import { Forwardings, LOST_KEY } from './access/forwardings.ts'
@@ -26,8 +26,8 @@ import { Queue, type QueueHost } from './queues/queue.ts'
 import type { Loaded, ReplicatedQueues } from './queues/replicated.ts'
 import { isReplicated, type QueueSettings } from './queues/settings.ts'
 import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
-import { BINDINGS_PER_TURN, Exchanges, type Removed } from './routing/exchanges.ts'
-import { type Place, ROOT, type Saved, type SavedRoutes } from './saved.ts'
+import { BINDINGS_PER_TICK, Exchanges, type Removed } from './routing/exchanges.ts'
+import { ROOT, type Saved, type SavedRoutes, type VhostField } from './saved.ts'
 import { isRefused, type Term } from './term.ts'
 import type { Traffic } from './traffic.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
@@ -38,7 +38,7 @@ const POLICIES_PER_BINDING = 100
 export class Vhost {
   readonly name: string
   /** What its routes have to name it. */
-  readonly place: Place
+  readonly field: VhostField
   readonly defined: VhostDefinition
   readonly common: Common
   readonly exchanges: Exchanges
@@ -71,11 +71,11 @@ export class Vhost {
     const { complain, answers, owners } = options
     const isRoot = name === ROOT
     this.name = name
-    this.place = isRoot ? {} : { vhost: name }
+    this.field = isRoot ? {} : { vhost: name }
     this.defined = options.defined?.get(name) ?? emptyVhost()
     this.common = common
     this.exchanges = new Exchanges(totals, (exchange) => alternateByPolicy(this.defined.policies, exchange))
-    this.complain = (kind, fields) => complain(kind, { ...this.place, ...fields })
+    this.complain = (kind, fields) => complain(kind, { ...this.field, ...fields })
     this.term = term
     this.memory = memory
     this.bodies = common.bodies
@@ -115,19 +115,19 @@ export class Vhost {
 
   /**
    * Takes its routes and its replicated queues.
-   * @param endsTurn counts work, measured in bindings, and says when other work must have its turn
+   * @param endsTick counts work, measured in bindings, and says when other work must have its turn
    * @returns the bindings that have lost an end
    */
-  async load(all: readonly Saved[], queues: readonly Loaded[], endsTurn: (work: number) => boolean): Promise<Saved[]> {
+  async load(all: readonly Saved[], queues: readonly Loaded[], endsTick: (work: number) => boolean): Promise<Saved[]> {
     const matching = this.defined.policies.length / POLICIES_PER_BINDING
     for (const saved of all) {
       if (saved.kind !== 'exchange') continue
-      if (endsTurn(matching)) await turn()
+      if (endsTick(matching)) await tick()
       this.#addExchange(saved.name, saved.settings, saved)
     }
     const [byName, dangling] = [new Map(queues.map((queue) => [queue.name, queue])), [] as Saved[]]
     for (const saved of all) {
-      if (endsTurn(1)) await turn()
+      if (endsTick(1)) await tick()
       if (saved.kind !== 'binding') continue
       const { to, destination } = saved
       const [source, target] = [this.exchanges.get(saved.source), this.exchanges.get(destination)]
@@ -143,11 +143,11 @@ export class Vhost {
     )
     const withPolicies = new Map<string, QueueSettings>()
     for (const { name, settings } of [...queues, ...inMemory]) {
-      if (endsTurn(matching)) await turn()
+      if (endsTick(matching)) await tick()
       withPolicies.set(name, this.#withPolicy(name, settings))
     }
     this.term.ended.throwIfAborted()
-    // The queues are added last and in one turn, because a queue may begin with dead letters for others.
+    // The queues are added last and in one tick, because a queue may begin with dead letters for others.
     for (const { name, settings, view, owners } of queues)
       this.#addReplicated(name, settings, view, { owners }, withPolicies.get(name))
     for (const { name, settings } of inMemory) this.#addInMemory(name, settings, null, {}, withPolicies.get(name))
@@ -214,7 +214,7 @@ export class Vhost {
     const owned = 'x-dead-letter-exchange' in settings.arguments ? ownedBy(by) : {}
     if (!isReplicated(settings)) return this.#addInMemory(name, settings, settings.exclusive ? connection : null, owned)
     const creating = this.#replicated
-      .create({ name, ...this.place }, settings, owned)
+      .create({ name, ...this.field }, settings, owned)
       .then(({ view }) => this.#addReplicated(name, settings, view, owned), asRefusal)
       .finally(() => this.#creating.delete(name))
     this.#creating.set(name, creating)
@@ -238,8 +238,8 @@ export class Vhost {
     if (!store.isShared) this.common.totals.memoryQueues--
     const readers = this.#readers.get(channelOf(queue))
     if (readers?.delete(queue.settings) && readers.size === 0) this.#readers.delete(channelOf(queue))
-    const route = store instanceof ClusterStore && this.#replicated.forget({ name, ...this.place }, store.native)
-    const unbound = this.#removeInTurns(() => this.exchanges.unbindQueue(name, BINDINGS_PER_TURN))
+    const route = store instanceof ClusterStore && this.#replicated.forget({ name, ...this.field }, store.native)
+    const unbound = this.#removeInTicks(() => this.exchanges.unbindQueue(name, BINDINGS_PER_TICK))
     this.#unbinding.set(name, unbound)
     await Promise.all([route, unbound.finally(() => this.#unbinding.delete(name))])
     if (name === DELAY_QUEUE && [...this.exchanges.all].some(({ settings }) => settings.delayed))
@@ -285,7 +285,7 @@ export class Vhost {
   }
 
   deleteExchange(exchange: Exchange): Promise<void> {
-    return this.#removeInTurns(() => this.exchanges.delete(exchange, BINDINGS_PER_TURN))
+    return this.#removeInTicks(() => this.exchanges.delete(exchange, BINDINGS_PER_TICK))
   }
 
   /** Both ends must exist. */
@@ -322,18 +322,18 @@ export class Vhost {
 
   async #save(saved: Saved, channel: string | undefined, undo: () => Removed): Promise<void> {
     try {
-      await this.#saved.set({ ...saved, ...this.place }, channel)
+      await this.#saved.set({ ...saved, ...this.field }, channel)
     } catch (error) {
       await this.#forget(undo())
       asRefusal(error)
     }
   }
 
-  async #removeInTurns(removeSome: () => Removed): Promise<void> {
-    for (; ; await turn()) {
+  async #removeInTicks(removeSome: () => Removed): Promise<void> {
+    for (; ; await tick()) {
       const removed = removeSome()
       await this.#forget(removed)
-      if (removed.bindings.length < BINDINGS_PER_TURN) return
+      if (removed.bindings.length < BINDINGS_PER_TICK) return
     }
   }
 
@@ -342,7 +342,7 @@ export class Vhost {
       ...bindings.filter((one) => this.#savedBindings.has(one)).map((one): Saved => ({ kind: 'binding', ...one })),
       ...exchanges.filter(({ settings }) => settings.durable).map(routeOf),
     ]
-    if (routes.length > 0) await this.#saved.remove(routes.map((route) => ({ ...route, ...this.place })))
+    if (routes.length > 0) await this.#saved.remove(routes.map((route) => ({ ...route, ...this.field })))
   }
 
   #addInMemory(
@@ -394,7 +394,7 @@ export class Vhost {
       view,
       isSaved: async () =>
         (await this.#saved.read()).some(
-          (one) => one.kind === 'queue' && one.name === name && one.vhost === this.place.vhost,
+          (one) => one.kind === 'queue' && one.name === name && one.vhost === this.field.vhost,
         ),
       settings,
       readers,

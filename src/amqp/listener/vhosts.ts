@@ -5,7 +5,7 @@ import { saveMissing } from './definitions/apply.ts'
 import { expireInheritedMessages } from './queues/inherited.ts'
 import { watchForNativeChanges } from './queues/native-changes.ts'
 import type { Queue } from './queues/queue.ts'
-import { BINDINGS_PER_TURN } from './routing/exchanges.ts'
+import { BINDINGS_PER_TICK } from './routing/exchanges.ts'
 import { ROOT, type Saved } from './saved.ts'
 import type { Term } from './term.ts'
 import { Vhost } from './vhost.ts'
@@ -53,14 +53,14 @@ export class Vhosts {
     // D15: no queue runs before this, because a policy may send its dead letters along new routes.
     await saved.inAnyOrder(() => saveMissing(this.common, hosts))
     const dangling: Saved[][] = []
-    let inTurn = 0
-    const endsTurn = (work: number): boolean => {
-      inTurn += work
-      if (inTurn < BINDINGS_PER_TURN) return false
-      inTurn = 0
+    let inTick = 0
+    const endsTick = (work: number): boolean => {
+      inTick += work
+      if (inTick < BINDINGS_PER_TICK) return false
+      inTick = 0
       return true
     }
-    for (const { vhost, routes, queues } of hosts) dangling.push(await vhost.load(routes, queues, endsTurn))
+    for (const { vhost, routes, queues } of hosts) dangling.push(await vhost.load(routes, queues, endsTick))
     void watchForNativeChanges(term, () => this.queues)
     void expireInheritedMessages(this.queues, term.ended)
     await saved.remove(dangling.flat())

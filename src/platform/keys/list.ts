@@ -2,14 +2,14 @@
  * The list of keys as one process knows it: the files of its host, and what other hosts have told it (exchange.ts).
  * Lists that are merged in any order end up equal, so a key can be changed or removed without a majority.
  *
- * - R1: a removal is final. No file and no other host brings the key back. It holds for both a key and its retired
+ * - Y1: a removal is final. No file and no other host brings the key back. It holds for both a key and its retired
  *   form, because a host may have missed either the removal or the retirement.
- * - R2: a key never returns to a lower version.
- * - R3: a change takes effect when it is known, also if it cannot be stored. The files then grant no more than it does.
- * - R4: a key whose file is deleted or damaged stops working in this process, and is not passed on. That is no removal,
+ * - Y2: a key never returns to a lower version.
+ * - Y3: a change takes effect when it is known, also if it cannot be stored. The files then grant no more than it does.
+ * - Y4: a key whose file is deleted or damaged stops working in this process, and is not passed on. That is no removal,
  *   because a lost folder must not destroy the keys of the cluster. The process does not take the same version again,
  *   because older releases remove a key in this way.
- * - R5: if neither of two changes knew of the other, the key keeps only the rights that both give. No clock decides.
+ * - Y5: if neither of two changes knew of the other, the key keeps only the rights that both give. No clock decides.
  * - R6: beside its retired form, a key counts as lost. So a host that was not retired brings no key back.
  */
 import { existsSync } from 'node:fs'
@@ -31,7 +31,7 @@ export type KeyChange = 'added' | 'changed' | 'removed'
 
 type Known = {
   entry: Entry
-  /** Whether the files have the entry, are behind it, or have lost it (R4). */
+  /** Whether the files have the entry, are behind it, or have lost it (Y4). */
   files: 'same' | 'behind' | 'lost'
   /** The number of its last change in this process. */
   change: number
@@ -97,7 +97,7 @@ export class KeyList {
     this.#listeners.push(listener)
   }
 
-  /** Tells of changes to the cluster's list. Unlike `onChange`, it does not take a lost file (R4) for a removal. */
+  /** Tells of changes to the cluster's list. Unlike `onChange`, it does not take a lost file (Y4) for a removal. */
   onEntry(listener: (entry: Entry) => void): void {
     this.#entryListeners.push(listener)
   }

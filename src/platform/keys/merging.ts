@@ -1,4 +1,4 @@
-/** Decides between two entries of one key (R1, R2 and R5 of list.ts). Their order makes no difference. */
+/** Decides between two entries of one key (Y1, Y2 and Y5 of list.ts). Their order makes no difference. */
 import { isDeepStrictEqual } from 'node:util'
 import { type ClientKey, type Entry, fieldsOf, isRemoved, type Seen } from './client-keys.ts'
 import { commonRights } from './narrowing.ts'

@@ -1,4 +1,7 @@
-/** K7 for a new queue. The low-water marks are not in the state, so this is checked before the engine. */
+/**
+ * K7: a new queue must not skip expired messages in silence.
+ * The low-water marks are not in the state, so this is checked before the engine.
+ */
 
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'

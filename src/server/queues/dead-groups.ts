@@ -1,10 +1,11 @@
 /** One page of `queue:dead`. The state knows which jobs are dead, and the files have their errors. */
 import { createHash } from 'node:crypto'
 import { LIMITS } from '../../protocol/limits.ts'
+import { isDead } from '../../services/queues/attempts.ts'
 import { changedAt } from '../../services/queues/manage.ts'
 import { patternOf } from '../../services/queues/reads/matching.ts'
 import { DEAD, type Job, type Queue } from '../../services/queues/types.ts'
-import { type DeadGroup, type DeadPage, isDead, viewJob } from '../../services/queues/view.ts'
+import { type DeadGroup, type DeadPage, viewJob } from '../../services/queues/view.ts'
 import { type Completion, shortened } from './completion.ts'
 
 const MOST_LOOKS = 25_000
@@ -22,7 +23,7 @@ export async function readDeadGroups(
   const { dead, next } = deadAfter(queue, after, now)
   // The jobs may change while the files are read.
   const since = Math.max(0, ...dead.map((job) => changedAt(queue, job)))
-  const unread = dead.map((job) => ({ view: viewJob(queue, job, now), failedAt: job.failedAt, lease: 0, namedAt: 0 }))
+  const unread = dead.map((job) => ({ view: viewJob(queue, job, now), failedAt: job.failedAt, lease: 0, lastLine: 0 }))
   const groups = new Map<string, DeadGroup>()
   while (unread.length > 0 && groups.size < MOST_GROUPS) {
     const some = unread.splice(0, READ_AT_ONCE)
@@ -48,7 +49,7 @@ function deadAfter(queue: Queue, after: number, now: number): { dead: Job[]; nex
   for (const n of queue.jobs.numbersAfter(after, [DEAD])) {
     if (looks++ === MOST_LOOKS || dead.length === LIMITS.leaseJobs) return { dead, next: n - 1 }
     const job = queue.jobs.get(n)
-    if (job !== undefined && isDead(queue, job, now)) dead.push(job)
+    if (job !== undefined && isDead(queue, job, now, 'server')) dead.push(job)
   }
   return { dead, next: null }
 }

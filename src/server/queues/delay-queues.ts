@@ -22,7 +22,8 @@ export function findDelayQueues(
       for (const { json, channel } of state.routes.values())
         if (json.includes('"x-dead-letter-exchange":')) channels.set(channel, json.includes('"x-message-ttl":'))
     }
-    const [hasTtl, n] = [channels.get(queue.channel.name), queue.ready.first?.n]
+    const hasTtl = channels.get(queue.channel.name)
+    const n = queue.ready.first?.n
     if (hasTtl !== false || n === undefined) return hasTtl === true
     // The last head's answer holds until this one is read.
     const head = heads.get(queue) ?? { n: 0, expires: false }

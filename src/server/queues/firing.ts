@@ -6,7 +6,8 @@ import type { QueueHost } from './loader.ts'
 import { judgeOwners } from './owners.ts'
 
 /** The least time between two looks, and the most, which limits the delay after a step of the clock. In ms. */
-const [SOONEST_MS, LATEST_MS] = [20, 1000]
+const SOONEST_MS = 20
+const LATEST_MS = 1000
 /** The pause after a request has failed, and between looks while a schedule waits for other servers. */
 const AGAIN_MS = 200
 /** Thousands of schedules may stay due, because they wait. A pause is so many times as long as the look before it. */

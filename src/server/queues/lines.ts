@@ -10,7 +10,7 @@ import { groupAround, offsetAfter, type Readable } from '../../store/files/lines
 const NEAR_BYTES = 512 * 1024
 const SPARE_BYTES = 4096
 /** So much is read for a single job of a backlog. */
-const AHEAD_BYTES = 32 * 1024
+const LEAST_READ_BYTES = 32 * 1024
 
 /**
  * @param positions in rising order
@@ -40,7 +40,7 @@ export function createLineReader(): LineReader {
 
   /** A piece that begins at or before position `n`, and probably reaches to `last`. */
   const pieceFor = async (file: Readable, n: number, last: number, newest: number): Promise<Piece> => {
-    const size = Math.max(AHEAD_BYTES, bytesFor(Math.min(last - n + 1, NEAR_BYTES / density)))
+    const size = Math.max(LEAST_READ_BYTES, bytesFor(Math.min(last - n + 1, NEAR_BYTES / density)))
     const back = bytesFor(newest - n + 1)
     if (back <= NEAR_BYTES) {
       const from = Math.max(0, file.length - back)

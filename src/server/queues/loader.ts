@@ -44,7 +44,8 @@ export function createLoader({ state, rank, files, position, canWrite, ask, onEr
   const run = async (queue: Queue): Promise<boolean> => {
     // The lines of the current step are written first.
     await Promise.resolve()
-    const [query, upTo] = [queryOf(state, queue), position()]
+    const query = queryOf(state, queue)
+    const upTo = position()
     try {
       const { items, next, stale } = await files.query(query, upTo)
       if (stale) throw new MissingLines()

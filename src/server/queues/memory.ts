@@ -6,11 +6,13 @@ import type { Queues } from '../../services/queues/types.ts'
 /** In a container of 512 MiB. A compaction holds two more copies. */
 const PACKED_BYTES = 60 << 20
 /** The tables are measured again when the number of packed jobs has changed by this part, and by so many. */
-const [CHANGE, LEAST_CHANGE] = [1 / 200, 1000]
+const CHANGE = 1 / 200
+const LEAST_CHANGE = 1000
 
 /** @returns the function to call after each step, because a snapshot installation replaces the queues */
 export function createMemoryFitter(jobsInMemory: number, containerBytes = CONTAINER_BYTES): (all: Queues) => void {
-  const [share, mostBytes] = [fitMemory(100, 1, containerBytes) / 100, scaleMemory(PACKED_BYTES, containerBytes)]
+  const share = fitMemory(100, 1, containerBytes) / 100
+  const mostBytes = scaleMemory(PACKED_BYTES, containerBytes)
   let measured = { jobs: 0, bytes: 0 }
   return (all) => {
     if (

@@ -22,7 +22,9 @@ export type PieceReader = (request: Data, position: number) => Promise<{ data: B
 
 export function createPieceReader(files: Files, state: QueueState, completion: Completion): PieceReader {
   return async (request, position) => {
-    const [n, piece, snapshot] = [Number(request.n), Number(request.piece), snapshotOf(files)]
+    const n = Number(request.n)
+    const piece = Number(request.piece)
+    const snapshot = snapshotOf(files)
     /** Up to its snapshot, a server's files are complete. */
     const lacking = (at: number): Error => (at <= snapshot.position ? new Refused(GONE) : new MissingLines())
     const queue = request.queue == null ? undefined : findQueue(state, request.queue as string)

@@ -46,7 +46,8 @@ export function createReporter(options: ReporterOptions): Reporter {
 
   const report = async (queue: Queue): Promise<void> => {
     const { n: follows, unreported } = queue.deaths!
-    const [deaths, readAt] = [unreported.slice(0, DEATHS_AT_ONCE), position()]
+    const deaths = unreported.slice(0, DEATHS_AT_ONCE)
+    const readAt = position()
     running.add(queue)
     try {
       // The lines of the current step are written first.

@@ -145,7 +145,8 @@ export async function completeSteps(
     return job.state === 'done' ? { n, state: 'done', ...resultIn(job) } : { n, state: 'dropped' }
   }
   const complete = async (entry: EndedStep): Promise<EndedStep> => {
-    const [{ n, state }, { queue, line: at }] = [entry, sourceOf(entry)]
+    const { n, state } = entry
+    const { queue, line: at } = sourceOf(entry)
     if (reader.isHidden(n)) return { n, state: 'erased' }
     if (at === 0) return state === 'done' ? searchAdopted(n, queue) : entry
     const line = await reader.lineAt(at)
@@ -153,7 +154,8 @@ export async function completeSteps(
     return line === null ? { n, state: 'erased' } : { n, state, ...reader.resultOf(n) }
   }
 
-  const [ended, lost] = [[] as EndedStep[], [] as number[]]
+  const ended: EndedStep[] = []
+  const lost: number[] = []
   for (const entry of reply.ended) {
     const whole = await complete(entry)
     if (!reader.admits(whole)) return { reply: { ended, after: sourceOf(entry).end - 1 }, lost }

@@ -160,13 +160,15 @@ async function describe({ completion, see, position }: Searched, match: Match): 
   const message = await completion.messageAt(match.n, position())
   if (message === null || message === 'hidden') return null
   const { n, state, attempt, error } = { ...(job as JobHistory), ...match }
-  const [timestamp, preview] = [message.timestamp as number, previewOf(message, true)]
+  const timestamp = message.timestamp as number
+  const preview = previewOf(message, true)
   return { n, state, attempt, timestamp, preview, ...(error !== undefined && { error }) }
 }
 
 /** The share of the files' bytes that come after a position. */
 async function shareFrom(scans: readonly Scan[], at: number): Promise<number> {
-  let [read, all] = [0, 1]
+  let read = 0
+  let all = 1
   for (const { file, rest } of scans) {
     read += file.length - Math.max(rest.start, await offsetAfter(file, at))
     all += file.length - rest.start

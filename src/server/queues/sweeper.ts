@@ -1,5 +1,5 @@
 /** Drops the jobs whose lines are erased. services/queues/erased.ts says which they are, and when to look for them. */
-import { setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as tick } from 'node:timers/promises'
 import { LIMITS } from '../../protocol/limits.ts'
 import { hasErased, sweepOf } from '../../services/queues/erased.ts'
 import { drop } from '../../services/queues/manage.ts'
@@ -44,7 +44,7 @@ export function createSweeper({ state, position, canWrite, erasedAmong, ask, onE
     }
   }
   const dropNoted = async (): Promise<void> => {
-    await turn()
+    await tick()
     for (const [queue, jobs] of noted) {
       const numbers = [...jobs]
       await dropOpen(queue, numbers)
@@ -54,12 +54,13 @@ export function createSweeper({ state, position, canWrite, erasedAmong, ask, onE
   }
 
   const sweep = async (): Promise<void> => {
-    const [all, due] = [state.queues, sweepOf(state)!]
+    const all = state.queues
+    const due = sweepOf(state)!
     const upTo = Math.min(due.upTo, position())
     const pass = async (isWanted: (job: Job) => boolean, goesOn: () => boolean): Promise<boolean> => {
       for (const queue of [...all.byName.values()])
         for (const part of partsOf(queue, upTo, isWanted)) {
-          await turn()
+          await tick()
           if (state.queues !== all || !canWrite() || !goesOn()) return false
           await dropOpen(queue.name, await erasedAmong(part))
         }
@@ -110,7 +111,9 @@ export function createSweeper({ state, position, canWrite, erasedAmong, ask, onE
 
 /** The numbers of the wanted jobs, in rising order. The queue may change between two parts. */
 function* partsOf(queue: Queue, upTo: number, isWanted: (job: Job) => boolean): Generator<number[]> {
-  let [part, bytes, looks] = [[] as number[], 0, 0]
+  let part: number[] = []
+  let bytes = 0
+  let looks = 0
   for (const job of queue.jobs.values()) {
     if (job.n > upTo) break
     if (isWanted(job)) {
@@ -119,7 +122,9 @@ function* partsOf(queue: Queue, upTo: number, isWanted: (job: Job) => boolean): 
     }
     if (++looks < PART_LOOKS && bytes < PART_BYTES) continue
     yield part
-    ;[part, bytes, looks] = [[], 0, 0]
+    part = []
+    bytes = 0
+    looks = 0
   }
   if (part.length > 0) yield part
 }

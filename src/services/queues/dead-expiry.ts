@@ -1,9 +1,9 @@
 /** Q60: which dead jobs have outlived `dead_keep_ms`. They go by an ordinary `queue.drop`. */
 import { LIMITS } from '../../protocol/limits.ts'
+import { isDead } from './attempts.ts'
 import { heldBy } from './jobs.ts'
 import { changedAt } from './manage.ts'
 import { DEAD, type Job, type Queue, type QueueState } from './types.ts'
-import { isDead } from './view.ts'
 
 /** The last position that is certainly so old. Retention's calendar may reach further back than the queues' ages. */
 const lastAsOldAs = ({ queues, storage }: QueueState, ms: number): number =>
@@ -15,18 +15,20 @@ const lastAsOldAs = ({ queues, storage }: QueueState, ms: number): number =>
 /** Without workers, no event ends the lease of a last attempt. @param time the latest end of such a lease */
 export function deadInLeases(queue: Queue, time: number, now: number): Job[] {
   const jobs: Job[] = []
-  queue.deadlines.upTo(time, (lease) => jobs.push(...heldBy(lease).filter((job) => isDead(queue, job, now))))
+  queue.deadlines.upTo(time, (lease) => jobs.push(...heldBy(lease).filter((job) => isDead(queue, job, now, 'server'))))
   return jobs
 }
 
 /** As many as one `queue.drop` takes. Both the date of a job's death and its last event must be old enough. */
 export function expiredIn(state: QueueState, queue: Queue, now: number): Job[] {
-  const [{ dead_keep_ms: ms }, { packed }] = [queue.settings, queue.jobs]
+  const { dead_keep_ms: ms } = queue.settings
+  const { packed } = queue.jobs
   if (ms === undefined) return []
-  const [time, last] = [now - ms, lastAsOldAs(state, ms)]
+  const time = now - ms
+  const last = lastAsOldAs(state, ms)
   const isOld = (job: Job): boolean => changedAt(queue, job) <= last
   const inMemory = queue.dead > (packed?.count(DEAD) ?? 0) ? queue.jobs.inMemory() : []
-  const dead = inMemory.filter(({ place, due }) => place === DEAD && due <= time)
+  const dead = inMemory.filter(({ state, due }) => state === DEAD && due <= time)
   const jobs = [...dead, ...deadInLeases(queue, time, now)].filter(isOld)
   for (const job of packed?.dueBy(DEAD, time) ?? [])
     if (job.n > last || (isOld(job) && jobs.push(job) >= LIMITS.leaseJobs)) break

@@ -14,6 +14,7 @@ import { isCount } from '../../protocol/replica.ts'
 import type { FollowUp } from '../../protocol/service.ts'
 import { orderedService } from '../define.ts'
 import { PUBLICATIONS } from '../publication.ts'
+import { isDead } from './attempts.ts'
 import { checkChain } from './chain.ts'
 import { enqueue } from './enqueue.ts'
 import { heldBy } from './jobs.ts'
@@ -21,7 +22,6 @@ import { QUEUES_LOG } from './logs.ts'
 import { keyOf } from './message.ts'
 import { endLeases, leasesToEnd } from './take.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
-import { isDead } from './view.ts'
 
 /** An error may quote its job. So a report has a lineage, by which the job's erasure finds it. */
 export type Report = { n: number; error: string; lineage: string }
@@ -38,7 +38,7 @@ export function reportOf({ channel }: Queue, n: number, line: Data, error: strin
 
 /** Usually a take ends a lease, but the last worker may have crashed. */
 export function fatalLeases(queue: Queue, now: number): number[] {
-  const isFatal = (n: number): boolean => heldBy(queue.leases.get(n)!).some((job) => isDead(queue, job, now))
+  const isFatal = (n: number): boolean => heldBy(queue.leases.get(n)!).some((job) => isDead(queue, job, now, 'server'))
   return leasesToEnd(queue, now)?.filter(isFatal) ?? []
 }
 

@@ -59,7 +59,8 @@ export function lastSweptErasure(state: QueueState): number {
  * @returns null if there has been no such erasure
  */
 export function sweepOf(state: QueueState): { mark: string; erasure: number; upTo: number } | null {
-  const [{ storage }, erasure] = [state, lastSweptErasure(state)]
+  const { storage } = state
+  const erasure = lastSweptErasure(state)
   if (erasure === 0) return null
   const open = storage.open.filter((one) => needsSweep(state, one))
   const closed = open.filter(({ upTo }) => upTo === 0).length

@@ -75,6 +75,6 @@ export function applyExtend({ n, now, body }: QueueEvent, queue: Queue, all: Que
   if (lease === undefined || now >= lease.deadline) return 'lease_lost'
   prolong(queue, lease, now)
   for (const report of Array.isArray(body.progress) ? body.progress : [])
-    if (queue.jobs.has(report?.n)) unpack(all, queue, report.n, now).namedAt = n
+    if (queue.jobs.has(report?.n)) unpack(all, queue, report.n, now).lastLine = n
   return null
 }

@@ -36,7 +36,8 @@ export function forgetKey(state: QueueState, name: string, key: string, now: num
 
 /** @returns whether there were any */
 function dropPackedOfKey(all: Queues, queue: Queue, key: number): boolean {
-  const [{ packed }, { dropped }] = [queue.jobs, queue]
+  const { packed } = queue.jobs
+  const { dropped } = queue
   if (packed === undefined) return false
   queue.dead -= packed.countOfKey(key, DEAD)
   for (const numbers of packed.deleteKey(key)) {

@@ -1,5 +1,5 @@
-/** A binary heap from which any item can be removed. An item is in one heap at most, and `at` is its place there. */
-export class Heap<Item extends { n: number; at: number }> {
+/** A binary heap from which any item can be removed. An item is in one heap at most. */
+export class Heap<Item extends { n: number; heapIndex: number }> {
   readonly #items: Item[] = []
   readonly #keyOf: (item: Item) => number
 
@@ -22,41 +22,41 @@ export class Heap<Item extends { n: number; at: number }> {
 
   remove(item: Item): void {
     const last = this.#items.pop()!
-    if (last !== item) this.#settle(last, item.at)
+    if (last !== item) this.#settle(last, item.heapIndex)
   }
 
   /** Calls `visit` for all items up to a key, in no particular order. */
-  upTo(key: number, visit: (item: Item) => void, at = 0): void {
-    const item = this.#items[at]
+  upTo(key: number, visit: (item: Item) => void, index = 0): void {
+    const item = this.#items[index]
     if (item === undefined || this.#keyOf(item) > key) return
     visit(item)
-    this.upTo(key, visit, 2 * at + 1)
-    this.upTo(key, visit, 2 * at + 2)
+    this.upTo(key, visit, 2 * index + 1)
+    this.upTo(key, visit, 2 * index + 2)
   }
 
   #isBefore(a: Item, b: Item): boolean {
     return (this.#keyOf(a) - this.#keyOf(b) || a.n - b.n) < 0
   }
 
-  /** Moves an item up or down from a free place. */
+  /** Moves an item up or down from a free index. */
   #settle(item: Item, free: number): void {
     const items = this.#items
-    let at = free
-    while (at > 0 && this.#isBefore(item, items[(at - 1) >> 1]!)) at = this.#move((at - 1) >> 1, at)
-    for (let child = 2 * at + 1; child < items.length; child = 2 * at + 1) {
+    let index = free
+    while (index > 0 && this.#isBefore(item, items[(index - 1) >> 1]!)) index = this.#move((index - 1) >> 1, index)
+    for (let child = 2 * index + 1; child < items.length; child = 2 * index + 1) {
       if (child + 1 < items.length && this.#isBefore(items[child + 1]!, items[child]!)) child++
       if (!this.#isBefore(items[child]!, item)) break
-      at = this.#move(child, at)
+      index = this.#move(child, index)
     }
-    items[at] = item
-    item.at = at
+    items[index] = item
+    item.heapIndex = index
   }
 
-  /** @returns the place that has become free */
+  /** @returns the index that has become free */
   #move(from: number, to: number): number {
     const item = this.#items[from]!
     this.#items[to] = item
-    item.at = to
+    item.heapIndex = to
     return from
   }
 }

@@ -12,7 +12,7 @@ export function findHoldUp(queue: Queue, isDead: (job: Job) => boolean): [dead: 
     const [first, second] = jobs.loaded.values()
     return second !== undefined && isDead(first!) ? [first!, second] : null
   }
-  if (queue.places !== undefined || jobs.size === ready.size + timers.size + leased + dead) return null
+  if (queue.keySlots !== undefined || jobs.size === ready.size + timers.size + leased + dead) return null
   if (jobs.packed !== undefined) return findPackedHoldUp(queue, isDead)
   let looks = 0
   for (const job of jobs.loaded.values()) {
@@ -29,7 +29,7 @@ function findPackedHoldUp(queue: Queue, isDead: (job: Job) => boolean): [dead: J
   const { jobs } = queue
   const blocked = new Map<number, Job>()
   const note = (job: Job | undefined): void => {
-    if (job?.place === BLOCKED && job.n < (blocked.get(job.key)?.n ?? job.n + 1)) blocked.set(job.key, job)
+    if (job?.state === BLOCKED && job.n < (blocked.get(job.key)?.n ?? job.n + 1)) blocked.set(job.key, job)
   }
   const visit = <Item>(items: Iterable<Item>, most: number, jobOf: (item: Item) => Job | undefined): void => {
     let looks = 0

@@ -4,35 +4,39 @@ import { PIECES_LOG } from '../../protocol/large.ts'
 import type { Holds } from '../../protocol/storage.ts'
 import { PUBLICATIONS } from '../publication.ts'
 import { QUEUES_LOG } from './logs.ts'
-import { PACKED_PLACES } from './packing/packed-jobs.ts'
+import { PACKED_STATES } from './packing/packed-jobs.ts'
 import type { Queue, QueueState } from './types.ts'
 
 /** In no particular order, which is quicker. */
-function visitJobs({ jobs }: Queue, visit: (n: number, failedAt: number, namedAt: number) => void): void {
-  for (const { n, failedAt, namedAt } of jobs.inMemory()) visit(n, failedAt, namedAt)
+function visitJobs({ jobs }: Queue, visit: (n: number, failedAt: number, lastLine: number) => void): void {
+  for (const { n, failedAt, lastLine } of jobs.inMemory()) visit(n, failedAt, lastLine)
   const { packed } = jobs
   if (packed === undefined) return
-  for (const place of PACKED_PLACES) {
-    const numbers = packed.values(place, 'n')
-    const [failedAt, namedAt] = [packed.values(place, 'failedAt'), packed.values(place, 'namedAt')]
-    for (let at = 0; at < numbers.length; at++) visit(numbers[at]!, failedAt[at]!, namedAt[at]!)
+  for (const state of PACKED_STATES) {
+    const numbers = packed.values(state, 'n')
+    const failedAt = packed.values(state, 'failedAt')
+    const lastLine = packed.values(state, 'lastLine')
+    for (let at = 0; at < numbers.length; at++) visit(numbers[at]!, failedAt[at]!, lastLine[at]!)
   }
 }
 
 export function holdsOf({ queues }: QueueState): Holds {
   const loaded = new Map<string, number>()
-  const [entries, { steps }] = [queues.entries + queues.packed, queues.workflows]
+  const entries = queues.entries + queues.packed
+  const { steps } = queues.workflows
   const deaths = [...queues.byName.values()].flatMap((queue) => queue.deaths?.unreported ?? [])
   const others = steps.size + deaths.length
-  const [messages, histories] = [new Float64Array(entries + others), new Float64Array(2 * entries + others)]
-  let [jobs, lines] = [0, 0]
+  const messages = new Float64Array(entries + others)
+  const histories = new Float64Array(2 * entries + others)
+  let jobs = 0
+  let lines = 0
   for (const queue of queues.byName.values()) {
     const { name } = queue.channel
     loaded.set(name, Math.min(queue.loaded, loaded.get(name) ?? Number.POSITIVE_INFINITY))
-    visitJobs(queue, (n, failedAt, namedAt) => {
+    visitJobs(queue, (n, failedAt, lastLine) => {
       messages[jobs++] = n
       if (failedAt > 0) histories[lines++] = failedAt
-      if (namedAt > 0 && namedAt !== failedAt) histories[lines++] = namedAt
+      if (lastLine > 0 && lastLine !== failedAt) histories[lines++] = lastLine
     })
   }
   // Q32: the next attempt of their parent needs the results.

@@ -54,8 +54,8 @@ export function previousOfKey(queue: Queue, { before, key, n }: Job): Job | unde
 
 /** Q56: call this whenever a key's next packed job may have become free. */
 export function wakeKey(queue: Queue, key: number): void {
-  const n = queue.places?.hasFree(key) === false ? NO_JOB : firstPackedBlocked(queue, key)
+  const n = queue.keySlots?.hasFree(key) === false ? NO_JOB : firstPackedBlocked(queue, key)
   if (n === NO_JOB) return
   const isFirst = (): boolean => firstPacked(queue, key) === n && linkedBefore(queue, key, n) === null
-  if (queue.places !== undefined || isFirst()) queue.jobs.packed!.wake(n)
+  if (queue.keySlots !== undefined || isFirst()) queue.jobs.packed!.wake(n)
 }

@@ -11,7 +11,7 @@ import { PUBLICATIONS } from '../publication.ts'
 import { admit, isBehind, setLoaded } from './feed.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { LARGE_BYTES, messageOfRow, rowTailOf } from './message.ts'
-import { hasManyQueues, hasRoom, type MemoryState, mostStock, placesFor, stockOf } from './room.ts'
+import { countReady, hasManyQueues, hasRoom, type MemoryState, mostReady, roomFor } from './room.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
 /** A message in a `load`. Position and time are differences from the message before; message.ts has the rest. */
@@ -21,19 +21,21 @@ type Row = [n: number, bytes: number, time: number, ...rest: number[]]
 export type LoadRequest = { queue: string; since: number; from: number; to: number; messages: Row[] }
 
 /**
- * Whether this server should load messages now. One server keeps the queue well stocked. The others step in only if
- * the stock runs low, because that server may be gone.
+ * Whether this server should load messages now. One server keeps the queue well filled. The others step in only if
+ * few jobs are ready, because that server may be gone.
  */
 export function wantsLoad(state: MemoryState, queue: Queue, rank: number): boolean {
   if (!isBehind(queue) || !hasRoom(state, queue)) return false
-  const most = mostStock(state, queue.leased > 0)
-  return stockOf(queue) <= (queue.loadedBy === rank ? Math.max(most - state.queues.sizes.load, most / 2) : most / 4)
+  const most = mostReady(state, queue.leased > 0)
+  return countReady(queue) <= (queue.loadedBy === rank ? Math.max(most - state.queues.sizes.load, most / 2) : most / 4)
 }
 
 /** The question for the files, whose answer `loadOf` takes. */
 export function queryOf(state: MemoryState, queue: Queue): Query {
-  const wanted = hasManyQueues(state) ? mostStock(state, queue.leased > 0) - stockOf(queue) : Number.POSITIVE_INFINITY
-  const limit = Math.max(1, Math.min(state.queues.sizes.load, placesFor(state, queue), wanted))
+  const wanted = hasManyQueues(state)
+    ? mostReady(state, queue.leased > 0) - countReady(queue)
+    : Number.POSITIVE_INFINITY
+  const limit = Math.max(1, Math.min(state.queues.sizes.load, roomFor(state, queue), wanted))
   return { log: PUBLICATIONS, anyOf: [{ channel: queue.channel.name }], limit, before: null, after: queue.loaded }
 }
 
@@ -42,7 +44,8 @@ const FIELDS_BYTES = 100
 
 /** @param to the position up to which `items` are complete */
 export function loadOf({ name, since }: Queue, query: Query, items: readonly Data[], to: number): LoadRequest {
-  let [position, time] = [query.after!, 0]
+  let position = query.after!
+  let time = 0
   const messages = items.map((item): Row => {
     const { n, timestamp, channel, user, key, dedupe, meta, payload, message } = item
     const last = payload instanceof Payload ? payload.text : JSON.stringify(payload ?? message ?? '')
@@ -86,7 +89,8 @@ export function applyLoad(event: QueueEvent, queue: Queue, all: Queues, level: n
   if (to >= position || !Array.isArray(messages) || !messages.every(isRow)) return 'bad_request'
   if (messages.reduce((n, [step]) => n + step, from) > to) return 'bad_request'
   queue.loadedBy = rank
-  let [n, time] = [from, 0]
+  let n = from
+  let time = 0
   for (const row of messages) {
     n += row[0]
     time += row[2]

@@ -9,6 +9,7 @@ import { orderedService } from '../define.ts'
 import { optional } from '../schema.ts'
 import { termField } from '../terms.ts'
 import { noteDeletion } from './activity.ts'
+import { isDead, leasesToReport } from './attempts.ts'
 import { markDropped, markRetried, mayBeInBacklog } from './backlog.ts'
 import { askFiles, confirmedFor } from './backlog-question.ts'
 import { isBehind } from './feed.ts'
@@ -17,9 +18,8 @@ import { closeJob, restartJob } from './jobs.ts'
 import { DELETE_FENCES } from './listeners/fences.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { endLeases } from './take.ts'
-import { type Job, LEASED, type Queue, type QueueEvent, type QueueState, type Queues } from './types.ts'
-import { isDead } from './view.ts'
-import { hasDied, retrySteps } from './workflows/cascade.ts'
+import type { Job, Queue, QueueEvent, QueueState, Queues } from './types.ts'
+import { retrySteps } from './workflows/cascade.ts'
 import { noteDeleted } from './workflows/links.ts'
 import { reviveAncestors } from './workflows/revival.ts'
 
@@ -34,11 +34,7 @@ const schema = z.object({
 })
 
 /** A dead job comes to life only by a line that names it, or in a new queue. Both raise this position. @internal */
-export const changedAt = (queue: Queue, job: Job): number => Math.max(queue.since, job.namedAt, job.lease)
-
-/** Q46: a job shows as dead when its last lease has run out, but only the end of that lease notes the death. */
-const leasesToReport = (queue: Queue, jobs: readonly Job[], now: number): number[] =>
-  jobs.flatMap((job) => (queue.deaths && job.place === LEASED && isDead(queue, job, now) ? job.lease : []))
+export const changedAt = (queue: Queue, job: Job): number => Math.max(queue.since, job.lastLine, job.lease)
 
 const notDead = (queue: string): string => `a job of queue ${quote(queue)} has not stayed dead; nothing was changed`
 
@@ -59,7 +55,8 @@ const forJobs = <const Op extends 'retry' | 'drop'>(op: Op, summary: string) =>
     prepare(request, state: QueueState, { id, now }) {
       const queue = findQueue(state, request.queue)
       if (queue === undefined) return lacksQueue(request.queue)
-      const [numbers, since] = [[...new Set(request.jobs)], request.dead_since]
+      const numbers = [...new Set(request.jobs)]
+      const since = request.dead_since
       const backlog = numbers.filter((n) => !queue.jobs.has(n))
       const reachesBacklog = state.level >= LEVELS.ageing && since == null && isBehind(queue)
       const found = confirmedFor(state.queues, { id, queue, numbers })
@@ -71,7 +68,7 @@ const forJobs = <const Op extends 'retry' | 'drop'>(op: Op, summary: string) =>
       const body: Data = { op, queue: queue.name, now, jobs: numbers, ...(ends.length > 0 && { ends }) }
       if (backlog.length > 0) Object.assign(body, { backlog, made: queue.since })
       if (since == null) return { body }
-      if (!jobs.every((job) => isDead(queue, job, now) && changedAt(queue, job) <= since))
+      if (!jobs.every((job) => isDead(queue, job, now, 'server') && changedAt(queue, job) <= since))
         return { refusal: refuse('not_found', notDead(queue.name)) }
       return { body: state.level < LEVELS.fairJobs ? body : { ...body, dead_since: since } }
     },
@@ -101,7 +98,9 @@ function jobsOf({ now, body }: QueueEvent, queue: Queue, level: number): { jobs:
   const inFiles = new Set(level >= LEVELS.ageing && Array.isArray(body.backlog) ? body.backlog.filter(isCount) : [])
   if (!backlog.every((n) => inFiles.has(n) && mayBeInBacklog(queue, n))) return null
   if (level < LEVELS.fairJobs || !isCount(since)) return { jobs, backlog }
-  return jobs.every((job) => hasDied(queue, job, now) && changedAt(queue, job) <= since) ? { jobs, backlog } : null
+  return jobs.every((job) => isDead(queue, job, now, 'event') && changedAt(queue, job) <= since)
+    ? { jobs, backlog }
+    : null
 }
 
 export function applyRetry(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {

@@ -129,7 +129,8 @@ export function messageOfLine(n: number, lineBytes: number, time: number, fields
 
 /** The numbers that follow position, size and time in a row of a `load`. Most messages need none. */
 export function rowTailOf(fields: Data): number[] {
-  const [{ key, due }, priority] = [fields, priorityOf(fields)]
+  const { key, due } = fields
+  const priority = priorityOf(fields)
   if (key === undefined && due === undefined && priority === 0) return []
   return [keyOf(key), isCount(due) ? due : 0, ...(priority > 0 ? [priority] : [])]
 }
@@ -139,7 +140,7 @@ export function messageOfRow(n: number, time: number, row: readonly number[]): M
   return withPriority({ n, bytes: bytes!, time, key, due }, key === 0 ? Math.min(priority, FROZEN.priority) : 0)
 }
 
-/** How many numbers a message has in a state file. snapshot.ts puts a job's priority beside its place. */
+/** How many numbers a message has in a state file. snapshot.ts puts a job's priority beside its state. */
 export const MESSAGE_NUMBERS = 5
 
 /** All jobs are written in one step, and a loop over the fields' names takes several times as long. */

@@ -9,7 +9,10 @@ import { priorityOf } from './message.ts'
 import type { Queue, QueueState, Queues } from './types.ts'
 
 /** The ring has these flags as eighths of a job's number, so a name without an end is stored as that number. */
-const [TAKEN, CLOSED, URGENT, EIGHTHS] = [1, 2, 4, 8]
+const TAKEN = 1
+const CLOSED = 2
+const URGENT = 4
+const EIGHTHS = 8
 
 function entryOf({ dedupe }: Queues, channel: string, name: string): number {
   const entry = dedupe?.find(hashOf(`${channel}\n${name}`)) ?? 0
@@ -37,7 +40,8 @@ export function addName({ queues: all, level }: QueueState, n: number, fields: D
 /** @returns the job that keeps a new one from having this name, or 0 */
 export function holderOfName(state: Pick<QueueState, 'queues' | 'storage'>, channel: string, name: string): number {
   const entry = entryOf(state.queues, channel, name)
-  const [n, flags] = [Math.floor(entry), (entry % 1) * EIGHTHS]
+  const n = Math.floor(entry)
+  const flags = (entry % 1) * EIGHTHS
   if (flags === 0) return n
   const queues = state.queues.channels.get(channel)?.queues ?? []
   const stages = queues.map((queue) => stageOf(queue, n, (flags & URGENT) !== 0, state.storage))
@@ -48,7 +52,7 @@ export function holderOfName(state: Pick<QueueState, 'queues' | 'storage'>, chan
 
 function stageOf(queue: Queue, n: number, isUrgent: boolean, storage: Storage): 'waiting' | 'taken' | 'closed' {
   const job = queue.jobs.get(n)
-  if (job !== undefined) return job.attempt === 0 && job.namedAt === 0 ? 'waiting' : 'taken'
+  if (job !== undefined) return job.attempt === 0 && job.lastLine === 0 ? 'waiting' : 'taken'
   if (n <= queue.loaded || (isUrgent && n > queue.since) || isMarkedDropped(queue, n)) return 'closed'
   return mayBeErased(storage, n) ? 'closed' : retriedAt(queue, n) > 0 ? 'taken' : 'waiting'
 }

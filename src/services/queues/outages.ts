@@ -31,7 +31,8 @@ export function hasRunOut({ uptime, settings }: Queue, { until }: Lease, now: nu
 
 /** The numbers of the leases whose time is over. */
 export function overdueLeases(queue: Queue, now: number): Record<'runOut' | 'spared', number[]> {
-  const [runOut, spared] = [[] as number[], [] as number[]]
+  const runOut: number[] = []
+  const spared: number[] = []
   queue.deadlines.upTo(now, (lease) => (hasRunOut(queue, lease, now) ? runOut : spared).push(lease.n))
   return { runOut, spared }
 }
@@ -49,7 +50,8 @@ export function watchForOutages({ queues, now, probe }: ProbeHost): () => void {
   let inGrace: number[] = []
 
   const noteSuccess = (sentAt: number, isWhole: boolean): void => {
-    const [{ uptime }, at] = [queues(), now()]
+    const { uptime } = queues()
+    const at = now()
     const unprovenMs = at - Math.max(uptime.provenAt, Math.min(sentAt, wantedSince(queues(), at)))
     if (hasFailed || !isWhole || unprovenMs > VOUCHES_MS) {
       const graceMs = Math.min(Math.max(GRACE.factor * unprovenMs, GRACE.leastMs), GRACE.mostMs)

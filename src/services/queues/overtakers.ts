@@ -24,10 +24,10 @@ export function freeOvertaken(queue: Queue, now: number): void {
   const { overtakers, jobs } = queue
   if (overtakers === undefined) return
   for (const [key, numbers] of overtakers) {
-    if (numbers.some((n) => jobs.get(n)?.place === LEASED)) continue
+    if (numbers.some((n) => jobs.get(n)?.state === LEASED)) continue
     overtakers.delete(key)
     const first = firstOfKey(queue, key)
-    if (first?.place === BLOCKED && !isPacked(first)) letWait(queue, first, first.due, now)
+    if (first?.state === BLOCKED && !isPacked(first)) letWait(queue, first, first.due, now)
     wakeKey(queue, key)
   }
   if (overtakers.size === 0) queue.overtakers = undefined

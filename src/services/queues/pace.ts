@@ -10,20 +10,20 @@ const SLOTS = 100
 const LAG_MS = 10_000
 
 /** A clock that is a little behind must not open a window again. One that was far ahead must not stop the queue. */
-function inWindow({ handed }: Queue, perMs: number, now: number): { time: number; takes: Queue['handed'] } {
-  const last = handed.at(-1)?.[0] ?? now
+function inWindow({ recentTakes }: Queue, perMs: number, now: number): { time: number; takes: Queue['recentTakes'] } {
+  const last = recentTakes.at(-1)?.[0] ?? now
   if (last - now >= Math.max(perMs, LAG_MS)) return { time: now, takes: [] }
   const time = Math.max(now, last)
-  return { time, takes: handed.filter(([at]) => at > time - perMs) }
+  return { time, takes: recentTakes.filter(([at]) => at > time - perMs) }
 }
 
-const countOf = (takes: Queue['handed']): number => takes.reduce((sum, [, count]) => sum + count, 0)
+const countOf = (takes: Queue['recentTakes']): number => takes.reduce((sum, [, count]) => sum + count, 0)
 
 /** How many jobs a `take` may get now. It may be negative after a setting was lowered. */
 export function allowance(queue: Queue, now: number): number {
   const { rate, concurrency = Number.POSITIVE_INFINITY } = queue.settings
-  const places = concurrency - queue.leased
-  return rate === undefined ? places : Math.min(places, rate.max - countOf(inWindow(queue, rate.per_ms, now).takes))
+  const free = concurrency - queue.leased
+  return rate === undefined ? free : Math.min(free, rate.max - countOf(inWindow(queue, rate.per_ms, now).takes))
 }
 
 /** The earliest time at which a `take` may get a job: 0 if it may now, and infinity if a lease must end first. */
@@ -32,7 +32,8 @@ export function nextAllowed(queue: Queue, now: number): number {
   if (queue.leased >= concurrency) return Number.POSITIVE_INFINITY
   if (rate === undefined) return 0
   const { takes } = inWindow(queue, rate.per_ms, now)
-  let [left, from] = [countOf(takes), 0]
+  let left = countOf(takes)
+  let from = 0
   for (const [at, count] of takes) {
     if (left < rate.max) break
     left -= count
@@ -41,11 +42,11 @@ export function nextAllowed(queue: Queue, now: number): number {
   return from
 }
 
-export function noteHanded(queue: Queue, now: number, count: number): void {
+export function noteTake(queue: Queue, now: number, count: number): void {
   const { rate } = queue.settings
   if (rate === undefined || count === 0) return
   const { time, takes } = inWindow(queue, rate.per_ms, now)
   const slotOf = (at: number): number => Math.floor((at * SLOTS) / rate.per_ms)
   const shared = takes.length > 0 && slotOf(takes.at(-1)![0]) === slotOf(time) ? takes.pop()![1] : 0
-  queue.handed = [...takes, [time, shared + count]]
+  queue.recentTakes = [...takes, [time, shared + count]]
 }

@@ -60,7 +60,7 @@ export function applyPurge({ n, now, body }: QueueEvent, queue: Queue, all: Queu
   // From the last, so that no job becomes ready because the one before it with its key is closed.
   const jobs = queue.jobs
     .inMemory()
-    .filter(({ place }) => place !== LEASED)
+    .filter(({ state }) => state !== LEASED)
     .reverse()
   for (const job of jobs) closeJob(all, queue, job, now)
   queue.dropped += jobs.length + backlogSize(queue)

@@ -13,8 +13,8 @@ const HEADROOM = 20_000
 /** Short queues may exceed the limit by so many jobs together, and then share as many again, up to SHORTEST each. */
 const SPARE = 20_000
 const SHORTEST = 20
-/** Near the limit, the queues share so many places for ready jobs. */
-const STOCKS = 40_000
+/** Near the limit, the queues share room for so many ready jobs. */
+const SHARED_READY = 40_000
 /** The messages in the tails of all channels. */
 const TAILS = 20_000
 
@@ -63,18 +63,18 @@ export const fullAt = (state: MemoryState): number =>
     : delayedFullAt(state)
 
 /** The jobs that count as ready. In a serial queue nearly all are behind another one, so all count. */
-export const stockOf = (queue: Queue): number => (queue.settings.serial ? queue.jobs.loaded.size : queue.ready.size)
+export const countReady = (queue: Queue): number => (queue.settings.serial ? queue.jobs.loaded.size : queue.ready.size)
 
 /**
  * Ready jobs can as well wait in the files. So a queue keeps fewer as memory fills, and they alone never fill it. Among
- * very many queues, a share of STOCKS is too small for a busy one. Then the third quarter is kept for the busy queues.
+ * very many queues, a share of SHARED_READY is too small for a busy one. Then the third quarter is kept for busy ones.
  */
-export function mostStock(state: MemoryState, isBusy: boolean): number {
+export function mostReady(state: MemoryState, isBusy: boolean): number {
   const { sizes, entries, byName } = state.queues
   const used = entries / Math.min(FULL, sizes.entries)
   if (!hasSmallLimits(state) || used <= 1 / 2) return sizes.ready
   const getsShare = used > 3 / 4 || (!isBusy && hasManyQueues(state))
-  return Math.min(sizes.ready, sizes.load, getsShare ? Math.floor(STOCKS / byName.size) : sizes.load)
+  return Math.min(sizes.ready, sizes.load, getsShare ? Math.floor(SHARED_READY / byName.size) : sizes.load)
 }
 
 /** The jobs in memory that could be packed. */
@@ -82,7 +82,7 @@ export const idleInMemory = ({ jobs, ready, leased, urgentTimers }: Queue): numb
   jobs.sizeInMemory - ready.size - leased - urgentTimers
 
 /** How many more jobs the limit of all queues allows this one. */
-export function placesFor(state: MemoryState, queue: Queue): number {
+export function roomFor(state: MemoryState, queue: Queue): number {
   const { sizes, entries, byName } = state.queues
   const isSpent = hasSmallLimits(state) && entries >= sizes.entries + SPARE
   const short = isSpent ? Math.min(SHORTEST, Math.floor(SPARE / byName.size)) : sizes.load
@@ -107,11 +107,11 @@ export function hasRoomToPack(all: Queues, { jobs: { packed } }: Queue): boolean
 export function hasRoomToUnpack(all: Queues, queue: Queue, { priority }: Job): boolean {
   const state = { queues: all, level: LEVELS.ageing }
   if (priority > 0 && all.entries < Math.min(FULL, all.sizes.entries)) return true
-  return queue.ready.size < 2 * mostStock(state, true) && placesFor(state, queue) > 0
+  return queue.ready.size < 2 * mostReady(state, true) && roomFor(state, queue) > 0
 }
 
 export const hasRoom = (state: MemoryState, queue: Queue, isBusy = queue.leased > 0): boolean =>
-  stockOf(queue) < mostStock(state, isBusy) && placesFor(state, queue) > 0 && hasRoomToPack(state.queues, queue)
+  countReady(queue) < mostReady(state, isBusy) && roomFor(state, queue) > 0 && hasRoomToPack(state.queues, queue)
 
 export function mostTail(state: MemoryState): number {
   const { sizes, channels } = state.queues
@@ -129,9 +129,9 @@ export function lackOfRoom(
   if (isDelayed) return entries < delayedFullAt(state) ? null : 'a delayed job'
   if (entries < othersFullAt(state)) return null
   for (const queue of queues) {
-    const notReady = queue.jobs.size - stockOf(queue)
+    const notReady = queue.jobs.size - countReady(queue)
     if (notReady >= state.queues.sizes.load && queue.lastOfKey.has(key)) return 'a job behind others with its key'
-    if (stockOf(queue) + queue.leased === 0 && !hasRoom(state, queue)) return 'another job in this queue'
+    if (countReady(queue) + queue.leased === 0 && !hasRoom(state, queue)) return 'another job in this queue'
   }
   return null
 }

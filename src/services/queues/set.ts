@@ -167,7 +167,7 @@ const channelOf = ({ queue, channel }: Request, state: QueueState): string =>
  * and `--read` for the queue.
  */
 export const setQueue = orderedService({
-  // `warnOfDefault` in server/queues/replies.ts logs a warning if the operator's default overrides `keep_ms`.
+  // `replyToSet` in server/queues/replies.ts logs a warning if the operator's default overrides `keep_ms`.
   name: 'queue.set',
   summary: 'Creates a queue and its channel, or changes the settings of a queue.',
   schema,
@@ -293,7 +293,7 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
     done: 0,
     failed: 0,
     dropped: 0,
-    appetite: 1,
+    lastTakeMax: 1,
     lastEventAt: n,
     lastEventBy: rank,
     loadedBy: rank,

@@ -67,7 +67,7 @@ function leadsTo({ channels }: Queues, from: string, to: string): boolean {
 export function changeSettings(queue: Queue, settings: Settings, n: number, now: number, level: number): void {
   const old = queue.settings
   queue.settings = settings
-  if (settings.rate === undefined) queue.handed = []
+  if (settings.rate === undefined) queue.recentTakes = []
   // A report that is under way names the old channel, and must not count.
   if (settings.dead_to !== old.dead_to)
     queue.deaths = settings.dead_to === undefined ? undefined : { n, unreported: queue.deaths?.unreported ?? [] }

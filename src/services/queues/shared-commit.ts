@@ -29,7 +29,7 @@ export function freesJob(event: Occasion['previous'], queue: Queue, now: number)
 function addsJob({ channel, key, due = 0, dedupe }: Data, queue: Queue, now: number): boolean {
   // A job of a list is an event even if its `dedupe` is in use.
   if (channel !== queue.channel.name || (due as number) > now || dedupe !== undefined) return false
-  return isOpen(queue, now) && (queue.places?.hasFree(keyOf(key)) ?? !hasJobOfKey(queue, keyOf(key)))
+  return isOpen(queue, now) && (queue.keySlots?.hasFree(keyOf(key)) ?? !hasJobOfKey(queue, keyOf(key)))
 }
 
 /** Whether a job waits only for those that are done, because of its key, a serial queue or the concurrency. */

@@ -17,7 +17,7 @@ import {
   packedBudget,
   SHARE_OF_FREE,
 } from './room.ts'
-import { BLOCKED, type Queue, type Queues, TIMED } from './types.ts'
+import { BLOCKED, type JobState, type Queue, type Queues, TIMED } from './types.ts'
 
 /** So much more is kept for the small queues or keys, when a large one has reached a limit. */
 const RESERVE = 1 / 8
@@ -60,9 +60,10 @@ export const countBlocked = (queue: Queue): number =>
   queue.jobs.size - queue.ready.size - queue.leased - queue.dead - countTimed(queue)
 
 /** Whether a job with a priority fits. It stays in memory, however long the backlog before it is. */
-export function hasRoomAhead(state: MemoryState, channel: string, earlier = 0): boolean {
+export function hasRoomForUrgent(state: MemoryState, channel: string, earlier = 0): boolean {
   const all = state.queues
-  const [queues, limit] = [all.channels.get(channel)?.queues ?? [], othersFullAt(state)]
+  const queues = all.channels.get(channel)?.queues ?? []
+  const limit = othersFullAt(state)
   const entries = all.entries + earlier * queues.length
   if (entries < limit || state.level < LEVELS.ageing) return entries < limit
   // Events decide how many jobs are ready, so those alone may exceed a low JOBS_IN_MEMORY.
@@ -72,11 +73,11 @@ export function hasRoomAhead(state: MemoryState, channel: string, earlier = 0): 
 }
 
 /** Whether a queue has reached a limit for this key. Small keys may use the reserve. */
-function isFullFor(all: Queues, { jobs }: Queue, key: number, place: number, count: number): boolean {
-  const most = place === TIMED ? all.accepted : budgetOf(all) / 2
+function isFullFor(all: Queues, { jobs }: Queue, key: number, state: JobState, count: number): boolean {
+  const most = state === TIMED ? all.accepted : budgetOf(all) / 2
   if (count < shareOf(all, most)) return false
   if (key === 0 || count >= shareOf(all, most * (1 + RESERVE), 4 * SHARE_OF_FREE)) return true
-  return (jobs.packed?.countOfKey(key, place) ?? 0) >= most * SMALL_KEY
+  return (jobs.packed?.countOfKey(key, state) ?? 0) >= most * SMALL_KEY
 }
 
 function excessOf(all: Queues, queue: Queue, key: number, delayedBefore: number | null): string | null {
@@ -117,10 +118,11 @@ export function refuseForRoom(
   earlier = noneEarlier(),
 ): Refusal | null {
   const { queues } = state.queues.channels.get(channel)!
-  const [isDelayed, isUrgent] = [(line.due ?? 0) > now, line.priority !== undefined]
+  const isDelayed = (line.due ?? 0) > now
+  const isUrgent = line.priority !== undefined
   let lack: string | null = null
   if (state.level < LEVELS.ageing) lack = lackInCommon(state, queues, line, isDelayed, earlier.either)
-  else if (isUrgent && !hasRoomAhead(state, channel, earlier.urgent))
+  else if (isUrgent && !hasRoomForUrgent(state, channel, earlier.urgent))
     lack = `a job with a priority: too many jobs of channel ${quote(channel)} have one; run or drop some`
   else
     for (const queue of queues)

@@ -7,18 +7,20 @@ import { FROZEN } from '../../protocol/frozen.ts'
 import { createActivity } from './activity.ts'
 import { createMarks } from './backlog.ts'
 import { Dedupe } from './dedupe.ts'
-import { addJob, addLease, addQueue, put } from './jobs.ts'
+import { addJob, addLease, addQueue } from './jobs.ts'
 import { MESSAGE_NUMBERS, putMessage, readMessage } from './message.ts'
 import { createUptime } from './outages.ts'
 import { PackedJobs } from './packing/packed-jobs.ts'
 import type { Reader } from './packing/page.ts'
 import type { Table } from './packing/table.ts'
 import { createSchedules, restoreSchedules, type StoredSchedules, storeSchedules } from './schedules/state.ts'
+import { transition } from './transitions.ts'
 import {
   type Channel,
   type Counts,
   DEAD,
   type Job,
+  type JobState,
   type Queue,
   type Queues,
   READY,
@@ -43,14 +45,14 @@ type Head = {
     workers: [string, number][]
     leases: [n: number, until: number, worker: string, deadline?: number][]
     jobs: number
-    handed?: Queue['handed']
+    handed?: Queue['recentTakes']
     /** The leases that belong to the term. */
     ofTerm?: number[] | undefined
     purged?: number[] | undefined
     lastTake?: Queue['lastTake']
     watch?: Queue['watch']
     deaths?: Queue['deaths']
-    /** With `per_key`: the turns of the ready jobs, and then the last turn that was given. */
+    /** With `per_key`: the `readyOrder` of each ready job, and then the last one that was given. */
     turns?: number[] | undefined
     isPacked?: true | undefined
     isMarked?: true | undefined
@@ -63,8 +65,8 @@ type Head = {
 }
 
 const JOB_NUMBERS = MESSAGE_NUMBERS + 5
-/** One number has a job's place, and its priority times this. */
-const PLACES = 8
+/** One number has a job's state, and its priority times this. */
+const STORED_STATES = 8
 
 export function createQueues(sizes: Sizes = SIZES): Queues {
   const all: Queues = {
@@ -113,13 +115,13 @@ function headOf(
         Number.isFinite(deadline) ? [n, until, worker, deadline] : [n, until, worker],
       ),
       jobs: queue.jobs.sizeInMemory,
-      ...(queue.handed.length > 0 && { handed: queue.handed }),
+      ...(queue.recentTakes.length > 0 && { handed: queue.recentTakes }),
       ofTerm: leasesWith(queue, 'isOfTerm'),
       purged: leasesWith(queue, 'isPurged'),
       lastTake: queue.lastTake,
       watch: queue.watch,
       deaths: queue.deaths,
-      turns: turnsOf(queue),
+      turns: readyOrdersOf(queue),
       isPacked: queue.jobs.packed && true,
       isMarked: queue.marks && true,
       overtakers: queue.overtakers && [...queue.overtakers],
@@ -131,26 +133,30 @@ function headOf(
   }
 }
 
-const turnsOf = ({ places, jobs }: Queue): number[] | undefined =>
-  places && [...Array.from(jobs.inMemory(), ({ turn }) => turn).filter(Boolean), places.turns]
+const readyOrdersOf = ({ keySlots, jobs }: Queue): number[] | undefined =>
+  keySlots && [...Array.from(jobs.inMemory(), ({ readyOrder }) => readyOrder).filter(Boolean), keySlots.lastReadyOrder]
 
 function leasesWith({ leases }: Queue, flag: 'isOfTerm' | 'isPurged'): number[] | undefined {
   const numbers = [...leases.values()].flatMap((lease) => (lease[flag] ? lease.n : []))
   return numbers.length === 0 ? undefined : numbers
 }
 
-/** A snapshot has other names for `lastEventAt` and `lastEventBy`. */
-type StoredCounts = Omit<Counts, 'lastEventAt' | 'lastEventBy'> & { stirredAt: number; stirredBy: number }
+/** A snapshot has other names for `lastTakeMax`, `lastEventAt` and `lastEventBy`. */
+type StoredCounts = Omit<Counts, 'lastTakeMax' | 'lastEventAt' | 'lastEventBy'> & {
+  appetite: number
+  stirredAt: number
+  stirredBy: number
+}
 
 /** The fields get the order that a new queue has, so that all queues have one shape in V8. */
-function readCounts({ stirredAt, stirredBy, loadedBy, urgentAt, ...others }: StoredCounts): Counts {
-  const counts = { ...others, lastEventAt: stirredAt, lastEventBy: stirredBy, loadedBy }
+function readCounts({ appetite, stirredAt, stirredBy, loadedBy, urgentAt, ...others }: StoredCounts): Counts {
+  const counts = { ...others, lastTakeMax: appetite, lastEventAt: stirredAt, lastEventBy: stirredBy, loadedBy }
   return urgentAt === undefined ? counts : { ...counts, urgentAt }
 }
 
 function countsOf(queue: Queue): StoredCounts {
-  const { since, loaded, unloaded, done, failed, dropped, appetite, loadedBy } = queue
-  const { lastEventAt: stirredAt, lastEventBy: stirredBy } = queue
+  const { since, loaded, unloaded, done, failed, dropped, loadedBy } = queue
+  const { lastTakeMax: appetite, lastEventAt: stirredAt, lastEventBy: stirredBy } = queue
   const counts = { since, loaded, unloaded, done, failed, dropped, appetite, stirredAt, stirredBy, loadedBy }
   return queue.urgentAt === undefined ? counts : { ...counts, urgentAt: queue.urgentAt }
 }
@@ -162,11 +168,11 @@ function jobsOf({ byName, entries }: Queues): Float64Array {
     for (const job of jobs.inMemory()) {
       putMessage(numbers, at, job)
       at += MESSAGE_NUMBERS
-      numbers[at++] = job.place + PLACES * job.priority
+      numbers[at++] = job.state + STORED_STATES * job.priority
       numbers[at++] = job.attempt
       numbers[at++] = job.lease
       numbers[at++] = job.failedAt
-      numbers[at++] = job.namedAt
+      numbers[at++] = job.lastLine
     }
   return numbers
 }
@@ -227,16 +233,16 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     const { name, channel, settings, counts, workers, leases, jobs, handed = [], ofTerm = [] } = stored
     const queue = addQueue(all, name, channels.get(channel)!, settings, readCounts(counts))
     queue.workers = new Map(workers)
-    queue.handed = handed
+    queue.recentTakes = handed
     queue.lastTake = stored.lastTake
     queue.watch = stored.watch
     queue.deaths = stored.deaths
     for (const lease of leases) addLease(queue, ...lease)
     for (const n of ofTerm) queue.leases.get(n)!.isOfTerm = true
     for (const n of stored.purged ?? []) queue.leases.get(n)!.isPurged = true
-    const turns = stored.turns?.reverse() ?? []
-    for (let left = jobs; left > 0; left--) readJob(all, queue, next, turns)
-    if (queue.places !== undefined) queue.places.turns = turns.pop()!
+    const readyOrders = stored.turns?.reverse() ?? []
+    for (let left = jobs; left > 0; left--) readJob(all, queue, next, readyOrders)
+    if (queue.keySlots !== undefined) queue.keySlots.lastReadyOrder = readyOrders.pop()!
     if (stored.isPacked) queue.jobs.packed = new PackedJobs()
     queue.overtakers = stored.overtakers && new Map(stored.overtakers)
     if (stored.isMarked) queue.marks = createMarks()
@@ -256,12 +262,13 @@ function readTables(all: Queues, reader: Reader): void {
   }
 }
 
-function readJob(all: Queues, queue: Queue, next: () => number, turns: number[]): void {
-  const [message, both] = [readMessage(next), next()]
-  const place = both % PLACES
-  message.priority = (both - place) / PLACES
+function readJob(all: Queues, queue: Queue, next: () => number, readyOrders: number[]): void {
+  const message = readMessage(next)
+  const both = next()
+  const state = (both % STORED_STATES) as JobState
+  message.priority = (both - state) / STORED_STATES
   const job: Job = addJob(all, queue, message)
-  Object.assign(job, { attempt: next(), lease: next(), failedAt: next(), namedAt: next() })
-  if (queue.places !== undefined && place === READY) queue.places.turns = turns.pop()! - 1
-  put(queue, job, place)
+  Object.assign(job, { attempt: next(), lease: next(), failedAt: next(), lastLine: next() })
+  if (queue.keySlots !== undefined && state === READY) queue.keySlots.lastReadyOrder = readyOrders.pop()! - 1
+  transition(queue, job, state)
 }

@@ -8,13 +8,13 @@ import type { Ages } from './ages.ts'
 import type { Dedupe } from './dedupe.ts'
 import type { Heap } from './heap.ts'
 import type { Job } from './job.ts'
-import type { KeyPlaces } from './key-places.ts'
+import type { KeySlots } from './key-slots.ts'
 import type { Message } from './message.ts'
 import type { OpenJobs } from './open-jobs.ts'
 import type { Table } from './packing/table.ts'
 import type { Schedules } from './schedules/state.ts'
 
-export { BLOCKED, CLOSED, DEAD, EXPIRED, type Job, LEASED, READY, TIMED } from './job.ts'
+export { BLOCKED, CLOSED, DEAD, DETACHED, EXPIRED, type Job, type JobState, LEASED, READY, TIMED } from './job.ts'
 
 /**
  * `n` is the position of its `take`. Its jobs are in their order, and `held` counts those that it still holds. No
@@ -31,7 +31,7 @@ export type Lease = {
   isOfTerm: boolean
   /** Q43: whether it belongs to the term, and a native purge has come since its take. */
   isPurged: boolean
-  at: number
+  heapIndex: number
 }
 
 /** For `attempts` and `limit`, 0 means no limit. The optional ones are missing instead, as in earlier releases. */
@@ -68,8 +68,7 @@ export type Counts = {
   done: number
   failed: number
   dropped: number
-  /** The `max` of the last `take`. */
-  appetite: number
+  lastTakeMax: number
   /** The position of the last event that concerned it, and the rank of the server that made that event. */
   lastEventAt: number
   lastEventBy: number
@@ -102,12 +101,12 @@ export type Queue = Counts & {
   timers: Heap<Job>
   /** How many of the timers' jobs have a priority. */
   urgentTimers: number
-  /** The recent takes, for the rate (pace.ts). */
-  handed: [time: number, jobs: number][]
+  /** Only with `rate` (pace.ts). */
+  recentTakes: [time: number, jobs: number][]
   /** The last job of each key, among those in memory. */
   lastOfKey: Map<number, Job>
   /** @internal Only with `per_key`. */
-  places: KeyPlaces<Job> | undefined
+  keySlots: KeySlots<Job> | undefined
   /** Only with `dead_to`. `n` is the position of the last report, or of the last change of that setting. */
   deaths: { n: number; unreported: Death[] } | undefined
   leases: Map<number, Lease>
@@ -117,7 +116,7 @@ export type Queue = Counts & {
   dead: number
   /** When each of the last workers was heard. */
   workers: Map<string, number>
-  /** The position and the fields of the term's last take that had a turn (listeners/fences.ts). */
+  /** The position and the fields of the term's last take that had a `turn` (listeners/fences.ts). */
   lastTake: { n: number; turn: number; isPeek: boolean; earlierPeeks?: number[] } | undefined
   /** The position from which a listener watches the queue, and whether a native worker has used it since. */
   watch: { n: number; isUsed: boolean } | undefined
@@ -146,7 +145,7 @@ export type Step = {
   state: 'open' | 'done' | 'dead' | 'dropped' | 'erased' | 'void'
   /** The position of the line with its result; 0 if it has none, or was closed before it had a link. */
   line: number
-  /** Its place in `ends`, from 1; or 0. */
+  /** Its index in `ends`, from 1; or 0. */
   end: number
 }
 

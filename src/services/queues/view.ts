@@ -1,10 +1,12 @@
 /** What clients see of a queue. A lease that has run out counts as ended, although no `take` has ended it. */
+
+import { backoffOf, isDead } from './attempts.ts'
 import { openJobs } from './feed.ts'
 import { findHoldUp } from './hold-up.ts'
-import { backoffOf, countDelayed, hasAttempts, heldBy, isWaiting } from './jobs.ts'
+import { countDelayed, heldBy, isWaiting } from './jobs.ts'
 import { previousOfKey } from './key-order.ts'
 import { hasRunOut } from './outages.ts'
-import { BLOCKED, DEAD, EXPIRED, type Job, LEASED, type Queue, READY, type Settings, TIMED } from './types.ts'
+import { BLOCKED, EXPIRED, type Job, LEASED, type Queue, READY, type Settings, TIMED } from './types.ts'
 
 export const OPEN_STATES = ['waiting', 'delayed', 'leased', 'dead'] as const
 export type OpenState = (typeof OPEN_STATES)[number]
@@ -79,28 +81,24 @@ export type OpenJob = {
 }
 
 export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
-  const { n, attempt, time: timestamp, place } = job
-  const lease = place === LEASED ? queue.leases.get(job.lease) : undefined
+  const { n, attempt, time: timestamp, state } = job
+  const lease = state === LEASED ? queue.leases.get(job.lease) : undefined
   const isOver = lease !== undefined && hasRunOut(queue, lease, now)
   const seen: OpenJob = { n, state: 'waiting', attempt, timestamp }
   if (job.priority > 0) seen.priority = job.priority
   if (isOver || job.failedAt === EXPIRED) seen.error = LEASE_RAN_OUT
   if (lease !== undefined && !isOver)
     return { ...seen, state: 'leased', until: lease.until, ...(lease.worker !== '' && { worker: lease.worker }) }
-  if (isDead(queue, job, now)) return { ...seen, state: 'dead' }
-  if (place === BLOCKED && !queue.settings.serial) {
-    const previous = queue.places === undefined ? previousOfKey(queue, job) : undefined
+  if (isDead(queue, job, now, 'server')) return { ...seen, state: 'dead' }
+  if (state === BLOCKED && !queue.settings.serial) {
+    const previous = queue.keySlots === undefined ? previousOfKey(queue, job) : undefined
     return previous === undefined ? seen : { ...seen, behind: previous.n }
   }
   const due = isOver ? lease.until + backoffOf(queue, job) : job.due
-  if (due > now && (isOver || place === TIMED)) return { ...seen, state: 'delayed', due }
+  if (due > now && (isOver || state === TIMED)) return { ...seen, state: 'delayed', due }
   const first = queue.settings.serial ? (queue.jobs.first ?? job) : job
   return first === job || (isWaiting(first) && first.due <= now) ? seen : { ...seen, behind: first.n }
 }
-
-export const isDead = (queue: Queue, job: Job, now: number): boolean =>
-  job.place === DEAD ||
-  (job.place === LEASED && !hasAttempts(queue, job) && hasRunOut(queue, queue.leases.get(job.lease)!, now))
 
 export type QueueView = Settings &
   Record<OpenState | 'done' | 'failed' | 'dropped', number> & {
@@ -141,7 +139,7 @@ function makeView(queue: Queue, now: number): QueueView {
   counts.waiting = openJobs(queue) - counts.delayed - counts.leased - counts.dead
   const recent = Math.max(WORKER_MS, queue.settings.lease_ms)
   const { name, channel, settings, done, failed, dropped } = queue
-  const [holder, held] = (counts.dead > 0 && findHoldUp(queue, (job) => isDead(queue, job, now))) || []
+  const [holder, held] = (counts.dead > 0 && findHoldUp(queue, (job) => isDead(queue, job, now, 'server'))) || []
   const since = Math.min(freeSince(queue), held === undefined ? now : Math.max(held.time, held.due))
   return {
     queue: name,
@@ -166,7 +164,7 @@ function makeView(queue: Queue, now: number): QueueView {
 export function freeSince({ settings, jobs, ready, timers, deadlines }: Queue): number {
   const next = settings.serial ? [jobs.first] : [ready.first, timers.first]
   // Urgent jobs may keep overtaking the oldest one.
-  if (jobs.first?.place === READY) next.push(jobs.first)
+  if (jobs.first?.state === READY) next.push(jobs.first)
   const times = next.flatMap((job) => (job !== undefined && isWaiting(job) ? [Math.max(job.time, job.due)] : []))
   return Math.min(...times, deadlines.first?.until ?? Number.POSITIVE_INFINITY)
 }

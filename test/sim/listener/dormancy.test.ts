@@ -12,7 +12,7 @@ async function consume({ declare, collect, vhost, cluster }: Scene, before?: () 
   await sleep(1500)
   const messages = await collect('q')
   return async (text: string, ms: number, cause: () => Promise<unknown>) => {
-    const activity = () => [vhost().term.turns, cluster.log.position]
+    const activity = () => [vhost().term.takeSeq, cluster.log.position]
     await sleep(2500)
     const earlier = activity()
     await sleep(1600)

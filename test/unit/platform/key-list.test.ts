@@ -1,4 +1,4 @@
-/** R1 to R5 of platform/keys/list.ts, with real folders and exchanges that go through MessagePack. */
+/** Y1 to Y5 of platform/keys/list.ts, with real folders and exchanges that go through MessagePack. */
 
 import assert from 'node:assert/strict'
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'

@@ -9,12 +9,12 @@ import { Heap } from '../../../src/services/queues/heap.ts'
 
 test('a heap gives its items in order, whichever were removed', () => {
   const random = createRandom(1)
-  type Item = { n: number; at: number; key: number }
+  type Item = { n: number; heapIndex: number; key: number }
   const heap = new Heap<Item>(({ key }) => key)
   const items: Item[] = []
   for (let n = 0; n < 5000; n++) {
     if (items.length > 0 && random.chance(0.45)) heap.remove(items.splice(random.between(0, items.length - 1), 1)[0]!)
-    else heap.add(items[items.push({ n, at: 0, key: random.between(0, 50) }) - 1]!)
+    else heap.add(items[items.push({ n, heapIndex: 0, key: random.between(0, 50) }) - 1]!)
     items.sort((a, b) => a.key - b.key || a.n - b.n)
     assert.equal(heap.first, items[0])
   }

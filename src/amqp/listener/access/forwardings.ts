@@ -1,5 +1,5 @@
 /** Stops and resumes the forwardings of one term as the rights of their owners change (D11). */
-import { setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as tick } from 'node:timers/promises'
 import { onAbort } from '../../../platform/base/waiting.ts'
 import type { Complain } from '../../../platform/logger/complaints.ts'
 import {
@@ -12,7 +12,7 @@ import {
 } from '../../../protocol/forwarding.ts'
 import type { Source } from '../queues/forwarder.ts'
 import type { Binding, Exchange } from '../routing/exchange.ts'
-import { BINDINGS_PER_TURN, type Exchanges } from '../routing/exchanges.ts'
+import { BINDINGS_PER_TICK, type Exchanges } from '../routing/exchanges.ts'
 import type { Declarer, Owners } from './owners.ts'
 
 const NO_RIGHTS = 'no key that has declared them has the rights; declare them with one that has'
@@ -129,7 +129,7 @@ export class Forwardings {
         this.reviewAlternate(exchange)
         for (const binding of exchange.bindings.values()) {
           this.reviewBinding(binding)
-          if (++count % BINDINGS_PER_TURN === 0) await turn()
+          if (++count % BINDINGS_PER_TICK === 0) await tick()
         }
       }
     }

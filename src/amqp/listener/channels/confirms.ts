@@ -1,4 +1,4 @@
-/** Publisher confirms. Those of one turn become one frame, as far as no earlier publish is still under way. */
+/** Publisher confirms. Those of one tick become one frame, as far as no earlier publish is still under way. */
 import type { ChannelContext } from './context.ts'
 
 export class Confirms {

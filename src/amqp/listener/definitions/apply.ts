@@ -1,6 +1,6 @@
 /** At the start of a term, adds the exchanges, replicated queues and bindings of the definitions that are missing. */
 
-import { setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as tick } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { Common } from '../common.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
@@ -36,7 +36,7 @@ export async function saveMissing(common: Common, hosts: readonly Host[]): Promi
     common.options.complain('clients wait until the new queues of AMQP_DEFINITIONS exist', { queues: missing })
   for (const stepsOf of [exchangeSteps, queueSteps, bindingSteps]) {
     const runs = hosts.flatMap((host) => stepsOf(host, common, reserve).map((step) => () => run(host.vhost, step)))
-    while (runs.length > 0) await Promise.all([turn(), ...runs.splice(0, AT_ONCE).map((start) => start())])
+    while (runs.length > 0) await Promise.all([tick(), ...runs.splice(0, AT_ONCE).map((start) => start())])
   }
 }
 
@@ -62,7 +62,7 @@ function exchangeSteps({ vhost, routes }: Host, { saved }: Common, reserve: Rese
       if (isDeepStrictEqual(known.get(name)?.settings, settings)) return
       if (known.has(name)) throw new Error(DIFFERS)
       reserve('exchange')
-      const route: Saved = { kind: 'exchange', name, settings, ...vhost.place }
+      const route: Saved = { kind: 'exchange', name, settings, ...vhost.field }
       if (settings.durable) await saved.set(route)
       routes.push(route)
     },
@@ -81,7 +81,7 @@ function queueSteps({ vhost, routes, queues }: Host, { replicated }: Common): St
     async () => {
       if (isDeepStrictEqual(known.get(name), allOf(settings))) return
       if (known.has(name)) throw new Error(DIFFERS)
-      if (isReplicated(settings)) queues.push(await replicated.create({ name, ...vhost.place }, settings, {}))
+      if (isReplicated(settings)) queues.push(await replicated.create({ name, ...vhost.field }, settings, {}))
     },
   ])
 }
@@ -104,7 +104,7 @@ function bindingSteps({ vhost, routes, queues }: Host, { saved }: Common, reserv
       if (!from || !hasDestination) throw new Error(`its ${from ? 'destination' : 'source'} does not exist`)
       if (from.type === 'headers') conditionOf(binding)
       reserve('binding')
-      const route: Saved = { kind: 'binding', ...binding, ...vhost.place }
+      const route: Saved = { kind: 'binding', ...binding, ...vhost.field }
       if (from.durable && (to === 'queue' ? channel !== undefined : target!.durable)) await saved.set(route, channel)
       routes.push(route)
     },

@@ -47,7 +47,8 @@ export class Disuse {
   /** Call this when the queue has been used, or has got or lost a consumer. */
   restart(): void {
     const ms = this.#hasLostConsumers ? CHECK_MS : (this.#queue.settings.arguments['x-expires'] ?? NEVER)
-    const [end, stays] = [performance.now() + ms, ms === NEVER || this.#users > 0 || this.#queue.hasConsumers()]
+    const end = performance.now() + ms
+    const stays = ms === NEVER || this.#users > 0 || this.#queue.hasConsumers()
     this.#period = stays ? null : { end, checkAt: end, checks: 0, graceEnd: NEVER }
     this.#alarm.set(stays ? NEVER : ms)
   }

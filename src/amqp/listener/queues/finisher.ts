@@ -1,5 +1,5 @@
-/** Reports the outcomes of one turn of the event loop in few requests, together with their dead letters. */
-import { setImmediate as turn } from 'node:timers/promises'
+/** Reports the outcomes of one tick of the event loop in few requests, together with their dead letters. */
+import { setImmediate as tick } from 'node:timers/promises'
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { isRefused } from '../term.ts'
@@ -41,7 +41,7 @@ export class Finisher {
   }
 
   /**
-   * Resolves when the outcome is stored or refused. The outcomes of one turn share their promise.
+   * Resolves when the outcome is stored or refused. The outcomes of one tick share their promise.
    * @param mayWait whether further outcomes are about to follow, which can share its commit
    */
   add(outcome: Outcome, mayWait = false): Promise<void> {
@@ -63,7 +63,7 @@ export class Finisher {
       await new Promise<void>((end) => {
         this.#wait = { timer: setTimeout(() => this.endWait(), QUIET_MS), end }
       })
-    await turn()
+    await tick()
     const all = this.#gathered.splice(0)
     this.#sent = null
     const sends = partsOf(all).map((part) => {
@@ -95,9 +95,12 @@ export class Finisher {
 
 function partsOf(outcomes: readonly Outcome[]): Outcome[][] {
   const parts: Outcome[][] = []
-  let [count, bytes] = [0, 0]
+  let count = 0
+  let bytes = 0
   for (const outcome of outcomes) {
-    const [part, ownCount, ownBytes] = [parts.at(-1), outcome.followUps?.length || 1, outcome.bytes ?? 0]
+    const part = parts.at(-1)
+    const ownCount = outcome.followUps?.length || 1
+    const ownBytes = outcome.bytes ?? 0
     count += ownCount
     bytes += ownBytes
     if (part?.[0]?.made === outcome.made && count <= LIMITS.leaseJobs && bytes <= REQUEST_BYTES) part.push(outcome)

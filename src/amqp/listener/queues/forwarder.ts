@@ -3,7 +3,7 @@
  * is *held*: it stays taken, and is tried again. A letter is dropped only where RabbitMQ drops it (D10).
  */
 
-import { setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as tick } from 'node:timers/promises'
 import { fitMemory } from '../../../platform/base/memory.ts'
 import type { Complain } from '../../../platform/logger/complaints.ts'
 import type { Owned } from '../../../protocol/forwarding.ts'
@@ -22,7 +22,7 @@ import { isInOtherQueues } from './memory-store.ts'
 import { isAtLeastOnce, type QueueSettings } from './settings.ts'
 import { type Entry, isJob, type Store } from './store.ts'
 
-/** With so many bytes of copies under way, further messages wait. That also bounds the work of one turn. */
+/** With so many bytes of copies under way, further messages wait. That also bounds the work of one tick. */
 const SENDING_BYTES = 2 << 20
 const RETRY = { ms: 100, routes: 200, largeMs: 2000 }
 /** Held jobs take memory on the servers too. */
@@ -215,11 +215,11 @@ export class Forwarder {
     dead.loggedWhy = why
     dead.route = whyUnrouted === null ? `\n${routed.map(({ name }) => name).join('\n')}` : UNROUTED
     const isSent = why === null && !(isNew && this.#held.has(dead.route))
-    // An attempt that fails has taken time too, so it counts until the next turn.
+    // An attempt that fails has taken time too, so it counts until the next tick.
     const size = sizeOf(letter.message) + (dead.entry.large?.bytes ?? 0)
     const bytes = size * Math.max(1, routed.length)
     this.#sendingBytes += bytes
-    void (isSent ? this.#send(dead, letter, routed) : turn()).then((hasLeft) => {
+    void (isSent ? this.#send(dead, letter, routed) : tick()).then((hasLeft) => {
       this.#sendingBytes -= bytes
       if (isSent && isLargeBody(size)) dead.retryAt = performance.now() + RETRY.largeMs
       if (hasLeft) this.#end(dead)
@@ -297,7 +297,7 @@ export class Forwarder {
 
   async #sendFromMemory(dead: Dead, letter: DeadLetter, targets: readonly Target[]): Promise<boolean> {
     // Queues that pass dead letters to each other would otherwise never let the event loop go on.
-    const [failed] = await Promise.all([putAll(letter, targets), turn()])
+    const [failed] = await Promise.all([putAll(letter, targets), tick()])
     if (failed.length > 0) dead.reached = [...(dead.reached ?? []), ...targets.filter((one) => !failed.includes(one))]
     else await this.#source.store.finish(dead.entry, { how: 'done' })
     return failed.length === 0

@@ -164,7 +164,8 @@ function headOf(meta: unknown, isJson: boolean, queue: string): Head {
 function isSame(a: unknown, b: unknown): boolean {
   if (Array.isArray(a)) return Array.isArray(b) && a.length === b.length && a.every((one, at) => isSame(one, b[at]))
   if (!isMap(a) || !isMap(b)) return Object.is(a, b)
-  const [keys, others] = [Object.keys(a), Object.keys(b)]
+  const keys = Object.keys(a)
+  const others = Object.keys(b)
   return keys.length === others.length && keys.every((key, at) => key === others[at] && isSame(a[key], b[key]))
 }
 

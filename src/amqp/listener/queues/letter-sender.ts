@@ -55,7 +55,9 @@ export class LetterSender {
     targets: readonly Target[],
     onBody?: (body: Buffer) => void,
   ): Promise<Fate> {
-    const [{ n, attempt }, made, { term }] = [entry, entry.made!, this.#options]
+    const { n, attempt } = entry
+    const made = entry.made!
+    const { term } = this.#options
     const copies = targets.map((target): Data => ({ channel: target.native.channel, ...target.jobOf(letter) }))
     // Only several copies need their exact size, because one always fits.
     const sizes = copies.map(({ meta }) => (copies.length > 1 ? bytesOfJson({ meta }) : 2 * letter.raw.length))
@@ -105,13 +107,13 @@ export class LetterSender {
   async #inOrder(needsSeveral: boolean, send: () => Promise<void>): Promise<void> {
     if (!needsSeveral && this.#lastInLine === null) return send()
     let sent!: Promise<void>
-    const place = Promise.resolve(this.#lastInLine).then(async () => {
+    const inLine = Promise.resolve(this.#lastInLine).then(async () => {
       sent = send()
       if (needsSeveral) await sent
-      if (this.#lastInLine === place) this.#lastInLine = null
+      if (this.#lastInLine === inLine) this.#lastInLine = null
     })
-    this.#lastInLine = place
-    await place
+    this.#lastInLine = inLine
+    await inLine
     await sent
   }
 

@@ -20,7 +20,7 @@ const ENTRY_BYTES = 256
 
 /** All queues to which a message is routed share its bytes. */
 type Shared = { message: Message; queues: number }
-type Kept = Entry & { shared: Shared; at: number }
+type Kept = Entry & { shared: Shared; heapIndex: number }
 
 /** A message goes to its queues one after the other. */
 let last: { given: Message; shared: Shared } | null = null
@@ -74,7 +74,7 @@ export class MemoryStore implements Store {
       message,
       attempt: 0,
       shared,
-      at: 0,
+      heapIndex: 0,
     })
     this.#events.onArrived(message)
     then(null)

@@ -35,7 +35,8 @@ export async function watchForNativeChanges(term: Term, listQueues: () => readon
     let heads = 0
     for (const queue of watched) {
       const store = queue.store as ClusterStore
-      const [view, before] = [views.get(store.native.made), earlier.get(store.native.made)]
+      const view = views.get(store.native.made)
+      const before = earlier.get(store.native.made)
       // The count decides what becomes of a queue that is gone or new, and of the jobs that it finds.
       if (view === undefined || needsCount(queue, store, view, before)) queue.countSoon()
       const head = view?.head ?? 0

@@ -2,7 +2,7 @@
  * Adds messages to a native queue in their order. Separate requests could overtake each other, so one list of jobs is
  * under way at a time, and the next is gathered meanwhile.
  */
-import { setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as tick } from 'node:timers/promises'
 import type { CallError } from '../../../client/error.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -45,7 +45,7 @@ export class Outbox {
   }
 
   async #sendAll(): Promise<void> {
-    await turn()
+    await tick()
     while (this.#gathered.length > 0) {
       let bytes = 0
       const end = this.#gathered.findIndex((one, index) => {

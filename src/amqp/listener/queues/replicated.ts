@@ -12,7 +12,7 @@ import type { Data } from '../../../protocol/envelope.ts'
 import type { Owned } from '../../../protocol/forwarding.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
-import { fullName, type Place, type Saved, type SavedRoutes } from '../saved.ts'
+import { fullName, type Saved, type SavedRoutes, type VhostField } from '../saved.ts'
 import { isRefused, type Term } from '../term.ts'
 import { isFromListener } from './jobs.ts'
 import { listNative, type Native, type NativeView, openNative } from './native.ts'
@@ -27,7 +27,7 @@ const CLOSING_MS = 2000
 
 type Route = Extract<Saved, { kind: 'queue' }>
 export type Loaded = Route & { view: NativeView }
-type Named = Place & { name: string }
+type Named = VhostField & { name: string }
 type Deleted = Extract<Saved, { kind: 'deleted' }>
 /** The last message of a channel. */
 type Last = Data | 'none' | 'no channel'
@@ -112,7 +112,8 @@ export class ReplicatedQueues {
 
   /** Call this when the native queue is gone. If the listener dies in between, the next one finds it missing. */
   forget(named: Named, { queue, channel }: Native): Promise<void> {
-    const [name, { vhost }] = [fullName(named), named]
+    const name = fullName(named)
+    const { vhost } = named
     return this.#inTurn(name, async () => {
       const deleted: Deleted = { kind: 'deleted', name: named.name, channel, ...(vhost !== undefined && { vhost }) }
       const isOwn = !this.#routes.get(name)?.keepsChannel && channel === queue

@@ -59,7 +59,7 @@ export class Address {
 }
 
 /** Where a binding is indexed: under keys of which any must match exactly, or under a path. @throws {Refusal} */
-function placeOf(type: string, binding: Binding): { keys?: string[]; path?: string[] } {
+function indexKeysOf(type: string, binding: Binding): { keys?: string[]; path?: string[] } {
   if (type === 'fanout') return {}
   if (type === 'headers') {
     const { needsAll, tokens } = conditionOf(binding)
@@ -150,7 +150,7 @@ export class Exchange {
   }
 
   #index(change: 'add' | 'remove', binding: Binding): void {
-    const { keys = [], path } = placeOf(this.settings.type, binding)
+    const { keys = [], path } = indexKeysOf(this.settings.type, binding)
     const { to, destination: name } = binding
     const [id, difference] = [`${to} ${name}`, change === 'add' ? 1 : -1]
     const destination = this.#destinations.get(id) ?? { to, name, bindings: 0 }

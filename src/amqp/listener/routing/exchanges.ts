@@ -8,7 +8,7 @@ import { Address, type Binding, EXCHANGE_TYPES, Exchange, type ExchangeSettings,
 import { Orphans } from './orphans.ts'
 
 /** Indexing all bindings at once could take so long that a standby takes over. */
-export const BINDINGS_PER_TURN = 1000
+export const BINDINGS_PER_TICK = 1000
 
 export const BUILT_IN_TYPES: ReadonlyMap<string, string> = new Map([
   ...EXCHANGE_TYPES.map((type) => [`amq.${type}`, type] as const),

@@ -67,7 +67,7 @@ const pairsIn = (table: Buffer): Pair[] =>
     .map(([name, field]): Pair => [name, canonical(field)])
     .sort(byName)
 
-/** The pairs that JSON stands for. A new term loads all bindings in one turn, so the usual values take no buffers. */
+/** The pairs that JSON stands for. A new term loads all bindings in one tick, so the usual values take no buffers. */
 function pairsOf(plain: unknown): Pair[] {
   const pairs = Object.entries(isMap(plain) ? plain : {}).map(
     ([name, value]): Pair => [

@@ -1,4 +1,4 @@
-/** Writes the frames of one turn to a socket together, and says how much the client has not read. */
+/** Writes the frames of one tick to a socket together, and says how much the client has not read. */
 import type { Duplex } from 'node:stream'
 
 /** Smaller pieces are joined, because each write costs more than copying them. */

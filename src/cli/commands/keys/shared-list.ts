@@ -169,7 +169,7 @@ async function brokersToAsk({ access, brokerUrls }: Config): Promise<string[]> {
 export const nextVersion = (key?: ClientKey): number => Math.max(Date.now(), (key?.version ?? 0) + 1)
 
 /**
- * Marks a key as changed on this host, with knowledge of all changes that it has seen (R5 of platform/keys/list.ts).
+ * Marks a key as changed on this host, with knowledge of all changes that it has seen (Y5 of platform/keys/list.ts).
  */
 export function nextChange(
   key: ClientKey,

@@ -41,7 +41,7 @@ export const DELETE_FENCES = {
 
 const FIELDS = [...Object.keys({ ...TAKE_FENCES, ...DELETE_FENCES }), 'held']
 
-/** Q22. */
+/** Q22: a write with `made` has no effect on a later queue with the same name. */
 export const isOtherQueue = ({ made }: Data, queue: Queue): boolean => made != null && made !== queue.since
 
 /** Like `withTerm`, for a write to one queue. It also passes the fences on to the event. */
@@ -69,8 +69,8 @@ export function strayLeaseOf({ lastTake, leases }: Queue, known: unknown): Lease
   return typeof known === 'number' && lastTake !== undefined && lastTake.n > known ? leases.get(lastTake.n) : undefined
 }
 
-export const isOvertaken = ({ lastTake }: Queue, turn: unknown): boolean =>
-  typeof turn === 'number' && lastTake !== undefined && turn <= lastTake.turn
+export const isOvertaken = ({ lastTake }: Queue, takeSeq: unknown): boolean =>
+  typeof takeSeq === 'number' && lastTake !== undefined && takeSeq <= lastTake.turn
 
 /** The term's leases whose jobs go to no consumer. One lasts for as long as its dead letters wait. */
 export function peeksOf({ lastTake, leases }: Queue): number[] {
@@ -78,8 +78,12 @@ export function peeksOf({ lastTake, leases }: Queue): number[] {
   return (isPeek ? [...earlierPeeks, n] : earlierPeeks).filter((lease) => leases.has(lease))
 }
 
-/** Q23: call this before a take with a turn chooses its jobs. */
-export function beginTurn(all: Queues, queue: Queue, { n, now, body: { turn, known, peek } }: QueueEvent): void {
+/** Q23: before a take with a `turn` chooses its jobs, it returns those that its listener has not received. */
+export function beginNumberedTake(
+  all: Queues,
+  queue: Queue,
+  { n, now, body: { turn, known, peek } }: QueueEvent,
+): void {
   const stray = strayLeaseOf(queue, known)
   for (const job of stray === undefined ? [] : heldBy(stray)) {
     releaseJob(all, queue, job, now)
@@ -98,12 +102,12 @@ export function keepLeasesOfTerm(queue: Queue, now: number): void {
 }
 
 /** The due jobs that have had more than so many attempts, oldest first. */
-export function triedJobs({ ready, timers, places }: Queue, attempts: number, now: number): Job[] {
+export function triedJobs({ ready, timers, keySlots }: Queue, attempts: number, now: number): Job[] {
   const jobs: Job[] = []
   const visit = (job: Job): unknown => job.attempt > attempts && job.due <= now && jobs.push(job)
   ready.upTo(Number.POSITIVE_INFINITY, visit)
-  // Q47: a delayed job has no place of its key.
-  timers.upTo(now, (job) => (places === undefined || job.key === 0) && visit(job))
+  // Q47: a delayed job has no slot of its key.
+  timers.upTo(now, (job) => (keySlots === undefined || job.key === 0) && visit(job))
   return jobs.sort((a, b) => a.n - b.n)
 }
 
@@ -113,7 +117,7 @@ export const countWaiting = (queue: Queue, now: number): number =>
 
 /** @returns null if a job may become ready before the others without a request of the listener */
 export function backlogOf(queue: Queue): Pick<ListenerView, 'ready' | 'changed'> | null {
-  if (queue.timers.size > 0 || queue.lastOfKey.size > 0 || queue.places !== undefined) return null
+  if (queue.timers.size > 0 || queue.lastOfKey.size > 0 || queue.keySlots !== undefined) return null
   if (queue.jobs.packed !== undefined) return null
   for (const { isOfTerm } of queue.leases.values()) if (!isOfTerm) return null
   return { ready: countWaiting(queue, 0), changed: queue.lastEventAt }

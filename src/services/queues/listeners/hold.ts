@@ -31,7 +31,10 @@ const viewOf = ({ n, name, address, challengedAt }: Term): ActiveListener =>
     ? { term: null, name: null, address: null, challenged: false }
     : { term: n, name, address, challenged: challengedAt !== 0 }
 
-/** Q21. The time of the challenge may come from a clock that was far ahead. */
+/**
+ * Q21: another listener's term ends only if a challenge has gone unanswered.
+ * The time of the challenge may come from a clock that was far ahead.
+ */
 function mayBegin({ n, name, challengedAt }: Term, asker: unknown, now: number): boolean {
   const isUnanswered = challengedAt !== 0 && Math.abs(now - challengedAt) >= FROZEN.challengeMs
   return n === 0 || name === asker || isUnanswered

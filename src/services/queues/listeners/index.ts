@@ -23,7 +23,8 @@ const CHANGES = new Map<unknown, (event: QueueEvent, state: ListenerState) => Er
 ])
 
 function apply({ n, origin, body }: AppliedEvent, state: ListenerState): ErrorCode | null {
-  const [{ now }, change] = [body, CHANGES.get(body.op)]
+  const { now } = body
+  const change = CHANGES.get(body.op)
   if (!isCount(now) || change === undefined) return 'bad_request'
   return isOfOldTerm(body, state) ? 'lease_lost' : change({ n, rank: readOrigin(origin)!.rank, now, body }, state)
 }

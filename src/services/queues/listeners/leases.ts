@@ -1,8 +1,9 @@
 /** A `take` that names a term gives a lease of that term. Such leases are extended together, and end together. */
 import { leasingQueues } from '../activity.ts'
+import { failAttempt } from '../attempts.ts'
 import { prolong } from '../extend.ts'
 import { refill } from '../feed.ts'
-import { hasAttempts, heldBy, letDie, letWait } from '../jobs.ts'
+import { heldBy } from '../jobs.ts'
 import { EXPIRED, type QueueEvent, type QueueState } from '../types.ts'
 import { peeksOf } from './fences.ts'
 
@@ -11,7 +12,7 @@ export function extendLeasesOfTerm({ queues }: QueueState, now: number): void {
     for (const lease of queue.leases.values()) if (lease.isOfTerm) prolong(queue, lease, now)
 }
 
-/** Q20: the jobs are ready at once, in their old places. */
+/** Q20: the jobs are ready at once, in their old order. */
 export function endLeasesOfTerm(state: QueueState, { n, rank, now }: QueueEvent): void {
   for (const queue of state.queues.byName.values()) {
     const peeks = new Set(peeksOf(queue))
@@ -20,13 +21,10 @@ export function endLeasesOfTerm(state: QueueState, { n, rank, now }: QueueEvent)
     if (jobs.length === 0) continue
     for (const job of jobs) {
       // A job that was `held` keeps its attempt, so that the next listener knows that follow-ups may exist.
-      if (peeks.has(job.lease) && job.namedAt < job.lease) job.attempt--
-      job.failedAt = EXPIRED
-      if (hasAttempts(queue, job)) letWait(queue, job, 0, now)
-      else letDie(queue, job, now, state.level)
+      if (peeks.has(job.lease) && job.lastLine < job.lease) job.attempt--
+      failAttempt(queue, job, { failedAt: EXPIRED, retryAt: 0 }, now, state.level)
       job.lease = 0
     }
-    queue.failed += jobs.length
     queue.lastEventAt = n
     queue.lastEventBy = rank
     refill(state, queue, now)

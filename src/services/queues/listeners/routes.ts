@@ -35,7 +35,8 @@ const jsonByName = (changes: readonly Change[]): Map<string, string | null> =>
   new Map(changes.map(({ name, value }) => [name, value == null ? null : JSON.stringify(value)]))
 
 function fits({ routes, routeBytes }: RouteState, changed: ReadonlyMap<string, string | null>): boolean {
-  let [count, bytes] = [routes.size, routeBytes]
+  let count = routes.size
+  let bytes = routeBytes
   for (const [name, json] of changed) {
     const old = routes.get(name)?.json
     count += Number(json !== null) - Number(old !== undefined)
@@ -99,7 +100,8 @@ export const listRoutes = readService({
   schema: z.object({ after: optional(0, Number.MAX_SAFE_INTEGER, 'the value of `next` in the previous page') }),
   read({ after }, state: RouteState): { data: { routes: Data[]; next: number | null } } {
     const routes: Data[] = []
-    let [last, bytes] = [after ?? 0, 0]
+    let last = after ?? 0
+    let bytes = 0
     for (const [name, { n, json, channel }] of state.routes) {
       if (n <= (after ?? 0)) continue
       // A page has all routes of an event, so that its position says where the next page begins.

@@ -1,30 +1,30 @@
 /** The packed jobs of one queue, by number, by key and by due time. */
 
 import { firstWhere } from '../../../protocol/search.ts'
-import { BLOCKED, DEAD, type Job, TIMED } from '../job.ts'
+import { BLOCKED, DEAD, type Job, type JobState, TIMED } from '../job.ts'
 import type { Row } from './page.ts'
 import { Table } from './table.ts'
 
 /** Stands for the number of a job that does not exist, and comes after all others. */
 export const NO_JOB = Number.POSITIVE_INFINITY
 
-export const PACKED_PLACES: readonly number[] = [TIMED, BLOCKED, DEAD]
+export const PACKED_STATES: readonly JobState[] = [TIMED, BLOCKED, DEAD]
 
-/** The `at` of a copy of a packed job. */
+/** The `heapIndex` of a copy of a packed job. */
 const IN_TABLE = -1
-const COLUMNS = { n: 0, bytes: 1, time: 2, key: 3, due: 4, priority: 5, attempt: 6, lease: 7, failedAt: 8, namedAt: 9 }
+const COLUMNS = { n: 0, bytes: 1, time: 2, key: 3, due: 4, priority: 5, attempt: 6, lease: 7, failedAt: 8, lastLine: 9 }
 /** Deleting one row costs as much as visiting so many. */
 const VISITS_PER_DELETION = 16
 
 /** Whether this is only a copy for reading. `unpack` gives the job that may be changed. */
-export const isPacked = (job: Job): boolean => job.at === IN_TABLE
+export const isPacked = (job: Job): boolean => job.heapIndex === IN_TABLE
 
 const rowOf = (job: Job): Row => {
-  const { n, bytes, time, key, due, priority, attempt, lease, failedAt, namedAt } = job
-  return [n, bytes, time, key, due, priority, attempt, lease, failedAt, namedAt]
+  const { n, bytes, time, key, due, priority, attempt, lease, failedAt, lastLine } = job
+  return [n, bytes, time, key, due, priority, attempt, lease, failedAt, lastLine]
 }
 
-function jobOf(row: Row, place: number): Job {
+function jobOf(row: Row, state: JobState): Job {
   // V8 would keep a small integer that was read as a float in 16 more bytes, and then that of every job.
   const value = (column: number): number => ((row[column]! | 0) === row[column] ? row[column]! | 0 : row[column]!)
   return {
@@ -34,15 +34,15 @@ function jobOf(row: Row, place: number): Job {
     key: value(COLUMNS.key),
     due: value(COLUMNS.due),
     priority: value(COLUMNS.priority),
-    place,
+    state,
     attempt: value(COLUMNS.attempt),
     lease: value(COLUMNS.lease),
     failedAt: value(COLUMNS.failedAt),
-    namedAt: value(COLUMNS.namedAt),
+    lastLine: value(COLUMNS.lastLine),
     before: null,
     after: null,
-    turn: 0,
-    at: IN_TABLE,
+    readyOrder: 0,
+    heapIndex: IN_TABLE,
   }
 }
 
@@ -53,7 +53,7 @@ export class PackedJobs {
   readonly #timed = new Table()
   readonly #blocked = new Table()
   readonly #dead = new Table()
-  /** Key, place and number. */
+  /** Key, state and number. */
   readonly #byKey = new Table()
   /** Due time and number of the timed jobs. */
   readonly #byDue = new Table()
@@ -78,8 +78,8 @@ export class PackedJobs {
     return row && this.get(row[1]!)
   }
 
-  count(place: number): number {
-    return this.#tableOf(place).size
+  count(state: JobState): number {
+    return this.#tableOf(state).size
   }
 
   countDueAfter(time: number): number {
@@ -88,25 +88,25 @@ export class PackedJobs {
 
   get(n: number): Job | undefined {
     // An event of a faulty server may name anything.
-    for (const place of typeof n === 'number' ? PACKED_PLACES : []) {
-      const row = this.#tableOf(place).find([n])
-      if (row !== undefined) return jobOf(row, place)
+    for (const state of typeof n === 'number' ? PACKED_STATES : []) {
+      const row = this.#tableOf(state).find([n])
+      if (row !== undefined) return jobOf(row, state)
     }
     return undefined
   }
 
-  numberAfter(n: number, places = PACKED_PLACES): number {
-    return Math.min(...places.map((place) => this.#tableOf(place).from([n + 1])?.[0] ?? NO_JOB))
+  numberAfter(n: number, states = PACKED_STATES): number {
+    return Math.min(...states.map((state) => this.#tableOf(state).from([n + 1])?.[0] ?? NO_JOB))
   }
 
   /** The jobs must not change meanwhile. */
-  *dueBy(place: number, time: number): Generator<Job> {
-    for (const row of this.#tableOf(place).upTo(COLUMNS.due, time)) yield jobOf(row, place)
+  *dueBy(state: JobState, time: number): Generator<Job> {
+    for (const row of this.#tableOf(state).upTo(COLUMNS.due, time)) yield jobOf(row, state)
   }
 
-  /** One field of the jobs in a place, in the order of their numbers. */
-  values(place: number, field: keyof typeof COLUMNS): Float64Array {
-    return this.#tableOf(place).values(COLUMNS[field])
+  /** One field of the jobs in a state, in the order of their numbers. */
+  values(state: JobState, field: keyof typeof COLUMNS): Float64Array {
+    return this.#tableOf(state).values(COLUMNS[field])
   }
 
   keysOfBlocked(): Float64Array {
@@ -118,45 +118,47 @@ export class PackedJobs {
     for (let row = this.#byKey.first; row !== undefined; row = this.#byKey.from([row[0]!, NO_JOB])) yield row[0]!
   }
 
-  countOfKey(key: number, place: number): number {
-    return this.#byKey.count([key, place], [key, place + 1])
+  countOfKey(key: number, state: JobState): number {
+    return this.#byKey.count([key, state], [key, state + 1])
   }
 
-  firstOfKey(key: number, places = PACKED_PLACES): number {
-    return Math.min(...places.map((place) => this.#byKey.find([key, place])?.[2] ?? NO_JOB))
+  firstOfKey(key: number, states = PACKED_STATES): number {
+    return Math.min(...states.map((state) => this.#byKey.find([key, state])?.[2] ?? NO_JOB))
   }
 
   /** @returns 0 if no packed job of the key is before this number */
   previousOfKey(key: number, n: number): number {
-    const rows = PACKED_PLACES.map((place) => this.#byKey.lastBefore([key, place, n]))
+    const rows = PACKED_STATES.map((state) => this.#byKey.lastBefore([key, state, n]))
     return Math.max(...rows.map((row) => (row?.[0] === key && row[2]! < n ? row[2]! : 0)))
   }
 
-  add(job: Job, place: number): void {
-    this.#tableOf(place).add(rowOf(job))
-    if (job.key !== 0) this.#byKey.add([job.key, place, job.n])
-    if (place === TIMED) this.#byDue.add([job.due, job.n])
+  add(job: Job, state: JobState): void {
+    this.#tableOf(state).add(rowOf(job))
+    if (job.key !== 0) this.#byKey.add([job.key, state, job.n])
+    if (state === TIMED) this.#byDue.add([job.due, job.n])
   }
 
   wake(n: number, priority = 0): void {
     this.#woken.add([0 - priority, n])
   }
 
-  delete({ n, key, due, priority, place }: Job): void {
-    this.#tableOf(place).delete([n])
-    if (key !== 0) this.#byKey.delete([key, place, n])
-    if (place === TIMED) this.#byDue.delete([due, n])
-    if (place === BLOCKED) this.#woken.delete([0 - priority, n])
+  delete({ n, key, due, priority, state }: Job): void {
+    this.#tableOf(state).delete([n])
+    if (key !== 0) this.#byKey.delete([key, state, n])
+    if (state === TIMED) this.#byDue.delete([due, n])
+    if (state === BLOCKED) this.#woken.delete([0 - priority, n])
   }
 
-  /** @returns the numbers of the key's jobs, for each place */
+  /** @returns the numbers of the key's jobs, for each state */
   deleteKey(key: number): Float64Array[] {
-    const numbersIn = (place: number): Float64Array => this.#byKey.values(2, [key, place], [key, place + 1])
-    const [timed, blocked, dead] = [numbersIn(TIMED), numbersIn(BLOCKED), numbersIn(DEAD)]
+    const numbersIn = (state: JobState): Float64Array => this.#byKey.values(2, [key, state], [key, state + 1])
+    const timed = numbersIn(TIMED)
+    const blocked = numbersIn(BLOCKED)
+    const dead = numbersIn(DEAD)
     if ((timed.length + blocked.length + dead.length) * VISITS_PER_DELETION < this.size)
       for (const n of [...timed, ...blocked, ...dead]) this.delete(this.get(n)!)
     else {
-      for (const place of PACKED_PLACES) this.#tableOf(place).deleteWhere(COLUMNS.key, (one) => one === key)
+      for (const state of PACKED_STATES) this.#tableOf(state).deleteWhere(COLUMNS.key, (one) => one === key)
       this.#byKey.deleteWhere(0, (one) => one === key)
       this.#byDue.deleteWhere(1, (n) => isAmong(timed, n))
       this.#woken.deleteWhere(1, (n) => isAmong(blocked, n))
@@ -164,7 +166,7 @@ export class PackedJobs {
     return [timed, blocked, dead]
   }
 
-  #tableOf(place: number): Table {
-    return place === TIMED ? this.#timed : place === BLOCKED ? this.#blocked : this.#dead
+  #tableOf(state: JobState): Table {
+    return state === TIMED ? this.#timed : state === BLOCKED ? this.#blocked : this.#dead
   }
 }

@@ -6,7 +6,8 @@ export type Row = readonly number[]
 export type Reader = { number(): number; bytes(length: number): Buffer }
 
 /** A column that has fractions, or whose values are far apart, stores them as floats. */
-const [WIDEST, FLOAT] = [6, 8]
+const WIDEST = 6
+const FLOAT = 8
 const RANGES = Array.from({ length: WIDEST + 1 }, (_, width) => 256 ** width)
 /** A page grows by room for so many rows. */
 const GROWTH = 32
@@ -30,10 +31,12 @@ export class Page {
   }
 
   static of(rows: readonly Row[]): Page {
-    const [bases, starts] = [[] as number[], [0]]
+    const bases: number[] = []
+    const starts = [0]
     for (let column = 0; column < rows[0]!.length; column++) {
       const values = rows.map((row) => row[column]!)
-      const [least, most] = [Math.min(...values), Math.max(...values)]
+      const least = Math.min(...values)
+      const most = Math.max(...values)
       const width = values.every(Number.isSafeInteger) ? RANGES.findIndex((range) => most - least < range) : -1
       bases.push(least)
       starts.push(starts.at(-1)! + (width === -1 ? FLOAT : width))
@@ -45,7 +48,9 @@ export class Page {
 
   static read(reader: Reader, columns: number): Page {
     const numbers = (length: number): number[] => Array.from({ length }, reader.number)
-    const [size, bases, starts] = [reader.number(), numbers(columns), numbers(columns + 1)]
+    const size = reader.number()
+    const bases = numbers(columns)
+    const starts = numbers(columns + 1)
     return new Page(size, bases, starts, reader.bytes(size * starts.at(-1)!))
   }
 

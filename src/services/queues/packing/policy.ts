@@ -1,46 +1,47 @@
 /** Decides which jobs are packed, and which come back into memory. */
 import { LEVELS } from '../../../protocol/levels.ts'
 import { pack, unpack } from '../jobs.ts'
-import { hasRoomToUnpack, idleInMemory, type MemoryState, mostStock, placesFor } from '../room.ts'
+import { hasRoomToUnpack, idleInMemory, type MemoryState, mostReady, roomFor } from '../room.ts'
 import { BLOCKED, DEAD, type Job, type Queue, type Queues, TIMED } from '../types.ts'
 import { NO_JOB } from './packed-jobs.ts'
 
-/** The queues share so many places in memory for idle jobs. */
-const IDLE_PLACES = 10_000
+/** The queues share room in memory for so many idle jobs. */
+const SHARED_IDLE = 10_000
 /** Packing visits all jobs in memory, so it waits until this part of them is idle. */
 const IDLE_SHARE = 1 / 8
 
 /** Q14: a take must see every urgent job that is due. */
-const isIdle = ({ place, priority }: Job): boolean =>
-  place === DEAD || place === BLOCKED || (place === TIMED && priority === 0)
+const isIdle = ({ state, priority }: Job): boolean =>
+  state === DEAD || state === BLOCKED || (state === TIMED && priority === 0)
 
 function packIfCrowded(all: Queues, queue: Queue): void {
-  const places = Math.min(all.sizes.load / 4, IDLE_PLACES / all.byName.size)
-  if (idleInMemory(queue) <= Math.max(1, places, IDLE_SHARE * queue.jobs.sizeInMemory)) return
+  const share = Math.min(all.sizes.load / 4, SHARED_IDLE / all.byName.size)
+  if (idleInMemory(queue) <= Math.max(1, share, IDLE_SHARE * queue.jobs.sizeInMemory)) return
   for (const job of queue.jobs.inMemory()) if (isIdle(job)) pack(all, queue, job)
 }
 
 /** Unpacks the earliest packed timer, unless an earlier one is in memory. @returns whether it has */
 function unpackTimer(all: Queues, queue: Queue): boolean {
-  const [packed, first] = [queue.jobs.packed?.firstTimer, queue.timers.first]
+  const packed = queue.jobs.packed?.firstTimer
+  const first = queue.timers.first
   if (packed === undefined || (first !== undefined && (first.due - packed.due || first.n - packed.n) < 0)) return false
   // Q10: or each take would lease one more. Such a queue has ready or leased jobs, so further events will come.
-  if (placesFor({ queues: all, level: LEVELS.ageing }, queue) < 0) return false
+  if (roomFor({ queues: all, level: LEVELS.ageing }, queue) < 0) return false
   // Only a take makes a timer ready.
   unpack(all, queue, packed.n, Number.NEGATIVE_INFINITY)
   return true
 }
 
 /**
- * For a take of up to `most` jobs. The packed timers that come due must not fill the memory, nor wait behind the stock.
+ * For a take of up to `most` jobs. Packed timers that come due must not fill the memory, nor wait behind ready jobs.
  * @returns the function to call with each job that the take has moved away from the timers
  */
 export function createTimerUnpacker(state: MemoryState, queue: Queue, most: number): (moved: Job) => void {
-  let ready = Math.min(Math.max(most, mostStock(state, true) - queue.ready.size), placesFor(state, queue))
+  let ready = Math.min(Math.max(most, mostReady(state, true) - queue.ready.size), roomFor(state, queue))
   let blocked = state.queues.sizes.ready
-  return ({ place }) => {
+  return (moved) => {
     if (ready <= 0 || blocked <= 0 || !unpackTimer(state.queues, queue)) return
-    if (place === BLOCKED) blocked--
+    if (moved.state === BLOCKED) blocked--
     else ready--
   }
 }
@@ -59,7 +60,10 @@ function unpackOldest(all: Queues, queue: Queue, now: number): void {
   for (let left = all.sizes.load; left > 0 && oldest() <= queue.loaded; left--) unpack(all, queue, oldest(), now)
 }
 
-/** Restores Q55 to Q57 after an event. */
+/**
+ * Call this after an event. Then few idle jobs are in memory (Q55), but as far as there is room, the woken jobs (Q56)
+ * and the earliest timer (Q57) are.
+ */
 export function repack({ queues: all, level }: MemoryState, queue: Queue, now: number): void {
   if (level < LEVELS.ageing) return
   if (queue.settings.serial) unpackOldest(all, queue, now)
@@ -73,7 +77,7 @@ export function repack({ queues: all, level }: MemoryState, queue: Queue, now: n
 /** Call this when the level has risen to `ageing`. Earlier levels do not record when a job has died. */
 export function beginPacking(state: MemoryState, now: number): void {
   for (const queue of state.queues.byName.values()) {
-    for (const job of queue.jobs.inMemory()) if (job.place === DEAD) job.due = Math.max(job.due, job.time, now)
+    for (const job of queue.jobs.inMemory()) if (job.state === DEAD) job.due = Math.max(job.due, job.time, now)
     repack(state, queue, now)
   }
 }

@@ -52,7 +52,8 @@ export class Table {
 
   /** The number of rows from one prefix on, and before another. */
   count(from: Row, before: Row): number {
-    const [start, end] = [this.#seek(from), this.#seek(before)]
+    const start = this.#seek(from)
+    const end = this.#seek(before)
     let count = end.at - start.at
     for (let { index } = start; index < end.index; index++) count += this.#pages[index]!.size
     return count
@@ -78,7 +79,8 @@ export class Table {
 
   /** Does nothing if the table has the row. */
   add(row: Row): void {
-    const [pages, last] = [this.#pages, this.#pages.at(-1)]
+    const pages = this.#pages
+    const last = this.#pages.at(-1)
     if (last === undefined || compare(last, last.size - 1, row) < 0) {
       if (last === undefined || last.size === PAGE_ROWS) pages.push(Page.of([row]))
       else pages[pages.length - 1] = last.with(last.size, row)
@@ -119,7 +121,8 @@ export class Table {
   }
 
   restore(reader: Reader): void {
-    const [length, columns] = [reader.number(), reader.number()]
+    const length = reader.number()
+    const columns = reader.number()
     this.#setPages(Array.from({ length }, () => Page.read(reader, columns)))
   }
 
@@ -140,7 +143,8 @@ export class Table {
   }
 
   #mergeIfSmall(index: number): void {
-    const [page, next] = [this.#pages[index]!, this.#pages[index + 1]]
+    const page = this.#pages[index]!
+    const next = this.#pages[index + 1]
     if (next !== undefined && page.size + next.size <= PAGE_ROWS / 2)
       this.#pages.splice(index, 2, Page.of([...page.rows(), ...next.rows()]))
   }

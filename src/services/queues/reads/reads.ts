@@ -166,13 +166,14 @@ export const listJobs = readService({
   },
 })
 
-/** The places of the packed jobs that may be in each state. */
-const PACKED_IN = { waiting: [TIMED, BLOCKED], delayed: [TIMED], leased: [], dead: [DEAD] }
+/** For each state that clients see, those in which such a job may be packed. */
+const PACKED_IN = { waiting: [TIMED, BLOCKED], delayed: [TIMED], leased: [], dead: [DEAD] } as const
 
 /** @internal */
 export function pageOfLoaded(queue: Queue, request: PageRequest, now: number): JobPage {
   const jobs: OpenJob[] = []
-  let [looks, last] = [0, 0]
+  let looks = 0
+  let last = 0
   for (const n of queue.jobs.numbersAfter(request.after ?? 0, request.state ? PACKED_IN[request.state] : undefined)) {
     const job = queue.jobs.get(n)
     const seen = job && viewJob(queue, job, now)

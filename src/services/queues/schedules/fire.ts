@@ -16,21 +16,21 @@ import { lastCountOf, withCount } from '../ages.ts'
 import { enqueue } from '../enqueue.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { holderOfName } from '../names.ts'
-import { hasRoomAhead } from '../shares.ts'
+import { hasRoomForUrgent } from '../shares.ts'
 import type { QueueEvent, QueueState } from '../types.ts'
 import { mayFire, standingOf } from './owners.ts'
-import { JUMP_MS, placeAt, placeToReturnTo } from './rewind.ts'
+import { cursorAt, cursorToReturnTo, JUMP_MS } from './rewind.ts'
 import { awaitedQueue, dedupeOf, queuesOf } from './runs.ts'
 import {
+  type Cursor,
   findSchedule,
   namesOf,
-  type Place,
   putSchedule,
   type Reading,
   type Schedule,
   type Schedules,
   type Span,
-  UNPLACED,
+  UNPLANNED,
 } from './state.ts'
 import { nextTime, type Time, timesAfter } from './times.ts'
 
@@ -71,7 +71,10 @@ export function applyClock({ n, rank, now, body }: QueueEvent, { queues, level }
   return null
 }
 
-/** Q51. A channel without a queue keeps no names, so its messages would pile up. */
+/**
+ * Q51: a schedule with `dedupe_until` does not fire while a job holds its name, or its channel has no queue.
+ * A channel without a queue keeps no names, so its messages would pile up.
+ */
 function awaitsName(state: QueueState, schedule: Schedule): boolean {
   const dedupe = dedupeOf(schedule)
   if (dedupe === undefined) return false
@@ -83,7 +86,7 @@ const awaitsJobs = (state: QueueState, schedule: Schedule): boolean =>
 
 /** Whether a schedule may add no job now, whatever the time. */
 export function isHeld(state: QueueState, schedule: Schedule): boolean {
-  if (schedule.next === UNPLACED) return false
+  if (schedule.next === UNPLANNED) return false
   const all = state.queues
   return !mayFire(standingOf(all.schedules, schedule)) || awaitsJobs(state, schedule)
 }
@@ -104,23 +107,24 @@ export const fire = orderedService({
     const majority = schedule?.next == null || schedule.paused ? null : majorityFor(schedules, schedule, ranks)
     if (schedule === undefined || majority === null || isHeld(state, schedule)) return { data: {} }
     const { name, channel, key, until, timing, json, n: follows, local } = schedule
-    const [due, { time }] = [schedule.next!, majority]
+    const due = schedule.next!
+    const { time } = majority
     const head = { op: 'fire', now, ...namesOf(schedule, state.level), follows }
-    const placed = (next: Time | null, since: number): Place =>
-      state.level < LEVELS.workflows ? { next: next?.time ?? null } : placeAt(next, since)
+    const cursorFor = (next: Time | null, since: number): Cursor =>
+      state.level < LEVELS.workflows ? { next: next?.time ?? null } : cursorAt(next, since)
     // The server that has set it may have had a wrong clock. One that was behind gives one job too early.
     const from = Math.max(schedule.last ?? 0, Math.min(schedule.setAt, time))
-    if (due === UNPLACED) return { body: { ...head, due, ...placed(nextTime(timing, from), from) } }
-    const left = placeToReturnTo(schedule, time)
+    if (due === UNPLANNED) return { body: { ...head, due, ...cursorFor(nextTime(timing, from), from) } }
+    const left = cursorToReturnTo(schedule, time)
     if (left !== undefined) return { body: { ...head, op: 'move', ...left } }
     const { missed, next } = timesAfter(timing, { time: due, local }, time)
     const since = missed > 0 && time - due > JUMP_MS ? time : (schedule.since ?? due)
-    const priority = schedule.priority && hasRoomAhead(state, channel) ? schedule.priority : undefined
+    const priority = schedule.priority && hasRoomForUrgent(state, channel) ? schedule.priority : undefined
     const meta = { schedule: name, ...spanOf(schedule, due, missed) }
     const naming = until && { dedupe: dedupeOf(schedule), dedupe_until: until }
     const job = { channel, key, ...naming, priority, with: id, schedule: name, meta, payload: new Payload(json) }
     return {
-      body: { ...head, due, missed, ...placed(next, since) },
+      body: { ...head, due, missed, ...cursorFor(next, since) },
       followUps: [{ log: PUBLICATIONS, body: job, service: enqueue }],
     }
   },
@@ -134,7 +138,7 @@ export function applyFire({ n, rank, body }: QueueEvent, state: QueueState): Err
   const { next: due } = schedule
   const { next, missed } = body
   if (due === null || !(next === null || (isCount(next) && next > due))) return 'bad_request'
-  if (due !== UNPLACED && awaitsJobs(state, schedule)) return 'full'
+  if (due !== UNPLANNED && awaitsJobs(state, schedule)) return 'full'
   const [local, since] = [body.local, body.since].map((time) =>
     level >= LEVELS.workflows && isCount(time) ? time : undefined,
   )
@@ -147,7 +151,7 @@ export function applyFire({ n, rank, body }: QueueEvent, state: QueueState): Err
     local,
     since,
     left,
-    ...(due !== UNPLACED && { last: due, job: null, owed }),
+    ...(due !== UNPLANNED && { last: due, job: null, owed }),
   })
   schedules.fired.set(rank, (schedules.fired.get(rank) ?? 0) + 1)
   return null

@@ -4,8 +4,8 @@ import { LEVELS } from '../../../protocol/levels.ts'
 import type { QueueState } from '../types.ts'
 import { fire, isFor, isHeld, majorityFor, readClock } from './fire.ts'
 import { type Problem, problemOf } from './problems.ts'
-import { confirms, isAhead, mayRewind, rewind } from './rewind.ts'
-import { idOf, type Schedule, UNPLACED } from './state.ts'
+import { confirms, isInFuture, mayRewind, rewind } from './rewind.ts'
+import { idOf, type Schedule, UNPLANNED } from './state.ts'
 import { whyUnreadable } from './times.ts'
 
 /** Each server leaves a `fire` to those before it, until they have fired nothing for this long each, ms. */
@@ -43,7 +43,7 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
   const seenAt = new WeakMap<Schedule, number>()
   /** When each rank's number of fires was last seen to change. */
   const activity = new Map<number, { count: number; at: number }>()
-  const ahead = new Set<Schedule>()
+  const inFuture = new Set<Schedule>()
   let unreviewed: string[] = []
   let reviewAt = 0
   let settledAt: number | undefined
@@ -51,7 +51,8 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
 
   const isOwnTurn = (schedule: Schedule, turns: readonly number[], monotonic: number): boolean => {
     if (!seenAt.has(schedule)) seenAt.set(schedule, monotonic)
-    const [since, before] = [seenAt.get(schedule)!, turns.slice(0, turns.indexOf(rank))]
+    const since = seenAt.get(schedule)!
+    const before = turns.slice(0, turns.indexOf(rank))
     const quietSince = Math.max(since, ...before.map((other) => activity.get(other)?.at ?? since))
     return monotonic - quietSince >= TURN_MS * before.length || monotonic - since >= LONGEST_TURN_MS
   }
@@ -63,7 +64,7 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
   }
   const order = (service: string, schedule: Schedule, counted: readonly number[], now: number): void => {
     const { name, channel, timing, next } = schedule
-    const own = 'cron' in timing && next !== UNPLACED && now - next! > LATE.ms ? LATE.weight : 1
+    const own = 'cron' in timing && next !== UNPLANNED && now - next! > LATE.ms ? LATE.weight : 1
     firing.add(idOf(schedule))
     weight += own
     ask(service, { schedule: name, channel, ranks: counted }, () => {
@@ -78,7 +79,7 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
     if (monotonic >= warned.until) warned = { of: new Set(), until: monotonic + WARN_AGAIN_MS }
     if (unreviewed.length === 0) unreviewed = [...byId.keys()]
     for (const schedule of unreviewed.splice(-REVIEW.schedules).flatMap((id) => byId.get(id) ?? [])) {
-      if (state.level >= LEVELS.workflows && isAhead(schedule, now)) ahead.add(schedule)
+      if (state.level >= LEVELS.workflows && isInFuture(schedule, now)) inFuture.add(schedule)
       const problem = problemOf(state, schedule, now)
       if (problem === undefined || warned.of.has(`${problem.reason} ${idOf(schedule)}`)) continue
       if (monotonic < settledAt && problem.reason !== 'clock') continue
@@ -93,12 +94,12 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
   return (now, monotonic) => {
     if (monotonic >= reviewAt) review(now, monotonic)
     const all = state.queues.schedules
-    if (ahead.size === 0 && (all.coming.first?.next ?? Number.POSITIVE_INFINITY) > now) return
+    if (inFuture.size === 0 && (all.coming.first?.next ?? Number.POSITIVE_INFINITY) > now) return
     for (const [other, count] of all.fired)
       if (activity.get(other)?.count !== count) activity.set(other, { count, at: monotonic })
     const counted = ranks()
-    for (const schedule of ahead) {
-      if (all.byId.get(idOf(schedule)) !== schedule || !isAhead(schedule, now)) ahead.delete(schedule)
+    for (const schedule of inFuture) {
+      if (all.byId.get(idOf(schedule)) !== schedule || !isInFuture(schedule, now)) inFuture.delete(schedule)
       else if (!mayRewind(all, schedule, counted, now)) {
         if (!isReading && !confirms(schedule, all.readings.get(rank), now)) readOwnClock(schedule)
       } else if (mayOrder(schedule)) order(rewind.name, schedule, counted, now)

@@ -10,7 +10,7 @@ import { checked, name, omissible, optional, optionalText } from '../../schema.t
 import type { QueueState } from '../types.ts'
 import { type Problem, problemOf } from './problems.ts'
 import { channelOf } from './set.ts'
-import { idOf, type Schedule, UNPLACED } from './state.ts'
+import { idOf, type Schedule, UNPLANNED } from './state.ts'
 
 /** It names no type of the state, whose declarations the package would then need. */
 export type ScheduleView = {
@@ -48,7 +48,7 @@ function viewOf(schedule: Schedule, problem: Problem | undefined): ScheduleView 
     paused,
     last,
     job,
-    next: paused || next === UNPLACED ? null : next,
+    next: paused || next === UNPLANNED ? null : next,
     ...(owner && { owner }),
     ...(problem && { problem }),
     payload: new Payload(json),
@@ -86,7 +86,8 @@ export const listSchedules = readService({
   }),
   needs: NOTHING,
   read({ limit, after, channel, search }, state: QueueState, now, rights) {
-    const [wanted, part] = [channel && channelOf(state, channel), search?.normalize().toLowerCase()]
+    const wanted = channel && channelOf(state, channel)
+    const part = search?.normalize().toLowerCase()
     const isShown = (one: Schedule): boolean =>
       isAfter(one, after ?? '') &&
       (!wanted || one.channel === wanted) &&

@@ -6,9 +6,9 @@ import { holderOfName } from '../names.ts'
 import { DEAD, type Job, type Queue, type QueueState } from '../types.ts'
 import { whyAmbiguous } from './dialects.ts'
 import { mayFire, standingOf } from './owners.ts'
-import { isAhead, JUMP_MS } from './rewind.ts'
+import { isInFuture, JUMP_MS } from './rewind.ts'
 import { awaitedQueue, backlogIn, dedupeOf, queuesOf } from './runs.ts'
-import { type Schedule, UNPLACED } from './state.ts'
+import { type Schedule, UNPLANNED } from './state.ts'
 import { type Timing, whyUnreadable } from './times.ts'
 
 export type Problem = {
@@ -50,14 +50,14 @@ export function problemOf(state: QueueState, schedule: Schedule, now: number): P
       reason: 'unreadable',
       description: `a server cannot compute its times, and leaves it to any that can (${unreadable})`,
     }
-  if (isAhead(schedule, now) || (last !== null && last > now + JUMP_MS && (next === null || next > last)))
+  if (isInFuture(schedule, now) || (last !== null && last > now + JUMP_MS && (next === null || next > last)))
     return {
       reason: 'clock',
       description: 'the clocks have gone back, and it has used up times that are still to come',
     }
   const ofJobs = problemOfJobs(state, schedule, now)
   if (ofJobs !== undefined) return ofJobs
-  if (next !== null && now - (next === UNPLACED ? setAt : next) > LATE_MS)
+  if (next !== null && now - (next === UNPLANNED ? setAt : next) > LATE_MS)
     return { reason: 'late', description: 'its time has passed, and a majority of the servers has not fired it yet' }
   return ambiguityOf(timing)
 }
@@ -96,7 +96,7 @@ function problemOfName(state: QueueState, schedule: Schedule, now: number): Prob
   const n = dedupe === undefined ? 0 : holderOfName(state, schedule.channel, dedupe)
   if (n === 0) return undefined
   const holds = `holds the name ${quote(dedupe)}`
-  const queue = queuesOf(state.queues, schedule).find(({ jobs }) => jobs.get(n)?.place === DEAD)
+  const queue = queuesOf(state.queues, schedule).find(({ jobs }) => jobs.get(n)?.state === DEAD)
   if (queue !== undefined)
     return {
       reason: 'dead_job',
@@ -110,5 +110,5 @@ function deadJobBefore(queue: Queue, { key }: Schedule): Job | undefined {
   const { dead, settings, jobs } = queue
   if (dead === 0 || settings.per_key !== undefined) return undefined
   const job = settings.serial ? jobs.first : key === undefined ? undefined : firstOfKey(queue, hashOf(key))
-  return job?.place === DEAD ? job : undefined
+  return job?.state === DEAD ? job : undefined
 }

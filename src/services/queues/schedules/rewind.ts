@@ -3,7 +3,7 @@
  * without a jump. If a majority reads a time before that, it goes back to that time. Otherwise it waits, because the
  * times in between have had their jobs.
  *
- * Nothing tells which of the two times was the wrong one. So the schedule also remembers the place that it has left,
+ * Nothing tells which of the two times was the wrong one. So the schedule also remembers the cursor that it has left,
  * and returns there without a job if the clocks jump forward again.
  */
 import { z } from 'zod'
@@ -13,14 +13,14 @@ import { orderedService } from '../../define.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import type { QueueEvent, QueueState } from '../types.ts'
 import {
+  type Cursor,
   findSchedule,
   namesOf,
-  type Place,
   putSchedule,
   type Reading,
   type Schedule,
   type Schedules,
-  UNPLACED,
+  UNPLANNED,
 } from './state.ts'
 import { nextTime, type Time, whyUnreadable, ZONE_CHANGE_MS } from './times.ts'
 
@@ -32,9 +32,9 @@ const EARLY_MS = 86_400_000
 /** From these times on, schedules without `since` are known not to be ahead. */
 const cleared = new WeakMap<Schedule, number>()
 
-export function isAhead(schedule: Schedule, now: number): boolean {
+export function isInFuture(schedule: Schedule, now: number): boolean {
   const { paused, next, since, timing } = schedule
-  if (paused || (next !== null && next <= now) || next === UNPLACED) return false
+  if (paused || (next !== null && next <= now) || next === UNPLANNED) return false
   if (since !== undefined) return now + JUMP_MS < since
   if (now >= (cleared.get(schedule) ?? Number.POSITIVE_INFINITY) || whyUnreadable(timing) !== null) return false
   const sooner = nextTime(timing, now + JUMP_MS)
@@ -54,17 +54,17 @@ export const mayRewind = (
   ranks: readonly number[],
   now: number,
 ): boolean =>
-  isAhead(schedule, now) &&
+  isInFuture(schedule, now) &&
   2 * ranks.filter((rank) => confirms(schedule, readings.get(rank), now)).length > ranks.length
 
-export const placeAt = (time: Time | null, since: number): Place => ({
+export const cursorAt = (time: Time | null, since: number): Cursor => ({
   next: time?.time ?? null,
   local: time?.local,
   since,
 })
 
-/** The place that a due schedule has left, if the clocks have jumped back to it, or have soon caught up with it. */
-export function placeToReturnTo({ left, next, since }: Schedule, time: number): Place | undefined {
+/** The cursor that a due schedule has left, if the clocks have jumped back to it, or have soon caught up with it. */
+export function cursorToReturnTo({ left, next, since }: Schedule, time: number): Cursor | undefined {
   if (left === undefined || time < left.since!) return undefined
   if (next! < left.since!) return time - next! > JUMP_MS ? left : undefined
   return left.since! - since! < EARLY_MS && next! < (left.next ?? 0) ? left : undefined
@@ -87,14 +87,14 @@ export const rewind = orderedService({
     if (schedule === undefined || !mayRewind(schedules, schedule, ranks, now)) return { data: {} }
     const { timing, last, next, local, since = guessSince(schedule) } = schedule
     const first = nextTime(timing, now)
-    const place = placeAt(first?.time === last ? nextTime(timing, last) : first, now)
+    const cursor = cursorAt(first?.time === last ? nextTime(timing, last) : first, now)
     const left = { next, local, since }
-    return { body: { op: 'move', now, ...namesOf(schedule, level), follows: schedule.n, ...place, left } }
+    return { body: { op: 'move', now, ...namesOf(schedule, level), follows: schedule.n, ...cursor, left } }
   },
 })
 
-const placeSchema = z.object({ next: z.int().min(1).nullable(), local: z.int().optional(), since: z.int() })
-const moveSchema = placeSchema.extend({ left: placeSchema.optional() })
+const cursorSchema = z.object({ next: z.int().min(1).nullable(), local: z.int().optional(), since: z.int() })
+const moveSchema = cursorSchema.extend({ left: cursorSchema.optional() })
 
 export function applyMove({ n, body }: QueueEvent, { queues: { schedules }, level }: QueueState): ErrorCode | null {
   const { data } = moveSchema.safeParse(body)

@@ -17,7 +17,7 @@ export const dedupeOf = ({ until, dedupe, name }: Schedule): string | undefined 
 function stageOf(queue: Queue, { n, isUrgent }: Run): 'waiting' | 'begun' | 'over' {
   const { jobs, loaded, since, unloaded } = queue
   const job = jobs.get(n)
-  if (job !== undefined) return job.place === DEAD ? 'over' : job.attempt === 0 ? 'waiting' : 'begun'
+  if (job !== undefined) return job.state === DEAD ? 'over' : job.attempt === 0 ? 'waiting' : 'begun'
   const isUnloaded = n > loaded && (n < since || (!isUrgent && unloaded > 0))
   return isUnloaded && !isMarkedDropped(queue, n) ? 'waiting' : 'over'
 }

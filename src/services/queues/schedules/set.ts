@@ -27,7 +27,7 @@ import {
   putSchedule,
   removeSchedule,
   type Schedule,
-  UNPLACED,
+  UNPLANNED,
 } from './state.ts'
 import { nextTime, type Time, timesAfter, whyNoTimes, whyUnreadable } from './times.ts'
 
@@ -142,7 +142,7 @@ function comingTimes({ paused, timing, next, local, last, setAt }: Schedule): nu
   const times: number[] = []
   // After a jump of the clocks, the schedule is about to be rewound.
   const from = last !== null && last <= setAt + JUMP_MS ? Math.max(last, setAt) : setAt
-  let one: Time | null = next === UNPLACED ? nextTime(timing, from) : { time: next, local }
+  let one: Time | null = next === UNPLANNED ? nextTime(timing, from) : { time: next, local }
   while (one !== null && times.push(one.time) < SHOWN_TIMES) one = timesAfter(timing, one, one.time).next
   return times
 }
@@ -167,7 +167,8 @@ export const setSchedule = orderedService({
       (given.dedupe_until == null ? null : untilLevel(state, LEVELS.fairJobs, 'dedupe_until')) ??
       (given.overlap === false ? untilLevel(state, LEVELS.workflows, 'overlap') : null)
     if (early !== null) return early
-    const [schedule, channel] = [request.schedule.normalize(), channelOf(state, request.channel)]
+    const schedule = request.schedule.normalize()
+    const channel = channelOf(state, request.channel)
     const old = findRequested(state, schedule, channel)
     const own = { schedule, channel, ...authorOf(state, caller, channel, old), json: payload.text }
     const line = { ...given, ...own }
@@ -211,7 +212,7 @@ export function applySchedule({ n, now, body }: QueueEvent, state: QueueState): 
   if (goesOn && keepsWork && isSame(owner, old.owner)) return null
   const times = goesOn
     ? { setAt: old.setAt, next: old.next, local: old.local, since: old.since, left: old.left, owed: old.owed }
-    : { setAt: now, next: UNPLACED }
+    : { setAt: now, next: UNPLANNED }
   putSchedule(schedules, {
     name: line.schedule,
     ...plan,
@@ -221,7 +222,7 @@ export function applySchedule({ n, now, body }: QueueEvent, state: QueueState): 
     job: old?.job ?? null,
     owner,
     runs: old?.runs,
-    at: 0,
+    heapIndex: 0,
   })
   return null
 }

@@ -5,7 +5,7 @@ import { Heap } from '../heap.ts'
 import type { Timing } from './times.ts'
 
 /** The value of `next` until a majority has said what time it is. */
-export const UNPLACED = 0
+export const UNPLANNED = 0
 
 /** What a request says. `json` is the exact text of the payload. */
 export type Plan = {
@@ -34,7 +34,7 @@ export type Run = { n: number; isUrgent: boolean }
 export type Span = { due: number; missed: number }
 
 /** Where a schedule is among its times. Lower levels of rules store only `next`. */
-export type Place = {
+export type Cursor = {
   /** Null if it has no further time. */
   next: number | null
   /** The local time of `next` (times.ts). */
@@ -44,13 +44,13 @@ export type Place = {
 }
 
 export type Schedule = Plan &
-  Place & {
+  Cursor & {
     name: string
     /** The position of the last event that has changed it, and the `now` of that which has set it. */
     n: number
     setAt: number
     /** Where it was when the clocks went back. */
-    left?: Place | undefined
+    left?: Cursor | undefined
     /** Null if it was set without a client's key, and missing if that was not recorded. */
     owner?: Owner | null | undefined
     /** It has added `count` jobs from `first` to `last`, and no worker had begun `first` meanwhile. */
@@ -60,7 +60,7 @@ export type Schedule = Plan &
     /** The last time that has fired, and its job. */
     last: number | null
     job: number | null
-    at: number
+    heapIndex: number
   }
 
 /** A server has said at position `n` what its clock shows. */
@@ -108,7 +108,10 @@ export const namesOf = ({ name, channel, key }: Schedule, level: number): Data =
 
 const isComing = ({ paused, next }: Schedule): boolean => !paused && next !== null
 
-/** Q50. No name has a control character, so ids sort by name, and then by channel. */
+/**
+ * Q50: schedules with one name on different channels do not affect each other.
+ * No name has a control character, so ids sort by name, and then by channel.
+ */
 export const idOf = ({ name, channel }: { name: string; channel: string }): string => `${name}\n${channel}`
 
 /** Takes the fields of a line, which may be anything. */
@@ -153,16 +156,16 @@ export function forgetSchedule(all: Schedules, name: string, channel?: string): 
   for (const one of channel === undefined ? channelsWith(all, name) : [channel]) removeSchedule(all, name, one)
 }
 
-export type StoredSchedules = { all: Omit<Schedule, 'at'>[]; readings: [number, Reading][] }
+export type StoredSchedules = { all: Omit<Schedule, 'heapIndex'>[]; readings: [number, Reading][] }
 
 /** @returns undefined if there have never been any */
 export function storeSchedules({ byId, readings }: Schedules): StoredSchedules | undefined {
   if (byId.size + readings.size === 0) return undefined
-  return { all: [...byId.values()].map(({ at: _, ...stored }) => stored), readings: [...readings] }
+  return { all: [...byId.values()].map(({ heapIndex: _, ...stored }) => stored), readings: [...readings] }
 }
 
 export function restoreSchedules({ all, readings }: StoredSchedules): Schedules {
   const schedules = { ...createSchedules(), readings: new Map(readings) }
-  for (const stored of all) putSchedule(schedules, { ...stored, at: 0 })
+  for (const stored of all) putSchedule(schedules, { ...stored, heapIndex: 0 })
   return schedules
 }

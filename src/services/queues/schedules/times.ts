@@ -34,7 +34,7 @@ function offsetAt(timezone: string, time: number): number {
 }
 
 /** A local time that occurs twice is its first occurrence. One that is skipped is the first moment after the gap. */
-function place(timezone: string, local: number): number {
+function timeInZone(timezone: string, local: number): number {
   const offsets = [offsetAt(timezone, local - DAY_MS), offsetAt(timezone, local + DAY_MS)]
   const times = [...new Set(offsets)].map((offset) => local - offset).sort((a, b) => a - b)
   const real = times.length === 1 ? times[0] : times.find((time) => time + offsetAt(timezone, time) === local)
@@ -54,7 +54,7 @@ function timesOf(timing: Timing): (after: Time) => Time | null {
   return (after) => {
     let local = expression.nextRun(new Date(Math.max(after.time + offsetAt(timezone, after.time), after.local ?? 0)))
     for (; local !== null; local = expression.nextRun(local)) {
-      const time = place(timezone, local.getTime())
+      const time = timeInZone(timezone, local.getTime())
       if (time > after.time) return { time, local: local.getTime() }
     }
     return null
@@ -80,7 +80,8 @@ export function timesAfter(timing: Timing, due: Time, now: number): { missed: nu
   const timeAfter = timesOf(timing)
   if ('every_ms' in timing)
     return { missed: Math.floor((now - due.time) / timing.every_ms), next: timeAfter({ time: now }) }
-  let [missed, next] = [0, timeAfter({ time: due.time, local: localOf(timing, due) })]
+  let missed = 0
+  let next = timeAfter({ time: due.time, local: localOf(timing, due) })
   for (; next !== null && next.time <= now; missed++) next = timeAfter(missed + 1 < MOST_COUNTED ? next : { time: now })
   return { missed, next }
 }

@@ -18,7 +18,7 @@ const FAILING_MS = 20_000
 const NEVER = Number.POSITIVE_INFINITY
 
 /** `aliveAt` is when the lease was taken, last reported progress, or last waited for steps. */
-type SeenLease = { takenAt: number; aliveAt: number; namedAt: number }
+type SeenLease = { takenAt: number; aliveAt: number; lastLine: number }
 
 type Seen = {
   at: number
@@ -56,13 +56,13 @@ export function createWatch(isDelaying: (queue: Queue) => boolean): Watch {
     if (seen === undefined || seen.aliveAt > now) {
       // This is exact until the first extension.
       const takenAt = Math.min(now, Math.max(now - LOOK_MS, lease.until - queue.settings.lease_ms))
-      seen = { takenAt, aliveAt: takenAt, namedAt: lease.n }
+      seen = { takenAt, aliveAt: takenAt, lastLine: lease.n }
       leases.set(lease, seen)
     }
-    for (const { n, namedAt, lease: holder } of lease.jobs) {
-      if (holder !== lease.n || (namedAt <= seen.namedAt && !queue.workflows.get(n)?.open.size)) continue
+    for (const { n, lastLine, lease: holder } of lease.jobs) {
+      if (holder !== lease.n || (lastLine <= seen.lastLine && !queue.workflows.get(n)?.open.size)) continue
       seen.aliveAt = now
-      seen.namedAt = Math.max(namedAt, seen.namedAt)
+      seen.lastLine = Math.max(lastLine, seen.lastLine)
     }
     return seen
   }
@@ -71,7 +71,8 @@ export function createWatch(isDelaying: (queue: Queue) => boolean): Watch {
   const seeLeases = (queue: Queue, seen: Seen, hasClosed: boolean, now: number): boolean => {
     if (seen.silent?.held === 0 && hasClosed) seen.silences = [seen.silences[1], now - leases.get(seen.silent)!.aliveAt]
     seen.silent = undefined
-    let [oldest, isAlive] = [NEVER, false]
+    let oldest = NEVER
+    let isAlive = false
     for (const lease of queue.leases.values()) {
       if (lease.until <= now) continue
       const isKnown = leases.has(lease)
@@ -90,11 +91,13 @@ export function createWatch(isDelaying: (queue: Queue) => boolean): Watch {
     const waiting = view?.waiting ?? countWaiting(queue, now)
     const seen = last !== undefined && last.at <= now ? last : firstSight(queue, waiting, now)
     if (seen !== last) queues.set(queue, seen)
-    const [hasClosed, hasFailed] = [closed !== seen.closed, queue.failed !== seen.failed]
+    const hasClosed = closed !== seen.closed
+    const hasFailed = queue.failed !== seen.failed
     if (hasFailed) seen.failedAt = now
     const isAlive = seeLeases(queue, seen, hasClosed, now)
     const isLeased = seen.silent !== undefined
-    const [freeAt, allowedAt] = [freeSince(queue), nextAllowed(queue, now)]
+    const freeAt = freeSince(queue)
+    const allowedAt = nextAllowed(queue, now)
     const isHeldBack =
       queue.settings.paused ||
       (allowedAt > now && allowedAt < NEVER) ||
@@ -143,8 +146,8 @@ export function createWatch(isDelaying: (queue: Queue) => boolean): Watch {
       return 0
     },
     noteTaken(lease, takenAt) {
-      const { aliveAt = takenAt, takenAt: guess = takenAt, namedAt = lease.n } = leases.get(lease) ?? {}
-      leases.set(lease, { takenAt, aliveAt: aliveAt === guess ? takenAt : aliveAt, namedAt })
+      const { aliveAt = takenAt, takenAt: guess = takenAt, lastLine = lease.n } = leases.get(lease) ?? {}
+      leases.set(lease, { takenAt, aliveAt: aliveAt === guess ? takenAt : aliveAt, lastLine })
     },
   }
 }

@@ -30,7 +30,8 @@ const schema = z
 function isNeeded(request: z.output<typeof schema>, state: QueueState, now: number): boolean {
   // `upload:begin` says why there are no uploads.
   if (state.level < LEVELS.largeValues) return true
-  const [channel, occasion] = [state.channels.spelt(request.channel), { id: '', now }]
+  const channel = state.channels.spelt(request.channel)
+  const occasion = { id: '', now }
   if (request.jobs == null) return !state.queues.channels.get(channel)?.queues.some(isAtLimit)
   const jobs = request.jobs.map((one) => ({ ...one, payload: PLACEHOLDER }))
   const { queue, job: n, lease } = request

@@ -52,7 +52,10 @@ function behindClaim(service: WriteService<unknown>, body: Data): Events {
 
 const OWNER_FIELDS = ['channel', 'user', 'key', 'queue', 'job'] as const
 
-/** H1. @param owner these fields of the message, or of the job whose result or step it is */
+/**
+ * H1: a line names only a complete upload of its own, which no other line names.
+ * @param owner these fields of the message, or of the job whose result or step it is
+ */
 function whyNot(upload: Upload | undefined, owner: Data): Refusal | null {
   if (upload === undefined || upload.isClaimed) return refuse('expired', ENDED)
   const other = OWNER_FIELDS.find((field) => upload[field] !== owner[field])
@@ -62,7 +65,8 @@ function whyNot(upload: Upload | undefined, owner: Data): Refusal | null {
 }
 
 function commit(events: Events, { queues }: QueueState): Prepared {
-  const [uploads, refusals] = [[] as number[], [] as Refusal[]]
+  const uploads: number[] = []
+  const refusals: Refusal[] = []
   const nameUpload = ({ upload, preview }: Uploaded, owner: Data): Large | undefined => {
     const open = queues.uploads.open.get(upload)
     const refusal = whyNot(open, owner)

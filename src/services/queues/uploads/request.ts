@@ -37,7 +37,8 @@ export function takingLarge(schema: Schema, places: readonly PayloadField[]): Sc
 
 /** @returns null if the request has no `large` */
 function parseWithLarge(schema: Schema, places: readonly PayloadField[], data: Data): Parsed | null {
-  const [names, faults] = [new Set<string>(), [] as Parsed[]]
+  const names = new Set<string>()
+  const faults: Parsed[] = []
   const replaced = mapHolders(data, places, (holder, field, path) => {
     const { large, ...others } = holder
     if (large == null || holder.message != null) return holder

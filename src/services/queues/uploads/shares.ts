@@ -14,7 +14,8 @@ export function mayBegin({ open }: Uploads, owner: Owner): boolean {
   if (open.size < uploads) return true
   if (open.size >= uploadsWithShares) return false
   const own = senderOf(owner)
-  const [senders, keys] = [new Set([own]), new Set([owner.key])]
+  const senders = new Set([own])
+  const keys = new Set([owner.key])
   const held = { bySender: 0, byKey: 0 }
   for (const upload of open.values()) {
     const sender = senderOf(upload)

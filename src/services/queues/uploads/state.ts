@@ -34,7 +34,10 @@ export function withClaims(uploads: Uploads, positions: unknown, apply: () => Er
   return code
 }
 
-/** H4. The erasure's compaction removes the pieces, and a sender that is still alive begins again. */
+/**
+ * H4: no piece outlasts the erasure of its subject, even if it was never committed.
+ * The erasure's compaction removes the pieces, and a sender that is still alive begins again.
+ */
 export function forgetUploads({ open }: Uploads, erasure: Erasure): void {
   for (const upload of open.values()) if (!upload.isClaimed && mayBeErased(upload, erasure)) open.delete(upload.upload)
 }

@@ -69,7 +69,10 @@ function findSteps({ n, jobs }: Request, own: Queue): Asked[] {
 
 const isStored = (step: Step | undefined): step is Step => step !== undefined && step.state !== 'void'
 
-/** Q29. @returns how a step differs from the stored one with its name, or null */
+/**
+ * Q29: a request for a step never gets one with another queue or payload.
+ * @returns how a step differs from the stored one with its name, or null
+ */
 function differenceOf({ known, payload }: Asked, channel: string): string | null {
   if (!isStored(known) || known.state === 'erased') return null
   if (!isNamedAfter(known.queue, channel)) return 'in another queue'
@@ -89,7 +92,9 @@ function replyOf(asked: readonly Asked[], isOwn: (step: Asked, index: number) =>
 }
 
 function prepare(request: Request, state: QueueState, occasion: Occasion): Prepared {
-  const [{ n, lease }, all, to] = [request, state.queues, state.channels.spelt(request.to)]
+  const { n, lease } = request
+  const all = state.queues
+  const to = state.channels.spelt(request.to)
   const own = findQueue(state, request.queue)
   if (own === undefined) return lacksQueue(request.queue)
   if (!holdsParent(own, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
@@ -112,7 +117,10 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
   return prepareLines(request, own, asked, state, occasion)
 }
 
-/** H9. The payloads are placeholders, so they are not compared with those of stored steps. */
+/**
+ * H9: nothing is uploaded for steps that exist, or that have no room.
+ * The payloads are placeholders, so they are not compared with those of stored steps.
+ */
 export function wouldStoreSteps(request: Request, state: QueueState, occasion: Occasion): boolean {
   const own = findQueue(state, request.queue)
   const jobs = own === undefined ? [] : findSteps(request, own).filter(({ known }) => !isStored(known))
@@ -122,7 +130,8 @@ export function wouldStoreSteps(request: Request, state: QueueState, occasion: O
 const NO_LINKS = refuse('full', 'open jobs have too many steps to link more (see JOBS_IN_MEMORY)', 'too_many_steps')
 
 function prepareLines(request: Request, own: Queue, asked: Asked[], state: QueueState, occasion: Occasion): Prepared {
-  const [{ n, lease }, channel] = [request, state.channels.spelt(request.to)]
+  const { n, lease } = request
+  const channel = state.channels.spelt(request.to)
   // A step that replaces a void one needs room, although its name is in use.
   const jobs = asked.map((step) => (step.known?.state === 'void' ? { ...step, dedupe: undefined } : step))
   const prepared = prepareMany({ channel, jobs }, state, occasion)
@@ -189,7 +198,8 @@ export const addSteps: typeof service = {
     length: (request) => (request as Request).jobs.length,
     success(positions, data, state): AddedSteps {
       const request = data as Request
-      const [own, to] = [findQueue(state, request.queue), state.channels.spelt(request.to)]
+      const own = findQueue(state, request.queue)
+      const to = state.channels.spelt(request.to)
       if (own === undefined) return { status: 'OK', ns: positions.map(() => 0), after: 0 }
       const isOwn = (step: Asked, index: number): boolean =>
         step.known!.n === positions[index] || differenceOf(step, to) === null
@@ -200,7 +210,8 @@ export const addSteps: typeof service = {
 
 /** The event before a list of jobs. Before steps, it may also link some that exist. */
 export function applyAddOrAdopt(event: QueueEvent, state: QueueState): ErrorCode | null {
-  const [code, { adopts, channel }] = [applyAdd(event, state), event.body]
+  const code = applyAdd(event, state)
+  const { adopts, channel } = event.body
   const target = code === null && state.level >= LEVELS.workflows && queueOfSteps(state.queues, channel)
   if (target && isMap(adopts)) adopt(state, target, adopts, event.now)
   return code
@@ -219,7 +230,7 @@ function adopt(state: QueueState, target: Queue, { made, parent, steps }: Data, 
     link(all, step)
     if (n > target.loaded) target.unloadedSteps.add(n)
     else if (!target.jobs.has(n)) closeStep(target, n, 'done')
-    if (target.jobs.get(n)?.place === DEAD) setState(step, 'dead')
+    if (target.jobs.get(n)?.state === DEAD) setState(step, 'dead')
   }
   target.unloadedSteps = new Set([...target.unloadedSteps].sort((a, b) => a - b))
   refill(state, target, now)

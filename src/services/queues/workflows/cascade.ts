@@ -1,9 +1,10 @@
 /** Q30, Q31: what the drop or the retry of a parent does to its steps, and to theirs. */
 import { noteChange } from '../activity.ts'
+import { isDead, reportIfDeadInLease } from '../attempts.ts'
 import { refill } from '../feed.ts'
-import { closeJob, hasAttempts, restartJob } from '../jobs.ts'
+import { closeJob, restartJob } from '../jobs.ts'
 import type { MemoryState } from '../room.ts'
-import { DEAD, EXPIRED, type Job, LEASED, type Queue, type QueueEvent, type Queues } from '../types.ts'
+import type { Job, Queue, QueueEvent, Queues } from '../types.ts'
 import { setState, unlink } from './links.ts'
 
 /** Drops the steps of the parents that an event has dropped. Call this at the end of each event that can drop jobs. */
@@ -17,21 +18,12 @@ export function dropOrphans(state: MemoryState, now: number): void {
       const job = queue.jobs.get(step.n)
       changed.add(queue)
       if (job !== undefined) {
-        noteExpiry(queue, job, now)
+        reportIfDeadInLease(queue, job, now)
         closeJob(state.queues, queue, job, now)
         queue.dropped++
       } else queue.cancelled.add(step.n)
     }
   for (const queue of changed) refill(state, queue, now)
-}
-
-/** Reads show a job as dead when its last lease has run out, although no `take` has ended that yet. */
-export const hasDied = (queue: Queue, job: Job, now: number): boolean =>
-  job.place === DEAD || (job.place === LEASED && !hasAttempts(queue, job) && queue.leases.get(job.lease)!.until <= now)
-
-/** Q46: if no event has ended the last lease of a step, its death is not noted yet. */
-function noteExpiry(queue: Queue, job: Job, now: number): void {
-  if (job.place === LEASED && hasDied(queue, job, now)) queue.deaths?.unreported.push([job.n, EXPIRED])
 }
 
 /** Gives the dead steps of a job new attempts, and lets the job add its dropped and erased ones again. */
@@ -42,8 +34,8 @@ export function retrySteps(all: Queues, own: Queue, parent: Job, event: QueueEve
       if (step.state === 'dropped' || step.state === 'erased') setState(step, 'void')
       const queue = all.byName.get(step.queue)
       const job = queue?.steps.has(step.n) ? queue.jobs.get(step.n) : undefined
-      if (queue === undefined || job === undefined || !hasDied(queue, job, event.now)) continue
-      noteExpiry(queue, job, event.now)
+      if (queue === undefined || job === undefined || !isDead(queue, job, event.now, 'event')) continue
+      reportIfDeadInLease(queue, job, event.now)
       restartLinked(all, queue, job, event)
       retried.push(queue.workflows.get(job.n))
     }

@@ -2,21 +2,21 @@
  * Q33: finds a parent that holds what one of the jobs for which it waits needs.
  *
  * A leased job waits for its open steps. A job behind a key, or in a serial queue, waits for the one before it. Any
- * other waits for a place, and so for the leased jobs of its queue. There is a deadlock if these waits lead back to the
- * parent, and to no job that can move. Servers do not know how many places workers have, so a finding counts only when
+ * other waits for a slot, and so for the leased jobs of its queue. There is a deadlock if these waits lead back to the
+ * parent, and to no job that can move. Servers do not know how many slots workers have, so a finding counts only when
  * it has lasted; the parent's worker decides that.
  *
- * A failure frees a place, but no key or position. So if a cycle includes a place, only the holders of places are told.
+ * A failure frees a slot, but no key or position. So if a cycle includes a slot, only the holders of slots are told.
  */
 import type { Deadlock } from '../../../protocol/steps.ts'
+import { isDead } from '../attempts.ts'
 import { heldBy } from '../jobs.ts'
 import { firstOfKey } from '../key-order.ts'
 import { nextAllowed } from '../pace.ts'
 import { BLOCKED, type Job, LEASED, type Queue, type Queues } from '../types.ts'
-import { isDead } from '../view.ts'
 
-/** A job, the one from which the search has reached it, and whether any job on that path waits for a place. */
-type Node = { queue: Queue; n: number; from: Node | null; viaPlace?: boolean }
+/** A job, the one from which the search has reached it, and whether any job on that path waits for a slot. */
+type Node = { queue: Queue; n: number; from: Node | null; viaSlot?: boolean }
 type Wait = { needs: Deadlock['needs'] | 'steps'; nodes: Iterator<Node> }
 
 /** A key may have a million packed jobs, which all wait for its first. */
@@ -34,7 +34,7 @@ export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number):
     for (const [name, steps] of from.queue.workflows.get(from.n)!.open)
       for (const { n } of steps) yield { queue: all.byName.get(name)!, n, from }
   }
-  /** @param key with `per_key`, the key whose place the job lacks; or 0 */
+  /** @param key with `per_key`, the key whose slot the job lacks; or 0 */
   function* leasedBeside(from: Node, key: number): Generator<Node> {
     const { queue } = from
     if (seen.has(`${key} ${queue.name}`)) return
@@ -48,20 +48,21 @@ export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number):
     const { queue } = node
     const first = queue.settings.serial
       ? queue.jobs.first
-      : job?.place === BLOCKED && !queue.places
+      : job?.state === BLOCKED && !queue.keySlots
         ? blockerOf(queue, job)
         : null
     if (first != null && first.n !== job?.n)
       return { needs: queue.settings.serial ? 'order' : 'key', nodes: [{ queue, n: first.n, from: node }].values() }
-    // Only a `take` ends a lease that has run out, and none comes while all places are in use.
-    if (job?.place === LEASED && queue.leases.get(job.lease)!.until > now) {
+    // Only a `take` ends a lease that has run out, and none comes while all slots are in use.
+    if (job?.state === LEASED && queue.leases.get(job.lease)!.until > now) {
       lease = Math.max(lease, job.lease)
       return queue.workflows.get(job.n)?.open.size ? { needs: 'steps', nodes: stepsOf(node) } : null
     }
     const allowedAt = nextAllowed(queue, now)
     const waitsForTime = (job?.due ?? 0) > now || (allowedAt > now && Number.isFinite(allowedAt))
-    if ((job && isDead(queue, job, now)) || waitsForTime || queue.settings.paused || queue.leased === 0) return null
-    return { needs: 'place', nodes: leasedBeside(node, job?.place === BLOCKED ? job.key : 0) }
+    if ((job && isDead(queue, job, now, 'server')) || waitsForTime || queue.settings.paused || queue.leased === 0)
+      return null
+    return { needs: 'place', nodes: leasedBeside(node, job?.state === BLOCKED ? job.key : 0) }
   }
 
   while (stack.length > 0) {
@@ -73,8 +74,8 @@ export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number):
     }
     const node = next.value
     const job = node.queue.jobs.get(node.n)
-    node.viaPlace = needs === 'place' || node.from?.viaPlace === true
-    const isInTheWay = needs === 'place' || (needs !== 'steps' && !node.viaPlace)
+    node.viaSlot = needs === 'place' || node.from?.viaSlot === true
+    const isInTheWay = needs === 'place' || (needs !== 'steps' && !node.viaSlot)
     if (node.queue === own && node.n === parent.n && isInTheWay)
       found ??= { step: node.from!.n, needs, queues: queuesUpTo(node) }
     const name = `job ${node.n} ${node.queue.name}`

@@ -12,7 +12,10 @@ export function queueOfSteps({ channels }: Queues, channel: unknown): Queue | un
   return queues.find(({ name }) => name === channel) ?? queues.find(({ name }) => isNamedAfter(name, channel as string))
 }
 
-/** Q28. As with `queue.finish`, a lease that has run out counts until its job is taken again. */
+/**
+ * Q28: a step is stored only while the lease that asks for it could finish its parent.
+ * As with `queue.finish`, a lease that has run out counts until its job is taken again.
+ */
 export const holdsParent = ({ jobs }: Queue, parent: unknown, lease: unknown): boolean =>
   jobs.get(parent as number)?.lease === lease
 
@@ -24,7 +27,8 @@ export const holdsParent = ({ jobs }: Queue, parent: unknown, lease: unknown): b
 export function linkLine(all: Queues, n: number, fields: Data, isNameUsed: boolean): ErrorCode | null {
   const { channel, dedupe, parent, parent_queue: parentQueue, parent_lease: lease, digest } = fields
   if (typeof dedupe !== 'string' || !isCount(parent) || !isCount(lease) || !isCount(digest)) return 'bad_request'
-  const [own, target] = [all.byName.get(parentQueue as string), queueOfSteps(all, channel)]
+  const own = all.byName.get(parentQueue as string)
+  const target = queueOfSteps(all, channel)
   if (own === undefined || target === undefined) return 'not_found'
   if (!holdsParent(own, parent, lease)) return 'lease_lost'
   const name = hashOf(dedupe)

@@ -66,7 +66,7 @@ function openIn({ workflow: { open }, queue }: Step): Set<Step> {
   return open.get(queue) ?? open.set(queue, new Set()).get(queue)!
 }
 
-/** A step that ends gets the next place in its parent's `ends`, and gives up any earlier one. */
+/** A step that ends gets the next index in its parent's `ends`, and gives up any earlier one. */
 export function setState(step: Step, state: Step['state']): void {
   const { ends, open } = step.workflow
   if (step.end > 0) ends[step.end - 1] = undefined
@@ -79,7 +79,7 @@ export function setState(step: Step, state: Step['state']): void {
 }
 
 /** Call this when a job dies, and when it leaves the dead. */
-export function noteDeath(queue: Queue, { n }: Job, isDead: boolean): void {
+export function updateLinks(queue: Queue, { n }: Job, isDead: boolean): void {
   const step = queue.steps.get(n)
   if (step !== undefined) setState(step, isDead ? 'dead' : 'open')
   const workflow = queue.workflows.get(n)
@@ -124,7 +124,7 @@ export function closeSkippedSteps(queue: Queue, upTo: number): void {
     if (n > upTo) return
     queue.unloadedSteps.delete(n)
     queue.cancelled.delete(n)
-    // An adopted step may have had a priority, and have been done ahead of the backlog.
+    // An adopted step may have had a priority, and have been done before the backlog.
     if (!queue.jobs.has(n)) closeStep(queue, n, queue.steps.get(n)?.digest === 0 ? 'done' : 'dropped')
   }
 }

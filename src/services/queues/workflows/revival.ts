@@ -5,8 +5,9 @@
  * error does. The server that makes a `finish` reads that text and writes `dead_steps`, so no event depends on wording.
  */
 import { splitError } from '../../../protocol/job-error.ts'
+import { isDead } from '../attempts.ts'
 import type { Job, Queue, QueueEvent, Queues, Step } from '../types.ts'
-import { hasDied, restartLinked } from './cascade.ts'
+import { restartLinked } from './cascade.ts'
 
 /** Every release of both libraries, and of `compasso step`, describes `job_dead` in these words. */
 const DEAD_JOB = /\bjob (\d{1,15}) of queue (?:(?!job \d+ of queue ).)+? is dead/g
@@ -34,7 +35,7 @@ function hasRecovered({ byName }: Queues, step: Step, takenAt: number, now: numb
   if (step.state !== 'open') return step.state === 'done' && step.line > takenAt
   const queue = byName.get(step.queue)!
   const job = queue.jobs.get(step.n)
-  return job !== undefined && job.namedAt > takenAt && !hasDied(queue, job, now)
+  return job !== undefined && job.lastLine > takenAt && !isDead(queue, job, now, 'event')
 }
 
 /** Restarts the parent of a step if it has died of that step, and so on upwards. */

@@ -10,7 +10,9 @@ type StoredQueue = [name: string, parents: number, unloaded: number, cancelled: 
 export type StoredWorkflows = { firstStep: number; targets: string[]; queues: StoredQueue[]; fatal?: number[] }
 
 export function storeWorkflows({ workflows, byName }: Queues): { head?: StoredWorkflows; numbers: Float64Array } {
-  const [queues, targets, numbers] = [[] as StoredQueue[], new Map<string, number>(), [] as number[]]
+  const queues: StoredQueue[] = []
+  const targets = new Map<string, number>()
+  const numbers: number[] = []
   const fatal: number[] = []
   for (const { name, workflows: parents, unloadedSteps, cancelled } of byName.values()) {
     if (parents.size + unloadedSteps.size + cancelled.size === 0) continue
@@ -43,7 +45,10 @@ export function restoreWorkflows(all: Queues, stored: StoredWorkflows, next: () 
       const workflow = workflowOf(own, next())
       workflow.ends = Array.from({ length: next() })
       for (let left = next(); left > 0; left--) {
-        const [n, name, digest, queue] = [next(), next(), next(), stored.targets[next()]!]
+        const n = next()
+        const name = next()
+        const digest = next()
+        const queue = stored.targets[next()]!
         link(all, { n, name, digest, queue, workflow, state: STATES[next()]!, line: next(), end: next() })
       }
     }

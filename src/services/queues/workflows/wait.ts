@@ -9,11 +9,12 @@ import type { Refused } from '../../../protocol/service.ts'
 import type { EndedStep, EndedSteps } from '../../../protocol/steps.ts'
 import { orderedService, readService } from '../../define.ts'
 import { optional } from '../../schema.ts'
+import { isDead } from '../attempts.ts'
 import { findQueue, lacksQueue, largeField, waitField } from '../fields.ts'
 import { heldBy } from '../jobs.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import type { Queue, QueueEvent, QueueState, Queues, Step, Workflow } from '../types.ts'
-import { isDead, LEASE_RAN_OUT } from '../view.ts'
+import { LEASE_RAN_OUT } from '../view.ts'
 import { describeLostParent, PARENT_FIELDS } from './add.ts'
 import { findDeadlock } from './deadlock.ts'
 import { holdsParent } from './line.ts'
@@ -35,7 +36,7 @@ function expiredSteps({ byName }: Queues, workflow: Workflow, now: number): Step
     queue.deadlines.upTo(now, (lease) => {
       for (const job of heldBy(lease)) {
         const step = queue.steps.get(job.n)
-        if (step?.workflow === workflow && isDead(queue, job, now)) steps.push(step)
+        if (step?.workflow === workflow && isDead(queue, job, now, 'server')) steps.push(step)
       }
     })
   }
@@ -76,7 +77,9 @@ export const waitForSteps = readService({
   }),
   needs: ({ queue }) => ({ work: [queue] }),
   read(request, state: QueueState, now, rights): { data: EndedSteps } | Refused {
-    const [{ n, lease, max }, all, own] = [request, state.queues, findQueue(state, request.queue)]
+    const { n, lease, max } = request
+    const all = state.queues
+    const own = findQueue(state, request.queue)
     if (own === undefined) return lacksQueue(request.queue)
     if (!holdsParent(own, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
     const workflow = own.workflows.get(n)

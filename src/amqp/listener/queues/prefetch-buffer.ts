@@ -20,14 +20,14 @@ const MOST_NOTED = 100
 /** `mayWait` is false if one of the messages must not stay in a stock. */
 export type Fetched = { entries: Entry[]; backlog: Taken['backlog']; mayWait: boolean }
 
-export type StockSource = {
+export type PrefetchSource = {
   fetch(max: number, ahead: number, options: TakeOptions): Promise<Fetched>
   /** It never rejects. */
   release(entry: Entry): Promise<void>
 }
 
-export class Stock {
-  readonly #source: StockSource
+export class PrefetchBuffer {
+  readonly #source: PrefetchSource
   readonly #alarm = new Alarm(() => void this.release())
   readonly #releases = new Pending()
   #entries: Entry[] = []
@@ -42,7 +42,7 @@ export class Stock {
   /** What has happened during the take that is under way. */
   #meanwhile: { isOutdated: boolean; added: (readonly number[] | null)[] } | null = null
 
-  constructor(source: StockSource) {
+  constructor(source: PrefetchSource) {
     this.#source = source
   }
 
