@@ -18,7 +18,7 @@ const ROWS: readonly Row[] = [
   ],
   ['H6, an older worker gets a large job', 'services/queues/take.js', 'isLarge(job) && body.large !== true', 'false'],
   ['H6, a large job shares its lease', 'services/queues/message.js', 'LARGE_BYTES = 1 << 20', 'LARGE_BYTES = 1'],
-  ['H6, an older reader gets no result', 'server/queues/replies.js', 'fieldsOf(replyTo).large === true', 'true'],
+  ['H6, an older reader gets no result', 'server/queues/read-replies.js', 'fieldsOf(replyTo).large === true', 'true'],
   ['H7, a second upload draws its id', COMMIT, 'sha256Of(id).slice(0, 32)', 'randomUUID()'],
   ['H7, the refusal of a piece is final', COMMIT, 'error.retriable ||', 'true ||'],
 ]

@@ -124,7 +124,7 @@ const ROWS: readonly Row[] = [
   [
     'a stock outlasts the answer to a purge',
     'soleGetter',
-    'server/queues/replies.js',
+    'server/queues/write-replies.js',
     'answer, STOCK_VALID_MS',
     'answer, 0',
   ],

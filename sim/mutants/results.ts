@@ -7,7 +7,7 @@ const SERVER = 'server/queues/results.js'
 const CLIENT = 'client/queues/awaited.js'
 
 const ROWS: readonly Row[] = [
-  ['a lagging server lists jobs', 'server/queues/replies.js', 'stale || asked.length === 0', 'asked.length === 0'],
+  ['a lagging server lists jobs', 'server/queues/read-replies.js', 'stale || asked.length === 0', 'asked.length === 0'],
   ['the library trusts a lagging older server', CLIENT, 'job.stale !== true', 'true'],
   ["an erased result comes with its neighbour's", SERVER, 'this.isHidden(seen.n) ||', ''],
   [

@@ -1,13 +1,16 @@
+/** The work for queues that needs no request. */
 import type { ClientRequest } from '../../core/types.ts'
 import { keepHeapSmall } from '../../platform/process/v8.ts'
+import type { Data } from '../../protocol/envelope.ts'
 import type { Wakes } from '../../protocol/park.ts'
 import type { Application } from '../../protocol/service.ts'
 import { leasingQueues } from '../../services/queues/activity.ts'
 import { PROBE_MS, watchForOutages } from '../../services/queues/outages.ts'
-import type { QueueState, RouteState } from '../../services/queues/types.ts'
+import type { Queue, QueueState, Queues, RouteState } from '../../services/queues/types.ts'
 import type { createWaking } from '../../services/queues/waking.ts'
 import type { Intake } from '../clients/intake.ts'
 import type { ServerContext } from '../context.ts'
+import { type ChainReplies, createChainReplies } from './chains.ts'
 import type { Completion, Files } from './completion.ts'
 import { watchDeadExpiry } from './dead-expiry.ts'
 import { startFiring } from './firing.ts'
@@ -25,11 +28,13 @@ const MANY_JOBS = 100_000
 const JOBS_PER_QUEUE = 8
 const PACKED_PER_JOB = 5
 
-type TaskHost = QueueHost & {
+export type TaskHost = QueueHost & {
   app: Application
   state: QueueState & RouteState
   rank: number
   ranks(): readonly number[]
+  /** The fields of the requests that `ask` has made. */
+  ownRequests: WeakSet<Data>
   files: Files
   completion: Completion
   waking: ReturnType<typeof createWaking>
@@ -37,7 +42,20 @@ type TaskHost = QueueHost & {
   onRequests(requests: readonly ClientRequest[]): void
 }
 
+/** A task has only the members that it needs. */
+type Task = {
+  /** After each step of the core, when all its effects are carried out. */
+  stepDone?(): void
+  /** After that, if the step has applied events, with the queues that have changed. */
+  changed?(queues: ReadonlySet<Queue>): void
+  /** Every PROBE_MS, from a step until no task needs ticks. */
+  tick?(): void
+  needsTicks?(): boolean
+  stop?(): void
+}
+
 export type QueueTasks = {
+  chains: ChainReplies
   loader: ReturnType<typeof createLoader>
   sweeper: ReturnType<typeof createSweeper>
   troubles: ReturnType<typeof watchTroubles>
@@ -52,6 +70,7 @@ export function startQueueTasks(
 ): QueueTasks {
   const { state, completion, waking, intake, position } = host
   const now = (): number => time.agreed()
+  const chains = createChainReplies()
   const loader = createLoader(host)
   const sweeper = createSweeper({ ...host, erasedAmong: (jobs) => completion.erasedAmong(jobs, position()) })
   const firing = startFiring({ ...host, now, logger, keyList })
@@ -67,50 +86,64 @@ export function startQueueTasks(
     probe: (then) => void probe(host, clock.tick()).then(then),
   })
   const wake = (wakes: Wakes | null): void => void (wakes !== null && intake.wake(wakes))
-  /** It runs only while there are leases, unreported deaths or parked requests. Each step starts it. */
+  const hasQueues = (): boolean => state.queues.byName.size > 0
   let timer: NodeJS.Timeout | undefined
-  let wokenAt = 0
-  const stop = (): void => {
+  let lastPosition = 0
+  const startTicks = (): void => {
+    timer ??= setInterval(tick, PROBE_MS).unref()
+  }
+  const stopTicks = (): void => {
     clearInterval(timer)
     timer = undefined
   }
   const tick = (): void => {
-    lookForOutage()
-    loader.review()
-    reporter.look(leasingQueues(state.queues))
-    wake(waking.review(state.queues, now()))
-    if (waking.isIdle && reporter.isIdle && leasingQueues(state.queues).size === 0) stop()
+    for (const task of tasks) task.tick?.()
+    if (!tasks.some((task) => task.needsTicks?.())) stopTicks()
   }
+
+  const tasks: readonly Task[] = [
+    { stepDone: chains.look },
+    firing,
+    idleUploads,
+    { stepDone: () => fitToMemory(state.queues) },
+    { stepDone: () => keepHeapSmall(weightInJobs(state.queues) > MANY_JOBS) },
+    { stepDone: () => hasQueues() && startTicks(), stop: stopTicks },
+    { stepDone: () => hasQueues() && sweeper.look() },
+    troubles,
+    { tick: lookForOutage, needsTicks: () => leasingQueues(state.queues).size > 0 },
+    { tick: loader.review },
+    {
+      changed: reporter.look,
+      tick: () => reporter.look(leasingQueues(state.queues)),
+      needsTicks: () => !reporter.isIdle,
+    },
+    { changed: deadExpiry.look, stop: deadExpiry.stop },
+    { changed: loader.look },
+    // This comes last, because `wakes` clears the changes.
+    {
+      changed: () => wake(waking.wakes(state.queues, now())),
+      tick: () => wake(waking.review(state.queues, now())),
+      needsTicks: () => !waking.isIdle,
+    },
+  ]
   return {
+    chains,
     loader,
     sweeper,
     troubles,
     stepDone() {
-      firing.stepDone()
-      idleUploads.stepDone()
-      fitToMemory(state.queues)
-      keepHeapSmall(
-        state.queues.entries + state.queues.packed / PACKED_PER_JOB + JOBS_PER_QUEUE * state.queues.byName.size >
-          MANY_JOBS,
-      )
-      if (state.queues.byName.size === 0) return
-      timer ??= setInterval(tick, PROBE_MS).unref()
-      sweeper.look()
-      troubles.stepDone()
-      if (wokenAt === position() && state.queues.activity.changed.size === 0) return
-      wokenAt = position()
-      // These come first, because `wakes` clears the changes.
-      reporter.look(state.queues.activity.changed)
-      deadExpiry.look(state.queues.activity.changed)
-      loader.look(state.queues.activity.changed)
-      wake(waking.wakes(state.queues, now()))
+      for (const task of tasks) task.stepDone?.()
+      const { changed } = state.queues.activity
+      const hasNews = lastPosition !== position() || changed.size > 0
+      if (!hasQueues() || !hasNews) return
+      lastPosition = position()
+      for (const task of tasks) task.changed?.(changed)
     },
     stop() {
-      stop()
-      firing.stop()
-      troubles.stop()
-      idleUploads.stop()
-      deadExpiry.stop()
+      for (const task of tasks) task.stop?.()
     },
   }
 }
+
+const weightInJobs = ({ entries, packed, byName }: Queues): number =>
+  entries + packed / PACKED_PER_JOB + JOBS_PER_QUEUE * byName.size

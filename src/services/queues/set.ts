@@ -167,7 +167,7 @@ const channelOf = ({ queue, channel }: Request, state: QueueState): string =>
  * and `--read` for the queue.
  */
 export const setQueue = orderedService({
-  // `replyToSet` in server/queues/replies.ts logs a warning if the operator's default overrides `keep_ms`.
+  // `replyToSet` in server/queues/write-replies.ts logs a warning if the operator's default overrides `keep_ms`.
   name: 'queue.set',
   summary: 'Creates a queue and its channel, or changes the settings of a queue.',
   schema,

@@ -63,7 +63,7 @@ export type QueuePage = {
  * queue also has `declared: true`. A page may then have 500.
  */
 export const listQueues = readService({
-  // `replyToQueues` in server/queues/replies.ts completes `oldest_lease` from the files, and adds `troubles`.
+  // `replyToQueues` in server/queues/read-replies.ts completes `oldest_lease` from the files, and adds `troubles`.
   name: 'queues',
   summary: 'The queues, with their settings and the numbers of their jobs, in pages.',
   schema: z.object({
@@ -122,7 +122,7 @@ export type JobPage = { jobs: OpenJob[]; next: number | null; finished?: Finishe
  * for the queue's channel.
  */
 export const listJobs = readService({
-  // `replyToJobs` in server/queues/replies.ts completes the page from the files.
+  // `replyToJobs` in server/queues/read-replies.ts completes the page from the files.
   name: 'queue.jobs',
   summary: 'The open jobs of a queue, oldest first, in pages.',
   largeReplies: true,
@@ -263,7 +263,7 @@ export const noJob = (queue: string, n: number): string => `queue ${quote(queue)
  * limited key gets only the steps that it may read. For `item`, it also needs `--read` for the queue's channel.
  */
 export const readJob = readService({
-  // `replyToJob` in server/queues/replies.ts adds the job's history from the files, and may park the request.
+  // `replyToJob` in server/queues/read-replies.ts adds the job's history from the files, and may park the request.
   name: 'queue.job',
   summary: 'The state of a job, with its result or its last error, and all its attempts.',
   largeReplies: true,

@@ -16,7 +16,7 @@ import type { EndedJobs } from './job-history.ts'
  * A job that is unknown, erased or expired is `missing`. Its `code` and `error` are those that `queue.job` gives.
  */
 export const readResults = readService({
-  // `replyToResults` in server/queues/replies.ts lists the jobs, or parks the request.
+  // `replyToResults` in server/queues/read-replies.ts lists the jobs, or parks the request.
   name: 'queue:results',
   summary: 'Those of the given jobs that have ended, with their results or errors.',
   largeReplies: true,

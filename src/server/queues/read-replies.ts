@@ -1,0 +1,225 @@
+/** Completes the answers to the reads of queues, jobs and steps. */
+import { floorIn } from '../../compaction/manifest.ts'
+import { type Data, isMap } from '../../protocol/envelope.ts'
+import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import type { Park } from '../../protocol/park.ts'
+import type { EndedSteps } from '../../protocol/steps.ts'
+import { isDead } from '../../services/queues/attempts.ts'
+import { viewInBacklog } from '../../services/queues/backlog.ts'
+import { hasErased } from '../../services/queues/erased.ts'
+import { findQueue, lacksQueue } from '../../services/queues/fields.ts'
+import { QUEUES_LOG } from '../../services/queues/logs.ts'
+import type { EndedJobs } from '../../services/queues/reads/job-history.ts'
+import { isClosedIn, type JobHistory } from '../../services/queues/reads/job-history.ts'
+import {
+  checkReadsPayloads,
+  groupDead,
+  isGuess,
+  type JobPage,
+  jobsInPage,
+  listJobs,
+  listQueues,
+  noJob,
+  type QueuePage,
+  readJob,
+  searchJobs,
+  seeJob,
+} from '../../services/queues/reads/reads.ts'
+import { readResults } from '../../services/queues/reads/results.ts'
+import type { Queue } from '../../services/queues/types.ts'
+import { loseSteps, waitForSteps } from '../../services/queues/workflows/wait.ts'
+import type { ServiceTypes } from '../../services/types.ts'
+import { answer, type ReplyTo } from '../clients/replies.ts'
+import type { ServerContext } from '../context.ts'
+import { Refused } from '../own-request.ts'
+import { type Answering, type Completer, type Completers, fieldsOf, queueNameOf, waitOf } from './answering.ts'
+import { mayListBacklog, pageWithBacklog } from './backlog.ts'
+import { floorOf, type KnownJob } from './completion.ts'
+import { readDeadGroups } from './dead-groups.ts'
+import { type AskedJob, completeResults, completeSteps } from './results.ts'
+import { search } from './search.ts'
+import type { QueueTasks, TaskHost } from './tasks.ts'
+
+/** How often a parent is told of a deadlock, or of a step whose last lease has run out, ms. */
+const REPEAT_MS = 1000
+
+const BEHIND = refuse('unavailable', 'this server may not know of the newest erasures; try again', 'uncertain')
+
+export function createReadReplies(
+  { time }: ServerContext,
+  host: TaskHost,
+  { troubles }: QueueTasks,
+  { complete }: Answering,
+): Completers {
+  const { state, files, position, completion, waking } = host
+
+  /** The lines that are gone do not say whether they were of this job. */
+  const lacksJob = (queue: Queue, n: number, found: 'erased' | null): Refusal => {
+    if (found === 'erased') return refuse('not_found', `job ${n} of queue ${quote(queue.name)} was erased`)
+    const { name } = queue.channel
+    const missing = noJob(queue.name, n)
+    const floor = floorOf(files, name)
+    if (n <= floor) return refuse('expired', `${missing} any more: its channel has expired up to position ${floor}`)
+    // A job's lines may expire before its message, which stays while another queue has not loaded it (K6).
+    if (n <= floorIn(files.manifest(), QUEUES_LOG, name))
+      return refuse('expired', `${missing} any more: the queue's own lines of that time have expired`)
+    return refuse('not_found', hasErased(state.storage) ? `${missing}, or its lines were erased` : missing)
+  }
+
+  const parkJobs = (replyTo: ReplyTo, queue: Queue, jobs: readonly number[]): Park | undefined =>
+    waitOf(replyTo) === 0 ? undefined : waking.parkJobs(queue, jobs, waitOf(replyTo), time.agreed())
+
+  const replyToJob = (replyTo: ReplyTo, queue: Queue, seen: JobHistory, stale: boolean): void => {
+    const { n } = seen
+    const known = knownOf(queue, seen)
+    let park = isOver({ seen, known }) ? undefined : parkJobs(replyTo, queue, [n])
+    const { steps_after: after } = fieldsOf(replyTo)
+    const steps = after == null ? null : { after: Number(after), rights: replyTo.batch.caller?.rights ?? null }
+    const work = async (upTo: number): Promise<Data> => {
+      const jobHistory = await completion.job(seen, known, steps, upTo)
+      if (jobHistory === null || jobHistory === 'erased') throw new Refused(lacksJob(queue, n, jobHistory))
+      checkReadsLarge(replyTo, [jobHistory as JobHistory])
+      // Only the files know that an urgent job behind the backlog is closed.
+      if (isClosedIn(jobHistory as JobHistory)) park = undefined
+      const isInBacklog = known.is === 'unloaded' && jobHistory.state === 'waiting'
+      const wantsItem = fieldsOf(replyTo).item === true && !isClosedIn(jobHistory as JobHistory)
+      const item = (isInBacklog || wantsItem) && (await completion.messageAt(n, upTo))
+      if (!isMap(item) || item.channel !== seen.channel) return jobHistory
+      return {
+        ...jobHistory,
+        ...(isInBacklog && viewInBacklog(queue, item, time.agreed())),
+        ...(wantsItem && { item }),
+      }
+    }
+    complete(replyTo, stale, work, () => park)
+  }
+
+  const replyToResults = (replyTo: ReplyTo, queue: Queue, none: EndedJobs, stale: boolean): void => {
+    const jobs = (fieldsOf(replyTo).jobs as number[]).toSorted((a, b) => a - b)
+    const now = time.agreed()
+    const asked = jobs
+      .filter((n) => !queue.jobs.has(n) || isDead(queue, queue.jobs.get(n)!, now, 'server'))
+      .map((n) => askedJob(queue, n, now))
+    let park = asked.some(isOver) ? undefined : parkJobs(replyTo, queue, jobs)
+    // Q41: an old state may lack an erasure.
+    if (stale || asked.length === 0) return answer(replyTo, { data: none, stale, park })
+    const work = async (upTo: number): Promise<Data> => {
+      const reply = await completeResults(completion, queue, asked, (n, found) => lacksJob(queue, n, found), upTo)
+      checkReadsLarge(replyTo, reply.ended)
+      if (reply.ended.length > 0) park = undefined
+      return reply
+    }
+    complete(replyTo, false, work, () => park)
+  }
+
+  const replyToJobs = (replyTo: ReplyTo, queue: Queue, page: JobPage, stale: boolean): void => {
+    const request = fieldsOf(replyTo)
+    const shown = { previews: request.previews === true, bodies: request.bodies === true }
+    if (request.finished === true) {
+      const wanted = { older: (request.older as string | undefined) ?? null, limit: jobsInPage(request), ...shown }
+      return complete(replyTo, stale, (upTo) => completion.finished(queue, wanted, upTo))
+    }
+    const linesOf = ({ jobs }: JobPage) =>
+      jobs.map(({ n, state }) => {
+        const { failedAt = 0, lease = 0, lastLine = 0 } = queue.jobs.get(n) ?? {}
+        return state === 'leased' ? { failedAt, lease, lastLine } : { failedAt, lease: 0, lastLine: 0 }
+      })
+    const wanted = { ...shown, meta: request.meta === true, head: request.head === true }
+    const lines = wanted.head || !mayListBacklog(queue, request, state.level) ? linesOf(page) : null
+    complete(replyTo, stale, async (upTo) => {
+      if (lines !== null) return completion.jobs(page, lines, wanted, upTo)
+      const whole = await pageWithBacklog(files, queue, request, time.agreed(), upTo)
+      return completion.jobs(whole, linesOf(whole), wanted, position())
+    })
+  }
+
+  const replyToSearch = (replyTo: ReplyTo, queue: Queue, _: Data, stale: boolean): void => {
+    const refused = stale ? { refusal: BEHIND } : checkReadsPayloads(queue, replyTo.batch.caller?.rights ?? undefined)
+    if (refused !== null) return answer(replyTo, refused)
+    const { text, before } = fieldsOf(replyTo) as ServiceTypes['queue:search']['request']
+    const see = (n: number): AskedJob => askedJob(queue, n, time.agreed())
+    complete(replyTo, false, () => search({ files, completion, queue, see, position }, text, before ?? null))
+  }
+
+  const replyToDead = (replyTo: ReplyTo, queue: Queue, _: Data, stale: boolean): void =>
+    complete(replyTo, stale, () =>
+      readDeadGroups(completion, queue, Number(fieldsOf(replyTo).after ?? 0), time.agreed(), position()),
+    )
+
+  const replyToParent = (replyTo: ReplyTo, queue: Queue, data: EndedSteps, stale: boolean): void => {
+    const { n, lease, after } = fieldsOf(replyTo)
+    if (data.after === Number(after ?? 0)) {
+      // What `after` does not count is in every answer, so it must not end the wait at once.
+      const waitMs = Math.min(waitOf(replyTo), data.ended.length > 0 || data.deadlock ? REPEAT_MS : LIMITS.waitMs)
+      const parent = { queue, n: Number(n), lease: Number(lease), after: data.after }
+      return answer(replyTo, {
+        data,
+        stale,
+        ...(waitMs > 0 && { park: waking.parkParent(parent, waitMs, time.agreed()) }),
+      })
+    }
+    complete(replyTo, stale, async (upTo) => {
+      const { reply, lost } = await completeSteps(completion, state, data, upTo)
+      checkReadsLarge(replyTo, reply.ended)
+      if (lost.length > 0) await host.ask(loseSteps.name, { queue: queue.name, steps: lost })
+      return reply
+    })
+  }
+
+  const replyToQueues: Completer<QueuePage> = (replyTo, page, stale) => {
+    if (fieldsOf(replyTo).details !== true) return false
+    if (!page.queues.some((view) => view.oldest_lease !== undefined)) {
+      troubles.addTo(page, stale)
+      return false
+    }
+    const withAges = (upTo: number) => completion.queues(page, time.agreed(), upTo) as Promise<QueuePage>
+    complete(replyTo, stale, async (upTo) => troubles.addTo(await withAges(upTo), stale))
+    return true
+  }
+
+  const withQueue =
+    <Answer>(reply: (replyTo: ReplyTo, queue: Queue, data: Answer, stale: boolean) => void): Completer<Answer> =>
+    (replyTo, data, stale) => {
+      const queue = findQueue(state, queueNameOf(replyTo))
+      if (queue === undefined) answer(replyTo, lacksQueue(queueNameOf(replyTo)))
+      else reply(replyTo, queue, data, stale)
+      return true
+    }
+
+  return {
+    [listQueues.name]: replyToQueues,
+    [listJobs.name]: withQueue(replyToJobs),
+    [searchJobs.name]: withQueue(replyToSearch),
+    [groupDead.name]: withQueue(replyToDead),
+    [readJob.name]: withQueue(replyToJob),
+    [readResults.name]: withQueue(replyToResults),
+    [waitForSteps.name]: withQueue(replyToParent),
+  }
+}
+
+/** H6: an older program would take a large result for none. @throws {Refused} */
+function checkReadsLarge(replyTo: ReplyTo, jobs: readonly Pick<JobHistory, 'n' | 'large'>[]): void {
+  const job = fieldsOf(replyTo).large === true ? undefined : jobs.find(({ large }) => large !== undefined)
+  if (job === undefined) return
+  const why = `the result of job ${job.n} has ${job.large!.bytes} bytes; this client must be upgraded to read it`
+  throw new Refused(refuse('too_large', why, 'needs_large'))
+}
+
+export function askedJob(queue: Queue, n: number, now: number): AskedJob {
+  const seen = seeJob(queue, n, now)
+  return { seen, known: knownOf(queue, seen) }
+}
+
+function knownOf(queue: Queue, seen: JobHistory): KnownJob {
+  const job = queue.jobs.get(seen.n)
+  return {
+    queue,
+    lease: seen.state === 'leased' ? (job?.lease ?? 0) : 0,
+    lastLine: job?.lastLine,
+    is: isGuess(seen) ? (seen.state === 'done' ? 'closed' : 'unloaded') : job?.lastLine === 0 ? 'new' : 'named',
+  }
+}
+
+const isOver = ({ seen: { n, state }, known: { is, queue } }: AskedJob): boolean =>
+  is === 'closed' || state === 'dead' || (!queue.jobs.has(n) && n <= queue.loaded)

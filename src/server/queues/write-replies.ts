@@ -1,0 +1,134 @@
+/** Completes the answers to `queue.take`, and to the writes of operators. */
+import type { Data } from '../../protocol/envelope.ts'
+import { STOCK_VALID_MS } from '../../protocol/stock.ts'
+import type { Keeps } from '../../protocol/storage.ts'
+import { mayHaveStock } from '../../services/queues/ahead.ts'
+import { type BacklogQuestion, backlogQuestionIn } from '../../services/queues/backlog-question.ts'
+import { findQueue } from '../../services/queues/fields.ts'
+import { drop, retry } from '../../services/queues/manage.ts'
+import { purge } from '../../services/queues/purge.ts'
+import { setQueue } from '../../services/queues/set.ts'
+import { nextChange, type Taken, take, unusedId } from '../../services/queues/take.ts'
+import type { Queue } from '../../services/queues/types.ts'
+import { answer, type ReplyTo } from '../clients/replies.ts'
+import type { ServerContext } from '../context.ts'
+import {
+  type Answering,
+  type Completer,
+  type Completers,
+  fieldsOf,
+  queueNameOf,
+  UNCERTAIN,
+  waitOf,
+} from './answering.ts'
+import type { QueueTasks, TaskHost } from './tasks.ts'
+
+/** How long a `take` that finds no job waits for the loads of its queue, ms. The broker repeats a slower one. */
+const LOADING_MS = 300
+
+const DEFAULT_APPLIES =
+  "the operator's default applies in place of keep_ms, because the default allows more; compasso keep can change that"
+
+export function createWriteReplies(
+  { time, complain }: ServerContext,
+  host: TaskHost,
+  { loader, sweeper }: QueueTasks,
+  { complete, lookUp }: Answering,
+): Completers {
+  const { state, completion, waking, ownRequests } = host
+  const hasWaited = new WeakSet<ReplyTo>()
+
+  const parkTake = (replyTo: ReplyTo, queue: Queue, data: Data, stale: boolean): void =>
+    answer(replyTo, { data, stale, park: waking.parkTake(queue, waitOf(replyTo), time.agreed()) })
+
+  /** The queue's next jobs may be only in the files. */
+  const takeAfterLoads = async (
+    replyTo: ReplyTo,
+    queue: Queue,
+    data: Data,
+    stale: boolean,
+    id: string,
+  ): Promise<void> => {
+    hasWaited.add(replyTo)
+    replyTo.batch.handBack = null
+    const until = performance.now() + LOADING_MS
+    const isIdle = (): boolean => nextChange(queue, time.agreed()) > time.agreed()
+    while (isIdle() && performance.now() < until && (await loader.awaited(queue)));
+    if (isIdle()) return parkTake(replyTo, queue, data, stale)
+    askAgain(replyTo, id)
+  }
+
+  const changeAfterLookup = async (replyTo: ReplyTo, { id, queue, jobs, confirm }: BacklogQuestion): Promise<void> => {
+    replyTo.batch.handBack = null
+    const work = async (upTo: number): Promise<Data> => {
+      confirm(await completion.backlogAmong(queue, jobs, upTo))
+      return {}
+    }
+    await lookUp(replyTo, work, () => askAgain(replyTo, id))
+  }
+
+  /** For a write that was answered without an event, so that its id is unused. */
+  const askAgain = (replyTo: ReplyTo, id: string): void => {
+    const { requests, caller } = replyTo.batch
+    host.onRequests([
+      {
+        ...requests[replyTo.index]!,
+        replyTo,
+        id,
+        scope: replyTo.batch.scope,
+        stamp: 0,
+        rights: caller?.rights ?? undefined,
+        caller,
+      },
+    ])
+  }
+
+  const replyToTake: Completer<Taken> = (replyTo, data, stale) => {
+    // A write that reuses the id of another request gets that request's answer.
+    if (!Array.isArray(data.jobs)) return false
+    const queue = findQueue(state, queueNameOf(replyTo))
+    const onErased = (jobs: number[]): void => queue && sweeper.found(queue.name, jobs)
+    const id = unusedId(data)
+    const withJobs = async (upTo: number): Promise<Data> =>
+      (fieldsOf(replyTo).lines === true && (await completion.takeLines(data, upTo))) ||
+      completion.take(data, upTo, onErased)
+    if (data.jobs.length > 0) complete(replyTo, false, withJobs)
+    else if (queue === undefined || id === undefined) answer(replyTo, { data })
+    else if (hasWaited.has(replyTo) || loader.awaited(queue) === null) parkTake(replyTo, queue, data, stale)
+    else void takeAfterLoads(replyTo, queue, data, stale, id)
+    return true
+  }
+
+  /** D12: a native client gets its answer when no stock from before its request is valid any more. */
+  const replyAfterStock: Completer<Data> = (replyTo, data, stale) => {
+    const fields = fieldsOf(replyTo)
+    // A write that reuses the id of another request is answered without a check of its fields.
+    if (fields.term != null || ownRequests.has(fields) || typeof fields.queue !== 'string') return false
+    if (!mayHaveStock(findQueue(state, fields.queue), state.level)) return false
+    replyTo.batch.handBack = null
+    setTimeout(answer, STOCK_VALID_MS, replyTo, { data, stale })
+    return true
+  }
+
+  const replyToRetryOrDrop: Completer<Data> = (replyTo, data, stale) => {
+    const question = backlogQuestionIn(data)
+    if (question === undefined) return false
+    if (stale) answer(replyTo, { refusal: UNCERTAIN })
+    else void changeAfterLookup(replyTo, question)
+    return true
+  }
+
+  const replyToSet: Completer<{ keeps?: Keeps }> = (replyTo, data, stale) => {
+    const { queue, keep_ms, paused } = fieldsOf(replyTo)
+    if (data.keeps?.by === 'default') complain(DEFAULT_APPLIES, { queue, keep_ms })
+    return paused === true && replyAfterStock(replyTo, data, stale)
+  }
+
+  return {
+    [take.name]: replyToTake,
+    [setQueue.name]: replyToSet,
+    [purge.name]: replyAfterStock,
+    [retry.name]: replyToRetryOrDrop,
+    [drop.name]: (...reply) => replyToRetryOrDrop(...reply) || replyAfterStock(...reply),
+  }
+}
