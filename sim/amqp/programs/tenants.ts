@@ -163,6 +163,8 @@ export const tenants: Program = async (stage) => {
   stage.native('tenants: settings', (client) => client.call('queue.set', { queue, per_key: 2, dead_to: ALARMS }))
   stage.native('tenants: worker', async (client) => {
     const options = {
+      // The default name has the real host and process id, on which no seed may depend.
+      name: 'worker-1',
       concurrency: random.pick([1, 4]),
       ahead: random.chance(0.3),
       signal: workers.signal,
