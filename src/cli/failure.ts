@@ -70,8 +70,7 @@ export function hintFor(error: CallError): string | undefined {
   if (error.reason === 'wrong_port') return 'check BROKER_URL, or the addresses in KEY_FILE'
   if (error.reason === 'unknown_queue')
     return `${commandName()} queues lists all queues, ${commandName()} queue set NAME makes one`
-  if (error.code === 'unknown_channel' && error.message.includes('dead_to: '))
-    return `${commandName()} queue set NAME makes one`
+  if (error.reason === 'unknown_dead_to') return `${commandName()} queue set NAME makes one`
   if (error.reason === 'no_right') return "the cluster's operator changes rights with compasso keys set"
   if (error.reason === 'operator_only') return undefined
   return HINTS[error.code]

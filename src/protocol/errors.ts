@@ -89,6 +89,8 @@ export const REASONS = [
   'unknown_channel',
   /** With `not_found`: The user of `compasso erase` does not exist. */
   'unknown_user',
+  /** With `unknown_channel`: The channel in a queue's `dead_to` does not exist. */
+  'unknown_dead_to',
   /** With `bad_request`: RabbitMQ as the log keeps every event, so an erasure must be limited to the servers' files. */
   'needs_files_only',
   /** With `unauthorised`: The password is wrong. */

@@ -220,6 +220,7 @@ export const setQueue = orderedService({
     if (state.channels.has(channel)) return { body }
     return { body, followUps: [{ log: 'channels', body: { channel, ...markOf(channel), with: id } }] }
   },
+  reasons: { unknown_channel: 'unknown_dead_to' },
   describe,
   successAt: (_, request, state) => replyTo(request, state),
 })

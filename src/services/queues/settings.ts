@@ -53,7 +53,11 @@ export function checkSettings({ queues, channels }: QueueState, channel: string,
   if (leadsTo(queues, deadTo, channel))
     return refuse('bad_request', `dead_to: reports in channel ${quote(deadTo)} would come back to this queue as jobs`)
   if (channels.has(deadTo)) return null
-  return refuse('unknown_channel', `dead_to: there is no channel ${quote(deadTo)}; create that queue first`)
+  return refuse(
+    'unknown_channel',
+    `dead_to: there is no channel ${quote(deadTo)}; create that queue first`,
+    'unknown_dead_to',
+  )
 }
 
 function leadsTo({ channels }: Queues, from: string, to: string): boolean {

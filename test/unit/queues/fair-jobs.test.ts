@@ -221,6 +221,7 @@ test('mistakes are refused with their cause', () => {
     [set({ queue: 'alarms', dead_to: 'q' }), /would come back/],
   ])
     assert.match(description, expected)
+  assert.equal(set({ dead_to: 'alarm' }).reason, 'unknown_dead_to')
 })
 
 test('below level 16, the new fields wait, and replace leaves them out', () => {
