@@ -23,7 +23,7 @@ GATHER_SECONDS = 0.001
 # A cluster without `queue:results` is asked again after this time, because it may have been upgraded.
 ASK_AGAIN_SECONDS = 60
 # The wait of a poll while others wait for their turn.
-TURN_MS = 1000
+SHORT_POLL_MS = 1000
 
 
 def has_ended(job: Data) -> bool:
@@ -92,7 +92,7 @@ class AwaitedJobs:
     def _send(self) -> None:
         self._is_scheduled = False
         self._gathering.clear()
-        wait_ms = TURN_MS if self._polls + len(self._unsent) >= self._most_polls else WAIT_MS
+        wait_ms = SHORT_POLL_MS if self._polls + len(self._unsent) >= self._most_polls else WAIT_MS
         while self._unsent and self._polls < self._most_polls:
             if readers := [reader for reader in self._unsent.popleft() if reader.on_end is not None]:
                 self._request(readers, wait_ms)

@@ -92,7 +92,7 @@ class Loop:
             if not self.is_running:
                 halt_if_inherited()
                 return
-            self._turn(files)
+            self._tick(files)
 
     def _sleep(self) -> list[int]:
         self._is_asleep = True
@@ -105,7 +105,7 @@ class Loop:
         self._is_asleep = False
         return files
 
-    def _turn(self, files: list[int]) -> None:
+    def _tick(self, files: list[int]) -> None:
         now = time.monotonic()
         self._due_at = min(self._due_at, now)
         for _ in range(len(self._tasks)):

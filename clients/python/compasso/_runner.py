@@ -22,10 +22,10 @@ class Runner(Protocol):
         """Raises TypeError if calling the handler would not run its body."""
 
     def run(self, plan: Plan[None], on_end: OnEnd) -> None:
-        """Follows the plan as soon as a place is free. Raises RuntimeError if it cannot."""
+        """Follows the plan as soon as a slot is free. Raises RuntimeError if it cannot."""
 
     def widen(self) -> None:
-        """Adds a place, because a handler may never leave its own."""
+        """Adds a slot, because a handler may never leave its own."""
 
     def is_current(self) -> bool:
         """Whether the caller is one of its handlers."""

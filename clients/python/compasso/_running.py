@@ -1,4 +1,4 @@
-"""What both kinds of workers share: a place for the handlers, and an orderly stop."""
+"""What both kinds of workers share: slots for the handlers, and an orderly stop."""
 
 import math
 import threading
@@ -14,7 +14,7 @@ from ._runner import Runner
 from ._signals import catching
 from ._threads import Task, make_hub
 
-TICK_SECONDS = 0.25
+WATCH_SECONDS = 0.25
 # How long `close` waits for cancelled handlers. One that suppresses its cancellation might never end.
 CLEANUP_SECONDS = 30
 
@@ -30,7 +30,7 @@ class Running:
         self._runner = runner
         self._started = 0
         self._stopping = threading.Event()
-        self._is_ticking = False
+        self._is_watching = False
         self._is_over = False
         self._ended = Flag()
         self._cleaned_up = Flag()
@@ -60,13 +60,13 @@ class Running:
         if grace is not None:
             self._timers.append(self._loop.after(grace, self._cut))
         self._wind_down()
-        if not self._is_ticking:
-            self._is_ticking = True
-            self._tick(time.monotonic())
+        if not self._is_watching:
+            self._is_watching = True
+            self._keep_watching(time.monotonic())
 
-    def _tick(self, stopped_at: float) -> None:
+    def _keep_watching(self, stopped_at: float) -> None:
         if not self._is_over:
-            self._loop.after(TICK_SECONDS, partial(self._tick, stopped_at))
+            self._loop.after(WATCH_SECONDS, partial(self._keep_watching, stopped_at))
             self._watch_stop(time.monotonic() - stopped_at)
 
     def _start(self, plan: Plan[None], then: Task) -> None:

@@ -2,8 +2,8 @@
 
 An idle worker has one take under way. Each take that brings jobs allows one more at a time.
 
-A lease has a place from its first handler until its finish is answered. The take for that place is sent early, directly
-behind the finish, so that both can share a commit. If its jobs come before the place is free, they wait for it.
+A lease has a slot from its first handler until its finish is answered. The take for that slot is sent early, directly
+behind the finish, so that both can share a commit. If its jobs come before the slot is free, they wait for it.
 
 A suspect is a job on its last attempt whose previous lease ran out. It may be what ends its workers, so it runs alone.
 The servers give none to a take that says `busy`, and answer `alone` when one is given or is next.
@@ -14,20 +14,20 @@ import time
 from collections.abc import Callable
 from functools import cache, partial
 
-from ._ahead import plan_ahead
 from ._budget import MOST_HOLDERS
 from ._calls import Brokers, Call, Pace
 from ._codec import Data, Fields, encode, encode_fields
 from ._errors import CallError, log
 from ._features import FEATURES, stated_level, supports
 from ._job import MakeJob
-from ._lease import Lease
+from ._lease.lease import Lease
+from ._lease.prefetch import plan_prefetch
 from ._loop import Loop, Timer
 
 MOST_TAKES = 32
 OVERDUE_PAUSE_SECONDS = 0.1
-# Jobs wait at most so long for a place. Another worker may be idle, and a crash here would cost them an attempt.
-PLACE_WAIT_SECONDS = 0.1
+# Jobs wait at most so long for a slot. Another worker may be idle, and a crash here would cost them an attempt.
+SLOT_WAIT_SECONDS = 0.1
 FETCH_PAUSE_SECONDS = 0.01
 SUSPECT_PAUSE_SECONDS = 1
 # A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue.
@@ -61,8 +61,8 @@ class Taker:
         self.leases: set[Lease] = set()
         self.job_seconds = math.inf
         """How long each job of the last lease has taken."""
-        self._wants_ahead = ahead
-        self._takes_ahead = False
+        self._wants_prefetch = ahead
+        self._prefetches = False
         self._batch: int = request["max"]
         self._brokers = brokers
         self._queue = request["queue"]
@@ -83,7 +83,7 @@ class Taker:
         self._followed: dict[Lease, None] = {}
         """The leases whose finish is under way, oldest first. Each allows an early take."""
         self._waiting: dict[Lease, Timer] = {}
-        """The leases that have no place yet, oldest first."""
+        """The leases that have no slot yet, oldest first."""
         self._fetching: set[Lease] = set()
         self._width = 1
         self._pace = Pace()
@@ -115,14 +115,14 @@ class Taker:
             self._take(is_busy)
 
     def follow(self, lease: Lease) -> None:
-        """Asks for the jobs that will have the place of a lease whose finish has just been sent."""
+        """Asks for the jobs that will have the slot of a lease whose finish has just been sent."""
         self._followed[lease] = None
         self.go_on()
 
     def unfollow(self, lease: Lease) -> None:
-        """The lease keeps its place for longer, so no jobs wait for that."""
+        """The lease keeps its slot for longer, so no jobs wait for that."""
         self._followed.pop(lease, None)
-        self._fill_places()
+        self._fill_slots()
 
     def free(self, lease: Lease) -> None:
         self.leases.discard(lease)
@@ -130,14 +130,14 @@ class Taker:
         self._suspects.discard(lease)
         self._followed.pop(lease, None)
         self._waiting.pop(lease, Timer()).cancel()
-        self._fill_places()
+        self._fill_slots()
         self.go_on()
 
     def stop(self, seconds: float) -> None:
         """Waits so long for the takes that are under way, and gives their jobs back, and those that wait."""
         self._last_seconds = seconds
         for lease in list(self._waiting):
-            lease.limit(seconds)
+            lease.outbox.limit(seconds)
             self._release_lease(lease)
         for take in self._takes:
             take.end_poll()
@@ -147,7 +147,7 @@ class Taker:
     def _is_overdue(self) -> bool:
         """A take would then end the worker's own lease."""
         now = time.monotonic()
-        return any(lease.overdue_at < now for lease in self.leases)
+        return any(lease.extender.overdue_at < now for lease in self.leases)
 
     def _has_enough_to_fetch(self) -> bool:
         """Further large jobs would spend their time limits waiting for the budget, while other workers may be idle."""
@@ -161,8 +161,8 @@ class Taker:
         fields = {**self._fields, "busy": encode(True)} if says_busy else self._fields
         if time.monotonic() >= self._sequential_from:
             fields = {**fields, "sequential": encode(True)}
-        if self._takes_ahead and (ahead := plan_ahead(self.job_seconds, self._batch)):
-            fields = {**fields, "ahead": encode(ahead)}
+        if self._prefetches and (prefetch := plan_prefetch(self.job_seconds, self._batch)):
+            fields = {**fields, "ahead": encode(prefetch)}
         is_early = len(self.leases) + len(self._takes) >= self._concurrency
         followed = next(reversed(self._followed)) if is_early else None
 
@@ -182,7 +182,7 @@ class Taker:
         if not isinstance(reply, CallError):
             self._knows_busy = "alone" in reply
             has_backlog = len(reply["jobs"]) >= self._batch
-            self._takes_ahead = self._wants_ahead and has_backlog and supports(stated_level(reply), "ahead")
+            self._prefetches = self._wants_prefetch and has_backlog and supports(stated_level(reply), "ahead")
             if not reply["jobs"]:
                 # An answer without jobs is not recorded, so a late copy of that take may lease some.
                 take.hear_late(take.release_jobs)
@@ -196,7 +196,7 @@ class Taker:
                 if not self._takes:
                     self._paused_until = time.monotonic() + self._pace.after_empty(sent_at)
         elif "ahead" in sent and reply.code == "bad_request":
-            self._takes_ahead = False
+            self._prefetches = False
         elif "sequential" in sent and reply.code == "bad_request":
             self._sequential_from = time.monotonic() + UPGRADE_SECONDS
         elif "busy" in sent and reply.code == "bad_request":
@@ -225,19 +225,18 @@ class Taker:
             self._brokers,
             self._queue,
             taken,
+            self._batch,
             self._make_job,
             self._warn_of_last,
             self._end_polls,
             self._on_settled,
             self._strict_steps,
         )
-        if len(taken["jobs"]) > self._batch:
-            lease.limit_waiting()
         self.leases.add(lease)
         if lease.fetching is not None:
             self._fetching.add(lease)
         if self._last_seconds is not None:
-            lease.limit(self._last_seconds)
+            lease.outbox.limit(self._last_seconds)
             lease.settle()
         elif not may_run:
             self._make_room()
@@ -247,17 +246,18 @@ class Taker:
                 self._suspects.add(lease)
                 self._brokers.loop.after(SUSPECT_WAIT_SECONDS, partial(self._end_isolation, lease))
             self._pace.reset()
-            self._suspect_since, self._suspect_seen_at = math.inf, -math.inf
+            self._suspect_since = math.inf
+            self._suspect_seen_at = -math.inf
             # A late loop would leave replies unread while their leases run out.
             is_narrow = taken.get("serial") or self._brokers.loop.is_late or lease.fetching is not None
             self._width = 1 if is_narrow else min(self._width + 1, MOST_TAKES)
             self._waiting[lease] = Timer()
-            self._fill_places()
+            self._fill_slots()
             if lease in self._waiting:
-                seconds = min(lease.may_wait_seconds, PLACE_WAIT_SECONDS)
+                seconds = min(lease.may_wait_seconds, SLOT_WAIT_SECONDS)
                 self._waiting[lease] = self._brokers.loop.after(seconds, self._end_waiting)
 
-    def _fill_places(self) -> None:
+    def _fill_slots(self) -> None:
         while self._waiting and len(self.leases) - len(self._waiting) < self._concurrency:
             lease = next(iter(self._waiting))
             self._waiting.pop(lease).cancel()
@@ -268,7 +268,7 @@ class Taker:
     def _end_waiting(self) -> None:
         """The finishes that are under way are slow. So no jobs wait for them, and they allow no further takes."""
         self._followed.clear()
-        self._fill_places()
+        self._fill_slots()
 
     def _release_lease(self, lease: Lease) -> None:
         self._waiting.pop(lease).cancel()

@@ -9,19 +9,19 @@ from unittest.mock import patch
 from support import Case
 
 from compasso import Job
-from compasso._ahead import plan_ahead
+from compasso._lease.prefetch import plan_prefetch
 
 
 class Ahead(Case):
     def test_only_quick_handlers_get_jobs_ahead(self) -> None:
-        self.assertEqual([plan_ahead(seconds, 1) for seconds in (0, 0.003, 0.011, math.inf)], [16, 3, 0, 0])
-        self.assertEqual(plan_ahead(0.003, 10), 0)
+        self.assertEqual([plan_prefetch(seconds, 1) for seconds in (0, 0.003, 0.011, math.inf)], [16, 3, 0, 0])
+        self.assertEqual(plan_prefetch(0.003, 10), 0)
 
     def drain(self, **options: Any) -> list[int]:
         """Returns the sizes of the leases."""
         numbers = self.fill(*range(20))
         begun: list[Job] = []
-        with patch("compasso._ahead.KEEP_SECONDS", 600), patch("compasso._lease.KEEP_SECONDS", 600):
+        with patch("compasso._lease.prefetch.KEEP_SECONDS", 600), patch("compasso._lease.lease.KEEP_SECONDS", 600):
             self.client.work(self.name, begun.append, **options)
             self.result(numbers[-1])
         self.assertEqual([job.n for job in begun], numbers)
@@ -33,7 +33,7 @@ class Ahead(Case):
     def test_without_the_option_each_lease_has_one_job(self) -> None:
         self.assertEqual(self.drain(), [1] * 20)
 
-    @patch("compasso._ahead.KEEP_SECONDS", 600)
+    @patch("compasso._lease.prefetch.KEEP_SECONDS", 600)
     def test_the_jobs_behind_a_slow_one_are_released_and_a_dropped_one_never_begins(self) -> None:
         numbers = self.fill(*range(5))
         begun: list[int] = []
@@ -52,8 +52,8 @@ class Ahead(Case):
         self.result(numbers[4])
         self.assertEqual([begun, self.job(numbers[4])["attempt"]], [[0, 1, 2, 4], 1])
 
-    @patch("compasso._ahead.KEEP_SECONDS", 600)
-    @patch("compasso._lease.KEEP_SECONDS", 600)
+    @patch("compasso._lease.prefetch.KEEP_SECONDS", 600)
+    @patch("compasso._lease.lease.KEEP_SECONDS", 600)
     def test_a_stop_releases_the_jobs_ahead(self) -> None:
         numbers = self.fill(*range(4))
         is_known = threading.Event()

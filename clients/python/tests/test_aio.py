@@ -291,9 +291,9 @@ class Workers(Case):
         self.assertEqual([self.job(first).get("result"), self.job(second)["attempt"]], ["ended", 0])
 
 
-@patch("compasso._ahead.KEEP_SECONDS", 600)
+@patch("compasso._lease.prefetch.KEEP_SECONDS", 600)
 class Ahead(Case):
-    @patch("compasso._lease.KEEP_SECONDS", 600)
+    @patch("compasso._lease.lease.KEEP_SECONDS", 600)
     @in_event_loop
     async def test_jobs_share_a_lease_and_keep_their_order(self, client: aio.Client) -> None:
         numbers = self.fill(*range(20))

@@ -40,7 +40,7 @@ class EarlyTakes(Case):
         self.until(lambda: self.job(n)["state"] == "waiting")
         self.assertEqual(self.job(n)["attempt"], 0)
 
-    @patch("compasso._taker.PLACE_WAIT_SECONDS", 600)
+    @patch("compasso._taker.SLOT_WAIT_SECONDS", 600)
     def test_the_next_job_is_taken_and_extended_but_waits_for_the_answer_to_the_finish(self) -> None:
         numbers = self.fill(1, 2, 3, lease_ms=2000)
         self.gate.unanswered.add("queue.finish")
@@ -55,7 +55,7 @@ class EarlyTakes(Case):
         self.result(numbers[2])
         self.assertEqual([self.begun, self.job(numbers[1])["attempt"]], [[1, 2, 3], 1])
 
-    @patch("compasso._taker.PLACE_WAIT_SECONDS", 600)
+    @patch("compasso._taker.SLOT_WAIT_SECONDS", 600)
     def test_a_stop_gives_a_waiting_job_back(self) -> None:
         numbers = self.fill(1, 2, lease_ms=2000)
         self.gate.unanswered.add("queue.finish")
@@ -67,7 +67,7 @@ class EarlyTakes(Case):
         worker.wait()
         self.assertEqual(self.begun, [1])
 
-    @patch("compasso._taker.PLACE_WAIT_SECONDS", 600)
+    @patch("compasso._taker.SLOT_WAIT_SECONDS", 600)
     def test_a_waiting_job_does_not_use_up_its_time_limit(self) -> None:
         numbers = self.fill(1, 2, timeout_ms=10_000)
         self.gate.unanswered.add("queue.finish")

@@ -256,11 +256,11 @@ class Workers(Gated):
             self.name += "x"
             self.gate.requests.clear()
             n = self.begin(service, lease_ms=3_600_000)
-            with patch("compasso._lease.LAST_UPLOAD_SECONDS", 0):
+            with patch("compasso._lease.outbox.LAST_UPLOAD_SECONDS", 0):
                 self.worker.stop(grace_ms)
             self.assertEqual(self.gate.sent("queue.finish")[0]["released"], [n])
 
-    @patch("compasso._lease.CHECK_SECONDS", 0.1)
+    @patch("compasso._lease.checker.CHECK_SECONDS", 0.1)
     def test_a_lost_lease_ends_the_fetch(self) -> None:
         self.client.call("queue.drop", {"queue": self.name, "jobs": [self.begin("upload:read")]})
         self.assertEqual(self.result(*self.fill("next")), "next")

@@ -230,7 +230,7 @@ class Attempts(Case):
                 self.until(lambda: [self.job(one.n)["state"] for one in (quick, later)] == ["done", "waiting"])
             return job.attempt
 
-        with patch("compasso._lease.BEGIN_WITHIN", 0.3 / 3600):
+        with patch("compasso._lease.lease.BEGIN_WITHIN", 0.3 / 3600):
             queue.work(handle, batch=3)
             self.assertEqual([job.result(deadline_ms=LIMIT_MS) for job in (quick, slow, later)], [1, 1, 1])
 

@@ -185,7 +185,7 @@ class Rules(Case):
             self.assertEqual(self.log.count("still trying: busy"), 0)
 
     def test_a_slow_job_does_not_keep_the_rest_of_its_batch_until_the_time_limit(self) -> None:
-        with patch("compasso._lease.BEGIN_WITHIN", 0):
+        with patch("compasso._lease.lease.BEGIN_WITHIN", 0):
             self.work(self.broker)
             jobs = [{"n": n, "id": "id", "attempt": 1, "timestamp": 0, "channel": "q"} for n in (1, 2, 3)]
             times = {"timestamp": 0, "lease_ms": HOUR_MS, "until": HOUR_MS, "deadline": HOUR_MS}

@@ -34,7 +34,7 @@ class Batch(unittest.TestCase):
         self.aborts = [Flag() for _ in range(JOBS)]
         self.answers: list[Any] = []
         self.turn = 0
-        limit = patch("compasso.aio._series.TURN_SECONDS", math.inf)
+        limit = patch("compasso.aio._series.TICK_SECONDS", math.inf)
         limit.start()
         self.addCleanup(limit.stop)
 
@@ -241,7 +241,7 @@ class Turns(Batch):
             asyncio.get_running_loop().call_soon(lambda: None)
 
         clock = patch("compasso.aio._series.monotonic", lambda: len(turns) * job_seconds)
-        with clock, patch("compasso.aio._series.TURN_SECONDS", 10):
+        with clock, patch("compasso.aio._series.TICK_SECONDS", 10):
             self.assertIsNone(self.follow(Invoke(handle, object(), None, JOBS) for _ in range(JOBS)))
         return [len(list(same)) for _, same in itertools.groupby(turns)]
 

@@ -160,7 +160,7 @@ class Batches(Case):
         check(False, [["plain", "plain"], ["a"], ["b"]])
         check(True, [["plain"], ["a"], ["b"], ["plain"]])
 
-    @patch("compasso._lease.CHECK_SECONDS", 0.1)
+    @patch("compasso._lease.checker.CHECK_SECONDS", 0.1)
     def test_a_job_that_is_dropped_before_its_turn_does_not_run_and_disturbs_no_other(self) -> None:
         first, dropped, last = self.fill(1, 2, 3, lease_ms=3_600_000)
         ran: list[tuple[int, int, bool]] = []
@@ -199,7 +199,7 @@ class Stops(Case):
         self.assertEqual([self.output(child), self.job(n)["state"], self.job(n)["attempt"]], ["leased", "waiting", 0])
 
     @patch("compasso._worker.PARENT_SECONDS", 0)
-    @patch("compasso._lease.UNWINDING_SECONDS", 0.2)
+    @patch("compasso._lease.lease.UNWINDING_SECONDS", 0.2)
     def test_a_parent_that_catches_the_stop_is_given_back_whether_it_returns_or_hangs(self) -> None:
         idle, numbers, may_end = self.queue("idle"), self.fill(0, LIMIT_SECONDS), threading.Event()
         self.addCleanup(may_end.set)

@@ -98,7 +98,7 @@ class LinkedResults:
         if len(times) >= DEADLOCK_ANSWERS and times[-1] - times[0] >= DEADLOCK_SECONDS:
             path = " → ".join(map(repr, [*deadlock["queues"], self._parent.queue]))
             waits = f"job {self._parent.n} waits for job {deadlock['step']} through the queues {path}"
-            # A parent that fails gives up its place, but keeps its key and its position in a serial queue.
+            # A parent that fails gives up its slot, but keeps its key and its position in a serial queue.
             kind = CallError if deadlock["needs"] == "place" else FinalStepError
             self._on_failure(kind("deadlock", f"{waits}, but that waits {NEEDS[deadlock['needs']]}"))
 

@@ -1,4 +1,4 @@
-"""Sends the adds of one turn of an event loop to one queue in one `enqueue`. Each gets its own job or its own error.
+"""Sends the adds of one tick of an event loop to one queue in one `enqueue`. Each gets its own job or its own error.
 
 A job is sent in a second request only if it is certain that the first has added nothing. A cluster below level 9
 refuses `jobs` with a retriable error, which gives no such certainty. So the level is asked for beforehand.
@@ -52,8 +52,8 @@ class Request:
             self._call.abandon()
 
 
-class Turn:
-    """The adds of one turn to one queue, until all have ended. Only their event loop uses it."""
+class Tick:
+    """The adds of one tick to one queue, until all have ended. Only their event loop uses it."""
 
     def __init__(self, brokers: Brokers, queue: str) -> None:
         self._brokers = brokers
@@ -176,20 +176,20 @@ class Gathering:
 
     def __init__(self, brokers: Brokers) -> None:
         self._brokers = brokers
-        self._current: dict[tuple[asyncio.AbstractEventLoop, str], Turn] = {}
+        self._current: dict[tuple[asyncio.AbstractEventLoop, str], Tick] = {}
         self._unencoded: dict[asyncio.AbstractEventLoop, deque[asyncio.Future[None]]] = {}
 
     async def add_long(
         self, queue: str, options: Fields, payload: bytes | str, traced_meta: bytes | None
     ) -> tuple[int, bool]:
-        """Such a payload cannot change, so it is encoded later: one in each turn, which keeps the turns short."""
+        """Such a payload cannot change, so it is encoded later: one in each tick, which keeps the ticks short."""
         loop = asyncio.get_running_loop()
         if loop not in self._unencoded:
             loop.call_soon(self._let_one_encode, loop)
         self._unencoded.setdefault(loop, deque()).append(allowed := loop.create_future())
         with self._brokers.writes.during():
             await allowed
-            return await self.turn(queue).add({**options, "payload": encode(payload)}, traced_meta)
+            return await self.tick(queue).add({**options, "payload": encode(payload)}, traced_meta)
 
     def _let_one_encode(self, loop: asyncio.AbstractEventLoop) -> None:
         resolve(self._unencoded[loop].popleft())
@@ -198,9 +198,9 @@ class Gathering:
         else:
             del self._unencoded[loop]
 
-    def turn(self, queue: str) -> Turn:
+    def tick(self, queue: str) -> Tick:
         key = asyncio.get_running_loop(), queue
-        if (turn := self._current.get(key)) is None:
-            turn = self._current[key] = Turn(self._brokers, queue)
+        if (tick := self._current.get(key)) is None:
+            tick = self._current[key] = Tick(self._brokers, queue)
             key[0].call_soon(lambda: self._current.pop(key).send())
-        return turn
+        return tick

@@ -32,7 +32,7 @@ class Tasks:
             self._loop = asyncio.get_running_loop()
         except RuntimeError:
             raise RuntimeError("a worker of compasso.aio must be started in a running event loop") from None
-        self._places = asyncio.Semaphore(size)
+        self._slots = asyncio.Semaphore(size)
         self._pacing = Pacing()
         self._context = contextvars.copy_context()
         self._context.run(_current.set, self)
@@ -48,11 +48,11 @@ class Tasks:
         self._loop.call_soon_threadsafe(begin, context=self._context)
 
     async def _follow(self, plan: Plan[None]) -> None:
-        async with self._places:
+        async with self._slots:
             await Series(plan, self._pacing).follow()
 
     def widen(self) -> None:
-        post(self._loop, self._places.release)
+        post(self._loop, self._slots.release)
 
     def is_current(self) -> bool:
         return _current.get() is self

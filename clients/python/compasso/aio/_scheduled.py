@@ -4,7 +4,7 @@ A task that a handler has made or woken must: it may begin a step, or stop the w
 or a future, which may clean up. Any other callback of `call_soon` may wait, unless it could use the job.
 It still runs before the end of its batch is reported, because that report is a later callback.
 
-asyncio shows its callbacks only in private attributes. Without them, each job has its own turn of the event loop.
+asyncio shows its callbacks only in private attributes. Without them, each job has its own tick of the event loop.
 """
 
 import asyncio

@@ -3,8 +3,8 @@
 Each function has a task of its own. A copied context would not be enough: programs keep state by `current_task()`, as
 SQLAlchemy's sessions and anyio's cancel scopes do, and a late `cancel` of a shared task would hit the next job.
 
-A task is cheap, but a turn of the event loop is not. So while functions end without waiting, spare tasks are made in
-advance, and all run in one turn. Each resumes the plan and runs the next function, but only if
+A task is cheap, but a tick of the event loop is not. So while functions end without waiting, spare tasks are made in
+advance, and all run in one tick. Each resumes the plan and runs the next function, but only if
 
 - the previous task has ended without an error, so that functions run one at a time and in order;
 - that task has scheduled nothing that must come first (_scheduled.py);
@@ -25,10 +25,10 @@ from .._plans import Invoke, Plan, Wait, resume
 from ._plans import perform, post, resolve
 from ._scheduled import count_references, watch_scheduled
 
-# The quick jobs of a worker's batches take about so long in one turn of the event loop, or else one job of each does.
-TURN_SECONDS = 0.005
+# The quick jobs of a worker's batches take about so long in one tick of the event loop, or else one job of each does.
+TICK_SECONDS = 0.005
 MOST_TASKS = 256
-# Trying to share a turn takes time too. After a try without gain, so many functions run without one.
+# Trying to share a tick takes time too. After a try without gain, so many functions run without one.
 UNTRIED = 16
 
 Answer = tuple[Any, BaseException | None]
@@ -40,7 +40,7 @@ class Pacing:
     def __init__(self) -> None:
         self.running = 0
         self.width = 1
-        """How many tasks a series makes for one turn."""
+        """How many tasks a series makes for one tick."""
         self._untried = 0
 
     def should_try(self) -> bool:
@@ -48,7 +48,7 @@ class Pacing:
         return self._untried < 0
 
     def adapt(self, quick: int, has_room: bool) -> None:
-        """`quick` functions have passed their turn on to another. `has_room` says that the last one could have too."""
+        """`quick` functions have passed their tick on to another. `has_room` says that the last one could have too."""
         self.width = min(max(self.width, 2 * (quick + 1)), MOST_TASKS) if has_room else max(1, quick)
         self._untried = 0 if has_room or quick > 1 else UNTRIED
 
@@ -120,7 +120,7 @@ class Series:
         self._resume(answer)
 
     def _is_free(self) -> bool:
-        """Whether the last function has returned, and the plan may go on in the same turn."""
+        """Whether the last function has returned, and the plan may go on in the same tick."""
         return self._has_returned and self._scheduled is not None and self._scheduled.may_wait(self._is_kept)
 
     def _take_over(self) -> Invoke | None:
@@ -139,7 +139,7 @@ class Series:
 
     async def _run(self, invoke: Invoke | None) -> Answer:
         if invoke is not None:
-            self._until = monotonic() + TURN_SECONDS / max(1, self._pacing.running)
+            self._until = monotonic() + TICK_SECONDS / max(1, self._pacing.running)
             if self._scheduled is not None:
                 self._scheduled.begin()
         elif (invoke := self._take_over()) is None:
@@ -162,6 +162,6 @@ class Series:
         self._has_returned = True
         self._is_kept = count_references(invoke.argument) != references
         if self._ended is not None:
-            # The task's callback would take one more turn of the event loop.
+            # The task's callback would take one more tick of the event loop.
             resolve(self._ended)
         return result, None

@@ -21,8 +21,8 @@ from .._plans import Pause, Plan
 from .._steps.step import Step
 from ._plans import post, resolve
 
-# `wait_for` and `gather` each need a turn of the event loop before they run a coroutine.
-LAST_TURNS = 5
+# `wait_for` and `gather` each need a tick of the event loop before they run a coroutine.
+LAST_TICKS = 5
 
 
 class LazyStep(Step):
@@ -81,7 +81,7 @@ class LazySteps:
 
     def begin_rest(self, has_returned: bool) -> Plan[None]:
         """Call this when the handler has ended."""
-        for _ in range(LAST_TURNS if self._unbegun and has_returned else 0):
+        for _ in range(LAST_TICKS if self._unbegun and has_returned else 0):
             yield Pause(0)
         for step in [*self._kept, *self._new] if has_returned else ():
             self._begin_unawaited(step)

@@ -1,0 +1,303 @@
+"""The jobs of one take. A thread or task runs them in order, while the loop extends their lease."""
+
+import math
+import threading
+import time
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+from .._calls import Brokers
+from .._codec import Data, encode_fields
+from .._errors import CallError, JobError
+from .._features import stated_level, supports
+from .._flag import Flag
+from .._interruption import Interruption, Signal, current_interruption
+from .._job import BaseJob, MakeJob, Origin, attempt, failed
+from .._large.read import fetch
+from .._large.transfer import Transfer
+from .._loop import Timer
+from .._plans import Ask, Plan, give_way
+from .._progress import Progress
+from .._threads import Task
+from .checker import Checker
+from .extender import Extender
+from .outbox import Outbox
+from .prefetch import KEEP_SECONDS
+from .states import AttemptStates
+
+# The jobs of a batch share their time limit. After this part of it, only the running one stays in the lease. At the
+# limit it would be too late for the others: the servers may by then have counted their attempts as failed.
+BEGIN_WITHIN = 1 / 10
+# A parent that is given back has so long for its `finally` blocks. It may be waiting for a thread that has ended.
+UNWINDING_SECONDS = 5
+STOPPED = CallError("closed", "the worker has stopped")
+
+
+def _weakly(method: Any) -> Callable[..., None]:
+    """If its jobs or parts referred to a lease, the payloads would stay until the garbage collector ran."""
+    owner = weakref.ref(method.__self__)
+    function = method.__func__
+    return lambda *arguments: None if (lease := owner()) is None else function(lease, *arguments)
+
+
+def _is_last(taken: Data) -> bool | None:
+    """A job in its last attempt has a lease to itself."""
+    if taken.get("last") or taken.get("alone"):
+        return True
+    return False if len(taken["jobs"]) > 1 or supports(stated_level(taken), "fair_jobs") else None
+
+
+class Lease:
+    """All methods but `run` belong to the loop."""
+
+    def __init__(
+        self,
+        brokers: Brokers,
+        queue: str,
+        taken: Data,
+        batch: int,
+        make_job: MakeJob,
+        warn_of_last: Task,
+        on_overdue: Task,
+        on_settled: Callable[["Lease"], None],
+        strict_steps: bool,
+    ) -> None:
+        self.has_timed_out = False
+        """Whether the time limit has ended an attempt, whose handler may go on."""
+        self.job_seconds = math.inf
+        """How long its handlers have taken on average."""
+        self._begin_by = math.inf
+        self._brokers = brokers
+        self._loop = brokers.loop
+        self._queue = queue
+        names = encode_fields({"queue": queue, "lease": taken["lease"]})
+        self._is_serial = taken.get("serial") is True
+        self._on_settled = on_settled
+        self.interruption = Interruption()
+        self._signal = Signal(self.interruption)
+        self._settling = Flag()
+        is_linked = supports(stated_level(taken), "linked_steps")
+        progress = Progress(brokers, names, self._settling)
+        # The other jobs of a batch would wait with a parent, and the servers would take them for jobs that can move.
+        on_wait = _weakly(self._trim)
+        on_failure = _weakly(self._hear_step_failure)
+        origin = Origin(
+            brokers,
+            queue,
+            progress,
+            is_linked,
+            _is_last(taken),
+            warn_of_last,
+            on_wait,
+            on_failure,
+            strict_steps,
+            self.interruption,
+        )
+        jobs = [make_job(item, taken["lease"], self._signal, origin) for item in taken["jobs"]]
+        self._states = AttemptStates(jobs, batch)
+        self.fetching = Flag() if self._states.of(jobs[0]) == "fetching" else None
+        """Exists until the fetch of a large payload is over, and aborts it."""
+        self._abort_code: str | None = None
+        self._unwinding: Timer | None = None
+        """Set if the running job is given back, whatever its handler does."""
+        self.outbox = Outbox(brokers, names, self._states, self._is_serial)
+        on_reply = _weakly(self._keep_only)
+        on_refusal = _weakly(self._lose)
+        self.extender = Extender(brokers, names, taken, on_overdue, on_reply, on_refusal)
+        left: float = (taken.get("deadline", math.inf) - taken["timestamp"]) / 1000
+        self._time_limit = Timer() if left == math.inf else self._loop.after(left, self._time_out)
+        is_shared = left < math.inf and len(jobs) > 1
+        self.may_wait_seconds = left * BEGIN_WITHIN if left < math.inf else math.inf
+        """If its first job has not begun by then, too little of the time limit is left for it."""
+        self._trimming = self._loop.after(left * BEGIN_WITHIN, self._trim) if is_shared else Timer()
+        self._checker = Checker(brokers, names, self._settling, on_reply, on_refusal)
+        if is_linked:
+            self._checker.start()
+        if len(jobs) > batch:
+            # A lease with prefetched jobs has no time limit, so this replaces no timer.
+            self._begin_by = time.monotonic() + KEEP_SECONDS
+            self._trimming = self._loop.after(KEEP_SECONDS, self._trim)
+
+    def run(
+        self,
+        handler: Callable[[Any], Any],
+        report: Callable[[BaseException, BaseJob], Plan[None]],
+        stopping: threading.Event,
+    ) -> Plan[None]:
+        began_at = time.monotonic()
+        current_interruption.set(self.interruption)
+        if self.fetching is not None and not (yield from self._fetch(self.fetching, report)):
+            return
+        states = self._states
+        for job in states.jobs:
+            if self._loop.is_late:
+                yield from give_way(self._loop)
+            if stopping.is_set() or self._signal.is_set() or not self._loop.is_running:
+                return
+            # A handler that computes makes the loop's timer late.
+            has_waited_too_long = states.begun > 0 and time.monotonic() > self._begin_by
+            if has_waited_too_long or not states.begin(job):
+                return
+            # The loop may have heard of the loss just before the job began.
+            if self._abort_code == "lease_lost":
+                states.lose()
+            outcome, error = yield from attempt(handler, job, max(0, states.busy - 1))
+            self.job_seconds = (time.monotonic() - began_at) / states.begun
+            is_aborted = isinstance(error, CallError) and error.code == self._abort_code
+            if self.has_timed_out or self._unwinding is not None or (is_aborted and self._settling.is_set):
+                return
+            if self.interruption.has_cut_short(error):
+                states.give_back(job)
+                return
+            # The abort has caused such a failure, and the job's history is to say that its lease ran out.
+            states.end(job, None if is_aborted else outcome)
+            if error is not None:
+                yield from report(error, job)
+                if self._is_serial:
+                    return
+
+    def _fetch(self, abort: Flag, report: Callable[[BaseException, BaseJob], Plan[None]]) -> Plan[bool]:
+        """A part of `run`. Returns whether the job has its payload."""
+        job = self._states.current
+        script = fetch(self._brokers, dict(job._item), {"queue": self._queue})
+        try:
+            item = yield Ask(Transfer(self._brokers, script, until_answered=True, abort=abort))
+        except CallError as refusal:
+            error = CallError(refusal.code, f"the payload cannot be read: {refusal.description}")
+        else:
+            job.payload = item.pop("payload")
+            job.message = ""
+            self._states.fetched()
+            return True
+        finally:
+            self.fetching = None
+        # A job that is released would come back at once, and for ever.
+        if not (abort.is_set or self._brokers.is_closed):
+            self._states.end(job, failed(job, JobError(str(error), final=error.code == "bad_request")))
+            yield from report(error, job)
+        return False
+
+    def end_fetch(self) -> None:
+        """A job that still waits for its payload has not begun, and is released."""
+        if (fetching := self.fetching) is not None:
+            fetching.set()
+
+    @property
+    def is_followable(self) -> bool:
+        """Whether a take may follow at once, because the last outcomes have been sent and should be accepted.
+
+        A serial queue has no jobs for it before they are applied. After the time limit, it might end this lease.
+        """
+        return self.outbox.has_sent_all and not (self._is_serial or self._signal.is_set() or self.outbox.refusals)
+
+    def settle(self) -> None:
+        """Sends the outcomes so far, and gives back the other jobs. Only the first call counts."""
+        if self._unwinding is None:
+            self.cut()
+        else:
+            self._settle(STOPPED, aborts=self._give_back())
+
+    def cut(self) -> None:
+        """Like `settle`, with a warning if a handler has not ended."""
+        with self._states.lock:
+            was_running = self._states.is_running
+            has_given_back = self._give_back()
+        if was_running:
+            text = "the worker of queue %r no longer waits, and running jobs are given back: job %d"
+            self._loop.warn(text, self._queue, self._states.current.n)
+        self._settle(STOPPED, aborts=has_given_back)
+
+    def interrupt(self, cancels: bool) -> None:
+        """Asks the running handler to end. The lease is extended until it has."""
+        if not self._states.is_running:
+            return
+        if cancels and self._abort_code is None:
+            self.interruption.is_noticed = True
+            self._abort(STOPPED)
+        self.interruption.asked.set()
+        self._signal.set()
+
+    def release_parent(self) -> None:
+        """If the running job waits for steps, ends its handler and gives it back."""
+        steps = self._states.current._steps
+        if self._abort_code is None and steps is not None and steps.is_waiting():
+            self._unwinding = self._loop.after(UNWINDING_SECONDS, self.cut)
+            self._abort(STOPPED)
+
+    def _trim(self) -> None:
+        """Finishes or gives back all jobs but the last one that has begun."""
+        with self._states.lock:
+            self._give_back(but=self._states.current)
+            outcomes = self._states.collect(but=self._states.current)
+        if outcomes:
+            self.outbox.offer(outcomes)
+
+    def _give_back(self, but: BaseJob | None = None) -> bool:
+        """Gives back the jobs that have not ended. Returns whether there were any."""
+        with self._states.lock:
+            jobs = [job for job in self._states.unended() if job is not but]
+            for job in jobs:
+                self._states.give_back(job)
+        return bool(jobs)
+
+    def _time_out(self) -> None:
+        """The job that runs or fetches fails, whatever its handler returns later."""
+        error = CallError("timeout", "the attempt has reached the queue's time limit")
+        with self._states.lock:
+            job = self._states.current
+            self.has_timed_out = self._states.is_running
+            if self.has_timed_out or self._states.of(job) == "fetching":
+                self._states.end(job, failed(job, JobError(error.description)))
+                self.outbox.refusals.append((error, job))
+            has_given_back = self._give_back()
+        self._settle(error, aborts=has_given_back or self.has_timed_out)
+
+    def _settle(self, reason: CallError, *, aborts: bool) -> None:
+        """Sends the last outcomes. All attempts must have ended."""
+        if self._settling.is_set:
+            return
+        self._settling.set()
+        self._time_limit.cancel()
+        self._trimming.cancel()
+        self._checker.stop()
+        if aborts:
+            self._abort(reason)
+        self.outbox.offer_last(self._states.collect(), self._end)
+
+    def _abort(self, reason: CallError) -> None:
+        self._abort_code = reason.code
+        if reason.code == "lease_lost":
+            self._states.lose()
+        self._checker.repeats = False
+        self._signal.set()
+        self.end_fetch()
+        for job in self._states.jobs:
+            job._over.set(reason.code, reason.description)
+
+    def _end(self) -> None:
+        self.extender.stop()
+        self._on_settled(self)
+
+    def _keep_only(self, reply: Data) -> None:
+        """Older servers do not list the jobs of a lease."""
+        if "jobs" not in reply:
+            return
+        gone = {job.n for job in self._states.unended()}.difference(reply["jobs"])
+        if gone:
+            self._trim()
+        if self._states.current.n in gone:
+            why = "the job has left its lease: it was dropped, retried or erased, or the lease has ended"
+            self._lose(CallError("lease_lost", why))
+
+    def _hear_step_failure(self, error: CallError) -> None:
+        self._signal.set()
+        if error.code == "lease_lost":
+            self._lose(error)
+
+    def _lose(self, reason: CallError) -> None:
+        """A result is still offered: it counts if the job is open, and nobody else has taken it meanwhile."""
+        if self._abort_code is None and not self._settling.is_set:
+            text = "the worker of queue %r has lost the lease of job %d: %s"
+            self._loop.warn(text, self._queue, self._states.current.n, reason)
+            self._abort(reason)
