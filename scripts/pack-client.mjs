@@ -7,8 +7,9 @@ import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, posix } from 'node:path'
+import { writeCommonJs } from './commonjs.mjs'
 import { npmCommand, root, setup } from './setup.mjs'
-import { copyLibrary, writeDeclarations } from './types.mjs'
+import { copyLibrary, LIBRARY, writeDeclarations } from './types.mjs'
 
 /**
  * The library loads these only for `subscribe` and `key` (src/platform/base/native.ts), and they are large. They have
@@ -22,8 +23,8 @@ process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
 
 const imports = [...copyLibrary(join(root, 'dist'), join(folder, 'dist'), '.js'), ...writeDeclarations(folder)]
 writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifestFor(imports), null, 2)}\n`)
-for (const path of ['LICENSE', 'scripts/require.cjs', 'scripts/require-module.cjs'])
-  cpSync(join(root, path), join(folder, path))
+await writeCommonJs(folder, [LIBRARY])
+cpSync(join(root, 'LICENSE'), join(folder, 'LICENSE'))
 writeFileSync(join(folder, 'README.md'), packedReadme())
 
 // npm runs a script in the checkout, but the paths in the arguments are relative to the caller's folder.
@@ -51,7 +52,7 @@ function packedReadme() {
  */
 function manifestFor(imports) {
   const cluster = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const { version, license, type, engines, exports, dependencies } = cluster
+  const { version, license, type, engines, main, types, exports, dependencies } = cluster
   const imported = Object.keys(dependencies).filter((name) => imports.some((path) => `${path}/`.startsWith(`${name}/`)))
   return {
     name: 'compasso-client',
@@ -60,6 +61,8 @@ function manifestFor(imports) {
     license,
     type,
     engines,
+    main,
+    types,
     exports: { '.': exports['.'], './package.json': exports['./package.json'] },
     dependencies: Object.fromEntries(imported.map((name) => [name, dependencies[name]])),
     peerDependencies: OPTIONAL_PEERS,

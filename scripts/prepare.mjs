@@ -3,10 +3,6 @@
  * npm also runs this script for `npm ci` and `npx compasso` in the checkout itself, where it does nothing.
  */
 import { realpathSync } from 'node:fs'
-import { root, setup } from './setup.mjs'
-import { writeDeclarations } from './types.mjs'
+import { root } from './setup.mjs'
 
-if (realpathSync(process.env.npm_config_local_prefix ?? root) !== root) {
-  await setup({ productOnly: true })
-  writeDeclarations(root)
-}
+if (realpathSync(process.env.npm_config_local_prefix ?? root) !== root) await import('./prepack.mjs')

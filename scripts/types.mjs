@@ -1,16 +1,12 @@
-/**
- * Writes the type declarations of a package: those of its entries, and all that they refer to. As a program, it writes
- * those of `compasso-cluster` into this checkout, which is part of `npm pack`.
- */
+/** Writes the type declarations of a package: those of its entries, and all that they refer to. */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { filesBelow, root } from './setup.mjs'
 
 /** The modules that users import, without an ending. Only `compasso-cluster` has the second. */
-const LIBRARY = 'src/client/client'
-const TESTING = 'src/testing/testing'
+export const LIBRARY = 'src/client/client'
+export const TESTING = 'src/testing/testing'
 /** A module in `from '…'`, `import '…'` or `import('…')`. */
 const IMPORT = /(\bfrom\s*|\bimport\s*\(?\s*)(['"])([\w@./-]+)\2/g
 const ENDING = /\.[jt]s$/
@@ -27,7 +23,9 @@ export function writeDeclarations(folder, entries = [LIBRARY]) {
   const made = mkdtempSync(join(root, 'dist', '.types-'))
   process.once('exit', () => rmSync(made, { recursive: true, force: true }))
   declare(made, entries)
-  for (const old of filesBelow(join(folder, 'dist', 'src'), '.d.ts')) rmSync(old)
+  for (const ending of ['.d.ts', '.d.cts'])
+    for (const old of filesBelow(join(folder, 'dist', 'src'), ending)) rmSync(old)
+  copyLibrary(made, join(folder, 'dist'), '.d.cts', entries)
   return copyLibrary(made, join(folder, 'dist'), '.d.ts', entries)
 }
 
@@ -58,29 +56,32 @@ function declare(folder, entries) {
 
 /**
  * Copies the entries and all files that they reach. Imports are renamed to .js, which every version of TypeScript
- * resolves.
+ * resolves, or to .cjs in the declarations for CommonJS.
  * @param {string} source the compiler's output folder
  * @param {string} target
- * @param {'.js' | '.d.ts'} ending
+ * @param {'.js' | '.d.ts' | '.d.cts'} ending that of the copies
  * @param {string[]} entries
  * @returns {string[]} what the files import from other packages
  */
 export function copyLibrary(source, target, ending, entries = [LIBRARY]) {
   const reached = new Set(entries.map((entry) => join(entry)))
   const foreign = []
+  const isCommonJs = ending === '.d.cts'
+  const sourceEnding = isCommonJs ? '.d.ts' : ending
   for (const module of reached) {
-    const text = readFileSync(join(source, module + ending), 'utf8').replace(IMPORT, (whole, lead, quote, name) => {
-      if (!name.startsWith('.')) {
-        foreign.push(name)
-        return whole
-      }
-      reached.add(join(dirname(module), name.replace(ENDING, '')))
-      return `${lead}${quote}${name.replace(ENDING, '.js')}${quote}`
-    })
+    const text = readFileSync(join(source, module + sourceEnding), 'utf8').replace(
+      IMPORT,
+      (whole, lead, quote, name) => {
+        if (!name.startsWith('.')) {
+          foreign.push(name)
+          return whole
+        }
+        reached.add(join(dirname(module), name.replace(ENDING, '')))
+        return `${lead}${quote}${name.replace(ENDING, isCommonJs ? '.cjs' : '.js')}${quote}`
+      },
+    )
     mkdirSync(join(target, dirname(module)), { recursive: true })
     writeFileSync(join(target, module + ending), text.replace(SOURCE_MAP, ''))
   }
   return foreign
 }
-
-if (process.argv[1] === fileURLToPath(import.meta.url)) writeDeclarations(root, [LIBRARY, TESTING])

@@ -20,7 +20,8 @@ export function textOf(thrown: unknown): string {
   return fit(parts, LIMITS.errorLength).toWellFormed()
 }
 
-const isError = (value: unknown): value is Error => value instanceof Error || types.isNativeError(value)
+/** Under Jest, the errors of Node itself are no instances of the global `Error`. */
+export const isError = (value: unknown): value is Error => value instanceof Error || types.isNativeError(value)
 
 /** Adds a part for the value, and for each of its members and causes. @param lead what joins it to the part before */
 function collect(thrown: unknown, lead: string, parts: string[], seen: Set<unknown>): void {

@@ -1,4 +1,5 @@
 /** The error of a call that was refused or not answered. */
+import { recogniseInCopies } from '../platform/base/copies.ts'
 import { isMismatch } from '../platform/net/ports.ts'
 import type { Data } from '../protocol/envelope.ts'
 import type { ErrorCode, Reason } from '../protocol/errors.ts'
@@ -22,6 +23,7 @@ export class CallError extends Error {
     this.retriable = retriable
   }
 }
+recogniseInCopies(CallError, 'CallError', ['code', 'description', 'retriable'])
 
 /** The codes of the errors of queues. Only an RPC worker can choose others. */
 export type QueueErrorCode =

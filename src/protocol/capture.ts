@@ -5,7 +5,7 @@
 import types from 'node:util/types'
 import type { Data } from './envelope.ts'
 import { quote } from './errors.ts'
-import { Payload } from './payload/payload.ts'
+import { isPayloadOfAnyCopy, Payload } from './payload/payload.ts'
 
 /**
  * Copies a payload, or a value with payloads in it, for `encodeExactly`. `toJSON` is applied, and getters are read once.
@@ -86,6 +86,7 @@ function copy(value: unknown, depth: number, use: Use): unknown {
   const { toJSON } = value as Data
   if (typeof toJSON === 'function') {
     if (value instanceof Payload) return value
+    if (isPayloadOfAnyCopy(value)) return new Payload(value.text)
     const meant = ArrayBuffer.isView(value) || types.isDate(value) ? value : toJSON.call(value)
     if (meant !== value) return copy(withoutMethod(meant, toJSON), depth + 1, use)
   }

@@ -12,6 +12,7 @@ from contextlib import suppress
 from types import SimpleNamespace
 from typing import Any
 
+from ._django import close_old_connections
 from ._errors import log
 from ._process import halt_if_inherited
 
@@ -61,6 +62,7 @@ def run_handler(handler: Callable[[Any], Any], argument: Any) -> Any:
     """If the handler forks, the child ends where it leaves the handler, because it has no worker to return to."""
     pid = os.getpid()
     code = 0
+    run_guarded(close_old_connections)
     try:
         return handler(argument)
     except BaseException as error:
@@ -76,6 +78,7 @@ def run_handler(handler: Callable[[Any], Any], argument: Any) -> Any:
             with suppress(Exception):
                 sys.stdout.flush()
             os._exit(code)
+        run_guarded(close_old_connections)
 
 
 def run_guarded(task: Task) -> None:

@@ -1,5 +1,6 @@
 /** One run of a handler, for a job or an RPC call. README.md has the rules of an interruption. */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { sharedByCopies } from '../../platform/base/copies.ts'
 import { onAbort } from '../../platform/base/waiting.ts'
 import { CallError } from '../error.ts'
 import { countFetches, removeFetchListeners } from './fetches.ts'
@@ -7,17 +8,23 @@ import { Rejections } from './rejections.ts'
 import { abortAndWatch, dependantsOf } from './watch-signal.ts'
 
 /** It is retriable, so the caller of an RPC worker gets another run. */
-export const CLOSING = new CallError('unavailable', "the worker's client is closing", true)
+export const CLOSING = sharedByCopies(
+  'closing',
+  () => new CallError('unavailable', "the worker's client is closing", true),
+)
 
-const storage = new AsyncLocalStorage<HandlerRun | undefined>()
+/** A handler may wait through a client of another copy of the library, which then calls the `wait` of its run. */
+const storage = sharedByCopies('runs', () => {
+  const runs = new AsyncLocalStorage<HandlerRun | undefined>()
+  countFetches(() => runs.getStore())
+  return runs
+})
 
 /** The run of the handler that has called this, also through promises and timers. */
 export const currentRun = (): HandlerRun | undefined => storage.getStore()
 
 /** For a worker's hooks, which may otherwise inherit the context of any handler. */
 export const outsideRuns = (hook: () => void): void => storage.run(undefined, hook)
-
-countFetches(currentRun)
 
 /** The runs that are interrupted and have not ended. Promises are watched only while there are some. */
 const interrupted = new Set<HandlerRun>()

@@ -1,6 +1,7 @@
 /** One attempt at a job: what its handler sees, and what comes of it. */
 
 import { types } from 'node:util'
+import { recogniseInCopies } from '../../platform/base/copies.ts'
 import { capture } from '../../protocol/capture.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
@@ -42,6 +43,7 @@ export class JobError extends Error {
     this.delayMs = delayMs ?? (others as { delay_ms?: number }).delay_ms
   }
 }
+recogniseInCopies(JobError, 'JobError', ['final', 'delayMs'])
 
 /**
  * The handler has done its work, so its job is dead at once: another attempt would repeat that work, and end in the

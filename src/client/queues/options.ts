@@ -1,4 +1,5 @@
 /** The options of a job, in the library's spelling and in the protocol's. */
+import { types } from 'node:util'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import type { SendOptions } from './types.ts'
@@ -15,7 +16,7 @@ export const JOB_OPTIONS: readonly (keyof SendOptions)[] = [
 
 /** A misspelt option would silently change what happens to a job. @throws {TypeError} */
 export function checkOptions(options: unknown, known: readonly string[]): void {
-  if (typeof options !== 'object' || options === null || options instanceof Date)
+  if (typeof options !== 'object' || options === null || types.isDate(options))
     throw new TypeError(`expected an object with any of ${known.join(', ')}, got ${quote(options)}`)
   const unknown = Object.keys(options).find((name) => !known.includes(name) && (options as Data)[name] != null)
   if (unknown !== undefined) throw new TypeError(`there is no option ${quote(unknown)}; there are ${known.join(', ')}`)

@@ -2,6 +2,7 @@
  * A *suspect* is a job in its last attempt whose previous worker has vanished. It runs alone in its worker, and beside
  * no other suspect of the process, so that of all jobs that crashed together only the guilty one dies.
  */
+import { sharedByCopies } from '../../platform/base/copies.ts'
 import { perProcess } from '../../platform/base/per-process.ts'
 import type { Lease } from './lease/lease.ts'
 import type { Taken } from './lease/types.ts'
@@ -9,7 +10,7 @@ import type { Taken } from './lease/types.ts'
 /** A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue. */
 const ISOLATION_TIMEOUT_MS = 60_000
 
-const inProcess = perProcess(() => ({ leases: new Set<Lease>() }))
+const inProcess = sharedByCopies('suspects', () => perProcess(() => ({ leases: new Set<Lease>() })))
 
 /** What one worker knows of suspects. */
 export class Suspects {

@@ -4,6 +4,7 @@
  * one batch of replies, run as one row of promise callbacks, and only a hook of V8 gets between those.
  */
 import v8 from 'node:v8'
+import { sharedByCopies } from '../../platform/base/copies.ts'
 import { perProcess } from '../../platform/base/per-process.ts'
 
 /** A tick of the event loop that has run handlers for longer than this starts no further ones. */
@@ -12,12 +13,14 @@ const TICK_MS = 20
 /** `catchUp` makes the requests that are due. If there are any, it returns the function that sends them at once. */
 type OpenLease = { catchUp(isBlocked: boolean): (() => void) | null }
 
-export const handlers = perProcess(() => ({
-  openLeases: new Set<OpenLease>(),
-  tickBeganAt: null as number | null,
-  caughtUpAt: 0,
-  isHooked: false,
-}))
+export const handlers = sharedByCopies('handlers', () =>
+  perProcess(() => ({
+    openLeases: new Set<OpenLease>(),
+    tickBeganAt: null as number | null,
+    caughtUpAt: 0,
+    isHooked: false,
+  })),
+)
 
 const endTick = (): void => {
   handlers.tickBeganAt = null

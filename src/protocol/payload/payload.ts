@@ -16,6 +16,12 @@ export class Payload {
   }
 }
 
+const PAYLOAD_MARK = Symbol.for('compasso.Payload')
+Object.defineProperty(Payload.prototype, PAYLOAD_MARK, { value: true })
+
+/** Unlike `instanceof`, this accepts a payload from another copy of the library in the process. @internal */
+export const isPayloadOfAnyCopy = (value: object): value is Payload => PAYLOAD_MARK in value
+
 /**
  * A payload on its way through a server. Its JSON stays UTF-8, from the request into the line and from there into a
  * reply, and becomes a string only if somebody reads `text`.

@@ -244,7 +244,7 @@ test("only the cluster's package has startCluster, with strict types, and also f
   const code = `try { console.log(typeof require('compasso-cluster/testing').startCluster) }
     catch (error) { console.log(error.message) }`
   const { stdout } = await run(process.execPath, ['--input-type=commonjs', '-e', code], { cwd: project })
-  assert.match(stdout, /^function\n$|use await import\('compasso-cluster\/testing'\)/)
+  assert.equal(stdout, 'function\n')
   const { exports } = readJson(light, 'node_modules/compasso-client/package.json')
   assert.deepEqual(Object.keys(exports), ['.', './package.json'])
 })
@@ -274,14 +274,13 @@ for (const [name, cwd] of Object.entries({
   'compasso-cluster': fromGit,
   'compasso-client': light,
 }))
-  test(`require('${name}') gives the library, or advice if Node cannot require an ES module`, async () => {
+  test(`require('${name}') gives the library, also if Node cannot require an ES module`, async () => {
     const code = `try { console.log(typeof require('${name}').connect) } catch (error) { console.log(error.message) }`
     const load = async (...flags: string[]): Promise<string> =>
       (await run(process.execPath, [...flags, '--input-type=commonjs', '-e', code], { cwd })).stdout
     const canRequire = 'require_module' in process.features && process.features.require_module === true
-    if (canRequire) assert.equal(await load(), 'function\n')
-    const advice = await (canRequire ? load('--no-experimental-require-module') : load())
-    assert.ok(advice.includes(`use await import('${name}')`), advice)
+    assert.equal(await load(), 'function\n')
+    if (canRequire) assert.equal(await load('--no-experimental-require-module'), 'function\n')
   })
 
 test('every package that npm installs with it supports the oldest Node that it names', async () => {

@@ -12,8 +12,8 @@ import { CHECKOUT, PYTHON, PYTHON_ENV, packageIsMissing } from '../../support/cl
 import { type Cluster, startCluster } from '../../support/cluster/cluster.ts'
 
 const GUIDE = join(CHECKOUT, 'docs', 'guide')
-/** These need Celery or a plug-in, so the tests of those features run them. */
-const TESTED_ELSEWHERE = ['celery.md', 'plug-ins.md']
+/** These need Celery, a framework or a plug-in, so the tests of those features run them. */
+const TESTED_ELSEWHERE = ['celery.md', 'frameworks.md', 'plug-ins.md']
 const pages = readdirSync(GUIDE).filter((page) => !TESTED_ELSEWHERE.includes(page))
 
 const run = promisify(execFile)

@@ -1,5 +1,5 @@
 /** The spans of an add and of an attempt, with OpenTelemetry's names for messaging. */
-import { textOf } from '../../error-text.ts'
+import { isError, textOf } from '../../error-text.ts'
 import type { Job } from '../types.ts'
 import { type Context, contextOf, guarded, KINDS, registry, SPAN_KEY, type Span, STATUS_ERROR } from './api.ts'
 import { type Carrier, carrierOf, parentIn } from './carrier.ts'
@@ -27,7 +27,7 @@ export function endSpan(span: Span, failure?: { error: unknown }): void {
     guarded(() => {
       const message = textOf(failure.error)
       span.setStatus({ code: STATUS_ERROR, message })
-      span.recordException(failure.error instanceof Error ? failure.error : message)
+      span.recordException(isError(failure.error) ? failure.error : message)
     })
   guarded(() => span.end())
 }
