@@ -132,6 +132,7 @@ export const NO_HOST: Host = { server: 'none', version: '0', node: '0', os: 'non
  * @param host what `info` returns
  * @param modules the files of SERVICES_DIR
  * @throws {PluginError} if a plug-in is invalid, or uses a name that is already taken
+ * @internal
  */
 export function createApplication(host: Host = NO_HOST, modules: readonly Module[] = []): Application<State> {
   const fixed: readonly Service<State>[] = [...SERVICES, storeHash]
