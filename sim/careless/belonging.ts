@@ -2,8 +2,8 @@
  * Tries the rules of protocol/belonging.ts on drawn mistakes. Each scene knows the truth, gives a process only what it
  * could see, and checks where it ends up. There are no sockets and no time here; e2e/nodes/strangers has those.
  */
-import { areApart } from '../../src/platform/process/former-peers.ts'
 import {
+  areApart,
   areStrangers,
   type Clues,
   clusterOfProcess,
@@ -15,7 +15,7 @@ import {
 } from '../../src/protocol/belonging.ts'
 import { foundOn, restoredIdentity } from '../../src/protocol/restored.ts'
 import { createRandom, type Random } from '../random.ts'
-import { REF_SCENES } from './refs.ts'
+import { REF_SCENES, type Scene } from './refs.ts'
 
 export const BELONGING = 'belonging'
 
@@ -25,8 +25,6 @@ const RESTORED = restoredIdentity(OURS, 'abc', { position: 1, views: 1 })
 const THEIRS = foundOn(RESTORED, 'staging')
 const AT_OUR_REF = `${UNDECIDED}1`
 const AT_THEIR_REF = `${UNDECIDED}2`
-
-export type Scene = (random: Random, check: (holds: boolean, otherwise: string) => void) => void
 
 /** What some peers answer, of which any may be silent. */
 const answersOf = (random: Random, clusters: readonly string[]): (string | null)[] =>

@@ -4,7 +4,9 @@ import { createRefState, persistedOf, type RefState } from '../../src/core/ref/s
 import { createTrust, judgeAnswer } from '../../src/core/ref/trust.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { type Rank, readReport } from '../../src/protocol/replica.ts'
-import type { Scene } from './belonging.ts'
+import type { Random } from '../random.ts'
+
+export type Scene = (random: Random, check: (holds: boolean, otherwise: string) => void) => void
 
 const NO_VIEWS = { origin: null, fresh: true, installed: null, known: null, recorded: 0, quorum: 0 }
 const REPORT = { ...NO_VIEWS, position: 0, joining: false, level: true, silent: [], hears: [] }

@@ -1,13 +1,12 @@
 /** Mutants of the rules by which connections and nodes tell a stranger. */
 import type { Mutant } from './mutant.ts'
 
-const LISTS = 'platform/process/former-peers'
 const TRUST = 'core/ref/trust'
 
 const CHANGES: readonly [name: string, find: string, replace: string, file?: string][] = [
-  ['half of a list is no copy', '2 * shared <=', '2 * shared <', LISTS],
-  ['two copies dial the original', 'shared === 0', 'false', LISTS],
-  ['a longer list is a copy', 'Math.min(', 'Math.max(', LISTS],
+  ['half of a list is no copy', '2 * shared <=', '2 * shared <'],
+  ['two copies dial the original', 'shared === 0', 'false'],
+  ['a longer list is a copy', 'Math.min(', 'Math.max('],
   ['the first follower wins an empty ref', '!isChoiceClear(state, known)', 'false', 'core/ref/followers'],
   ['a follower of another log is counted', 'log !== state.log', 'false', 'core/ref/followers'],
   ['a server follows any log', 'log !== answer.log', 'false', TRUST],

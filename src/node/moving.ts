@@ -10,7 +10,6 @@ import { awaitsFounding } from '../platform/disk/marks.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { ownCluster } from '../platform/net/own-cluster.ts'
 import {
-  areApart,
   avoidFormerPeers,
   entriesOf,
   formerPeers,
@@ -18,7 +17,7 @@ import {
   noteFormerPeers,
 } from '../platform/process/former-peers.ts'
 import { notedPeers } from '../platform/process/peers-note.ts'
-import { areStrangers, isFounded, readClusterName } from '../protocol/belonging.ts'
+import { areApart, areStrangers, isFounded, readClusterName } from '../protocol/belonging.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { advertisedEntry, lastLoneEntry, storedEntries } from './stored-addresses.ts'
 import { clusterOfNode } from './strangers.ts'

@@ -100,3 +100,9 @@ export function guessCluster(heard: readonly Cluster[]): Cluster | null {
 
 export const describeStranger = (who: string, theirs: Cluster, own: Cluster): string =>
   `${who} belongs to cluster ${theirs}, not to this cluster, ${own}`
+
+/** Whether lists of peers differ by more than added or removed nodes, or new addresses for a minority or one of two. */
+export function areApart(a: readonly string[], b: readonly string[]): boolean {
+  const shared = a.filter((entry) => b.includes(entry)).length
+  return a.length === 2 && b.length === 2 ? shared === 0 : 2 * shared <= Math.min(a.length, b.length)
+}

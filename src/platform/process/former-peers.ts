@@ -1,6 +1,7 @@
 /** The peers that a node's folder has left behind, when it was moved or copied to other hosts (J9). */
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { areApart } from '../../protocol/belonging.ts'
 import { unusable } from '../base/start-error.ts'
 import type { Config } from '../config/config.ts'
 import { readPeer, showPeer } from '../config/peers.ts'
@@ -13,12 +14,6 @@ const MAX_FORMER = 500
 
 const fileIn = (dataDir: string): string => join(dataDir, '.former-peers')
 export const entriesOf = (list: string): string[] => list.split(',').filter((entry) => readPeer(entry) !== null)
-
-/** Whether two lists differ by more than added nodes, removed nodes, or new addresses for a minority or one of two. */
-export function areApart(a: readonly string[], b: readonly string[]): boolean {
-  const shared = a.filter((entry) => b.includes(entry)).length
-  return a.length === 2 && b.length === 2 ? shared === 0 : 2 * shared <= Math.min(a.length, b.length)
-}
 
 /** The list with which the folder has last run, if the present one is apart from it. */
 export function listLeft({ dataDir, peers }: Config): string[] {

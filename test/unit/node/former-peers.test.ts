@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import { avoidAddresses, isFormerAddress } from '../../../src/platform/net/former-addresses.ts'
-import { areApart, avoidFormerPeers } from '../../../src/platform/process/former-peers.ts'
+import { avoidFormerPeers } from '../../../src/platform/process/former-peers.ts'
+import { areApart } from '../../../src/protocol/belonging.ts'
 
 test('no step of a rolling change sets two lists apart', () => {
   const isApart = (pair: string): boolean => areApart([...pair.split(' ')[0]!], [...pair.split(' ')[1]!])
