@@ -100,6 +100,11 @@ groups:
         for: 1m
         annotations:
           summary: Workers take jobs, but finish none.
+      - alert: CompassoUntakenJob
+        expr: queue_kind:compasso_jobs_trouble:majority{kind="untaken_job"}
+        for: 1m
+        annotations:
+          summary: Idle workers leave a ready job untaken.
       - alert: CompassoOldLease
         expr: queue_kind:compasso_jobs_trouble:majority{kind="old_lease"}
         for: 1m

@@ -192,7 +192,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: an urgent job waits behind the backlog',
     file: 'services/queues/feed.js',
-    find: 'priority !== undefined && n > since',
+    find: 'isUrgent(message) && message.n > since',
     replace: 'false',
     ...URGENT,
   },

@@ -51,6 +51,10 @@ export const LEVELS = {
   revivals: 17,
   /** What a cluster needs to run for years: packed jobs, `dead_keep_ms`, the fallback policy, and channels that end. */
   ageing: 17,
+  /** Postponed jobs, holds on keys, and priorities for jobs with a key. */
+  postponing: 17,
+  /** A done job hands over its steps, a step gets its parent's priority, and a death's report its job's trace. */
+  inheritance: 17,
   /** The state knows every channel of an AMQP queue, so that ACCESS=passwords can protect it. */
   declaredChannels: 17,
   /** The state has marks of the last backups. */

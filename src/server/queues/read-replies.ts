@@ -70,6 +70,14 @@ export function createReadReplies(
   const parkJobs = (replyTo: ReplyTo, queue: Queue, jobs: readonly number[]): Park | undefined =>
     waitOf(replyTo) === 0 ? undefined : waking.parkJobs(queue, jobs, waitOf(replyTo), time.agreed())
 
+  const showsItem = (replyTo: ReplyTo, queue: Queue, job: JobHistory): boolean => {
+    const { item, content } = fieldsOf(replyTo)
+    if (content !== true) return item === true && !isClosedIn(job)
+    // An expired message stays in the files for a while.
+    const isKept = !isClosedIn(job) || job.n > floorOf(files, job.channel) || state.queues.workflows.steps.has(job.n)
+    return isKept && checkReadsPayloads(queue, replyTo.batch.caller?.rights ?? undefined) === null
+  }
+
   const replyToJob = (replyTo: ReplyTo, queue: Queue, seen: JobHistory, stale: boolean): void => {
     const { n } = seen
     const known = knownOf(queue, seen)
@@ -83,7 +91,7 @@ export function createReadReplies(
       // Only the files know that an urgent job behind the backlog is closed.
       if (isClosedIn(jobHistory as JobHistory)) park = undefined
       const isInBacklog = known.is === 'unloaded' && jobHistory.state === 'waiting'
-      const wantsItem = fieldsOf(replyTo).item === true && !isClosedIn(jobHistory as JobHistory)
+      const wantsItem = showsItem(replyTo, queue, jobHistory as JobHistory)
       const item = (isInBacklog || wantsItem) && (await completion.messageAt(n, upTo))
       if (!isMap(item) || item.channel !== seen.channel) return jobHistory
       return {

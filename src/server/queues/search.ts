@@ -90,10 +90,12 @@ function sourcesOf(searched: Searched, folded: string, after: number): Source[] 
   // No line has this error.
   const wantsRunOut = contains(LEASE_RAN_OUT, folded)
   const mayMatch = (chunk: Buffer): boolean => wantsRunOut || mayContain(chunk.toString(), folded)
-  const ofMessage = ({ n, payload, large, message }: Data): Match[] => {
+  const ofMessage = ({ n, payload, large, message, key, dedupe, meta }: Data): Match[] => {
     const text = (large as Large | undefined)?.preview ?? (payload as Payload | undefined)?.text ?? String(message)
     const match = { at: n as number, n: n as number }
-    const isMatch = contains(withBytesAsText(text), folded) || (wantsRunOut && see(match.n).seen.error !== undefined)
+    const texts = [withBytesAsText(text), key, dedupe, JSON.stringify(meta)]
+    const hasText = texts.some((one) => typeof one === 'string' && contains(one, folded))
+    const isMatch = hasText || (wantsRunOut && see(match.n).seen.error !== undefined)
     return isMatch && isKept(searched, match) ? [match] : []
   }
   const ofFailures = ({ n: at, failed = [] }: Data): Match[] =>

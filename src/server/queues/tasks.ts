@@ -77,7 +77,7 @@ export function startQueueTasks(
   const reporter = createReporter({ ...host, now })
   const deadExpiry = watchDeadExpiry({ ...host, logger, now })
   const idleUploads = watchIdleUploads(host)
-  const troubles = watchTroubles(state, now, (n) => completion.messageAt(n, position()))
+  const troubles = watchTroubles(state, now, (n) => completion.messageAt(n, position()), logger)
   measureQueues(state, troubles.watch, now)
   const fitToMemory = createMemoryFitter(jobsInMemory)
   const lookForOutage = watchForOutages({

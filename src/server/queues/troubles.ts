@@ -1,9 +1,13 @@
 /** Runs the watch for troubles while any queue has jobs, and adds its findings to the replies of `queues`. */
+
 import type { Data } from '../../protocol/envelope.ts'
 import type { QueuePage } from '../../services/queues/reads/reads.ts'
 import { createWatch, LOOK_MS, type Watch } from '../../services/queues/troubles/watch.ts'
 import type { QueueState, RouteState } from '../../services/queues/types.ts'
+import type { ServerContext } from '../context.ts'
 import { findDelayQueues } from './delay-queues.ts'
+
+const UNTAKEN = 'idle workers have left a ready job untaken for a minute; compasso doctor says what helps'
 
 export type Troubles = {
   watch: Watch
@@ -16,12 +20,15 @@ export function watchTroubles(
   state: QueueState & RouteState,
   now: () => number,
   messageAt: (n: number) => Promise<Data | null | 'hidden'>,
+  logger: ServerContext['logger'],
 ): Troubles {
   const metaOf = async (n: number): Promise<Data | undefined> => {
     const message = await messageAt(n)
     return message === 'hidden' ? undefined : (message?.meta as Data | undefined)
   }
-  const watch = createWatch(findDelayQueues(state, now, metaOf))
+  const watch = createWatch(findDelayQueues(state, now, metaOf), ({ name }, job) =>
+    logger.warn({ queue: name, job }, UNTAKEN),
+  )
   let timer: NodeJS.Timeout | undefined
   const stop = (): void => {
     clearInterval(timer)

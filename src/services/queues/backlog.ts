@@ -1,10 +1,10 @@
 /** Q59: the jobs that were dropped or retried while they were only in the files. The queue obeys when it loads them. */
 
 import type { Data } from '../../protocol/envelope.ts'
-import { priorityOf } from './message.ts'
+import { isUrgentLine } from './message.ts'
 import { NO_JOB } from './packing/packed-jobs.ts'
 import { Table } from './packing/table.ts'
-import type { Marks, Queue } from './types.ts'
+import type { Marks, Queue, Queues } from './types.ts'
 import { closeStep } from './workflows/links.ts'
 
 export const createMarks = (): Marks => ({ dropped: new Table(), retried: new Table() })
@@ -20,7 +20,7 @@ export const mayBeInBacklog = (queue: Queue, n: number): boolean =>
 
 /** For a message above `loaded`. An urgent one is among the queue's jobs for as long as it is open. */
 export const waitsForLoad = ({ since }: Queue, item: Data): boolean =>
-  priorityOf(item) === 0 || (item.n as number) <= since
+  !isUrgentLine(item) || (item.n as number) <= since
 
 export function viewInBacklog(
   queue: Queue,
@@ -35,10 +35,10 @@ export function viewInBacklog(
 export const backlogSize = ({ unloaded, marks, since }: Queue): number =>
   marks === undefined ? unloaded : Math.max(0, unloaded - marks.dropped.count([since], [NO_JOB]))
 
-export function markDropped(queue: Queue, n: number): void {
+export function markDropped(all: Queues, queue: Queue, n: number): void {
   queue.marks ??= createMarks()
   queue.marks.dropped.add([n])
-  closeStep(queue, n, 'dropped')
+  closeStep(all, queue, n, 'dropped')
 }
 
 export function markRetried(queue: Queue, n: number, position: number): void {

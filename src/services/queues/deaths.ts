@@ -4,8 +4,9 @@
  * `report` with the messages as follow-ups. A `report` names the one before it, so only one counts, whichever servers
  * try.
  */
+
 import { z } from 'zod'
-import type { Data } from '../../protocol/envelope.ts'
+import { type Data, isMap } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { type Inherited, lineageBelow } from '../../protocol/lineage.ts'
@@ -20,20 +21,30 @@ import { enqueue } from './enqueue.ts'
 import { heldBy } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { keyOf } from './message.ts'
+import { metaInLine } from './meta.ts'
 import { endLeases, leasesToEnd } from './take.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
 /** An error may quote its job. So a report has a lineage, by which the job's erasure finds it. */
-export type Report = { n: number; error: string; lineage: string }
+export type Report = { n: number; error: string; lineage: string; trace?: Data | undefined }
 
 /** `reports` has the first deaths after the event `follows`, as the files had them at `readAt`; null if erased. */
 export type ReportRequest = { queue: string; follows: number; readAt: number; reports: (Report | null)[] }
+
+/** W3C Trace Context needs no more characters for a field. */
+const TRACE_FIELD_LENGTH = 512
+
+function traceIn(meta: unknown): Data | undefined {
+  const isField = (text: unknown): boolean => typeof text === 'string' && text.length <= TRACE_FIELD_LENGTH
+  if (!isMap(meta) || !isField(meta.traceparent)) return undefined
+  return { traceparent: meta.traceparent, ...(isField(meta.tracestate) && { tracestate: meta.tracestate }) }
+}
 
 /** @param line that of the job */
 export function reportOf({ channel }: Queue, n: number, line: Data, error: string): Report {
   const { user, schedule, lineage } = line as Inherited
   const ancestor = { n, channel: channel.name, key: keyOf(line.key), user, schedule, lineage }
-  return { n, error, lineage: lineageBelow(ancestor) }
+  return { n, error, lineage: lineageBelow(ancestor), trace: traceIn(line.meta) }
 }
 
 /** Usually a take ends a lease, but the last worker may have crashed. */
@@ -48,15 +59,16 @@ export const reportDeaths = orderedService({
   since: LEVELS.fairJobs,
   schema: z.custom<ReportRequest>(),
   log: QUEUES_LOG,
-  prepare({ queue: name, follows, readAt, reports }, { queues, storage }: QueueState, { id, now }) {
+  prepare({ queue: name, follows, readAt, reports }, { queues, storage, level }: QueueState, { id, now }) {
     const queue = queues.byName.get(name)
     const isOutdated = [storage.open, storage.receipts].some((list) => list.some(({ n }) => n > readAt))
     if (queue?.deaths === undefined || queue.deaths.n !== follows || isOutdated) return { data: {} }
     const ends = fatalLeases(queue, now)
     if (reports.length + ends.length === 0) return { data: {} }
-    const lineOf = ({ n, error, lineage }: Report): FollowUp => {
+    const lineOf = ({ n, error, lineage, trace }: Report): FollowUp => {
       const payload = new Payload(JSON.stringify({ queue: name, n, error }))
-      const body = { channel: queue.settings.dead_to, lineage, with: id, payload }
+      const meta = trace !== undefined && level >= LEVELS.inheritance ? metaInLine(trace) : undefined
+      const body = { channel: queue.settings.dead_to, lineage, with: id, meta, payload }
       return { log: PUBLICATIONS, body, service: enqueue }
     }
     for (let count = reports.length; ; count >>= 1) {

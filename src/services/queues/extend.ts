@@ -23,7 +23,7 @@ const lost = ({ queue, lease }: { queue: string; lease: number }): string =>
   `lease ${lease} of queue ${quote(queue)} has ended`
 
 /** A job that is missing from `jobs` was finished, dropped, retried or erased, or the lease has ended. */
-type LeaseView = { status: 'OK'; until: number | null; lease_ms: number | null; jobs: number[] }
+type LeaseView = { status: 'OK'; until: number | null; lease_ms: number | null; jobs: number[]; closed?: number[] }
 
 function viewLease(queue: Queue | undefined, n: number): LeaseView {
   const lease = queue?.leases.get(n)
@@ -31,10 +31,19 @@ function viewLease(queue: Queue | undefined, n: number): LeaseView {
   return { status: 'OK', until: lease?.until ?? null, lease_ms: queue?.settings.lease_ms ?? null, jobs }
 }
 
+/** No job opens again, so even an old state is right, as long as it has seen the take. */
+function closedAmong(queue: Queue, lease: number, asked: number[] | null | undefined): Pick<LeaseView, 'closed'> {
+  const hasSeenTake = queue.since < lease && lease <= queue.lastEventAt
+  return asked != null && hasSeenTake ? { closed: asked.filter((n) => !queue.jobs.has(n)) } : {}
+}
+
 /**
  * @contract queue.extend
  * `until` is the time at which the lease now expires, and `jobs` has the numbers of the jobs that it still holds. A
  * request with `check` writes nothing to the files.
+ *
+ * A job in `closed` was dropped, erased or done, and never runs again. So a worker can leave it out and finish the later
+ * jobs, even in a serial queue. `closed` is missing if the server has not seen the take.
  */
 export const extend = orderedService({
   name: 'queue.extend',
@@ -44,6 +53,7 @@ export const extend = orderedService({
     lease: leaseField,
     progress: omissible(progress),
     check: flag('whether only to ask which jobs the lease holds, without extending it'),
+    ask_closed: omissible(listOf(jobField, 'with check: jobs of the take, of which `closed` lists the closed ones')),
   }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ work: [queue] }),
@@ -51,7 +61,7 @@ export const extend = orderedService({
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
     const { lease } = request
-    if (request.check) return { data: viewLease(queue, lease) }
+    if (request.check) return { data: { ...viewLease(queue, lease), ...closedAmong(queue, lease, request.ask_closed) } }
     if (!queue.leases.has(lease)) return { refusal: refuse('lease_lost', lost(request)) }
     // Progress is left out where it cannot be stored, because a refusal would cost the lease.
     const mayReport = state.level >= LEVELS.fullJobs && !awaitsSweep(state, lease)

@@ -3,9 +3,11 @@
 import { hashOf } from '../../protocol/hash.ts'
 import { recount, refill } from './feed.ts'
 import { closeJob } from './jobs.ts'
+import { inMemoryOfKey } from './key-order.ts'
 import { applyDelete } from './manage.ts'
 import type { Message } from './message.ts'
 import { forgetDedupes } from './names.ts'
+import { endKeyHold } from './postpone.ts'
 import { forgetSchedules } from './schedules/state.ts'
 import { changeSettings, merged } from './settings.ts'
 import { type Channel, DEAD, type Job, type Queue, type QueueState, type Queues } from './types.ts'
@@ -22,15 +24,12 @@ export function forgetMessage(state: QueueState, n: number, now: number): void {
 export function forgetKey(state: QueueState, name: string, key: string, now: number): void {
   const channel = state.queues.channels.get(name)
   const hash = hashOf(key)
-  const jobsIn = (queue: Queue): Job[] => {
-    const jobs: Job[] = []
-    for (let job = queue.lastOfKey.get(hash) ?? null; job !== null; job = job.before) jobs.push(job)
-    return jobs
-  }
+  const jobsIn = (queue: Queue): Job[] => inMemoryOfKey(queue, hash)
   forgetSchedules(state.queues.schedules, name, key)
   if (channel === undefined) return
   const changed = channel.queues.filter((queue) => dropPackedOfKey(state.queues, queue, hash))
   remove(state, channel, (message) => message.key === hash, jobsIn, now)
+  for (const queue of channel.queues) endKeyHold(queue, hash, now)
   for (const queue of changed) refill(state, queue, now)
 }
 

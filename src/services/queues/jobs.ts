@@ -2,13 +2,14 @@
 
 import { noteCreation } from './activity.ts'
 import { Heap } from './heap.ts'
-import { firstPackedBlocked, isBehindKey, linkToKey, unlinkFromKey, wakeKey } from './key-order.ts'
+import { isKeyHeld } from './key-holds.ts'
+import { firstOfKey, firstPackedBlocked, isBehindKey, linkToKey, unlinkFromKey, wakeKey } from './key-order.ts'
 import { KeySlots } from './key-slots.ts'
 import type { Message } from './message.ts'
 import { OpenJobs } from './open-jobs.ts'
 import { isPacked, PackedJobs } from './packing/packed-jobs.ts'
 import { hasRoomToUnpack } from './room.ts'
-import { adoptCopy, move, needsKeySlot, transition } from './transitions.ts'
+import { adoptCopy, move, needsKeySlot, passKeySlots, transition } from './transitions.ts'
 import {
   BLOCKED,
   type Channel,
@@ -50,6 +51,7 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
     recentTakes: [],
     lastOfKey: new Map(),
     keySlots: undefined,
+    keyHolds: undefined,
     deaths: settings.dead_to === undefined ? undefined : { n: counts.since, unreported: [] },
     leases: new Map(),
     deadlines: new Heap(byEnd),
@@ -114,7 +116,7 @@ export function pack(all: Queues, queue: Queue, job: Job): void {
   const { state } = job
   queue.jobs.packed ??= new PackedJobs()
   queue.jobs.packed.add(job, state === READY ? BLOCKED : state)
-  if (state === READY) queue.jobs.packed.wake(job.n, job.priority)
+  if (state === READY) queue.jobs.packed.wake(job)
   if (state !== DEAD) transition(queue, job, DETACHED)
   leaveMemory(all, queue, job)
   all.packed++
@@ -161,16 +163,27 @@ function waitsForKey(queue: Queue, job: Job): boolean {
   return Boolean((keepsKeyOrder && isBehindKey(queue, job)) || queue.overtakers?.has(job.key))
 }
 
-/** With `per_key`, `move` makes the oldest blocked job ready if there is a slot for it. */
-export const stateWhenDue = ({ keySlots }: Queue, { key }: Job): JobState =>
-  keySlots !== undefined && key !== 0 ? BLOCKED : READY
+/** With `per_key`, `move` makes the next blocked job ready if there is a slot for it. */
+export function stateWhenDue(queue: Queue, { key }: Job): JobState {
+  const needsSlot = queue.keySlots !== undefined && key !== 0
+  const waitsForHold = !queue.settings.serial && isKeyHeld(queue, key)
+  return needsSlot || waitsForHold ? BLOCKED : READY
+}
+
+/** Call this when something has ended that kept all jobs of a key waiting. */
+export function resumeKey(queue: Queue, key: number, now: number): void {
+  if (queue.keySlots !== undefined) return passKeySlots(queue, queue.keySlots, key)
+  const first = firstOfKey(queue, key)
+  if (first?.state === BLOCKED && !isPacked(first)) letWait(queue, first, first.due, now)
+  wakeKey(queue, key)
+}
 
 /** Whether a due job waits for this one because of their key. */
 export function holdsBack(queue: Queue, { key, after }: Job, now: number): boolean {
   const { jobs, keySlots } = queue
   const next =
     jobs.packed?.get(firstPackedBlocked(queue, key)) ?? (keySlots === undefined ? after : keySlots.nextOf(key))
-  return next?.state === BLOCKED && next.due <= now
+  return next?.state === BLOCKED && next.due <= now && !isKeyHeld(queue, key)
 }
 
 /** Call this when `per_key` has changed. Leased jobs keep their slots, even if they are too many. */

@@ -1,4 +1,5 @@
 /** The open jobs of a key in their order. Those in memory are linked, and packed ones may lie between them. */
+import { isKeyHeld } from './key-holds.ts'
 import { NO_JOB } from './packing/packed-jobs.ts'
 import { BLOCKED, type Job, type Queue } from './types.ts'
 
@@ -28,6 +29,13 @@ export function unlinkFromKey({ lastOfKey }: Queue, job: Job): void {
   else lastOfKey.delete(key)
 }
 
+/** Newest first. */
+export function inMemoryOfKey({ lastOfKey }: Queue, key: number): Job[] {
+  const jobs: Job[] = []
+  for (let job = lastOfKey.get(key) ?? null; job !== null; job = job.before) jobs.push(job)
+  return jobs
+}
+
 const firstPacked = ({ jobs }: Queue, key: number): number => (key !== 0 && jobs.packed?.firstOfKey(key)) || NO_JOB
 
 export const firstPackedBlocked = ({ jobs }: Queue, key: number): number =>
@@ -54,8 +62,10 @@ export function previousOfKey(queue: Queue, { before, key, n }: Job): Job | unde
 
 /** Q56: call this whenever a key's next packed job may have become free. */
 export function wakeKey(queue: Queue, key: number): void {
-  const n = queue.keySlots?.hasFree(key) === false ? NO_JOB : firstPackedBlocked(queue, key)
-  if (n === NO_JOB) return
-  const isFirst = (): boolean => firstPacked(queue, key) === n && linkedBefore(queue, key, n) === null
-  if (queue.keySlots !== undefined || isFirst()) queue.jobs.packed!.wake(n)
+  const { keySlots, jobs } = queue
+  const n = keySlots?.hasFree(key) === false ? NO_JOB : firstPackedBlocked(queue, key)
+  if (n === NO_JOB || isKeyHeld(queue, key)) return
+  if (keySlots !== undefined) return jobs.packed!.wake(jobs.packed!.nextForSlot(key)!)
+  const isFirst = firstPacked(queue, key) === n && linkedBefore(queue, key, n) === null
+  if (isFirst) jobs.packed!.wake(jobs.packed!.get(n)!)
 }

@@ -5,10 +5,10 @@
  */
 import { Heap } from './heap.ts'
 
-type Keyed = { n: number; heapIndex: number; key: number }
+type Keyed = { n: number; heapIndex: number; key: number; priority: number }
 type Slots<Job extends Keyed> = { used: number; waiting: Heap<Job> | null }
 
-const byNumber = (): number => 0
+const byPriority = ({ priority }: Keyed): number => 0 - priority
 
 export class KeySlots<Job extends Keyed> {
   lastReadyOrder = 0
@@ -25,7 +25,7 @@ export class KeySlots<Job extends Keyed> {
     const slots = this.#byKey.get(job.key)!
     if (hasSlot) slots.used++
     else {
-      slots.waiting ??= new Heap(byNumber)
+      slots.waiting ??= new Heap<Job>(byPriority)
       slots.waiting.add(job)
     }
   }
@@ -41,7 +41,7 @@ export class KeySlots<Job extends Keyed> {
     return (this.#byKey.get(key)?.used ?? 0) < this.#most
   }
 
-  /** The oldest job that waits for a slot. */
+  /** The job that gets the next slot: the oldest of those with the highest priority. */
   nextOf(key: number): Job | undefined {
     return this.#byKey.get(key)?.waiting?.first
   }

@@ -97,7 +97,7 @@ export function applyLoad(event: QueueEvent, queue: Queue, all: Queues, level: n
     if (n <= queue.loaded) continue
     // The queue may be between two leases now. If it was not busy, its server has read fewer messages.
     if (!hasRoom(state, queue, true)) return null
-    admit(all, queue, messageOfRow(n, time, row), now)
+    admit(all, queue, messageOfRow(n, time, row, level), now)
   }
   setLoaded(queue, to)
   return null

@@ -15,8 +15,10 @@ import { askFiles, confirmedFor } from './backlog-question.ts'
 import { isBehind } from './feed.ts'
 import { findQueue, jobField, lacksQueue, listOf, noQueue, queueField } from './fields.ts'
 import { closeJob, restartJob } from './jobs.ts'
+import { leasedAtDrop, noteDrop } from './leased-drops.ts'
 import { DELETE_FENCES } from './listeners/fences.ts'
 import { QUEUES_LOG } from './logs.ts'
+import { endKeyHold } from './postpone.ts'
 import { endLeases } from './take.ts'
 import type { Job, Queue, QueueEvent, QueueState, Queues } from './types.ts'
 import { retrySteps } from './workflows/cascade.ts'
@@ -45,7 +47,11 @@ function notOpen(queue: Queue, n: number, level: number): string {
   return `${job} ${why}; nothing was changed`
 }
 
-const forJobs = <const Op extends 'retry' | 'drop'>(op: Op, summary: string) =>
+const forJobs = <const Op extends 'retry' | 'drop', Reply extends { status: 'OK' }>(
+  op: Op,
+  summary: string,
+  replyAt: (n: number, all: Queues) => Reply,
+) =>
   orderedService({
     name: `queue.${op}` as const,
     summary,
@@ -74,20 +80,26 @@ const forJobs = <const Op extends 'retry' | 'drop'>(op: Op, summary: string) =>
     },
     describe: (_, { queue, dead_since: since }) =>
       since != null ? notDead(queue) : `one of these jobs is not open in queue ${quote(queue)}; nothing was changed`,
+    successAt: (n, _, state: QueueState): Reply => replyAt(n, state.queues),
   })
 
 /**
  * @contract queue.retry
  * If one of the jobs is not open, the answer is `not_found`, and nothing changes. A job keeps its place in a backlog.
  * The retry also reaches a job's dead steps, and the ancestors that have
- * [died of it](workflows.md#retrying-a-step).
+ * [died of it](workflows.md#retrying-a-step). It ends a [hold](queues.md#postponing) on the job's key.
  */
-export const retry = forJobs('retry', 'Makes open jobs due at once, with all their attempts.')
+export const retry = forJobs('retry', 'Makes open jobs due at once, with all their attempts.', () => ({ status: 'OK' }))
 /**
  * @contract queue.drop
- * If one of the jobs is not open, the answer is `not_found`, and nothing changes.
+ * If one of the jobs is not open, the answer is `not_found`, and nothing changes. `leased` has the jobs that were
+ * leased, or had a leased step at any depth: their handlers may have begun. It may be missing if the request is
+ * repeated after a restart of the server, or a thousand drops later.
  */
-export const drop = forJobs('drop', 'Closes open jobs without running them.')
+export const drop = forJobs('drop', 'Closes open jobs without running them.', (n, all) => ({
+  status: 'OK',
+  ...leasedAtDrop(all, n),
+}))
 
 /** @returns null unless all are open, each is named once, and the condition holds */
 function jobsOf({ now, body }: QueueEvent, queue: Queue, level: number): { jobs: Job[]; backlog: number[] } | null {
@@ -113,6 +125,7 @@ export function applyRetry(event: QueueEvent, queue: Queue, all: Queues, level: 
     restartJob(all, queue, job, event)
     retrySteps(all, queue, job, event)
   }
+  for (const { key } of jobs) endKeyHold(queue, key, event.now)
   // This comes last, because `retrySteps` would pass over a revived job.
   for (const { n } of jobs) if (queue.steps.has(n)) reviveAncestors(all, n, event)
   return null
@@ -130,7 +143,8 @@ export function applyDrop(event: QueueEvent, queue: Queue, all: Queues, level: n
   if (named === null) return 'not_found'
   const { jobs, backlog } = named
   endLeases(queue, event.body.ends, event.now, level)
-  for (const n of backlog) markDropped(queue, n)
+  noteDrop(all, queue, jobs, event.n)
+  for (const n of backlog) markDropped(all, queue, n)
   for (const job of jobs) closeJob(all, queue, job, event.now)
   queue.dropped += jobs.length + backlog.length
   if (queue.dead === 0 && queue.settings.dead_keep_ms !== undefined) forgetUnusedAges(all, event.now)

@@ -9,13 +9,14 @@ import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { hashOf } from '../../protocol/hash.ts'
 import { checkJson } from '../../protocol/json-values.ts'
-import { LEVELS, type LevelState } from '../../protocol/levels.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { readTime } from '../../protocol/time.ts'
 import { untilLevel } from '../levels.ts'
 import { name, oneOf, optional, optionalText, payloadField, shown } from '../schema.ts'
+import { checkKeyPriority, type KeyPriorityState } from './key-priority.ts'
 import { metaField, metaInLine } from './meta.ts'
 
 export const delayField = (description: string) => optional(0, LIMITS.delayMs, description)
@@ -75,13 +76,19 @@ export type LineFields = {
 }
 
 /** The fields that a request adds to its line. @param path where the job is in its request */
-export function lineFieldsOf(sent: SentJob, state: LevelState, now: number, path = ''): LineFields | Refusal {
+export function lineFieldsOf(
+  sent: SentJob,
+  channel: string,
+  state: KeyPriorityState,
+  now: number,
+  path = '',
+): LineFields | Refusal {
   const { key, delay_ms: delay, due, dedupe, dedupe_until: until, priority, meta } = sent
   if (due != null && delay != null) return refuse('bad_request', `${path}due: give either delay_ms or due`)
   if (due != null && due - now > LIMITS.delayMs)
     return refuse('bad_request', `${path}due: must be at most ${LIMITS.delayMs / 86_400_000} days ahead`)
-  if (priority && key != null)
-    return refuse('bad_request', `${path}priority: a job with a key keeps its place, so it cannot have a priority`)
+  const clash = priority && key != null ? checkKeyPriority(state, channel, path) : null
+  if (clash !== null) return clash
   if (until != null && dedupe == null) return refuse('bad_request', `${path}dedupe_until: needs dedupe, the job's name`)
   if (until != null && state.level < LEVELS.fairJobs)
     return untilLevel(state, LEVELS.fairJobs, `${path}dedupe_until`)!.refusal
@@ -113,18 +120,26 @@ export const isLarge = (message: Message | undefined): boolean => message?.bytes
 
 export const keyOf = (key: unknown): number => (typeof key === 'string' ? hashOf(key) : 0)
 
-/** Q5: a key outweighs a priority. */
-export const priorityOf = ({ key, priority }: Data): number =>
-  key === undefined && isCount(priority) && priority <= FROZEN.priority ? priority : 0
+export const priorityOf = ({ priority }: Data): number =>
+  isCount(priority) && priority <= FROZEN.priority ? priority : 0
+
+/** An *urgent* job overtakes a backlog in the files. One with a key must not, because its key's earlier jobs may be there. */
+export const isUrgent = ({ key, priority = 0 }: Message): boolean => priority > 0 && key === 0
+
+export const isUrgentLine = (fields: Data): boolean => fields.key === undefined && priorityOf(fields) > 0
+
+/** Earlier levels ignore the priority of a job with a key. */
+const countsPriority = (hasKey: boolean, level: number): boolean => !hasKey || level >= LEVELS.postponing
 
 const withPriority = (message: Message, priority: number): Message =>
   priority > 0 ? { ...message, priority } : message
 
 /** Takes the fields of its line, which may be anything, because a faulty server may have made it. */
-export function messageOfLine(n: number, lineBytes: number, time: number, fields: Data): Message {
+export function messageOfLine(n: number, lineBytes: number, time: number, fields: Data, level: number): Message {
   const { key, due } = fields
   const bytes = fields.large === undefined ? lineBytes : LARGE_BYTES
-  return withPriority({ n, bytes, time, key: keyOf(key), due: isCount(due) ? due : 0 }, priorityOf(fields))
+  const priority = countsPriority(key !== undefined, level) ? priorityOf(fields) : 0
+  return withPriority({ n, bytes, time, key: keyOf(key), due: isCount(due) ? due : 0 }, priority)
 }
 
 /** The numbers that follow position, size and time in a row of a `load`. Most messages need none. */
@@ -135,9 +150,10 @@ export function rowTailOf(fields: Data): number[] {
   return [keyOf(key), isCount(due) ? due : 0, ...(priority > 0 ? [priority] : [])]
 }
 
-export function messageOfRow(n: number, time: number, row: readonly number[]): Message {
+export function messageOfRow(n: number, time: number, row: readonly number[], level: number): Message {
   const [, bytes, , key = 0, due = 0, priority = 0] = row
-  return withPriority({ n, bytes: bytes!, time, key, due }, key === 0 ? Math.min(priority, FROZEN.priority) : 0)
+  const counted = countsPriority(key !== 0, level) ? Math.min(priority, FROZEN.priority) : 0
+  return withPriority({ n, bytes: bytes!, time, key, due }, counted)
 }
 
 /** How many numbers a message has in a state file. snapshot.ts puts a job's priority beside its state. */

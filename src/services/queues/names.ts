@@ -5,7 +5,7 @@ import { LEVELS } from '../../protocol/levels.ts'
 import type { Storage } from '../../protocol/storage.ts'
 import { isMarkedDropped, retriedAt } from './backlog.ts'
 import { Dedupe } from './dedupe.ts'
-import { priorityOf } from './message.ts'
+import { isUrgentLine } from './message.ts'
 import type { Queue, QueueState, Queues } from './types.ts'
 
 /** The ring has these flags as eighths of a job's number, so a name without an end is stored as that number. */
@@ -32,7 +32,7 @@ export function forgetDedupes({ dedupe }: Queues, channel: string): void {
 export function addName({ queues: all, level }: QueueState, n: number, fields: Data): void {
   const until = level >= LEVELS.fairJobs ? fields.dedupe_until : undefined
   const end = until === 'taken' ? TAKEN : until === 'closed' ? CLOSED : 0
-  const flags = end !== 0 && priorityOf(fields) > 0 ? end | URGENT : end
+  const flags = end !== 0 && isUrgentLine(fields) ? end | URGENT : end
   all.dedupe ??= new Dedupe(all.sizes.dedupe)
   all.dedupe.add(hashOf(`${fields.channel}\n${fields.dedupe}`), n + flags / EIGHTHS)
 }

@@ -2,10 +2,9 @@
  * Q61: with `per_key` or `serial`, a job may run while an earlier one of its key is open. If that setting goes, the
  * key's other jobs wait for these *overtakers*.
  */
-import { heldBy, letWait } from './jobs.ts'
-import { firstOfKey, isBehindKey, wakeKey } from './key-order.ts'
-import { isPacked } from './packing/packed-jobs.ts'
-import { BLOCKED, LEASED, type Queue } from './types.ts'
+import { heldBy, resumeKey } from './jobs.ts'
+import { isBehindKey } from './key-order.ts'
+import { LEASED, type Queue } from './types.ts'
 
 /** Call this when either setting has changed, before the waiting jobs are placed again. */
 export function findOvertakers(queue: Queue): void {
@@ -26,9 +25,7 @@ export function freeOvertaken(queue: Queue, now: number): void {
   for (const [key, numbers] of overtakers) {
     if (numbers.some((n) => jobs.get(n)?.state === LEASED)) continue
     overtakers.delete(key)
-    const first = firstOfKey(queue, key)
-    if (first?.state === BLOCKED && !isPacked(first)) letWait(queue, first, first.due, now)
-    wakeKey(queue, key)
+    resumeKey(queue, key, now)
   }
   if (overtakers.size === 0) queue.overtakers = undefined
 }

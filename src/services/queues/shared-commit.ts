@@ -2,11 +2,13 @@
  * Lets a `take` share the commit of the event before it, which is not ordered yet. This only decides whether the take
  * becomes an event now. Its jobs are chosen when it is applied, so a mistake here costs a line, and breaks no promise.
  */
+
 import type { Data } from '../../protocol/envelope.ts'
 import type { Occasion } from '../../protocol/service.ts'
 import { PUBLICATIONS } from '../publication.ts'
 import { isBehind } from './feed.ts'
 import { holdsBack, isWaiting } from './jobs.ts'
+import { isKeyHeld } from './key-holds.ts'
 import { hasJobOfKey } from './key-order.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { keyOf } from './message.ts'
@@ -29,6 +31,7 @@ export function freesJob(event: Occasion['previous'], queue: Queue, now: number)
 function addsJob({ channel, key, due = 0, dedupe }: Data, queue: Queue, now: number): boolean {
   // A job of a list is an event even if its `dedupe` is in use.
   if (channel !== queue.channel.name || (due as number) > now || dedupe !== undefined) return false
+  if (isKeyHeld(queue, keyOf(key))) return false
   return isOpen(queue, now) && (queue.keySlots?.hasFree(keyOf(key)) ?? !hasJobOfKey(queue, keyOf(key)))
 }
 

@@ -7,7 +7,7 @@ import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { hasJobOfKey } from './key-order.ts'
-import { keyOf, type LineFields } from './message.ts'
+import { isUrgentLine, keyOf, type LineFields } from './message.ts'
 import {
   hasRoomToPack,
   lackOfRoom,
@@ -119,7 +119,7 @@ export function refuseForRoom(
 ): Refusal | null {
   const { queues } = state.queues.channels.get(channel)!
   const isDelayed = (line.due ?? 0) > now
-  const isUrgent = line.priority !== undefined
+  const isUrgent = isUrgentLine(line)
   let lack: string | null = null
   if (state.level < LEVELS.ageing) lack = lackInCommon(state, queues, line, isDelayed, earlier.either)
   else if (isUrgent && !hasRoomForUrgent(state, channel, earlier.urgent))

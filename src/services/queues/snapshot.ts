@@ -8,6 +8,7 @@ import { createActivity } from './activity.ts'
 import { createMarks } from './backlog.ts'
 import { Dedupe } from './dedupe.ts'
 import { addJob, addLease, addQueue } from './jobs.ts'
+import { KeyHolds } from './key-holds.ts'
 import { MESSAGE_NUMBERS, putMessage, readMessage } from './message.ts'
 import { createUptime } from './outages.ts'
 import { PackedJobs } from './packing/packed-jobs.ts'
@@ -55,6 +56,7 @@ type Head = {
     /** With `per_key`: the `readyOrder` of each ready job, and then the last one that was given. */
     turns?: number[] | undefined
     isPacked?: true | undefined
+    holdsKeys?: true | undefined
     isMarked?: true | undefined
     overtakers?: [key: number, jobs: number[]][] | undefined
   }[]
@@ -123,6 +125,7 @@ function headOf(
       deaths: queue.deaths,
       turns: readyOrdersOf(queue),
       isPacked: queue.jobs.packed && true,
+      holdsKeys: queue.keyHolds && true,
       isMarked: queue.marks && true,
       overtakers: queue.overtakers && [...queue.overtakers],
     })),
@@ -178,7 +181,11 @@ function jobsOf({ byName, entries }: Queues): Float64Array {
 }
 
 const tablesOf = ({ byName }: Queues): Table[] =>
-  [...byName.values()].flatMap(({ jobs, marks }) => [...(jobs.packed?.tables ?? []), ...Object.values(marks ?? {})])
+  [...byName.values()].flatMap(({ jobs, marks, keyHolds }) => [
+    ...(jobs.packed?.tables ?? []),
+    ...Object.values(marks ?? {}),
+    ...(keyHolds?.tables ?? []),
+  ])
 
 /** @returns a copy, in parts that are to be joined */
 export const showQueues = (all: Queues): Uint8Array[] => showQueueParts(all).flat()
@@ -245,6 +252,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     if (queue.keySlots !== undefined) queue.keySlots.lastReadyOrder = readyOrders.pop()!
     if (stored.isPacked) queue.jobs.packed = new PackedJobs()
     queue.overtakers = stored.overtakers && new Map(stored.overtakers)
+    if (stored.holdsKeys) queue.keyHolds = new KeyHolds()
     if (stored.isMarked) queue.marks = createMarks()
   }
   if (head.workflows !== undefined) restoreWorkflows(all, head.workflows, next)

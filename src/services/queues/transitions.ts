@@ -4,8 +4,10 @@
  *
  * No event can make an assertion fail, not even that of a faulty server: its `apply` refuses such an event first.
  */
-import { firstPackedBlocked, wakeKey } from './key-order.ts'
+import { isKeyHeld } from './key-holds.ts'
+import { inMemoryOfKey, wakeKey } from './key-order.ts'
 import type { KeySlots } from './key-slots.ts'
+import { isUrgent } from './message.ts'
 import { isPacked } from './packing/packed-jobs.ts'
 import {
   BLOCKED,
@@ -33,8 +35,8 @@ const anyOf = (...states: JobState[]): number => states.reduce<number>((bits, st
 const NEXT_STATES: Record<JobState, number> = {
   // Only a job from a state file is LEASED or DEAD at once.
   [DETACHED]: anyOf(READY, TIMED, BLOCKED, LEASED, DEAD, DETACHED),
-  // It is TIMED again if a clock that was ahead has made it ready.
-  [READY]: anyOf(LEASED, TIMED, DEAD, CLOSED, DETACHED),
+  // It is TIMED again if a clock that was ahead has made it ready, and BLOCKED if it loses its key's slot.
+  [READY]: anyOf(LEASED, TIMED, BLOCKED, DEAD, CLOSED, DETACHED),
   // A take from a serial queue, or one with `tried`, leases a due job wherever it waits.
   [TIMED]: anyOf(READY, BLOCKED, LEASED, DEAD, CLOSED, DETACHED),
   [BLOCKED]: anyOf(READY, LEASED, DEAD, CLOSED, DETACHED),
@@ -67,7 +69,18 @@ export function transition(queue: Queue, job: Job, to: JobState): void {
 /** A transition, after which the free slots of the job's key go to the jobs that wait for them. */
 export function move(queue: Queue, job: Job, to: JobState): void {
   transition(queue, job, to)
-  if (job.key !== 0 && queue.keySlots !== undefined) passKeySlots(queue, queue.keySlots, job.key)
+  const { keySlots } = queue
+  if (job.key === 0 || keySlots === undefined) return
+  if (job.priority > 0 && keySlots.nextOf(job.key) === job && !keySlots.hasFree(job.key)) freeSlotFor(queue, job)
+  passKeySlots(queue, keySlots, job.key)
+}
+
+/** Q80: a ready job gives up its slot to a job of its key with a higher priority. */
+function freeSlotFor(queue: Queue, job: Job): void {
+  let lowest = job
+  for (const other of inMemoryOfKey(queue, job.key))
+    if (other.state === READY && other.priority < lowest.priority) lowest = other
+  if (lowest !== job) transition(queue, lowest, BLOCKED)
 }
 
 /** Makes the copy of a packed job the job itself. A dead one stays dead, as `queue.dead` counts packed jobs too. */
@@ -81,11 +94,17 @@ export function adoptCopy(job: Job): Job {
 export const needsKeySlot = ({ key, state }: Job): boolean =>
   key !== 0 && (state === READY || state === BLOCKED || state === LEASED)
 
-/** The oldest blocked job comes first. A slot stays free while that job is packed. */
-function passKeySlots(queue: Queue, keySlots: KeySlots<Job>, key: number): void {
+function isBehindPacked({ jobs }: Queue, { key, n, priority }: Job): boolean {
+  const packed = jobs.packed?.nextForSlot(key)
+  return packed !== undefined && (packed.priority - priority || n - packed.n) > 0
+}
+
+/** Slots go by priority, and then by age. A slot stays free while its job is packed, or its key is held. */
+export function passKeySlots(queue: Queue, keySlots: KeySlots<Job>, key: number): void {
+  if (isKeyHeld(queue, key)) return
   while (keySlots.hasFree(key)) {
     const next = keySlots.nextOf(key)
-    if (next === undefined || next.n > firstPackedBlocked(queue, key)) return wakeKey(queue, key)
+    if (next === undefined || isBehindPacked(queue, next)) return wakeKey(queue, key)
     transition(queue, next, READY)
   }
 }
@@ -99,7 +118,7 @@ function leave(queue: Queue, job: Job): void {
       break
     case TIMED:
       queue.timers.remove(job)
-      if (job.priority > 0) queue.urgentTimers--
+      if (isUrgent(job)) queue.urgentTimers--
       break
     case LEASED:
       leaveLease(queue, leaseOf(queue, job))
@@ -121,7 +140,7 @@ function enter(queue: Queue, job: Job): void {
       break
     case TIMED:
       queue.timers.add(job)
-      if (job.priority > 0) queue.urgentTimers++
+      if (isUrgent(job)) queue.urgentTimers++
       break
     case LEASED:
       enterLease(queue, leaseOf(queue, job), job)

@@ -8,6 +8,7 @@ import type { Ages } from './ages.ts'
 import type { Dedupe } from './dedupe.ts'
 import type { Heap } from './heap.ts'
 import type { Job } from './job.ts'
+import type { KeyHolds } from './key-holds.ts'
 import type { KeySlots } from './key-slots.ts'
 import type { Message } from './message.ts'
 import type { OpenJobs } from './open-jobs.ts'
@@ -99,7 +100,7 @@ export type Queue = Counts & {
   ready: Heap<Job>
   /** @internal */
   timers: Heap<Job>
-  /** How many of the timers' jobs have a priority. */
+  /** How many of the timers' jobs are urgent. */
   urgentTimers: number
   /** Only with `rate` (pace.ts). */
   recentTakes: [time: number, jobs: number][]
@@ -107,6 +108,8 @@ export type Queue = Counts & {
   lastOfKey: Map<number, Job>
   /** @internal Only with `per_key`. */
   keySlots: KeySlots<Job> | undefined
+  /** @internal Only while a key is held. */
+  keyHolds: KeyHolds | undefined
   /** Only with `dead_to`. `n` is the position of the last report, or of the last change of that setting. */
   deaths: { n: number; unreported: Death[] } | undefined
   leases: Map<number, Lease>
@@ -136,7 +139,10 @@ export type Queue = Counts & {
 /** The link from an open job to one of its steps (workflows/links.ts). */
 export type Step = {
   n: number
-  /** The hashes of its `dedupe` and of its payload. `digest` is 0 for a step that was added without a link. */
+  /**
+   * The hashes of its `dedupe` and of its payload. `digest` is 0 for a step that was added without a link, and `name` is
+   * negative for an inherited one.
+   */
   name: number
   digest: number
   queue: string
@@ -166,7 +172,7 @@ export type Workflow = {
 export type Workflows = {
   /** The steps of all open jobs, by their numbers. */
   steps: Map<number, Step>
-  /** Those of the jobs that the current event has dropped. */
+  /** Those of the jobs that the current event has dropped, and the dead ones of those that it has made done. */
   dropped: Workflow[]
   /** The position of the first line with a lineage, or 0 (erased.ts). */
   firstStep: number

@@ -4,7 +4,8 @@ import { backoffOf, isDead } from './attempts.ts'
 import { openJobs } from './feed.ts'
 import { findHoldUp } from './hold-up.ts'
 import { countDelayed, heldBy, isWaiting } from './jobs.ts'
-import { previousOfKey } from './key-order.ts'
+import { keyHeldUntil } from './key-holds.ts'
+import { firstOfKey, previousOfKey } from './key-order.ts'
 import { hasRunOut } from './outages.ts'
 import { BLOCKED, EXPIRED, type Job, LEASED, type Queue, READY, type Settings, TIMED } from './types.ts'
 
@@ -35,10 +36,10 @@ export type DeadPage = { groups: DeadGroup[]; dead_since: number; next: number |
 
 /** A reason why a queue needs attention. troubles/watch.ts defines them. */
 export type Trouble = {
-  kind: 'no_worker' | 'no_progress' | 'old_lease' | 'growing_backlog' | 'dead_jobs'
+  kind: 'no_worker' | 'untaken_job' | 'no_progress' | 'old_lease' | 'growing_backlog' | 'dead_jobs'
   /** When it began, as far as the server has seen, in Unix ms. */
   since?: number
-  /** The first job of an old lease. */
+  /** The first job of an old lease, or the untaken job. */
   job?: number
 }
 
@@ -73,6 +74,8 @@ export type OpenJob = {
   since?: number
   /** The open job that it waits for: the one before it with its key, or the first of a serial queue. */
   behind?: number
+  /** Until when a postponement holds all jobs of its key. */
+  key_held_until?: number
   /** The newest that a worker has reported since the last outcome. */
   progress?: unknown
   /** The beginning of its payload's JSON, or of its text. */
@@ -90,6 +93,8 @@ export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
   if (lease !== undefined && !isOver)
     return { ...seen, state: 'leased', until: lease.until, ...(lease.worker !== '' && { worker: lease.worker }) }
   if (isDead(queue, job, now, 'server')) return { ...seen, state: 'dead' }
+  const heldUntil = keyHeldUntil(queue, job.key)
+  if (heldUntil > now) seen.key_held_until = heldUntil
   if (state === BLOCKED && !queue.settings.serial) {
     const previous = queue.keySlots === undefined ? previousOfKey(queue, job) : undefined
     return previous === undefined ? seen : { ...seen, behind: previous.n }
@@ -106,6 +111,8 @@ export type QueueView = Settings &
     channel: string
     /** The oldest dead job that holds others back. */
     held_by?: number
+    /** How many keys a postponement holds, if any. */
+    held_keys?: number
     /** The next job, if it is large and no worker takes it. */
     untaken_large?: number
     /** How long the oldest job has waited that a worker could take, or that is behind `held_by`, ms; else 0. */
@@ -141,6 +148,7 @@ function makeView(queue: Queue, now: number): QueueView {
   const { name, channel, settings, done, failed, dropped } = queue
   const [holder, held] = (counts.dead > 0 && findHoldUp(queue, (job) => isDead(queue, job, now, 'server'))) || []
   const since = Math.min(freeSince(queue), held === undefined ? now : Math.max(held.time, held.due))
+  const heldKeys = queue.keyHolds?.countAfter(now) ?? 0
   return {
     queue: name,
     channel: channel.name,
@@ -150,6 +158,7 @@ function makeView(queue: Queue, now: number): QueueView {
     failed,
     dropped,
     ...(holder !== undefined && { held_by: holder.n }),
+    ...(heldKeys > 0 && { held_keys: heldKeys }),
     oldest_ms: Math.max(0, now - since),
     workers: [...queue.workers].flatMap(([worker, at]) => (now - at < recent ? [worker] : [])).sort(),
     counted: queue.loaded >= queue.since,
@@ -161,11 +170,15 @@ function makeView(queue: Queue, now: number): QueueView {
  * Since when a `take` would find a job, or a lease to end. It may be in the future.
  * @internal
  */
-export function freeSince({ settings, jobs, ready, timers, deadlines }: Queue): number {
+export function freeSince(queue: Queue): number {
+  const { settings, jobs, ready, timers, deadlines } = queue
   const next = settings.serial ? [jobs.first] : [ready.first, timers.first]
   // Urgent jobs may keep overtaking the oldest one.
   if (jobs.first?.state === READY) next.push(jobs.first)
-  const times = next.flatMap((job) => (job !== undefined && isWaiting(job) ? [Math.max(job.time, job.due)] : []))
+  const hold = settings.serial ? undefined : queue.keyHolds?.first
+  if (hold !== undefined) next.push(firstOfKey(queue, hold.key))
+  const freeAt = ({ time, due, key }: Job): number => Math.max(time, due, keyHeldUntil(queue, key))
+  const times = next.flatMap((job) => (job !== undefined && isWaiting(job) ? [freeAt(job)] : []))
   return Math.min(...times, deadlines.first?.until ?? Number.POSITIVE_INFINITY)
 }
 

@@ -63,7 +63,7 @@ function setUp(...options: Parameters<typeof createBench>) {
   }
 }
 
-test('a search ignores case, accents and escapes, and sees only payloads of its queue', async () => {
+test('a search ignores case, accents and escapes, and sees only messages of its queue', async () => {
   const { add, call, find } = setUp()
   const bytes = Buffer.concat([Buffer.of(255), Buffer.from('joão')])
   const ns = [{ to: 'JOÃO' }, 'Joa\u0303o', '{"to": "Jo\\u00e3o"}', bytes].map((payload) => add(payload))
@@ -72,7 +72,8 @@ test('a search ignores case, accents and escapes, and sees only payloads of its 
     alone.add(payload)
     assert.equal((await alone.find('joao')).length, 1)
   }
-  const other = add('C:\\new "Straße"', { key: 'joao' })
+  const other = add('C:\\new "Straße"', { key: 'maria', dedupe: 'order-7', meta: { shop: 'Évora' } })
+  for (const text of ['maria', 'order-7', 'evora']) assert.deepEqual(await find(text), [`${other} waiting`])
   call('queue.set', { queue: 'r' })
   add('joao', { channel: 'r' })
   for (const text of ['joao', 'JoÃo']) assert.deepEqual(await find(text), ns.map((n) => `${n} waiting`).reverse())

@@ -155,3 +155,37 @@ test('an AMQP delay queue has a dead-letter exchange, and a TTL of its own or of
   const found = [delays({ ...exchange, ...ttl }), delays(exchange, { expiration: '5' }), delays(exchange), delays(ttl)]
   assert.deepEqual(await Promise.all(found), [true, true, false, false])
 })
+
+test('a job that workers ask past for a minute is untaken', () => {
+  const q = watched({ attempts: 2, lease_ms: 1000, backoff_ms: 0 })
+  q.add(1)
+  const { jobs } = q.take()
+  const askBusily = () => q.call('queue.take', { busy: true })
+  assert.doesNotMatch(q.pass(55, askBusily), /untaken_job/)
+  q.pass(20, askBusily)
+  assert.equal(q.troubles().find(({ kind }) => kind === 'untaken_job')?.job, jobs[0]!.n)
+  q.finish(q.take())
+  assert.deepEqual(q.troubles(), [])
+})
+
+test('a waiting parent is no trouble by itself, but no progress for the jobs behind it', () => {
+  const q = watched()
+  q.call('queue.set', { queue: 'steps' })
+  q.add(1)
+  const { lease, jobs } = q.take()
+  const { n } = jobs[0]!
+  q.call('step:add', { n, lease, to: 'steps', jobs: [{ dedupe: `${n}/q/s`, payload: 0 }] })
+  assert.equal(q.pass(120), '')
+  q.add(1)
+  assert.deepEqual([q.pass(55), q.pass(10)], ['', 'untaken_job,no_progress'])
+})
+
+test('the jobs of a held key raise no alarm, even in a busy queue', () => {
+  const q = watched({ per_key: 2 })
+  q.add(5, { key: 'held' })
+  const { lease, jobs } = q.take()
+  q.call('queue.finish', { lease, postponed: [{ n: jobs[0]!.n, delay_ms: HOUR_MS, whole_key: true }] })
+  assert.equal(q.pass(120), '')
+  q.add(40)
+  assert.equal(q.pass(120, q.flow(15, 1, { key: 'held' })), '')
+})

@@ -19,6 +19,7 @@ import { PLACED } from '../../support/occasion.ts'
 import { createAheadBench } from '../queues/ahead-state.ts'
 import { createFairBench } from '../queues/fair-state.ts'
 import { createBench } from '../queues/harness.ts'
+import { createHeldBench } from '../queues/held-state.ts'
 import { createLinkedBench } from '../queues/linked-state.ts'
 import { createPackedBench } from '../queues/packed-state.ts'
 import { createRevivalBench } from '../queues/revival-state.ts'
@@ -38,7 +39,7 @@ const KNOWN: Record<number, object> = {
   14: { effects: 'e15ce009d4c49e3d', erasures: 'f73fbc210e8e41a1' },
   15: { effects: 'c17b38dd3dc8c18e', erasures: '7ed4aa897b8326bc' },
   16: { effects: '9c81f9bc7635536d', erasures: '44ff03e1e6f7873b' },
-  17: { effects: '7e102622ac9bdcd6', erasures: '46588462d6a779c3' },
+  17: { effects: 'd524d7f53e5766e5', erasures: '46588462d6a779c3' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
@@ -55,7 +56,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '25c10fbcd69f976f',
+      requests: '87a6b94b0fe0dcf1',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
@@ -133,6 +134,7 @@ function effects(level: number): unknown {
   if (level >= LEVELS.fairJobs) outcomes.push(stateBytes(createFairBench(level).state).toString('hex'))
   if (level >= LEVELS.ageing) outcomes.push(stateBytes(createPackedBench(level).bench.state).toString('hex'))
   if (level >= LEVELS.revivals) outcomes.push(revivals(level))
+  if (level >= LEVELS.postponing) outcomes.push(stateBytes(createHeldBench(level).state).toString('hex'))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!

@@ -32,6 +32,8 @@ export async function checkQueues(client: Client): Promise<Finding[]> {
 function remedyFor({ kind, job }: Trouble, queue: string): string {
   const command = `${commandName()} queue`
   if (kind === 'no_worker') return 'start a worker'
+  if (kind === 'untaken_job')
+    return `start another up-to-date worker for job ${job}; if waiting parents fill the workers, set their option park`
   if (kind === 'growing_backlog') return 'add workers, or slow the producers down'
   if (kind === 'old_lease') return `restart the worker or AMQP consumer of job ${job} if it hangs`
   if (kind === 'dead_jobs') return `read ${command} dead ${queue}, and retry or drop them`

@@ -7,6 +7,7 @@ import type { QueueOverview, SeenQueue } from './list.ts'
 export function troubleNamed({ kind }: Trouble): string {
   const names: Record<Trouble['kind'], string> = {
     no_worker: t('no worker', 'sem worker'),
+    untaken_job: t('untaken job', 'tarefa ignorada'),
     no_progress: t('no progress', 'sem progresso'),
     old_lease: t('old lease', 'reserva antiga'),
     growing_backlog: t('growing backlog', 'acúmulo crescente'),
@@ -51,6 +52,7 @@ export function WorstQueues({ overview }: { overview: QueueOverview }) {
 function explain({ kind }: Trouble, { dead }: SeenQueue): string {
   const sentences: Record<Trouble['kind'], string> = {
     no_worker: t('Nobody works on this queue.', 'Ninguém trabalha nesta fila.'),
+    untaken_job: t('Idle workers leave a ready job untaken.', 'Workers ociosos deixam de pegar uma tarefa pronta.'),
     no_progress: t('Workers take jobs, but finish none.', 'Os workers pegam tarefas, mas não concluem nenhuma.'),
     old_lease: t('A worker holds a job for unusually long.', 'Um worker retém uma tarefa por tempo incomum.'),
     growing_backlog: t(

@@ -14,6 +14,7 @@ import { backlogSize } from '../backlog.ts'
 import { prolong } from '../extend.ts'
 import { findQueue, flag, lacksQueue } from '../fields.ts'
 import { countDelayed, heldBy, isWaiting, releaseJob } from '../jobs.ts'
+import { isKeyHeld, keyHeldUntil } from '../key-holds.ts'
 import { hasRunOut } from '../outages.ts'
 import type { Job, Lease, Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 import type { ListenerView } from '../view.ts'
@@ -102,12 +103,13 @@ export function keepLeasesOfTerm(queue: Queue, now: number): void {
 }
 
 /** The due jobs that have had more than so many attempts, oldest first. */
-export function triedJobs({ ready, timers, keySlots }: Queue, attempts: number, now: number): Job[] {
+export function triedJobs(queue: Queue, attempts: number, now: number): Job[] {
+  const { ready, timers, keySlots } = queue
   const jobs: Job[] = []
   const visit = (job: Job): unknown => job.attempt > attempts && job.due <= now && jobs.push(job)
   ready.upTo(Number.POSITIVE_INFINITY, visit)
   // Q47: a delayed job has no slot of its key.
-  timers.upTo(now, (job) => (keySlots === undefined || job.key === 0) && visit(job))
+  timers.upTo(now, (job) => (keySlots === undefined || job.key === 0) && !isKeyHeld(queue, job.key) && visit(job))
   return jobs.sort((a, b) => a.n - b.n)
 }
 
@@ -145,7 +147,8 @@ function abandonedJobs(queue: Queue, now: number): Job[] {
 /** The job with which a take would probably begin. */
 export function headOf(queue: Queue, now: number): Job | undefined {
   const next = queue.settings.serial ? queue.jobs.first : (queue.ready.first ?? queue.timers.first)
-  return next !== undefined && isWaiting(next) && next.due <= now ? next : abandonedJobs(queue, now)[0]
+  const isFree = next !== undefined && isWaiting(next) && Math.max(next.due, keyHeldUntil(queue, next.key)) <= now
+  return isFree ? next : abandonedJobs(queue, now)[0]
 }
 
 export function viewForListener(queue: Queue, now: number): ListenerView {

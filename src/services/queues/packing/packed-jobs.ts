@@ -53,7 +53,7 @@ export class PackedJobs {
   readonly #timed = new Table()
   readonly #blocked = new Table()
   readonly #dead = new Table()
-  /** Key, state and number. */
+  /** Key, state and number. A blocked job with a priority has a second row, with the negated priority as its state. */
   readonly #byKey = new Table()
   /** Due time and number of the timed jobs. */
   readonly #byDue = new Table()
@@ -126,6 +126,14 @@ export class PackedJobs {
     return Math.min(...states.map((state) => this.#byKey.find([key, state])?.[2] ?? NO_JOB))
   }
 
+  /** With `per_key`: the oldest of the key's blocked jobs with the highest priority. */
+  nextForSlot(key: number): Pick<Job, 'n' | 'priority'> | undefined {
+    const first = this.#byKey.find([key])
+    if (first !== undefined && first[1]! < 0) return { n: first[2]!, priority: -first[1]! }
+    const oldest = first && this.#byKey.find([key, BLOCKED])
+    return oldest && { n: oldest[2]!, priority: 0 }
+  }
+
   /** @returns 0 if no packed job of the key is before this number */
   previousOfKey(key: number, n: number): number {
     const rows = PACKED_STATES.map((state) => this.#byKey.lastBefore([key, state, n]))
@@ -135,16 +143,18 @@ export class PackedJobs {
   add(job: Job, state: JobState): void {
     this.#tableOf(state).add(rowOf(job))
     if (job.key !== 0) this.#byKey.add([job.key, state, job.n])
+    if (job.key !== 0 && state === BLOCKED && job.priority > 0) this.#byKey.add([job.key, -job.priority, job.n])
     if (state === TIMED) this.#byDue.add([job.due, job.n])
   }
 
-  wake(n: number, priority = 0): void {
+  wake({ n, priority }: Pick<Job, 'n' | 'priority'>): void {
     this.#woken.add([0 - priority, n])
   }
 
   delete({ n, key, due, priority, state }: Job): void {
     this.#tableOf(state).delete([n])
     if (key !== 0) this.#byKey.delete([key, state, n])
+    if (key !== 0 && priority > 0) this.#byKey.delete([key, -priority, n])
     if (state === TIMED) this.#byDue.delete([due, n])
     if (state === BLOCKED) this.#woken.delete([0 - priority, n])
   }

@@ -1,6 +1,8 @@
 /** Decides which jobs are packed, and which come back into memory. */
+
 import { LEVELS } from '../../../protocol/levels.ts'
 import { pack, unpack } from '../jobs.ts'
+import { isUrgent } from '../message.ts'
 import { hasRoomToUnpack, idleInMemory, type MemoryState, mostReady, roomFor } from '../room.ts'
 import { BLOCKED, DEAD, type Job, type Queue, type Queues, TIMED } from '../types.ts'
 import { NO_JOB } from './packed-jobs.ts'
@@ -11,8 +13,8 @@ const SHARED_IDLE = 10_000
 const IDLE_SHARE = 1 / 8
 
 /** Q14: a take must see every urgent job that is due. */
-const isIdle = ({ state, priority }: Job): boolean =>
-  state === DEAD || state === BLOCKED || (state === TIMED && priority === 0)
+const isIdle = (job: Job): boolean =>
+  job.state === DEAD || job.state === BLOCKED || (job.state === TIMED && !isUrgent(job))
 
 function packIfCrowded(all: Queues, queue: Queue): void {
   const share = Math.min(all.sizes.load / 4, SHARED_IDLE / all.byName.size)

@@ -31,6 +31,9 @@ export type JobEvent = {
   worker?: string | undefined
   error?: string
   stack?: string
+  /** Only a release that has postponed the job has these. */
+  due?: number
+  whole_key?: true
 }
 
 export type JobHistory = Omit<OpenJob, 'state' | 'timestamp' | 'preview' | 'meta'> & {
@@ -58,6 +61,12 @@ export function errorIn(line: Data, n: number): string | undefined {
 /** The progress that a line of `extend` gives for a job. */
 export const progressIn = (line: Data, n: number): unknown => entryOf(line.progress, n)?.value
 
+function postponementIn(line: Data, n: number): Pick<JobEvent, 'due' | 'whole_key'> {
+  const entry = entryOf(line.postponed, n)
+  if (entry === undefined) return {}
+  return { due: Number(line.now) + Number(entry.delay_ms), ...(entry.whole_key === true && { whole_key: true }) }
+}
+
 /**
  * Adds a line to a job's history. A lease that ran out has no line, but leaves a gap in the numbers of the attempts.
  */
@@ -83,7 +92,7 @@ export function addToHistory(job: JobHistory, line: Data): void {
       add(job, { event: 'done', attempt, timestamp, worker })
       Object.assign(job, { state: 'done', attempt, result: done.result, worker }, done.large && { large: done.large })
     }
-  } else if (line.op === 'finish') add(job, { event: 'released', timestamp, worker })
+  } else if (line.op === 'finish') add(job, { event: 'released', timestamp, worker, ...postponementIn(line, job.n) })
   else add(job, { event: isDropped ? 'dropped' : 'retried', timestamp })
   if (isDropped) Object.assign(job, { state: 'dropped', attempt: attemptsIn(job) })
 }

@@ -48,6 +48,7 @@ export type QueuePage = {
  * `held_by` is a dead job that blocks other jobs. `counted` is false until a queue that starts in the past has read all
  * older messages. `entries` is the number of unpacked jobs in memory. A limited key sees only the queues that it
  * may read. `untaken_large` is the next job, if it is large and no worker has taken it for 5 s.
+ * `held_keys` counts the keys that a [postponement](queues.md#postponing) holds.
  *
  * `workers` lists up to 32 workers that were active in the last minute, or within `lease_ms` if that is longer. The
  * workers of an idle queue write nothing, so they are not listed.
@@ -203,7 +204,7 @@ const searchField = checked((text) =>
  * @contract queue:search
  * The search covers open jobs, the whole backlog, and the finished jobs that are neither erased nor expired. It ignores
  * case, accents and JSON escapes, and reads bytes as UTF-8. Of a payload above 256 KiB, it sees the first 200
- * characters. It sees the errors of all attempts, but no stacks, results or `meta`.
+ * characters. It sees `key`, `dedupe`, `meta` and the errors of all attempts, but no stacks or results.
  *
  * A page reads about 4 MiB and has up to 25 jobs, so it may be empty although another follows. `searched` rises from 0
  * to 1. A job that matches several times may be in several pages. Its `error` is the one that matches, or its last.
@@ -212,7 +213,7 @@ const searchField = checked((text) =>
 export const searchJobs = readService({
   // server/queues/search.ts fills the page.
   name: 'queue:search',
-  summary: 'The jobs with a text in their payload or in an error, newest match first, in pages.',
+  summary: 'The jobs with a text in their message or in an error, newest match first, in pages.',
   largeReplies: true,
   schema: z.object({
     queue: queueField,
@@ -256,7 +257,10 @@ export const noJob = (queue: string, n: number): string => `queue ${quote(queue)
 /**
  * @contract queue.job
  * `history` has the job's last 100 outcomes. For a leased job, `since`, `until` and `worker` describe the lease.
- * `behind` is the number of the job for which this job waits.
+ * `behind` is the number of the job for which this job waits. `key_held_until` is the end of a
+ * [hold](queues.md#postponing) on its key. In `history`, a postponement is `released` with a `due`.
+ *
+ * With `content`, `item` is missing if the message has expired, or the key lacks `--read` for the queue's channel.
  *
  * With `steps_after: 0`, the server searches for the job's [steps](workflows.md). One request reads at most about 16
  * MiB of messages, and finds up to 100 steps. Send `steps.after` as `steps_after` to continue, or to get newer steps. A
@@ -276,6 +280,7 @@ export const readJob = readService({
       steps_after: optional(0, Number.MAX_SAFE_INTEGER, 'look for its steps after this position; begin with 0'),
       large: largeField,
       item: flag("whether an open job has its message, as in `history`, even if its channel's policy has passed it"),
+      content: flag('whether `item` has the message of an open or closed job, if the key may read it'),
     })
     .refine(({ n, dedupe }) => (n == null) !== (dedupe == null), 'give either n or dedupe'),
   needs: ({ queue }) => ({ read: [queue] }),

@@ -12,6 +12,7 @@ import { untilLevel } from '../../levels.ts'
 import { name, omissible, optional, optionalText } from '../../schema.ts'
 import { checkChain } from '../chain.ts'
 import { flag } from '../fields.ts'
+import { checkKeyPriority } from '../key-priority.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { channelField, job, untilField } from '../message.ts'
 import { scheduleEvent } from '../stored-events.ts'
@@ -71,8 +72,6 @@ const schema = z
     else if (value.cron == null && value.timezone != null) wrong('a timezone needs cron')
     else if (value.dedupe != null && value.dedupe_until == null)
       wrong('dedupe needs dedupe_until, or the schedule would add only one job')
-    else if (value.priority && value.key != null)
-      wrong('a job with a key keeps its place, so it cannot have a priority')
   })
 
 type Line = z.output<typeof scheduleEvent>
@@ -170,6 +169,11 @@ export const setSchedule = orderedService({
     const schedule = request.schedule.normalize()
     const channel = channelOf(state, request.channel)
     const old = findRequested(state, schedule, channel)
+    // A schedule can still be paused after its queue has lost `per_key`.
+    const hasNewKeyPriority =
+      given.priority && given.key != null && (old?.priority !== given.priority || old.key !== given.key)
+    const clash = hasNewKeyPriority ? checkKeyPriority(state, channel) : null
+    if (clash !== null) return { refusal: clash }
     const own = { schedule, channel, ...authorOf(state, caller, channel, old), json: payload.text }
     const line = { ...given, ...own }
     const plan = planOf(line, old)

@@ -2,12 +2,16 @@
  * The one definition of a queue's troubles. Each server watches for them by itself: no event or snapshot has what it
  * has seen, so after a restart it counts from its first look. All times are agreed times, in ms.
  */
+
 import { nonEmptyQueues } from '../activity.ts'
 import { heldBy, holdsBack } from '../jobs.ts'
+import { inMemoryOfKey } from '../key-order.ts'
 import { countWaiting } from '../listeners/fences.ts'
 import { nextAllowed } from '../pace.ts'
-import type { Lease, Queue, Queues } from '../types.ts'
+import { nextJobOf } from '../take.ts'
+import { BLOCKED, type Lease, type Queue, type Queues } from '../types.ts'
 import { freeSince, type Trouble, viewQueue } from '../view.ts'
+import { lastDeclinedAt } from './declined.ts'
 import { LASTING_MS, UNTAKEN_MS } from './list.ts'
 
 export const LOOK_MS = 5000
@@ -15,10 +19,12 @@ export const LOOK_MS = 5000
 const RISE = { jobs: 10, pauseMs: 70_000 }
 /** A queue counts as failing for so long after a failure. */
 const FAILING_MS = 20_000
+/** The jobs of so many held keys are left out of a backlog. */
+const MOST_HELD_KEYS = 100
 const NEVER = Number.POSITIVE_INFINITY
 
 /** `aliveAt` is when the lease was taken, last reported progress, or last waited for steps. */
-type SeenLease = { takenAt: number; aliveAt: number; lastLine: number }
+type SeenLease = { takenAt: number; aliveAt: number; reportedAt?: number; lastLine: number }
 
 type Seen = {
   at: number
@@ -29,6 +35,8 @@ type Seen = {
   deadAt: number
   untakenAt: number
   stalledAt: number
+  /** The next job, while workers with nothing to run leave it untaken. */
+  passedOver: { job: number; since: number; hasLasted: boolean } | undefined
   rise: { from: number; base: number; peak: number; peakAt: number }
   /** The lease that has been silent for longest, and for how long the last two such leases were before they ended. */
   silent: Lease | undefined
@@ -45,8 +53,14 @@ export type Watch = {
   noteTaken(lease: Lease, takenAt: number): void
 }
 
-/** @param isDelaying whether the jobs of a queue are meant to wait without a worker */
-export function createWatch(isDelaying: (queue: Queue) => boolean): Watch {
+/**
+ * @param isDelaying whether the jobs of a queue are meant to wait without a worker
+ * @param onUntaken called once for each `untaken_job`
+ */
+export function createWatch(
+  isDelaying: (queue: Queue) => boolean,
+  onUntaken?: (queue: Queue, job: number) => void,
+): Watch {
   const queues = new WeakMap<Queue, Seen>()
   const leases = new WeakMap<Lease, SeenLease>()
   let watched = new Set<Queue>()
@@ -62,25 +76,37 @@ export function createWatch(isDelaying: (queue: Queue) => boolean): Watch {
     for (const { n, lastLine, lease: holder } of lease.jobs) {
       if (holder !== lease.n || (lastLine <= seen.lastLine && !queue.workflows.get(n)?.open.size)) continue
       seen.aliveAt = now
+      if (lastLine > seen.lastLine) seen.reportedAt = now
       seen.lastLine = Math.max(lastLine, seen.lastLine)
     }
     return seen
   }
 
-  /** @returns whether a lease has just shown that its worker is getting on */
+  /** @returns whether a lease has just reported progress. A wait for steps is none. */
   const seeLeases = (queue: Queue, seen: Seen, hasClosed: boolean, now: number): boolean => {
     if (seen.silent?.held === 0 && hasClosed) seen.silences = [seen.silences[1], now - leases.get(seen.silent)!.aliveAt]
     seen.silent = undefined
     let oldest = NEVER
-    let isAlive = false
+    let hasReported = false
     for (const lease of queue.leases.values()) {
       if (lease.until <= now) continue
       const isKnown = leases.has(lease)
-      const { aliveAt } = seeLease(queue, lease, now)
-      isAlive ||= isKnown && aliveAt === now
+      const { aliveAt, reportedAt } = seeLease(queue, lease, now)
+      hasReported ||= isKnown && reportedAt === now
       if (aliveAt < oldest) [oldest, seen.silent] = [aliveAt, lease]
     }
-    return isAlive
+    return hasReported
+  }
+
+  const seeNextJob = (queue: Queue, seen: Seen, isFree: boolean, now: number): void => {
+    const hasIdleWorkers = isFree && (now - lastDeclinedAt(queue) < LASTING_MS || leasesOnlyWaitingParents(queue, now))
+    const job = hasIdleWorkers ? (nextJobOf(queue) ?? queue.timers.first)?.n : undefined
+    if (job !== seen.passedOver?.job)
+      seen.passedOver = job === undefined ? undefined : { job, since: now, hasLasted: false }
+    const { passedOver } = seen
+    if (passedOver === undefined || passedOver.hasLasted || now - passedOver.since < LASTING_MS) return
+    passedOver.hasLasted = true
+    onUntaken?.(queue, passedOver.job)
   }
 
   const see = (queue: Queue, now: number): Seen => {
@@ -88,13 +114,13 @@ export function createWatch(isDelaying: (queue: Queue) => boolean): Watch {
     const closed = queue.done + queue.dropped
     // A view takes longer, but only it knows what has become of the jobs of expired leases.
     const view = (queue.deadlines.first?.until ?? NEVER) <= now ? viewQueue(queue, now) : undefined
-    const waiting = view?.waiting ?? countWaiting(queue, now)
+    const waiting = (view?.waiting ?? countWaiting(queue, now)) - countOfHeldKeys(queue, now)
     const seen = last !== undefined && last.at <= now ? last : firstSight(queue, waiting, now)
     if (seen !== last) queues.set(queue, seen)
     const hasClosed = closed !== seen.closed
     const hasFailed = queue.failed !== seen.failed
     if (hasFailed) seen.failedAt = now
-    const isAlive = seeLeases(queue, seen, hasClosed, now)
+    const hasReported = seeLeases(queue, seen, hasClosed, now)
     const isLeased = seen.silent !== undefined
     const freeAt = freeSince(queue)
     const allowedAt = nextAllowed(queue, now)
@@ -111,7 +137,8 @@ export function createWatch(isDelaying: (queue: Queue) => boolean): Watch {
     seen.untakenAt = onset(isWanting && !isLeased && !hasClosed && !hasFailed, seen.untakenAt)
     if (seen.untakenAt < NEVER) seen.untakenAt = Math.max(seen.untakenAt, ...queue.workers.values())
     const isServed = now - seen.untakenAt < UNTAKEN_MS
-    seen.stalledAt = onset((isWanting || isFailing) && isServed && !hasClosed && !isAlive, seen.stalledAt)
+    seen.stalledAt = onset((isWanting || isFailing) && isServed && !hasClosed && !hasReported, seen.stalledAt)
+    seeNextJob(queue, seen, isWanting && freeAt <= now && allowedAt <= now && !hasClosed, now)
     const hasBacklog = isWanting || (!isHeldBack && waiting > 0 && hasBusyKey(queue, now))
     seen.rise = hasBacklog ? followRise(seen.rise, waiting, now) : noRise(waiting, now)
     return Object.assign(seen, { at: now, closed, failed: queue.failed })
@@ -128,11 +155,12 @@ export function createWatch(isDelaying: (queue: Queue) => boolean): Watch {
     troublesOf(queue, now) {
       if (queue.jobs.size + queue.unloaded === 0 && !watched.has(queue)) return []
       watched.add(queue)
-      const { deadAt, untakenAt, stalledAt, rise, silent, silences } = see(queue, now)
+      const { deadAt, untakenAt, stalledAt, passedOver, rise, silent, silences } = see(queue, now)
       const patienceMs = Math.max(LASTING_MS, queue.settings.timeout_ms ?? 0, 2 * Math.min(...silences))
       const silentAt = silent === undefined ? NEVER : leases.get(silent)!.aliveAt
       const troubles: Trouble[] = []
       if (now - untakenAt >= UNTAKEN_MS) troubles.push({ kind: 'no_worker', since: untakenAt })
+      if (passedOver?.hasLasted) troubles.push({ kind: 'untaken_job', since: passedOver.since, job: passedOver.job })
       if (now - stalledAt >= patienceMs) troubles.push({ kind: 'no_progress', since: stalledAt })
       if (now - silentAt >= patienceMs)
         troubles.push({ kind: 'old_lease', since: silentAt, job: heldBy(silent!)[0]!.n })
@@ -156,6 +184,23 @@ export function createWatch(isDelaying: (queue: Queue) => boolean): Watch {
 const hasBusyKey = (queue: Queue, now: number): boolean =>
   [...queue.leases.values()].some((lease) => heldBy(lease).some((job) => holdsBack(queue, job, now)))
 
+function leasesOnlyWaitingParents({ leases, workflows }: Queue, now: number): boolean {
+  if (workflows.size === 0) return false
+  const running = [...leases.values()].filter(({ until }) => until > now)
+  return running.length > 0 && running.every((lease) => heldBy(lease).every(({ n }) => workflows.get(n)?.open.size))
+}
+
+/** The jobs that count as waiting, although they are meant to wait for the end of a hold. */
+function countOfHeldKeys(queue: Queue, now: number): number {
+  let count = 0
+  for (const { key, until } of queue.keyHolds?.earliest(MOST_HELD_KEYS) ?? []) {
+    if (until <= now) continue
+    count += inMemoryOfKey(queue, key).filter(({ state }) => state === BLOCKED).length
+    count += queue.jobs.packed?.countOfKey(key, BLOCKED) ?? 0
+  }
+  return count
+}
+
 const firstSight = ({ done, dropped, failed }: Queue, waiting: number, now: number): Seen => ({
   at: now,
   closed: done + dropped,
@@ -164,6 +209,7 @@ const firstSight = ({ done, dropped, failed }: Queue, waiting: number, now: numb
   deadAt: NEVER,
   untakenAt: NEVER,
   stalledAt: NEVER,
+  passedOver: undefined,
   rise: noRise(waiting, now),
   silent: undefined,
   silences: [0, 0],

@@ -17,9 +17,11 @@ import { applyAdd, noQueueOn, prepareMany } from '../enqueue.ts'
 import { awaitsSweep, SWEEPING } from '../erased.ts'
 import { refill } from '../feed.ts'
 import { findQueue, jobField, lacksQueue, leaseField, listOf, mapOf } from '../fields.ts'
+import { checkKeyPriority } from '../key-priority.ts'
 import { QUEUES_LOG } from '../logs.ts'
-import { job } from '../message.ts'
+import { job, type SentJob } from '../message.ts'
 import { findDedupe } from '../names.ts'
+import { hasRoomForUrgent } from '../shares.ts'
 import { DEAD, type Queue, type QueueEvent, type QueueState, type Step } from '../types.ts'
 import { digestOf } from './digest.ts'
 import { holdsParent, queueOfSteps } from './line.ts'
@@ -129,12 +131,25 @@ export function wouldStoreSteps(request: Request, state: QueueState, occasion: O
 
 const NO_LINKS = refuse('full', 'open jobs have too many steps to link more (see JOBS_IN_MEMORY)', 'too_many_steps')
 
+/** Q81: a step without a priority gets its parent's, unless it would be refused for that. */
+function withPriority(steps: SentJob[], priority: number, channel: string, state: QueueState): SentJob[] {
+  if (priority === 0 || state.level < LEVELS.inheritance || !hasRoomForUrgent(state, channel, steps.length))
+    return steps
+  const allowsKeys = checkKeyPriority(state, channel) === null
+  const inherits = (step: SentJob): boolean => step.priority == null && (step.key == null || allowsKeys)
+  return steps.map((step) => (inherits(step) ? { ...step, priority } : step))
+}
+
 function prepareLines(request: Request, own: Queue, asked: Asked[], state: QueueState, occasion: Occasion): Prepared {
   const { n, lease } = request
   const channel = state.channels.spelt(request.to)
   // A step that replaces a void one needs room, although its name is in use.
   const jobs = asked.map((step) => (step.known?.state === 'void' ? { ...step, dedupe: undefined } : step))
-  const prepared = prepareMany({ channel, jobs }, state, occasion)
+  const prepared = prepareMany(
+    { channel, jobs: withPriority(jobs, own.jobs.get(n)!.priority, channel, state) },
+    state,
+    occasion,
+  )
   if (!('body' in prepared)) return prepared
   const lineage = lineageBelow({ n, channel: own.channel.name, key: own.jobs.get(n)!.key, ...request.inherit })
   const followUps = prepared.followUps!
@@ -229,7 +244,7 @@ function adopt(state: QueueState, target: Queue, { made, parent, steps }: Data, 
     const step: Step = { n, name, digest: 0, queue: target.name, workflow, state: 'open', line: 0, end: 0 }
     link(all, step)
     if (n > target.loaded) target.unloadedSteps.add(n)
-    else if (!target.jobs.has(n)) closeStep(target, n, 'done')
+    else if (!target.jobs.has(n)) closeStep(all, target, n, 'done')
     if (target.jobs.get(n)?.state === DEAD) setState(step, 'dead')
   }
   target.unloadedSteps = new Set([...target.unloadedSteps].sort((a, b) => a - b))

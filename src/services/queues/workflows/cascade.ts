@@ -5,7 +5,7 @@ import { refill } from '../feed.ts'
 import { closeJob, restartJob } from '../jobs.ts'
 import type { MemoryState } from '../room.ts'
 import type { Job, Queue, QueueEvent, Queues } from '../types.ts'
-import { setState, unlink } from './links.ts'
+import { isInherited, setState, unlink } from './links.ts'
 
 /** Drops the steps of the parents that an event has dropped. Call this at the end of each event that can drop jobs. */
 export function dropOrphans(state: MemoryState, now: number): void {
@@ -31,6 +31,7 @@ export function retrySteps(all: Queues, own: Queue, parent: Job, event: QueueEve
   const retried = [own.workflows.get(parent.n)]
   for (const workflow of retried)
     for (const step of workflow?.steps.values() ?? []) {
+      if (isInherited(step)) continue
       if (step.state === 'dropped' || step.state === 'erased') setState(step, 'void')
       const queue = all.byName.get(step.queue)
       const job = queue?.steps.has(step.n) ? queue.jobs.get(step.n) : undefined

@@ -8,9 +8,11 @@
  *
  * A failure frees a slot, but no key or position. So if a cycle includes a slot, only the holders of slots are told.
  */
+
 import type { Deadlock } from '../../../protocol/steps.ts'
 import { isDead } from '../attempts.ts'
 import { heldBy } from '../jobs.ts'
+import { keyHeldUntil } from '../key-holds.ts'
 import { firstOfKey } from '../key-order.ts'
 import { nextAllowed } from '../pace.ts'
 import { BLOCKED, type Job, LEASED, type Queue, type Queues } from '../types.ts'
@@ -59,7 +61,8 @@ export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number):
       return queue.workflows.get(job.n)?.open.size ? { needs: 'steps', nodes: stepsOf(node) } : null
     }
     const allowedAt = nextAllowed(queue, now)
-    const waitsForTime = (job?.due ?? 0) > now || (allowedAt > now && Number.isFinite(allowedAt))
+    const due = job === undefined ? 0 : Math.max(job.due, keyHeldUntil(queue, job.key))
+    const waitsForTime = due > now || (allowedAt > now && Number.isFinite(allowedAt))
     if ((job && isDead(queue, job, now, 'server')) || waitsForTime || queue.settings.paused || queue.leased === 0)
       return null
     return { needs: 'place', nodes: leasedBeside(node, job?.state === BLOCKED ? job.key : 0) }

@@ -51,6 +51,12 @@ export const isNamedAfter = (queue: string, channel: string): boolean =>
 
 export const isClosed = ({ state }: Step): boolean => state !== 'open' && state !== 'dead'
 
+/** No hash is negative, so the heir's handler cannot ask for this name. */
+export const inheritedBy = (workflow: Workflow, step: Step): Step => ({ ...step, name: -step.n, workflow })
+
+/** Q79: nobody waits for an inherited step. So it is in neither `open` nor `ends`, and its link ends when it is closed. */
+export const isInherited = ({ name }: Step): boolean => name < 0
+
 /** Enters a step in all indexes, in place of an earlier one with its name. Its queue must exist unless it is closed. */
 export function link(all: Queues, step: Step): void {
   const { n, name, workflow } = step
@@ -58,7 +64,7 @@ export function link(all: Queues, step: Step): void {
   all.workflows.steps.set(n, step)
   workflow.steps.set(name, step)
   if (step.end > 0) workflow.ends[step.end - 1] = step
-  if (step.state === 'open') openIn(step).add(step)
+  if (step.state === 'open' && !isInherited(step)) openIn(step).add(step)
   if (!isClosed(step)) all.byName.get(step.queue)!.steps.set(n, step)
 }
 
@@ -71,6 +77,7 @@ export function setState(step: Step, state: Step['state']): void {
   const { ends, open } = step.workflow
   if (step.end > 0) ends[step.end - 1] = undefined
   step.state = state
+  if (isInherited(step)) return
   step.end = state === 'open' || state === 'void' ? 0 : ends.push(step)
   const siblings = openIn(step)
   if (state === 'open') siblings.add(step)
@@ -86,18 +93,21 @@ export function updateLinks(queue: Queue, { n }: Job, isDead: boolean): void {
   if (workflow !== undefined) workflow.diedOf = undefined
 }
 
-export function closeStep(queue: Queue, n: number, state: 'done' | 'dropped', line = 0): void {
+export function closeStep(all: Queues, queue: Queue, n: number, state: 'done' | 'dropped', line = 0): void {
   const step = queue.steps.get(n)
   if (step === undefined) return
   queue.steps.delete(n)
   step.line = line
   setState(step, state)
+  if (!isInherited(step)) return
+  step.workflow.steps.delete(step.name)
+  all.workflows.steps.delete(n)
 }
 
 /** Call this for each job that is closed. @param doneAt the position of its result, or 0 if it is dropped */
 export function noteClosed(all: Queues, queue: Queue, n: number, doneAt: number): void {
   if (all.workflows.steps.size === 0) return
-  closeStep(queue, n, doneAt > 0 ? 'done' : 'dropped', doneAt)
+  closeStep(all, queue, n, doneAt > 0 ? 'done' : 'dropped', doneAt)
   const workflow = queue.workflows.get(n)
   if (workflow === undefined) return
   queue.workflows.delete(n)
@@ -119,13 +129,13 @@ export function noteDeleted(all: Queues, queue: Queue): void {
 }
 
 /** Closes the steps up to a position that have not become jobs, because they were purged or erased in the backlog. */
-export function closeSkippedSteps(queue: Queue, upTo: number): void {
+export function closeSkippedSteps(all: Queues, queue: Queue, upTo: number): void {
   for (const n of queue.unloadedSteps) {
     if (n > upTo) return
     queue.unloadedSteps.delete(n)
     queue.cancelled.delete(n)
     // An adopted step may have had a priority, and have been done before the backlog.
-    if (!queue.jobs.has(n)) closeStep(queue, n, queue.steps.get(n)?.digest === 0 ? 'done' : 'dropped')
+    if (!queue.jobs.has(n)) closeStep(all, queue, n, queue.steps.get(n)?.digest === 0 ? 'done' : 'dropped')
   }
 }
 

@@ -4,10 +4,12 @@
  * A dead step does not show why its parent has died, because the handler may have caught its error. Only the parent's
  * error does. The server that makes a `finish` reads that text and writes `dead_steps`, so no event depends on wording.
  */
+
 import { splitError } from '../../../protocol/job-error.ts'
 import { isDead } from '../attempts.ts'
 import type { Job, Queue, QueueEvent, Queues, Step } from '../types.ts'
 import { restartLinked } from './cascade.ts'
+import { isInherited } from './links.ts'
 
 /** Every release of both libraries, and of `compasso step`, describes `job_dead` in these words. */
 const DEAD_JOB = /\bjob (\d{1,15}) of queue (?:(?!job \d+ of queue ).)+? is dead/g
@@ -22,7 +24,9 @@ export function deadStepsIn(error: string): number[] | undefined {
 export function noteCauses(all: Queues, queue: Queue, parent: Job, deadSteps: unknown, event: QueueEvent): void {
   const workflow = queue.workflows.get(parent.n)
   if (workflow === undefined || !Array.isArray(deadSteps)) return
-  const causes = deadSteps.flatMap((n) => all.workflows.steps.get(n) ?? []).filter((step) => step.workflow === workflow)
+  const causes = deadSteps
+    .flatMap((n) => all.workflows.steps.get(n) ?? [])
+    .filter((step) => step.workflow === workflow && !isInherited(step))
   if (causes.length === 0) return
   workflow.diedOf = causes.map(({ n }) => n)
   // The retry may have overtaken the parent's failure.

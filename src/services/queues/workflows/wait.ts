@@ -18,7 +18,7 @@ import { LEASE_RAN_OUT } from '../view.ts'
 import { describeLostParent, PARENT_FIELDS } from './add.ts'
 import { findDeadlock } from './deadlock.ts'
 import { holdsParent } from './line.ts'
-import { setState } from './links.ts'
+import { isInherited, setState } from './links.ts'
 
 /** What the server needs to complete an entry: the step's queue, its `end`, and the position of its result or error. */
 export type Source = Pick<Step, 'queue' | 'end' | 'line'>
@@ -36,7 +36,7 @@ function expiredSteps({ byName }: Queues, workflow: Workflow, now: number): Step
     queue.deadlines.upTo(now, (lease) => {
       for (const job of heldBy(lease)) {
         const step = queue.steps.get(job.n)
-        if (step?.workflow === workflow && isDead(queue, job, now, 'server')) steps.push(step)
+        if (step?.workflow === workflow && !isInherited(step) && isDead(queue, job, now, 'server')) steps.push(step)
       }
     })
   }

@@ -1,0 +1,61 @@
+/** The keys whose jobs no take may get. postpone.ts begins and ends their holds. */
+import { Table } from './packing/table.ts'
+
+export type KeyHold = { key: number; until: number }
+
+/** A hold counts until an event has ended it, even if its time is over. */
+export class KeyHolds {
+  readonly #byKey = new Table()
+  readonly #byEnd = new Table()
+
+  get tables(): Table[] {
+    return [this.#byKey, this.#byEnd]
+  }
+
+  get size(): number {
+    return this.#byKey.size
+  }
+
+  /** The hold that ends first. */
+  get first(): KeyHold | undefined {
+    const row = this.#byEnd.first
+    return row && { until: row[0]!, key: row[1]! }
+  }
+
+  /** @returns 0 if the key is not held */
+  untilOf(key: number): number {
+    return this.#byKey.find([key])?.[1] ?? 0
+  }
+
+  countAfter(time: number): number {
+    return this.size - this.#byEnd.count([], [time, Number.POSITIVE_INFINITY])
+  }
+
+  /** Some holds, in the order of their ends. */
+  earliest(most: number): KeyHold[] {
+    const holds: KeyHold[] = []
+    for (const [until, key] of this.#byEnd.upTo(0, Number.POSITIVE_INFINITY))
+      if (holds.push({ until: until!, key: key! }) === most) break
+    return holds
+  }
+
+  /** Never shortens a hold. */
+  add({ key, until }: KeyHold): void {
+    if (until <= this.untilOf(key)) return
+    this.delete(key)
+    this.#byKey.add([key, until])
+    this.#byEnd.add([until, key])
+  }
+
+  delete(key: number): void {
+    this.#byEnd.delete([this.untilOf(key), key])
+    this.#byKey.delete([key])
+  }
+}
+
+type Holder = { keyHolds: KeyHolds | undefined }
+
+/** @returns 0 if the key is not held */
+export const keyHeldUntil = ({ keyHolds }: Holder, key: number): number => keyHolds?.untilOf(key) ?? 0
+
+export const isKeyHeld = (queue: Holder, key: number): boolean => keyHeldUntil(queue, key) > 0

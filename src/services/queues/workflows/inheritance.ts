@@ -1,0 +1,41 @@
+/**
+ * What becomes of the steps of a job that is done. Q78: its dead steps are dropped, because it has done without them.
+ * Q79: its own parent *inherits* the open ones, so that the drop of any open ancestor still reaches them.
+ */
+import { isDead } from '../attempts.ts'
+import type { Queue, QueueEvent, Queues, Step } from '../types.ts'
+import { inheritedBy, isClosed, link } from './links.ts'
+
+function isDeadInLease({ byName }: Queues, step: Step, now: number, judge: 'server' | 'event'): boolean {
+  if (step.state !== 'open') return false
+  const queue = byName.get(step.queue)!
+  const job = queue.jobs.get(step.n)
+  return job !== undefined && isDead(queue, job, now, judge)
+}
+
+/**
+ * The field `expired_steps` of a `finish`: the steps of its done jobs whose last lease has run out. By the event's time
+ * alone, a step would also be dropped if only an outage has kept its worker from extending the lease.
+ */
+export function expiredStepsOf(all: Queues, queue: Queue, done: readonly { n: number }[], now: number): number[] {
+  if (queue.workflows.size === 0) return []
+  const steps = done.flatMap(({ n }) => [...(queue.workflows.get(n)?.steps.values() ?? [])])
+  return steps.filter((step) => isDeadInLease(all, step, now, 'server')).map(({ n }) => n)
+}
+
+/** Call this just before a job is closed as done. The dead steps go at the end of the event, as orphans do. */
+export function handOverSteps(all: Queues, queue: Queue, parent: number, { now, body }: QueueEvent): void {
+  const workflow = queue.workflows.get(parent)
+  if (workflow === undefined) return
+  const heir = queue.steps.get(parent)?.workflow
+  const expired = new Set(Array.isArray(body.expired_steps) ? body.expired_steps : [])
+  const dead = new Map<number, Step>()
+  for (const step of workflow.steps.values()) {
+    const hasDied = step.state === 'dead' || (expired.has(step.n) && isDeadInLease(all, step, now, 'event'))
+    if (hasDied) dead.set(step.name, step)
+    else if (heir !== undefined && !isClosed(step)) link(all, inheritedBy(heir, step))
+    else continue
+    workflow.steps.delete(step.name)
+  }
+  if (dead.size > 0) all.workflows.dropped.push({ ...workflow, steps: dead })
+}
