@@ -107,6 +107,12 @@ export const REASONS = [
   'too_many_steps',
   /** With `unavailable` or `too_large`: The next job or a result is stored in pieces. Ask again with `large`. */
   'needs_large',
+  /** With `unavailable`: The next job has slept or waited for a signal. Ask again with `waits`. */
+  'needs_waits',
+  /** With `too_large` or `full`: The job, or its whole queue, has too many waits and signals. */
+  'too_many_waits',
+  /** With `not_found`: The job for a signal is done, dropped or erased, or has never existed. */
+  'not_open',
 ] as const
 
 export type Reason = (typeof REASONS)[number]

@@ -59,6 +59,8 @@ export const LEVELS = {
   declaredChannels: 17,
   /** The state has marks of the last backups. */
   backupMarks: 17,
+  /** Sleeps, signals and parked jobs. */
+  waits: 17,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

@@ -26,6 +26,8 @@ export type EndedStep = {
   /** @internal */
   queue?: string
   error?: string
+  /** For a request with `waits`: its number among the ends of its parent, or 0 if it is dead in its lease. */
+  end?: number
 }
 
 /**
@@ -34,4 +36,24 @@ export type EndedStep = {
  */
 export type Deadlock = { step: number; needs: 'place' | 'key' | 'order'; queues: string[]; lease: number }
 
-export type EndedSteps = { ended: EndedStep[]; after: number; deadlock?: Deadlock }
+export type EndedSteps = { ended: EndedStep[]; after: number; deadlock?: Deadlock; waits?: EndedWait[]; ends?: number }
+
+/** State files have their indexes. */
+export const WAIT_KINDS = ['sleep', 'signal'] as const
+export type WaitKind = (typeof WAIT_KINDS)[number]
+
+/** `ends` counts the ends of the job's steps and waits. An open wait has the `end` 0. */
+export type AddedWaits = {
+  status: 'OK'
+  waits: { state: 'open' | 'done' | 'timeout'; end: number; until?: number }[]
+  ends: number
+}
+
+export type EndedWait = {
+  kind: WaitKind
+  name: string
+  index: number
+  state: 'done' | 'timeout'
+  end: number
+  value?: unknown
+}

@@ -8,9 +8,10 @@ import type { State } from './index.ts'
 import { nonEmptyQueues } from './queues/activity.ts'
 import { bytesOf } from './queues/listeners/state.ts'
 import { countReady, fullAt } from './queues/room.ts'
-import { countBlocked, countTimed, mostDelayed, mostIdle } from './queues/shares.ts'
+import { countBlocked, countUnparkedTimers, mostDelayed, mostIdle } from './queues/shares.ts'
 import type { Queue, Route } from './queues/types.ts'
 import { senderOf } from './queues/uploads/shares.ts'
+import { mostRows, rowsOf } from './queues/waits/shares.ts'
 import { countLinks, linksOf } from './queues/workflows/links.ts'
 
 const byQueue =
@@ -63,7 +64,7 @@ export const STATE_CAPS: readonly Cap<State>[] = [
   {
     name: 'delayed_jobs',
     what: 'delayed jobs of one queue',
-    ...ofLargestQueue(countTimed),
+    ...ofLargestQueue(countUnparkedTimers),
     limit: ({ queues }) => mostDelayed(queues),
     remedy: 'use compasso queue drop, or raise JOBS_IN_MEMORY',
   },
@@ -74,6 +75,14 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     limit: ({ queues }) => queues.accepted,
     users: byQueue(linksOf),
     remedy: 'retry or drop dead parents with compasso queue, or raise JOBS_IN_MEMORY',
+  },
+  {
+    name: 'waits',
+    what: 'records of waiting workflows',
+    used: ({ queues }) => queues.waiting.rows,
+    limit: ({ queues }) => mostRows(queues),
+    users: byQueue(rowsOf),
+    remedy: 'signal or drop parked and dead jobs with compasso queue, or raise JOBS_IN_MEMORY',
   },
   {
     name: 'uploads',

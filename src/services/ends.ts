@@ -14,13 +14,14 @@ import { SpeltNames } from './look-alikes.ts'
 import { removeRoute } from './queues/listeners/state.ts'
 import { forgetDedupes } from './queues/names.ts'
 import type { QueueState, RouteState } from './queues/types.ts'
+import { visitLinks } from './queues/waits/shelving.ts'
 
 export function channelFactsOf({ channels, queues, storage: { policies } }: QueueState): ChannelFacts {
   const firstSteps = new Map<string, number>()
-  for (const { queue, n } of queues.workflows.steps.values()) {
+  visitLinks(queues, (n, _, queue) => {
     const channel = channels.spelt(queue)
     firstSteps.set(channel, Math.min(n, firstSteps.get(channel) ?? n))
-  }
+  })
   const inUse = new Set([...queues.channels.keys(), ...firstSteps.keys()])
   for (const { settings } of queues.byName.values()) if (settings.dead_to) inUse.add(settings.dead_to)
   for (const { channel } of queues.schedules.byId.values()) inUse.add(channel)

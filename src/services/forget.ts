@@ -12,6 +12,7 @@ import { forgetChannel, forgetKey, forgetMessage } from './queues/forget.ts'
 import { forgetRoutes } from './queues/listeners/state.ts'
 import { forgetSchedule } from './queues/schedules/state.ts'
 import type { QueueState, RouteState } from './queues/types.ts'
+import { wakeParents } from './queues/waits/parking.ts'
 import { dropOrphans } from './queues/workflows/cascade.ts'
 
 export { forgetUploads } from './queues/uploads/state.ts'
@@ -42,6 +43,7 @@ export function forget(state: ErasableState, subject: Subject, now: number): voi
     state.storage.policies.channels.delete(subject.channel)
   }
   dropOrphans(state, now)
+  wakeParents(state, now)
 }
 
 /** A compaction has taken an erasure up. Servers that did not know of it yet may have brought its subject back. */

@@ -41,12 +41,12 @@ export const refusing =
   }
 
 /** A field with a payload. nil is one. A server's intake has made it from the bytes; any other value is encoded. */
-export const payloadField = (field: string, description: string) =>
+export const payloadField = (field: string, description: string, mostBytes: number = LIMITS.payloadBytes) =>
   z
     .unknown()
     .transform((value, { issues }): Payload => {
       const payload = value === undefined || value instanceof Payload ? value : asPayload(value)
-      const refusal = checkPayload(payload)
+      const refusal = checkPayload(payload, mostBytes)
       if (refusal === null) return payload as Payload
       issues.push(issueOf(value, refusal.code, `${field} ${refusal.description}`))
       return z.NEVER
@@ -59,12 +59,12 @@ function asPayload(value: unknown): Payload | BadPayload {
   return toPayload(bytes, 0, bytes.length)
 }
 
-function checkPayload(payload: Payload | BadPayload | undefined): Refusal | null {
+function checkPayload(payload: Payload | BadPayload | undefined, mostBytes: number): Refusal | null {
   if (payload === undefined) return refuse('bad_request', 'is missing; it may be any value, also nil')
   if (payload instanceof BadPayload) return payload.refusal
   const bytes = bytesOfPayload(payload)
-  if (bytes <= LIMITS.payloadBytes) return null
-  return refuse('too_large', `must have at most ${LIMITS.payloadBytes} bytes as JSON, got ${bytes}`)
+  if (bytes <= mostBytes) return null
+  return refuse('too_large', `must have at most ${mostBytes} bytes as JSON, got ${bytes}`)
 }
 
 const DECIMAL = /^\s*[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?\s*$/i

@@ -3,7 +3,13 @@ import { type Data, type Envelope, isMap } from '../../protocol/envelope.ts'
 import type { Large } from '../../protocol/large.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { hasPayloads } from '../../protocol/msgpack/json-input.ts'
-import { IN_REPLIES, IN_REQUESTS, type PayloadField, type PayloadFields } from '../../protocol/payload/fields.ts'
+import {
+  IN_REPLIES,
+  IN_REQUESTS,
+  type PayloadField,
+  type PayloadFields,
+  WITHOUT_PIECES,
+} from '../../protocol/payload/fields.ts'
 import { SHARED_NAMES } from '../../protocol/shared-names.ts'
 import { asRefusal } from '../calls/fields.ts'
 import type { LargeCalls, Requests, Shared, WaitOptions } from '../calls/requests.ts'
@@ -18,7 +24,7 @@ export type FetchLarge = (source: Source, large: Large, options: WaitOptions) =>
 
 /** Schedules have no large values, and an RPC worker may have their names. */
 const ownOf = (places: PayloadFields): ReadonlyMap<string, readonly PayloadField[]> =>
-  new Map(Object.entries(places).filter(([service]) => !SHARED_NAMES.has(service)))
+  new Map(Object.entries(places).filter(([service]) => !SHARED_NAMES.has(service) && !WITHOUT_PIECES.includes(service)))
 const [WRITES, READS] = [ownOf(IN_REQUESTS), ownOf(IN_REPLIES)]
 
 /** How the built-in services and the library itself refuse a long value. A plug-in's own refusal stands. */

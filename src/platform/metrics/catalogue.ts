@@ -178,6 +178,7 @@ export const METRICS = {
     from: 'server',
     help: 'The most open jobs that a job queue takes, if it has a limit.',
   },
+  jobs_parked: { type: 'gauge', label: 'queue', from: 'server', help: 'Delayed jobs that are parked, if any are.' },
   jobs_paused: { type: 'gauge', label: 'queue', from: 'server', help: '1 while a job queue is paused.' },
   jobs_total: {
     type: 'counter',

@@ -11,7 +11,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { PayloadError, packJson } from '../../protocol/msgpack/from-json.ts'
 import { hasPayloads } from '../../protocol/msgpack/json-input.ts'
 import { asExact } from '../../protocol/msgpack/payload-values.ts'
-import { IN_REQUESTS, mapHolders, placesOf } from '../../protocol/payload/fields.ts'
+import { IN_REQUESTS, mapHolders, placesOf, WITHOUT_PIECES } from '../../protocol/payload/fields.ts'
 import { LARGE_JSON_BYTES, LARGE_LIMIT } from '../../protocol/payload/large-json.ts'
 import { afterBlanks, endOfValidJson } from '../../protocol/payload/valid-json.ts'
 import { RPC_ERRORS } from '../../protocol/rpc-errors.ts'
@@ -40,7 +40,7 @@ export function readAnyMessage(body: Buffer, hasRoom: (values: number) => boolea
   for (const entry of message.entries) {
     if ('wrong' in entry) continue
     const { method, params } = entry
-    const places = method !== 'schedule.set' && hasPayloads(method, params) ? placesOf(IN_REQUESTS, method) : []
+    const places = !WITHOUT_PIECES.includes(method) && hasPayloads(method, params) ? placesOf(IN_REQUESTS, method) : []
     const others = mapHolders({ ...params }, places, (holder, field, path) => {
       const json = values.get(holder[field])
       if (json === undefined) return holder

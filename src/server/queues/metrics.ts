@@ -21,6 +21,7 @@ function readingsOf(state: QueueState, watch: Watch, now: number, hidesAmqp: boo
   const each = <Value>(value: (view: QueueView) => Value, among = views): Record<string, Value> =>
     Object.fromEntries(among.map((view) => [view.queue, value(view)]))
   const limited = views.filter(({ limit }) => limit > 0)
+  const parking = views.filter(({ parked }) => parked !== undefined)
   const leasing = views.filter(({ leased }) => leased > 0)
   const troubles = shown.flatMap(([name, queue]) => {
     const kinds = watch.troublesOf(queue, now).map(({ kind }) => [kind, 1])
@@ -29,6 +30,7 @@ function readingsOf(state: QueueState, watch: Watch, now: number, hidesAmqp: boo
   return {
     jobs: each(({ waiting, leased, delayed, dead }) => ({ waiting, leased, delayed, dead })),
     jobs_limit: each(({ limit }) => limit, limited),
+    jobs_parked: each(({ parked = 0 }) => parked, parking),
     jobs_paused: each(({ paused }) => Number(paused)),
     jobs_total: each(({ done, failed, dropped }) => ({ done, failed, dropped })),
     job_oldest_seconds: each(({ oldest_ms }) => oldest_ms / 1000),

@@ -1,20 +1,30 @@
-/** H6: tells the operator of a large job that holds up its queue, because no worker can read it. */
+/** Tells the operator of a job that no worker gets, because it is large or has waited, and they are too old. */
 import type { Complain } from '../../platform/logger/complaints.ts'
 import { nextJobOf } from '../../services/queues/take.ts'
 import type { Job, Queue } from '../../services/queues/types.ts'
 
 /** A current worker is refused too, but takes the job directly afterwards. */
 const PATIENCE_MS = 3000
-const BLOCKED = 'a job with a large payload holds up its queue; upgrade the workers, or drop the job'
+const COMPLAINTS = {
+  needs_large: 'a job with a large payload holds up its queue; upgrade the workers, or drop the job',
+  needs_waits: 'no worker can replay a job that has slept or waited for a signal; upgrade the workers, or drop the job',
+}
 
-/** @returns a function to call when a take is refused with `needs_large` */
-export function watchOlderWorkers(complain: Complain): (queue: Queue | undefined) => void {
-  const refusals = new WeakMap<Job, { attempt: number; since: number }>()
-  return (queue) => {
+type Lack = keyof typeof COMPLAINTS
+
+export const isLackOfWorker = (reason: string | undefined): reason is Lack => Object.hasOwn(COMPLAINTS, reason ?? '')
+
+/** @returns a function to call when a take is refused for such a reason */
+export function watchOlderWorkers(complain: Complain): (queue: Queue | undefined, reason: Lack) => void {
+  const refusals = new WeakMap<Job, { attempt: number; lastLine: number; since: number }>()
+  return (queue, reason) => {
     const job = queue && nextJobOf(queue)
     if (job === undefined) return
     const first = refusals.get(job)
-    if (first?.attempt !== job.attempt) refusals.set(job, { attempt: job.attempt, since: performance.now() })
-    else if (performance.now() - first.since > PATIENCE_MS) complain(BLOCKED, { queue: queue!.name, job: job.n })
+    const { attempt, lastLine } = job
+    if (first?.attempt !== attempt || first.lastLine !== lastLine)
+      refusals.set(job, { attempt, lastLine, since: performance.now() })
+    else if (performance.now() - first.since > PATIENCE_MS)
+      complain(COMPLAINTS[reason], { queue: queue!.name, job: job.n })
   }
 }

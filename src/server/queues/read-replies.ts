@@ -28,6 +28,7 @@ import {
 } from '../../services/queues/reads/reads.ts'
 import { readResults } from '../../services/queues/reads/results.ts'
 import type { Queue } from '../../services/queues/types.ts'
+import { findLink } from '../../services/queues/waits/shelving.ts'
 import { loseSteps, waitForSteps } from '../../services/queues/workflows/wait.ts'
 import type { ServiceTypes } from '../../services/types.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
@@ -40,6 +41,7 @@ import { readDeadGroups } from './dead-groups.ts'
 import { type AskedJob, completeResults, completeSteps } from './results.ts'
 import { search } from './search.ts'
 import type { QueueTasks, TaskHost } from './tasks.ts'
+import { addWaitsFor, MOST_SHOWN } from './waits.ts'
 
 /** How often a parent is told of a deadlock, or of a step whose last lease has run out, ms. */
 const REPEAT_MS = 1000
@@ -74,9 +76,12 @@ export function createReadReplies(
     const { item, content } = fieldsOf(replyTo)
     if (content !== true) return item === true && !isClosedIn(job)
     // An expired message stays in the files for a while.
-    const isKept = !isClosedIn(job) || job.n > floorOf(files, job.channel) || state.queues.workflows.steps.has(job.n)
+    const isKept =
+      !isClosedIn(job) || job.n > floorOf(files, job.channel) || findLink(state.queues, job.n) !== undefined
     return isKept && checkReadsPayloads(queue, replyTo.batch.caller?.rights ?? undefined) === null
   }
+
+  const readingFor = ({ batch }: ReplyTo) => ({ completion, position, rights: batch.caller?.rights })
 
   const replyToJob = (replyTo: ReplyTo, queue: Queue, seen: JobHistory, stale: boolean): void => {
     const { n } = seen
@@ -88,6 +93,7 @@ export function createReadReplies(
       const jobHistory = await completion.job(seen, known, steps, upTo)
       if (jobHistory === null || jobHistory === 'erased') throw new Refused(lacksJob(queue, n, jobHistory))
       checkReadsLarge(replyTo, [jobHistory as JobHistory])
+      await addWaitsFor(readingFor(replyTo), queue, jobHistory as JobHistory, MOST_SHOWN.ofJob)
       // Only the files know that an urgent job behind the backlog is closed.
       if (isClosedIn(jobHistory as JobHistory)) park = undefined
       const isInBacklog = known.is === 'unloaded' && jobHistory.state === 'waiting'
@@ -135,10 +141,15 @@ export function createReadReplies(
       })
     const wanted = { ...shown, meta: request.meta === true, head: request.head === true }
     const lines = wanted.head || !mayListBacklog(queue, request, state.level) ? linesOf(page) : null
-    complete(replyTo, stale, async (upTo) => {
+    const readPage = async (upTo: number): Promise<JobPage> => {
       if (lines !== null) return completion.jobs(page, lines, wanted, upTo)
       const whole = await pageWithBacklog(files, queue, request, time.agreed(), upTo)
       return completion.jobs(whole, linesOf(whole), wanted, position())
+    }
+    complete(replyTo, stale, async (upTo) => {
+      const whole = await readPage(upTo)
+      for (const job of whole.jobs) await addWaitsFor(readingFor(replyTo), queue, job, MOST_SHOWN.inList)
+      return whole
     })
   }
 
@@ -221,11 +232,13 @@ export function askedJob(queue: Queue, n: number, now: number): AskedJob {
 
 function knownOf(queue: Queue, seen: JobHistory): KnownJob {
   const job = queue.jobs.get(seen.n)
+  // A signal leaves `lastLine` alone, or it would count as a take for `dedupe_until`, and as a retry for `dead_since`.
+  const lastLine = job && Math.max(job.lastLine, ...(queue.waits?.signalsOf(job.n) ?? []))
   return {
     queue,
     lease: seen.state === 'leased' ? (job?.lease ?? 0) : 0,
-    lastLine: job?.lastLine,
-    is: isGuess(seen) ? (seen.state === 'done' ? 'closed' : 'unloaded') : job?.lastLine === 0 ? 'new' : 'named',
+    lastLine,
+    is: isGuess(seen) ? (seen.state === 'done' ? 'closed' : 'unloaded') : lastLine === 0 ? 'new' : 'named',
   }
 }
 

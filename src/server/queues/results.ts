@@ -3,12 +3,13 @@ import type { Data } from '../../protocol/envelope.ts'
 import type { Refusal } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { bytesOfPayload, Payload } from '../../protocol/payload/payload.ts'
-import type { EndedStep, EndedSteps } from '../../protocol/steps.ts'
+import type { EndedStep, EndedSteps, EndedWait } from '../../protocol/steps.ts'
 import type { EndedJob, EndedJobs } from '../../services/queues/reads/job-history.ts'
 import { errorIn, type JobHistory } from '../../services/queues/reads/job-history.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
 import { sourceOf } from '../../services/queues/workflows/wait.ts'
 import type { Completion, KnownJob } from './completion.ts'
+import { createWaitReader } from './waits.ts'
 
 const ENTRY_BYTES = 32
 /** Each search may read from the disk, and other requests wait for their turn meanwhile. */
@@ -75,7 +76,7 @@ class ResultReader {
   }
 
   /** Counts an entry. @returns false if the answer must end before it; never for the first */
-  admits({ result, large, error = '' }: EndedJob | EndedStep): boolean {
+  admits({ result, large, error = '' }: Result & { error?: string }): boolean {
     const isFirst = this.#bytes === 0
     this.#bytes += ENTRY_BYTES + Buffer.byteLength(error) + (result instanceof Payload ? bytesOfPayload(result) : 0)
     // The caller fetches the large results of an answer before it uses any of them.
@@ -156,12 +157,23 @@ export async function completeSteps(
 
   const ended: EndedStep[] = []
   const lost: number[] = []
-  for (const entry of reply.ended) {
+  const waits: EndedWait[] = []
+  const readWait = createWaitReader(completion, position)
+  const endOf = (entry: EndedStep | EndedWait): number => ('kind' in entry ? entry : sourceOf(entry)).end
+  const upTo = (after: number) => ({ reply: { ...reply, ended, ...(reply.waits && { waits }), after }, lost })
+  for (const entry of [...reply.ended, ...(reply.waits ?? [])].sort((a, b) => endOf(a) - endOf(b))) {
+    if ('kind' in entry) {
+      const wait = await readWait(entry)
+      if (!reader.admits({ result: wait.value, error: wait.name })) return upTo(entry.end - 1)
+      waits.push(wait)
+      continue
+    }
     const whole = await complete(entry)
-    if (!reader.admits(whole)) return { reply: { ended, after: sourceOf(entry).end - 1 }, lost }
+    if (!reader.admits(whole)) return upTo(endOf(entry) - 1)
+    if (entry.end !== undefined) whole.end = entry.end
     if (entry.state === 'done' && whole.state !== 'done') lost.push(entry.n)
     if (whole.large !== undefined) whole.queue = sourceOf(entry).queue
     ended.push(whole)
   }
-  return { reply: { ...reply, ended }, lost }
+  return upTo(reply.after)
 }

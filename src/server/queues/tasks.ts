@@ -15,6 +15,7 @@ import type { Completion, Files } from './completion.ts'
 import { watchDeadExpiry } from './dead-expiry.ts'
 import { startFiring } from './firing.ts'
 import { watchIdleUploads } from './idle-uploads.ts'
+import { createLeaseExpiry } from './lease-expiry.ts'
 import { createLoader, type QueueHost } from './loader.ts'
 import { createMemoryFitter } from './memory.ts'
 import { measureQueues } from './metrics.ts'
@@ -111,6 +112,7 @@ export function startQueueTasks(
     { stepDone: () => hasQueues() && sweeper.look() },
     troubles,
     { tick: lookForOutage, needsTicks: () => leasingQueues(state.queues).size > 0 },
+    { tick: createLeaseExpiry(host, now) },
     { tick: loader.review },
     {
       changed: reporter.look,
@@ -145,5 +147,5 @@ export function startQueueTasks(
   }
 }
 
-const weightInJobs = ({ entries, packed, byName }: Queues): number =>
-  entries + packed / PACKED_PER_JOB + JOBS_PER_QUEUE * byName.size
+const weightInJobs = ({ entries, packed, waiting, byName }: Queues): number =>
+  entries + (packed + waiting.rows) / PACKED_PER_JOB + JOBS_PER_QUEUE * byName.size

@@ -10,6 +10,7 @@ import { purge } from '../../services/queues/purge.ts'
 import { setQueue } from '../../services/queues/set.ts'
 import { nextChange, type Taken, take, unusedId } from '../../services/queues/take.ts'
 import type { Queue } from '../../services/queues/types.ts'
+import { signal } from '../../services/queues/waits/signal.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
 import {
@@ -61,7 +62,15 @@ export function createWriteReplies(
   const changeAfterLookup = async (replyTo: ReplyTo, { id, queue, jobs, confirm }: BacklogQuestion): Promise<void> => {
     replyTo.batch.handBack = null
     const work = async (upTo: number): Promise<Data> => {
-      confirm(await completion.backlogAmong(queue, jobs, upTo))
+      // A loaded job may be urgent, or older than its channel's policy allows.
+      const loaded = jobs.filter((n) => queue.jobs.has(n)).sort((a, b) => a - b)
+      const erased = await completion.erasedAmong(loaded, upTo)
+      const unloaded = await completion.backlogAmong(
+        queue,
+        jobs.filter((n) => !loaded.includes(n)),
+        upTo,
+      )
+      confirm(new Set([...unloaded, ...loaded.filter((n) => !erased.includes(n))]))
       return {}
     }
     await lookUp(replyTo, work, () => askAgain(replyTo, id))
@@ -110,7 +119,7 @@ export function createWriteReplies(
     return true
   }
 
-  const replyToRetryOrDrop: Completer<Data> = (replyTo, data, stale) => {
+  const replyAfterLookup: Completer<Data> = (replyTo, data, stale) => {
     const question = backlogQuestionIn(data)
     if (question === undefined) return false
     if (stale) answer(replyTo, { refusal: UNCERTAIN })
@@ -128,7 +137,8 @@ export function createWriteReplies(
     [take.name]: replyToTake,
     [setQueue.name]: replyToSet,
     [purge.name]: replyAfterStock,
-    [retry.name]: replyToRetryOrDrop,
-    [drop.name]: (...reply) => replyToRetryOrDrop(...reply) || replyAfterStock(...reply),
+    [signal.name]: replyAfterLookup,
+    [retry.name]: replyAfterLookup,
+    [drop.name]: (...reply) => replyAfterLookup(...reply) || replyAfterStock(...reply),
   }
 }

@@ -7,7 +7,7 @@ import type { Queue, Queues } from './types.ts'
 
 export type BacklogQuestion = { id: string; queue: Queue; jobs: number[]; confirm(found: ReadonlySet<number>): void }
 
-/** A drop or a retry, with all the jobs that it names. */
+/** A drop, a retry or a signal, with all the jobs that it names. */
 type Request = { id: string; queue: Queue; numbers: readonly number[] }
 
 const QUESTION = Symbol('stands in place of an answer')

@@ -38,6 +38,7 @@ export const backlogSize = ({ unloaded, marks, since }: Queue): number =>
 export function markDropped(all: Queues, queue: Queue, n: number): void {
   queue.marks ??= createMarks()
   queue.marks.dropped.add([n])
+  queue.waits?.forget(n)
   closeStep(all, queue, n, 'dropped')
 }
 

@@ -10,15 +10,20 @@ import { forgetDedupes } from './names.ts'
 import { endKeyHold } from './postpone.ts'
 import { forgetSchedules } from './schedules/state.ts'
 import { changeSettings, merged } from './settings.ts'
-import { type Channel, DEAD, type Job, type Queue, type QueueState, type Queues } from './types.ts'
+import { type Channel, DEAD, type Job, type Queue, type QueueState, type Queues, type Step } from './types.ts'
+import { changeShelved, findShelved } from './waits/shelving.ts'
 import { forgetStepsIn, noteClosed, setState } from './workflows/links.ts'
 
 export function forgetMessage(state: QueueState, n: number, now: number): void {
   const jobsIn = ({ jobs }: Queue): Job[] => (jobs.has(n) ? [jobs.get(n)!] : [])
   for (const channel of state.queues.channels.values())
     remove(state, channel, (message) => message.n === n, jobsIn, now)
-  const step = state.queues.workflows.steps.get(n)
-  if (step?.state === 'done') setState(step, 'erased')
+  const eraseResult = (step: Step | undefined): void => {
+    if (step?.n === n && step.state === 'done') setState(step, 'erased')
+  }
+  const shelved = findShelved(state.queues, n)
+  if (shelved === undefined) eraseResult(state.queues.workflows.steps.get(n))
+  else changeShelved(state.queues, shelved.own, shelved.parent, eraseResult)
 }
 
 export function forgetKey(state: QueueState, name: string, key: string, now: number): void {

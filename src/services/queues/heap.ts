@@ -25,6 +25,18 @@ export class Heap<Item extends { n: number; heapIndex: number }> {
     if (last !== item) this.#settle(last, item.heapIndex)
   }
 
+  /** The first item that passes a test, unless more than `most` are before it. */
+  find(test: (item: Item) => boolean, most: number): Item | undefined {
+    const passed: Item[] = []
+    for (let item = this.first; item !== undefined && passed.length <= most && !test(item); item = this.first) {
+      passed.push(item)
+      this.remove(item)
+    }
+    const found = passed.length <= most ? this.first : undefined
+    for (const item of passed) this.add(item)
+    return found
+  }
+
   /** Calls `visit` for all items up to a key, in no particular order. */
   upTo(key: number, visit: (item: Item) => void, index = 0): void {
     const item = this.#items[index]

@@ -6,6 +6,7 @@ import { PUBLICATIONS } from '../publication.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { PACKED_STATES } from './packing/packed-jobs.ts'
 import type { Queue, QueueState } from './types.ts'
+import { visitLinks } from './waits/shelving.ts'
 
 /** In no particular order, which is quicker. */
 function visitJobs({ jobs }: Queue, visit: (n: number, failedAt: number, lastLine: number) => void): void {
@@ -23,11 +24,12 @@ function visitJobs({ jobs }: Queue, visit: (n: number, failedAt: number, lastLin
 export function holdsOf({ queues }: QueueState): Holds {
   const loaded = new Map<string, number>()
   const entries = queues.entries + queues.packed
-  const { steps } = queues.workflows
+  const waits = Array.from(queues.waiting.queues, (queue) => queue.waits!)
+  const steps = waits.reduce((sum, { shelf }) => sum + shelf.size, queues.workflows.steps.size)
   const deaths = [...queues.byName.values()].flatMap((queue) => queue.deaths?.unreported ?? [])
-  const others = steps.size + deaths.length
+  const others = steps + deaths.length
   const messages = new Float64Array(entries + others)
-  const histories = new Float64Array(2 * entries + others)
+  const histories = new Float64Array(2 * entries + others + queues.waiting.rows)
   let jobs = 0
   let lines = 0
   for (const queue of queues.byName.values()) {
@@ -40,10 +42,12 @@ export function holdsOf({ queues }: QueueState): Holds {
     })
   }
   // Q32: the next attempt of their parent needs the results.
-  for (const { n, line } of steps.values()) {
+  visitLinks(queues, (n, line) => {
     messages[jobs++] = n
     if (line > 0) histories[lines++] = line
-  }
+  })
+  // Q69: a replay needs the names of its waits, and the values of its signals.
+  for (const positions of waits.flatMap((one) => one.lines)) for (const line of positions) histories[lines++] = line
   // Q46: a job may be dropped before its report.
   for (const [n, failedAt] of deaths) {
     messages[jobs++] = n

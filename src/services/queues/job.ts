@@ -3,7 +3,7 @@ import type { Message } from './message.ts'
 
 /** A take may get it. */
 export const READY = 0
-/** It waits for its due time. */
+/** It waits for its due time. If it is parked, a signal or a step may make it due sooner (waits/README.md). */
 export const TIMED = 1
 /** It waits for other jobs of its key. */
 export const BLOCKED = 2

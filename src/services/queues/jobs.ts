@@ -28,6 +28,7 @@ import {
   type Settings,
   TIMED,
 } from './types.ts'
+import { noteRestart } from './waits/ending.ts'
 import { noteClosed } from './workflows/links.ts'
 
 const MAX_WORKERS = 32
@@ -64,6 +65,8 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
     steps: new Map(),
     unloadedSteps: new Set(),
     cancelled: new Set(),
+    waits: undefined,
+    endedSteps: all.workflows.ended,
     marks: undefined,
     overtakers: undefined,
     ...counts,
@@ -207,13 +210,19 @@ export function releaseJob(all: Queues, queue: Queue, job: Job, now: number): vo
   } else letWait(queue, job, 0, now)
 }
 
-/** Makes a job due at once, with all its attempts. */
-export function restartJob(all: Queues, queue: Queue, found: Job, { n, now }: QueueEvent): void {
+/** A packed job stays packed while its queue has no room for it. */
+export function makeDue(all: Queues, queue: Queue, found: Job, due: number, now: number, changes?: Partial<Job>): void {
   const staysPacked = isPacked(found) && !hasRoomToUnpack(all, queue, found)
   const job = unpack(all, queue, found.n, now)
-  letWait(queue, job, 0, now)
-  Object.assign(job, { attempt: 0, lease: 0, failedAt: 0, lastLine: n })
+  letWait(queue, job, due, now)
+  Object.assign(job, changes)
   if (staysPacked) pack(all, queue, job)
+}
+
+/** Makes a job due at once, with all its attempts. */
+export function restartJob(all: Queues, queue: Queue, found: Job, { n, now }: QueueEvent): void {
+  makeDue(all, queue, found, 0, now, { attempt: 0, lease: 0, failedAt: 0, lastLine: n })
+  noteRestart(all, queue, found.n, now)
 }
 
 /** @param doneAt the position of the line with its result. Without one, the job is dropped. */

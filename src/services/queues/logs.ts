@@ -12,7 +12,7 @@ export const JOB_LINES: JobLines = {
   channelOfNew: ({ op, queue, channel }) => (op === 'set' ? String(channel ?? queue) : null),
   ownChannel: ({ queue, channel }) => (queue === undefined && typeof channel === 'string' ? channel : null),
   deletesQueue: ({ op }) => op === 'delete',
-  hasResults: ({ op, progress }) => op === 'finish' || progress !== undefined,
+  hasResults: ({ op, progress }) => op === 'finish' || op === 'signal' || op === 'wait' || progress !== undefined,
 }
 
 export const PIECE_LINES: PieceLines = {

@@ -88,6 +88,7 @@ const forJobs = <const Op extends 'retry' | 'drop', Reply extends { status: 'OK'
  * If one of the jobs is not open, the answer is `not_found`, and nothing changes. A job keeps its place in a backlog.
  * The retry also reaches a job's dead steps, and the ancestors that have
  * [died of it](workflows.md#retrying-a-step). It ends a [hold](queues.md#postponing) on the job's key.
+ * A parked job ends its sleeps, and goes on waiting for signals.
  */
 export const retry = forJobs('retry', 'Makes open jobs due at once, with all their attempts.', () => ({ status: 'OK' }))
 /**
@@ -175,6 +176,7 @@ export function applyDelete(queue: Queue, all: Queues): null {
   noteDeleted(all, queue)
   all.byName.delete(queue.name)
   noteDeletion(all, queue)
+  if (all.waiting.queues.delete(queue)) all.waiting.rows -= queue.waits!.counted
   all.entries -= queue.jobs.sizeInMemory
   all.packed -= queue.jobs.packed?.size ?? 0
   channel.queues.splice(channel.queues.indexOf(queue), 1)

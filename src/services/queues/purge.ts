@@ -64,6 +64,7 @@ export function applyPurge({ n, now, body }: QueueEvent, queue: Queue, all: Queu
     .reverse()
   for (const job of jobs) closeJob(all, queue, job, now)
   queue.dropped += jobs.length + backlogSize(queue)
+  queue.waits?.forgetWhere((job) => !queue.jobs.has(job))
   queue.unloaded = 0
   setLoaded(queue, n)
   return null

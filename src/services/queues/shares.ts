@@ -18,6 +18,7 @@ import {
   SHARE_OF_FREE,
 } from './room.ts'
 import { BLOCKED, type JobState, type Queue, type Queues, TIMED } from './types.ts'
+import { isWithinShare, TOO_MANY_WAITS } from './waits/shares.ts'
 
 /** So much more is kept for the small queues or keys, when a large one has reached a limit. */
 const RESERVE = 1 / 8
@@ -54,7 +55,11 @@ export const mostIdle = (all: Queues): number => shareOf(all, budgetOf(all) / 2)
 
 export const mostDelayed = (all: Queues): number => shareOf(all, all.accepted)
 
-export const countTimed = ({ timers, jobs }: Queue): number => timers.size + (jobs.packed?.count(TIMED) ?? 0)
+const countTimed = ({ timers, jobs }: Queue): number => timers.size + (jobs.packed?.count(TIMED) ?? 0)
+
+/** Parked jobs have a cap of their own. */
+export const countUnparkedTimers = (queue: Queue): number =>
+  Math.max(0, countTimed(queue) - (queue.waits?.countParked(0) ?? 0))
 
 export const countBlocked = (queue: Queue): number =>
   queue.jobs.size - queue.ready.size - queue.leased - queue.dead - countTimed(queue)
@@ -84,11 +89,12 @@ function excessOf(all: Queues, queue: Queue, key: number, delayedBefore: number 
   const own = (): string => `queue ${quote(queue.name)}`
   if (queue.dead >= mostIdle(all))
     return `another job in ${own()}: it has ${queue.dead} dead jobs; retry or drop them, or set dead_keep_ms`
+  if (!isWithinShare(all, queue)) return `another job in ${own()}: ${TOO_MANY_WAITS}`
   if (!hasRoomToPack(all, queue))
     return `another job in ${own()}: too many of its jobs are delayed, dead or behind a key; run or drop some`
   if (key !== 0 && isFullFor(all, queue, key, BLOCKED, countBlocked(queue)) && hasJobOfKey(queue, key))
     return `a job behind others with its key: ${own()} has ${countBlocked(queue)} such jobs; run or drop some`
-  if (delayedBefore !== null && isFullFor(all, queue, key, TIMED, countTimed(queue) + delayedBefore))
+  if (delayedBefore !== null && isFullFor(all, queue, key, TIMED, countUnparkedTimers(queue) + delayedBefore))
     return `a delayed job: ${own()} may have ${mostDelayed(all)} (see JOBS_IN_MEMORY)`
   return null
 }

@@ -29,6 +29,9 @@ import {
   type Sizes,
 } from './types.ts'
 import { restoreUploads, type StoredUploads, storeUploads } from './uploads/state.ts'
+import { recountWaits } from './waits/shares.ts'
+import type { Target } from './waits/shelf.ts'
+import { Waits } from './waits/tables.ts'
 import { createWorkflows } from './workflows/links.ts'
 import { restoreWorkflows, type StoredWorkflows, storeWorkflows } from './workflows/stored.ts'
 
@@ -58,6 +61,8 @@ type Head = {
     isPacked?: true | undefined
     holdsKeys?: true | undefined
     isMarked?: true | undefined
+    /** Set if the queue has tables of waits. */
+    shelved?: Target[] | undefined
     overtakers?: [key: number, jobs: number[]][] | undefined
   }[]
   schedules?: StoredSchedules | undefined
@@ -79,6 +84,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     packed: 0,
     ages: [],
     workflows: createWorkflows(),
+    waiting: { queues: new Set(), rows: 0 },
     schedules: createSchedules(),
     dedupe: null,
     uploads: restoreUploads(),
@@ -127,6 +133,7 @@ function headOf(
       isPacked: queue.jobs.packed && true,
       holdsKeys: queue.keyHolds && true,
       isMarked: queue.marks && true,
+      shelved: queue.waits?.shelf.targets,
       overtakers: queue.overtakers && [...queue.overtakers],
     })),
     schedules: storeSchedules(schedules),
@@ -181,10 +188,11 @@ function jobsOf({ byName, entries }: Queues): Float64Array {
 }
 
 const tablesOf = ({ byName }: Queues): Table[] =>
-  [...byName.values()].flatMap(({ jobs, marks, keyHolds }) => [
+  [...byName.values()].flatMap(({ jobs, marks, keyHolds, waits }) => [
     ...(jobs.packed?.tables ?? []),
     ...Object.values(marks ?? {}),
     ...(keyHolds?.tables ?? []),
+    ...(waits?.tables ?? []),
   ])
 
 /** @returns a copy, in parts that are to be joined */
@@ -253,6 +261,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     if (stored.isPacked) queue.jobs.packed = new PackedJobs()
     queue.overtakers = stored.overtakers && new Map(stored.overtakers)
     if (stored.holdsKeys) queue.keyHolds = new KeyHolds()
+    queue.waits = stored.shelved && new Waits(stored.shelved)
     if (stored.isMarked) queue.marks = createMarks()
   }
   if (head.workflows !== undefined) restoreWorkflows(all, head.workflows, next)
@@ -267,6 +276,7 @@ function readTables(all: Queues, reader: Reader): void {
   for (const queue of all.byName.values()) {
     all.packed += queue.jobs.packed?.size ?? 0
     queue.dead += queue.jobs.packed?.count(DEAD) ?? 0
+    recountWaits(all, queue)
   }
 }
 

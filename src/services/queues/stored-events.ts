@@ -66,3 +66,25 @@ export const uploadEvent = z.object({
   job: storedWhole(1).nullish(),
   lease: storedWhole(1).nullish(),
 })
+
+const oneJob = z.tuple([storedWhole(1)])
+
+export const waitEvent = z.object({
+  lease: storedWhole(1),
+  jobs: oneJob,
+  waits: z.array(
+    z.object({
+      kind: z.enum(['sleep', 'signal']),
+      name: z.string(),
+      index: storedWhole(0),
+      ms: storedWhole(0).optional(),
+    }),
+  ),
+})
+
+export const signalEvent = z.object({
+  jobs: oneJob,
+  backlog: flag,
+  name: z.string(),
+  json: z.string().refine((text) => parseJson(text) !== undefined),
+})

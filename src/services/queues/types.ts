@@ -14,6 +14,7 @@ import type { Message } from './message.ts'
 import type { OpenJobs } from './open-jobs.ts'
 import type { Table } from './packing/table.ts'
 import type { Schedules } from './schedules/state.ts'
+import type { Waits } from './waits/tables.ts'
 
 export { BLOCKED, CLOSED, DEAD, DETACHED, EXPIRED, type Job, type JobState, LEASED, READY, TIMED } from './job.ts'
 
@@ -123,13 +124,17 @@ export type Queue = Counts & {
   lastTake: { n: number; turn: number; isPeek: boolean; earlierPeeks?: number[] } | undefined
   /** The position from which a listener watches the queue, and whether a native worker has used it since. */
   watch: { n: number; isUsed: boolean } | undefined
-  /** The steps of each of its open jobs that has any. */
+  /** The steps of each of its open jobs that has any, unless they are shelved (waits/shelving.ts). */
   workflows: Map<number, Workflow>
   /** Its own open jobs that are steps of an open parent, also those that it has not loaded. */
   steps: Map<number, Step>
   /** The steps that it has not passed yet, in rising order; and those of them whose parent has been dropped. */
   unloadedSteps: Set<number>
   cancelled: Set<number>
+  /** @internal Only while any of its jobs has waited, or has a signal. */
+  waits: Waits | undefined
+  /** @internal `Workflows.ended`, which all queues share. */
+  endedSteps: Step[]
   /** @internal See backlog.ts. */
   marks: Marks | undefined
   /** @internal By key; see overtakers.ts. */
@@ -165,7 +170,7 @@ export type Workflow = {
   steps: Map<number, Step>
   /** Those that have not ended, by their queue. No event may depend on their order. */
   open: Map<string, Set<Step>>
-  /** The steps in the order in which they have ended. One that is retried leaves a gap. */
+  /** The steps in the order in which they have ended. One that is retried leaves a gap, and so does a wait. */
   ends: (Step | undefined)[]
 }
 
@@ -174,6 +179,8 @@ export type Workflows = {
   steps: Map<number, Step>
   /** Those of the jobs that the current event has dropped, and the dead ones of those that it has made done. */
   dropped: Workflow[]
+  /** @internal The steps that the current event has ended, and whose parents it has still to wake. */
+  ended: Step[]
   /** The position of the first line with a lineage, or 0 (erased.ts). */
   firstStep: number
 }
@@ -233,6 +240,8 @@ export type Queues = {
   /** @internal */
   ages: Ages
   workflows: Workflows
+  /** @internal The queues that have `waits`, in no particular order, and the sum of their rows. */
+  waiting: { queues: Set<Queue>; rows: number }
   /** @internal */
   schedules: Schedules
   /** @internal */

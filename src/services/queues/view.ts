@@ -8,6 +8,8 @@ import { keyHeldUntil } from './key-holds.ts'
 import { firstOfKey, previousOfKey } from './key-order.ts'
 import { hasRunOut } from './outages.ts'
 import { BLOCKED, EXPIRED, type Job, LEASED, type Queue, READY, type Settings, TIMED } from './types.ts'
+import { parkingAt } from './waits/ending.ts'
+import { NEVER } from './waits/tables.ts'
 
 export const OPEN_STATES = ['waiting', 'delayed', 'leased', 'dead'] as const
 export type OpenState = (typeof OPEN_STATES)[number]
@@ -60,6 +62,16 @@ export const LEASE_RAN_OUT = 'the lease ran out: the worker has died, or is too 
 /** A worker without a lease is listed for this long after its last job, ms. */
 const WORKER_MS = 60_000
 
+/** What a parked job waits for. Only a step that the reader may see has `queue` and `n`. */
+export type WaitedFor = {
+  kind: 'sleep' | 'signal' | 'step'
+  name?: string
+  since?: number
+  until?: number
+  queue?: string
+  n?: number
+}
+
 export type OpenJob = {
   n: number
   state: OpenState
@@ -76,6 +88,9 @@ export type OpenJob = {
   behind?: number
   /** Until when a postponement holds all jobs of its key. */
   key_held_until?: number
+  /** Since when it is parked. It is then `delayed`, and has `due` only if a deadline will wake it. */
+  parked?: number
+  waits_for?: WaitedFor[]
   /** The newest that a worker has reported since the last outcome. */
   progress?: unknown
   /** The beginning of its payload's JSON, or of its text. */
@@ -95,6 +110,9 @@ export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
   if (isDead(queue, job, now, 'server')) return { ...seen, state: 'dead' }
   const heldUntil = keyHeldUntil(queue, job.key)
   if (heldUntil > now) seen.key_held_until = heldUntil
+  const parking = parkingAt(queue, n, now)
+  if (parking !== undefined)
+    return { ...seen, state: 'delayed', parked: parking.since, ...(parking.until < NEVER && { due: parking.until }) }
   if (state === BLOCKED && !queue.settings.serial) {
     const previous = queue.keySlots === undefined ? previousOfKey(queue, job) : undefined
     return previous === undefined ? seen : { ...seen, behind: previous.n }
@@ -109,6 +127,8 @@ export type QueueView = Settings &
   Record<OpenState | 'done' | 'failed' | 'dropped', number> & {
     queue: string
     channel: string
+    /** How many of the delayed jobs are parked, if any are. */
+    parked?: number
     /** The oldest dead job that holds others back. */
     held_by?: number
     /** How many keys a postponement holds, if any. */
@@ -149,11 +169,13 @@ function makeView(queue: Queue, now: number): QueueView {
   const [holder, held] = (counts.dead > 0 && findHoldUp(queue, (job) => isDead(queue, job, now, 'server'))) || []
   const since = Math.min(freeSince(queue), held === undefined ? now : Math.max(held.time, held.due))
   const heldKeys = queue.keyHolds?.countAfter(now) ?? 0
+  const parked = Math.min(counts.delayed, queue.waits?.countParked(now) ?? 0)
   return {
     queue: name,
     channel: channel.name,
     ...settings,
     ...counts,
+    ...(parked > 0 && { parked }),
     done,
     failed,
     dropped,

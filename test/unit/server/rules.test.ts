@@ -24,6 +24,7 @@ import { createLinkedBench } from '../queues/linked-state.ts'
 import { createPackedBench } from '../queues/packed-state.ts'
 import { createRevivalBench } from '../queues/revival-state.ts'
 import { createFilledUploadBench } from '../queues/uploading.ts'
+import { createFilledWaitingBench } from '../queues/waiting-state.ts'
 
 const app = createApplication()
 
@@ -133,6 +134,7 @@ function effects(level: number): unknown {
   if (level >= LEVELS.largeValues) outcomes.push(stateBytes(createFilledUploadBench(level).state).toString('hex'))
   if (level >= LEVELS.fairJobs) outcomes.push(stateBytes(createFairBench(level).state).toString('hex'))
   if (level >= LEVELS.ageing) outcomes.push(stateBytes(createPackedBench(level).bench.state).toString('hex'))
+  if (level >= LEVELS.waits) outcomes.push(stateBytes(createFilledWaitingBench(level).state).toString('hex'))
   if (level >= LEVELS.revivals) outcomes.push(revivals(level))
   if (level >= LEVELS.postponing) outcomes.push(stateBytes(createHeldBench(level).state).toString('hex'))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')

@@ -19,6 +19,8 @@ export function stateNamed(state: Named): string {
     finished: t('finished', 'encerrada'),
     failed: t('failed', 'falhou'),
     expired: t('the lease ran out', 'a reserva expirou'),
+    parked: t('parked', 'estacionada'),
+    signalled: t('signalled', 'sinalizada'),
     released: t('given back', 'devolvida'),
     retried: t('retried', 'repetida'),
   }

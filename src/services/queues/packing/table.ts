@@ -38,6 +38,17 @@ export class Table {
     return this.#isAt(cursor, prefix) ? this.#pages[cursor.index]!.row(cursor.at) : undefined
   }
 
+  /** All rows with this prefix. */
+  rows(prefix: Row): Row[] {
+    const rows: Row[] = []
+    for (let cursor = this.#seek(prefix); this.#isAt(cursor, prefix); ) {
+      const page = this.#pages[cursor.index]!
+      rows.push(page.row(cursor.at))
+      if (++cursor.at === page.size) cursor = { index: cursor.index + 1, at: 0 }
+    }
+    return rows
+  }
+
   /** The first row that is not before the prefix. */
   from(prefix: Row): Row | undefined {
     const { index, at } = this.#seek(prefix)

@@ -25,7 +25,9 @@ export type EndedJob = {
 export type EndedJobs = { ended: EndedJob[] }
 
 export type JobEvent = {
-  event: 'failed' | 'expired' | 'released' | 'retried' | 'dropped' | 'done'
+  event: 'failed' | 'expired' | 'released' | 'retried' | 'dropped' | 'done' | 'parked' | 'signalled'
+  /** That of a signal. */
+  name?: string
   attempt?: number | undefined
   timestamp?: number
   worker?: string | undefined
@@ -71,6 +73,8 @@ function postponementIn(line: Data, n: number): Pick<JobEvent, 'due' | 'whole_ke
  * Adds a line to a job's history. A lease that ran out has no line, but leaves a gap in the numbers of the attempts.
  */
 export function addToHistory(job: JobHistory, line: Data): void {
+  if (line.op === 'wait') return
+  if (line.op === 'signal') return addSignal(job, line)
   if (line.op === 'extend') {
     job.progress = progressIn(line, job.n)
     return
@@ -81,11 +85,13 @@ export function addToHistory(job: JobHistory, line: Data): void {
   const worker = line.worker as string | undefined
   const done = entryOf(line.done, job.n)
   const entry = done ?? entryOf(line.failed, job.n)
-  if (entry !== undefined) {
+  const parked = entryOf(line.parked, job.n)
+  if (parked !== undefined) {
+    addBefore(job, parked.attempt as number, line)
+    add(job, { event: 'parked', timestamp, worker })
+  } else if (entry !== undefined) {
     const attempt = (entry.attempt as number | undefined) ?? 1
-    // The line that retries a job's parent or step does not name the job.
-    if (line.term === undefined && attempt <= attemptsIn(job)) add(job, { event: 'retried' })
-    addExpired(job, attempt - 1)
+    addBefore(job, attempt, line)
     if (done === undefined)
       add(job, { event: 'failed', attempt, timestamp, worker, ...splitError(String(entry.error)) })
     else {
@@ -95,6 +101,19 @@ export function addToHistory(job: JobHistory, line: Data): void {
   } else if (line.op === 'finish') add(job, { event: 'released', timestamp, worker, ...postponementIn(line, job.n) })
   else add(job, { event: isDropped ? 'dropped' : 'retried', timestamp })
   if (isDropped) Object.assign(job, { state: 'dropped', attempt: attemptsIn(job) })
+}
+
+/** Adds what must have happened before an attempt, although no line names the job. */
+function addBefore(job: JobHistory, attempt: number, { term }: Data): void {
+  // Its parent or step was retried.
+  if (term === undefined && attempt <= attemptsIn(job)) add(job, { event: 'retried' })
+  addExpired(job, attempt - 1)
+}
+
+/** Two servers may each have ordered a signal of one name. */
+function addSignal(job: JobHistory, { name, now }: Data): void {
+  const isRepeated = job.history.some((earlier) => earlier.name === name)
+  if (!isRepeated) add(job, { event: 'signalled', name: name as string, timestamp: now as number })
 }
 
 /** For a step that has gone with its parent. No line names it. */
@@ -128,5 +147,8 @@ function addExpired(job: JobHistory, upTo: number): void {
 }
 
 function add({ history }: JobHistory, jobEvent: JobEvent): void {
-  if (history.push(jobEvent) > MAX_EVENTS) history.shift()
+  // A job that sleeps in a loop must not lose its failures, from which its attempts are counted.
+  const isOfWait = ({ event }: JobEvent): boolean => event === 'parked' || event === 'signalled'
+  if (history.length === MAX_EVENTS) history.splice(Math.max(0, history.findIndex(isOfWait)), 1)
+  history.push(jobEvent)
 }

@@ -50,6 +50,8 @@ export type QueuePage = {
  * may read. `untaken_large` is the next job, if it is large and no worker has taken it for 5 s.
  * `held_keys` counts the keys that a [postponement](queues.md#postponing) holds.
  *
+ * `parked` counts those of the `delayed` jobs that sleep, or wait for a signal or a step.
+ *
  * `workers` lists up to 32 workers that were active in the last minute, or within `lease_ms` if that is longer. The
  * workers of an idle queue write nothing, so they are not listed.
  *
@@ -101,7 +103,7 @@ const MOST_LOOKS = 25_000
 /** The most jobs in a page for which the server reads their lines, each of which may have a quarter of a megabyte. */
 const MOST_READ = 25
 
-export type PageRequest = { [Field in 'previews' | 'meta' | 'finished']?: boolean | null | undefined } & {
+export type PageRequest = { [Field in 'previews' | 'meta' | 'finished' | 'parked']?: boolean | null | undefined } & {
   limit?: number | null | undefined
   after?: number | null | undefined
   state?: OpenState | null | undefined
@@ -146,8 +148,10 @@ export const listJobs = readService({
       meta: flag(`whether each open job has its meta; a page then has at most ${MOST_READ}`),
       head: flag('whether to list only the job that is handed out next; `next` is 0 while that is being loaded'),
       bodies: flag('with previews: whether a JSON body from AMQP is shown as JSON, not as a quoted text'),
+      parked: flag('whether to list only the jobs that are parked'),
     })
     .refine(({ finished, state, after }) => !finished || (state ?? after) == null, 'finished takes no state or after')
+    .refine(({ finished, parked }) => !finished || !parked, 'give either finished or parked')
     .refine(({ finished, older }) => finished || older == null, 'older needs finished'),
   // A payload is a message of the channel.
   needs: ({ queue, previews, meta }, state: QueueState) => ({
@@ -178,7 +182,8 @@ export function pageOfLoaded(queue: Queue, request: PageRequest, now: number): J
   for (const n of queue.jobs.numbersAfter(request.after ?? 0, request.state ? PACKED_IN[request.state] : undefined)) {
     const job = queue.jobs.get(n)
     const seen = job && viewJob(queue, job, now)
-    const isWanted = seen !== undefined && (request.state == null || seen.state === request.state)
+    const hasState = seen !== undefined && (request.state == null || seen.state === request.state)
+    const isWanted = hasState && (!request.parked || seen.parked !== undefined)
     if (looks++ === MOST_LOOKS || (isWanted && jobs.length === jobsInPage(request))) return { jobs, next: last }
     if (isWanted) jobs.push(seen)
     last = n
@@ -259,6 +264,9 @@ export const noJob = (queue: string, n: number): string => `queue ${quote(queue)
  * `history` has the job's last 100 outcomes. For a leased job, `since`, `until` and `worker` describe the lease.
  * `behind` is the number of the job for which this job waits. `key_held_until` is the end of a
  * [hold](queues.md#postponing) on its key. In `history`, a postponement is `released` with a `due`.
+ *
+ * A parked job is `delayed`, and `parked` says since when. `waits_for` has up to 10 of its open waits and steps; in
+ * `queue.jobs`, up to 3.
  *
  * With `content`, `item` is missing if the message has expired, or the key lacks `--read` for the queue's channel.
  *

@@ -17,7 +17,8 @@ export const dedupeOf = ({ until, dedupe, name }: Schedule): string | undefined 
 function stageOf(queue: Queue, { n, isUrgent }: Run): 'waiting' | 'begun' | 'over' {
   const { jobs, loaded, since, unloaded } = queue
   const job = jobs.get(n)
-  if (job !== undefined) return job.state === DEAD ? 'over' : job.attempt === 0 ? 'waiting' : 'begun'
+  if (job?.state === DEAD) return 'over'
+  if (job !== undefined) return job.attempt > 0 || queue.waits?.hasWaited(n) ? 'begun' : 'waiting'
   const isUnloaded = n > loaded && (n < since || (!isUrgent && unloaded > 0))
   return isUnloaded && !isMarkedDropped(queue, n) ? 'waiting' : 'over'
 }

@@ -23,6 +23,7 @@ import { job, type SentJob } from '../message.ts'
 import { findDedupe } from '../names.ts'
 import { hasRoomForUrgent } from '../shares.ts'
 import { DEAD, type Queue, type QueueEvent, type QueueState, type Step } from '../types.ts'
+import { mayShelveMore } from '../waits/shares.ts'
 import { digestOf } from './digest.ts'
 import { holdsParent, queueOfSteps } from './line.ts'
 import { closeStep, isNamedAfter, link, mayLink, setState, workflowOf } from './links.ts'
@@ -115,7 +116,7 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
   if (asked.every(({ known }) => isStored(known))) return { data: replyOf(asked, () => true) }
   if (queueOfSteps(all, to) === undefined)
     return all.channels.has(to) ? lacksQueue(to) : { refusal: noQueueOn(to, all) }
-  if (!mayLink(all, own)) return { refusal: NO_LINKS }
+  if (!mayLink(all, own) || !mayShelveMore(all, own)) return { refusal: NO_LINKS }
   return prepareLines(request, own, asked, state, occasion)
 }
 

@@ -5,7 +5,7 @@ import { refill } from '../feed.ts'
 import { closeJob, restartJob } from '../jobs.ts'
 import type { MemoryState } from '../room.ts'
 import type { Job, Queue, QueueEvent, Queues } from '../types.ts'
-import { isInherited, setState, unlink } from './links.ts'
+import { isInherited, unlink, voidIfLost } from './links.ts'
 
 /** Drops the steps of the parents that an event has dropped. Call this at the end of each event that can drop jobs. */
 export function dropOrphans(state: MemoryState, now: number): void {
@@ -32,7 +32,7 @@ export function retrySteps(all: Queues, own: Queue, parent: Job, event: QueueEve
   for (const workflow of retried)
     for (const step of workflow?.steps.values() ?? []) {
       if (isInherited(step)) continue
-      if (step.state === 'dropped' || step.state === 'erased') setState(step, 'void')
+      voidIfLost(step)
       const queue = all.byName.get(step.queue)
       const job = queue?.steps.has(step.n) ? queue.jobs.get(step.n) : undefined
       if (queue === undefined || job === undefined || !isDead(queue, job, event.now, 'event')) continue

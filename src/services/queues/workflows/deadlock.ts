@@ -6,6 +6,8 @@
  * parent, and to no job that can move. Servers do not know how many slots workers have, so a finding counts only when
  * it has lasted; the parent's worker decides that.
  *
+ * A parked job waits for its open steps too, unless a deadline will wake it. It holds no slot.
+ *
  * A failure frees a slot, but no key or position. So if a cycle includes a slot, only the holders of slots are told.
  */
 
@@ -16,6 +18,7 @@ import { keyHeldUntil } from '../key-holds.ts'
 import { firstOfKey } from '../key-order.ts'
 import { nextAllowed } from '../pace.ts'
 import { BLOCKED, type Job, LEASED, type Queue, type Queues } from '../types.ts'
+import { NEVER } from '../waits/tables.ts'
 
 /** A job, the one from which the search has reached it, and whether any job on that path waits for a slot. */
 type Node = { queue: Queue; n: number; from: Node | null; viaSlot?: boolean }
@@ -60,6 +63,8 @@ export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number):
       lease = Math.max(lease, job.lease)
       return queue.workflows.get(job.n)?.open.size ? { needs: 'steps', nodes: stepsOf(node) } : null
     }
+    const isParkedOnSteps = queue.workflows.get(node.n)?.open.size && queue.waits?.parkingOf(node.n)?.until === NEVER
+    if (isParkedOnSteps) return { needs: 'steps', nodes: stepsOf(node) }
     const allowedAt = nextAllowed(queue, now)
     const due = job === undefined ? 0 : Math.max(job.due, keyHeldUntil(queue, job.key))
     const waitsForTime = due > now || (allowedAt > now && Number.isFinite(allowedAt))

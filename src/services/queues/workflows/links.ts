@@ -7,7 +7,7 @@ import type { Job, Queue, Queues, Step, Workflow, Workflows } from '../types.ts'
 /** A parent's record takes as much memory as so many links. */
 const LINKS_PER_PARENT = 4
 
-export const createWorkflows = (): Workflows => ({ steps: new Map(), dropped: [], firstStep: 0 })
+export const createWorkflows = (): Workflows => ({ steps: new Map(), dropped: [], ended: [], firstStep: 0 })
 
 export function countLinks(all: Queues): number {
   let count = all.workflows.steps.size
@@ -39,9 +39,11 @@ export function mayLink(all: Queues, own: Queue): boolean {
   return LINKS_PER_PARENT * own.workflows.size < share && linksOf(own) < share
 }
 
-export function workflowOf({ name: queue, workflows }: Queue, parent: number): Workflow {
-  if (!workflows.has(parent))
-    workflows.set(parent, { queue, parent, diedOf: undefined, steps: new Map(), open: new Map(), ends: [] })
+export function workflowOf({ name: queue, workflows, waits }: Queue, parent: number): Workflow {
+  if (!workflows.has(parent)) {
+    const ends: Workflow['ends'] = Array.from({ length: waits?.endsOf(parent) ?? 0 })
+    workflows.set(parent, { queue, parent, diedOf: undefined, steps: new Map(), open: new Map(), ends })
+  }
   return workflows.get(parent)!
 }
 
@@ -85,10 +87,16 @@ export function setState(step: Step, state: Step['state']): void {
   if (siblings.size === 0) open.delete(step.queue)
 }
 
+/** For the retry of its parent, which may then add the step again. */
+export function voidIfLost(step: Step): void {
+  if (step.state === 'dropped' || step.state === 'erased') setState(step, 'void')
+}
+
 /** Call this when a job dies, and when it leaves the dead. */
 export function updateLinks(queue: Queue, { n }: Job, isDead: boolean): void {
   const step = queue.steps.get(n)
   if (step !== undefined) setState(step, isDead ? 'dead' : 'open')
+  if (step !== undefined && isDead) queue.endedSteps.push(step)
   const workflow = queue.workflows.get(n)
   if (workflow !== undefined) workflow.diedOf = undefined
 }
@@ -97,6 +105,7 @@ export function closeStep(all: Queues, queue: Queue, n: number, state: 'done' | 
   const step = queue.steps.get(n)
   if (step === undefined) return
   queue.steps.delete(n)
+  queue.endedSteps.push(step)
   step.line = line
   setState(step, state)
   if (!isInherited(step)) return
@@ -106,6 +115,7 @@ export function closeStep(all: Queues, queue: Queue, n: number, state: 'done' | 
 
 /** Call this for each job that is closed. @param doneAt the position of its result, or 0 if it is dropped */
 export function noteClosed(all: Queues, queue: Queue, n: number, doneAt: number): void {
+  queue.waits?.forget(n)
   if (all.workflows.steps.size === 0) return
   closeStep(all, queue, n, doneAt > 0 ? 'done' : 'dropped', doneAt)
   const workflow = queue.workflows.get(n)
@@ -140,7 +150,9 @@ export function closeSkippedSteps(all: Queues, queue: Queue, upTo: number): void
 }
 
 /** Call this after the queues of an erased channel have been deleted. The state must not keep the channel's name. */
-export function forgetStepsIn({ byName }: Queues, channel: string): void {
+export function forgetStepsIn({ byName, waiting }: Queues, channel: string): void {
+  for (const { waits } of waiting.queues)
+    for (const target of waits!.shelf.targets) if (isNamedAfter(target.name, channel)) target.name = ''
   for (const { workflows } of byName.values())
     for (const { steps } of workflows.values())
       for (const step of steps.values()) {

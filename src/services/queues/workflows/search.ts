@@ -29,13 +29,15 @@ export class LeasedSpans {
 
   /** Takes the next line of the job's history. */
   add(line: Data): void {
-    if (line.op === 'extend') return
-    const outcomes = [line.done, line.failed].flatMap((list) => (list as Data[] | undefined) ?? [])
+    if (line.op === 'extend' || line.op === 'wait' || line.op === 'signal') return
+    const outcomes = [line.done, line.failed, line.parked].flatMap((list) => (list as Data[] | undefined) ?? [])
     const outcome = outcomes.find(({ n }) => n === this.#job)
     const attempt = outcome && ((outcome.attempt as number | undefined) ?? 1)
     this.#spans.push([this.#beginning(attempt, line.lease as number), line.n as number])
     this.#end = line.n as number
     this.#attempts = line.op === 'retry' ? 0 : (attempt ?? this.#attempts)
+    const isParked = outcome?.after !== undefined
+    if (isParked) this.#attempts--
   }
 
   /** @param attempt that of an open job; otherwise 0  @param lease its current one, or 0 */

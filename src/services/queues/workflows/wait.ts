@@ -6,15 +6,16 @@ import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { allows } from '../../../protocol/rights.ts'
 import type { Refused } from '../../../protocol/service.ts'
-import type { EndedStep, EndedSteps } from '../../../protocol/steps.ts'
+import type { EndedStep, EndedSteps, EndedWait } from '../../../protocol/steps.ts'
 import { orderedService, readService } from '../../define.ts'
 import { optional } from '../../schema.ts'
 import { isDead } from '../attempts.ts'
-import { findQueue, lacksQueue, largeField, waitField } from '../fields.ts'
+import { findQueue, flag, lacksQueue, largeField, waitField } from '../fields.ts'
 import { heldBy } from '../jobs.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import type { Queue, QueueEvent, QueueState, Queues, Step, Workflow } from '../types.ts'
 import { LEASE_RAN_OUT } from '../view.ts'
+import { countEnds } from '../waits/ending.ts'
 import { describeLostParent, PARENT_FIELDS } from './add.ts'
 import { findDeadlock } from './deadlock.ts'
 import { holdsParent } from './line.ts'
@@ -27,6 +28,27 @@ const sources = new WeakMap<EndedStep, Source>()
 
 /** @internal */
 export const sourceOf = (ended: EndedStep): Source => sources.get(ended)!
+
+/** The hash of a wait's name, and the positions of its line and of the signal that has ended it, if one has. */
+type WaitSource = { name: number; line: number; signalledAt: number }
+
+const waitSources = new WeakMap<EndedWait, WaitSource>()
+
+/** @internal */
+export const sourceOfWait = (ended: EndedWait): WaitSource => waitSources.get(ended)!
+
+/** The waits of a job that have ended after a cursor, by their ends. The server adds their names and values. */
+function waitsAfter({ waits }: Queue, n: number, after: number): Map<number, EndedWait> {
+  const entries = new Map<number, EndedWait>()
+  for (const { kind, name, index, state, end, line } of waits?.waitsOf(n) ?? []) {
+    if (end <= after) continue
+    const entry = { kind, name: '', index, state, end } as EndedWait
+    const isSignalled = kind === 'signal' && state === 'done'
+    waitSources.set(entry, { name, line, signalledAt: isSignalled ? waits!.signalOf(n, name) : 0 })
+    entries.set(end, entry)
+  }
+  return entries
+}
 
 /** The steps whose last lease has run out. They have no place in `ends` until a `take` has ended that lease. */
 function expiredSteps({ byName }: Queues, workflow: Workflow, now: number): Step[] {
@@ -57,6 +79,10 @@ function entryOf({ byName }: Queues, { n, state, queue, end, line }: Step, isSho
  * `step:add` if that is lower. A step may therefore be listed twice. A step's `state` is `hidden` if the key lacks
  * `--read` for its queue. Ignore a reply that is `stale`. If the parent has lost its lease, the answer is `lease_lost`.
  *
+ * With `waits`, the reply also lists the job's ended [waits](#waitadd). Each entry of both lists then has its `end`;
+ * act on them in that order, so that a race has the same winner in every replay. More follows while `after` is below
+ * `ends`. A step whose last lease has run out has the `end` 0, unless its parent has waited or been parked.
+ *
  * `deadlock` means that the parent waits, through `queues`, for the job `step`, which `needs` something that the parent
  * holds: its slot in a worker (`place`), its `key`, or its position in the `order` of a serial queue. A free worker may
  * still take that job. So fail the attempt only when five replies in a row, over 5 s, have had the same
@@ -74,6 +100,7 @@ export const waitForSteps = readService({
     max: optional(1, LIMITS.leaseJobs, `the maximum number of steps; ${LIMITS.leaseJobs} by default`),
     wait_ms: waitField('until a step has ended'),
     large: largeField,
+    waits: flag('whether to list the sleeps and the waits for signals too'),
   }),
   needs: ({ queue }) => ({ work: [queue] }),
   read(request, state: QueueState, now, rights): { data: EndedSteps } | Refused {
@@ -84,18 +111,29 @@ export const waitForSteps = readService({
     if (!holdsParent(own, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
     const workflow = own.workflows.get(n)
     let after = request.after ?? 0
-    if (workflow === undefined) return { data: { ended: [], after } }
+    const ends = countEnds(own, n)
+    const waitsByEnd = request.waits ? waitsAfter(own, n, after) : undefined
     const steps: Step[] = []
-    for (; after < workflow.ends.length && steps.length < (max ?? LIMITS.leaseJobs); after++)
-      if (workflow.ends[after] !== undefined) steps.push(workflow.ends[after]!)
+    const waits: EndedWait[] = []
+    for (; after < ends && steps.length + waits.length < (max ?? LIMITS.leaseJobs); after++) {
+      const step = workflow?.ends[after]
+      const wait = waitsByEnd?.get(after + 1)
+      if (step !== undefined) steps.push(step)
+      if (wait !== undefined) waits.push(wait)
+    }
     const mayRead = (queue: string): boolean => rights === undefined || allows(rights, 'read', queue)
-    const ended = [...expiredSteps(all, workflow, now), ...steps].map((step) =>
+    // Q71: the servers end such a lease for a parent that has waited, so that the death has a fixed place in the order.
+    const expired = workflow === undefined || own.waits?.hasWaited(n) ? [] : expiredSteps(all, workflow, now)
+    const ended = [...expired, ...steps].map((step) =>
       entryOf(all, step, step.state === 'erased' || mayRead(step.queue)),
     )
-    const deadlock = steps.length === 0 ? findDeadlock(all, own, own.jobs.get(n)!, now) : null
-    if (deadlock === null) return { data: { ended, after } }
+    if (request.waits) for (const entry of ended) entry.end = sourceOf(entry).end
+    const data = { ended, after, ...(request.waits && { waits, ends }) }
+    const isIdle = workflow !== undefined && steps.length + waits.length === 0
+    const deadlock = isIdle ? findDeadlock(all, own, own.jobs.get(n)!, now) : null
+    if (deadlock === null) return { data }
     const queues = deadlock.queues.filter((queue) => queue === own.name || mayRead(queue))
-    return { data: { ended, after, deadlock: { ...deadlock, queues } } }
+    return { data: { ...data, deadlock: { ...deadlock, queues } } }
   },
 })
 

@@ -1,0 +1,74 @@
+/** Reads the names of waits and the values of signals, which only the files have. */
+import { type Data, isMap } from '../../protocol/envelope.ts'
+import { refuse } from '../../protocol/errors.ts'
+import { hashOf } from '../../protocol/hash.ts'
+import { Payload } from '../../protocol/payload/payload.ts'
+import { allows, type Rights } from '../../protocol/rights.ts'
+import { type EndedWait, readStepDedupe } from '../../protocol/steps.ts'
+import type { Queue, Step } from '../../services/queues/types.ts'
+import type { OpenJob, WaitedFor } from '../../services/queues/view.ts'
+import { openWaitsOf } from '../../services/queues/waits/ending.ts'
+import { NEVER, type Wait } from '../../services/queues/waits/tables.ts'
+import { sourceOfWait } from '../../services/queues/workflows/wait.ts'
+import { Refused } from '../own-request.ts'
+import type { Completion } from './completion.ts'
+
+/** The most entries of `waits_for`. Each takes a read. */
+export const MOST_SHOWN = { ofJob: 10, inList: 3 }
+
+const ERASED = refuse('lease_lost', 'the job was erased')
+
+const nameIn = ({ waits }: Data, hash: number): string =>
+  (waits as { name: string }[]).find(({ name }) => hashOf(name) === hash)!.name
+
+/** For one answer to `step:wait`. A loop uses the same names again, so each is read once. */
+export function createWaitReader(completion: Completion, position: number): (entry: EndedWait) => Promise<EndedWait> {
+  const known = new Map<string, Pick<EndedWait, 'name' | 'value'>>()
+  return async (entry) => {
+    const { name, line: begunAt, signalledAt } = sourceOfWait(entry)
+    const key = `${name} ${signalledAt}`
+    if (!known.has(key)) {
+      const line = await completion.outcomesAt(signalledAt || begunAt, position)
+      if (line === null) throw new Refused(ERASED)
+      if (signalledAt === 0) known.set(key, { name: nameIn(line, name) })
+      else known.set(key, { name: line.name as string, value: new Payload(line.json as string) })
+    }
+    return { ...entry, ...known.get(key) }
+  }
+}
+
+type Reading = { completion: Completion; position(): number; rights: Rights | null | undefined }
+
+/** Adds `waits_for` to a parked job: its newest open waits, and then some of its open steps. */
+export async function addWaitsFor(
+  reading: Reading,
+  queue: Queue,
+  job: Pick<OpenJob, 'n' | 'parked' | 'waits_for'>,
+  most: number,
+): Promise<void> {
+  if (job.parked === undefined) return
+  const waits = openWaitsOf(queue, job.n).slice(-most)
+  const steps: Step[] = []
+  for (const open of queue.workflows.get(job.n)?.open.values() ?? [])
+    for (const step of open) {
+      if (waits.length + steps.length === most) break
+      steps.push(step)
+    }
+  job.waits_for = []
+  for (const wait of waits.sort((a, b) => b.line - a.line)) job.waits_for.push(await showWait(reading, wait))
+  for (const step of steps) job.waits_for.push(await showStep(reading, step))
+}
+
+async function showWait({ completion, position }: Reading, wait: Wait): Promise<WaitedFor> {
+  const { kind, name, until } = wait
+  const line = await completion.outcomesAt(wait.line, position())
+  return { kind, ...(line && { name: nameIn(line, name), since: line.now as number }), ...(until < NEVER && { until }) }
+}
+
+async function showStep({ completion, position, rights }: Reading, { queue, n, workflow }: Step): Promise<WaitedFor> {
+  const mayRead = !rights || allows(rights, 'read', queue)
+  const item = mayRead ? await completion.messageAt(n, position()) : null
+  if (!isMap(item)) return { kind: 'step' }
+  const named = readStepDedupe(item.dedupe, workflow.parent, workflow.queue)
+  return { kind: 'step', ...named, since: item.timestamp as number, queue, n }
+}

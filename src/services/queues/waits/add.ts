@@ -1,0 +1,144 @@
+/** Begins the sleeps of a running job and its waits for signals, or finds those that an earlier run has begun. */
+import { z } from 'zod'
+import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
+import { hashOf } from '../../../protocol/hash.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { type AddedWaits, WAIT_KINDS, type WaitKind } from '../../../protocol/steps.ts'
+import { orderedService } from '../../define.ts'
+import { optional, shown } from '../../schema.ts'
+import { awaitsSweep, SWEEPING } from '../erased.ts'
+import { findQueue, jobField, lacksQueue, leaseField, listOf, mapOf, noQueue, queueField } from '../fields.ts'
+import { QUEUES_LOG } from '../logs.ts'
+import { delayField } from '../message.ts'
+import { waitEvent } from '../stored-events.ts'
+import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
+import { describeLostParent } from '../workflows/add.ts'
+import { holdsParent } from '../workflows/line.ts'
+import { countEnds, endDueWaits, endWait, openWaitsOf } from './ending.ts'
+import { mayWait, refuseForShare } from './shares.ts'
+import { NEVER, type Wait, Waits } from './tables.ts'
+
+export const waitNameField = (description: string) =>
+  z
+    .string({ error: ({ input }) => `must be text, got ${shown(input)}` })
+    .min(1, 'must not be empty')
+    .max(LIMITS.waits.nameLength, `must have at most ${LIMITS.waits.nameLength} characters`)
+    .refine((text) => text.isWellFormed(), 'is not well-formed Unicode')
+    .describe(description)
+
+const askedWait = mapOf({
+  kind: z.enum(WAIT_KINDS, { error: 'must be sleep or signal' }).describe('what the job waits for'),
+  name: waitNameField('the name of the sleep or signal'),
+  index: optional(0, Number.MAX_SAFE_INTEGER, 'how many waits with this kind and name came before it; 0 by default'),
+  ms: delayField('how long the sleep lasts, or when the wait for a signal times out, ms'),
+}).refine(({ kind, ms }) => kind !== 'sleep' || ms != null, 'a sleep needs ms')
+
+const schema = z.object({
+  queue: queueField,
+  n: jobField,
+  lease: leaseField,
+  waits: listOf(askedWait, 'the waits', LIMITS.waits.inRequest).refine(({ length }) => length > 0, 'must not be empty'),
+})
+
+type Request = z.output<typeof schema>
+type Asked = { kind: WaitKind; name: string; index?: number | null | undefined }
+
+const idOf = ({ kind, name, index }: Pick<Wait, 'kind' | 'name' | 'index'>): string => `${kind} ${name} ${index}`
+const idOfAsked = ({ kind, name, index }: Asked): string => idOf({ kind, name: hashOf(name), index: index ?? 0 })
+
+const waitsById = ({ waits }: Queue, n: number): Map<string, Wait> =>
+  new Map(waits?.waitsOf(n).map((wait) => [idOf(wait), wait]))
+
+const isStored = (wait: Wait | undefined): wait is Wait & Pick<AddedWaits['waits'][number], 'state'> =>
+  wait !== undefined && wait.state !== 'void'
+
+function replyOf({ n, waits: asked }: Request, queue: Queue | undefined): AddedWaits {
+  const known = queue && waitsById(queue, n)
+  const found = asked.map((one) => known?.get(idOfAsked(one)))
+  if (queue === undefined || !found.every(isStored)) return { status: 'OK', waits: [], ends: 0 }
+  const waits = found.map(({ state, end, until }) => ({ state, end, ...(until < NEVER && { until }) }))
+  return { status: 'OK', waits, ends: countEnds(queue, n) }
+}
+
+function describe(code: ErrorCode, request: Request): string {
+  const { queue, n } = request
+  if (code === 'not_found') return noQueue(queue)
+  if (code === 'full') return refuseForShare(queue).description
+  if (code !== 'too_large') return describeLostParent(request)
+  return `job ${n} of queue ${quote(queue)} may have at most ${LIMITS.waits.ofJob} waits; let a follow-up go on instead`
+}
+
+/**
+ * @contract wait:add
+ * `kind`, `name` and `index` identify a wait within its job. Its deadline `until` is set by the first request, and a
+ * later `ms` is ignored. The request writes nothing if all its waits exist and none is due. `waits` has their states in
+ * the order of the request, and is empty if the job was closed meanwhile.
+ *
+ * The steps and waits of a job share one count, `ends`. A wait that has ended has its number in that count as `end`.
+ * Read the outcomes and values with `step:wait`. While a wait is open, [park](#queuefinish) the job. A deadline ends a
+ * wait only with the job's next take, signal, ended step or `wait:add`.
+ *
+ * If the job has lost its lease, the answer is `lease_lost`. After `full`, postpone the job, so that the worker can run
+ * those that will free the room.
+ */
+export const addWaits = orderedService({
+  name: 'wait:add',
+  summary: 'Begins sleeps and waits for signals in a running job, or finds those that an earlier run has begun.',
+  since: LEVELS.waits,
+  schema,
+  log: QUEUES_LOG,
+  needs: ({ queue }) => ({ work: [queue] }),
+  prepare(request, state: QueueState, { now }) {
+    const { n, lease } = request
+    const queue = findQueue(state, request.queue)
+    if (queue === undefined) return lacksQueue(request.queue)
+    if (!holdsParent(queue, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
+    if (awaitsSweep(state, lease)) return { refusal: SWEEPING }
+    const known = waitsById(queue, n)
+    const begun = request.waits.filter((one) => !isStored(known.get(idOfAsked(one))))
+    const isAnyDue = openWaitsOf(queue, n).some(({ until }) => until <= now)
+    if (begun.length === 0 && !isAnyDue) return { data: replyOf(request, queue) }
+    const newRows = begun.filter((one) => !known.has(idOfAsked(one))).length
+    if (newRows > 0 && known.size + newRows > LIMITS.waits.ofJob)
+      return { refusal: refuse('too_large', describe('too_large', request), 'too_many_waits') }
+    if (newRows > 0 && !mayWait(state.queues, queue, n)) return { refusal: refuseForShare(queue.name) }
+    const waits = begun.map(({ kind, name, index, ms }) => ({ kind, name, index: index ?? 0, ms: ms ?? undefined }))
+    return { body: { op: 'wait', queue: queue.name, now, lease, jobs: [n], waits } }
+  },
+  reasons: { not_found: 'unknown_queue', too_large: 'too_many_waits', full: 'too_many_waits' },
+  describe,
+  successAt: (_, request, state) => replyOf(request, findQueue(state, request.queue)),
+})
+
+export function applyWait(
+  { n: line, now, body }: QueueEvent,
+  queue: Queue,
+  _: Queues,
+  level: number,
+): ErrorCode | null {
+  const { data } = waitEvent.safeParse(body)
+  if (level < LEVELS.waits || data === undefined) return 'bad_request'
+  const [job] = data.jobs
+  if (!holdsParent(queue, job, data.lease)) return 'lease_lost'
+  queue.waits ??= new Waits()
+  const { waits } = queue
+  waits.setEnds(job, countEnds(queue, job))
+  endDueWaits(queue, job, now)
+  const known = waitsById(queue, job)
+  for (const { kind, name, index, ms = NEVER } of data.waits) {
+    const identity = { kind, name: hashOf(name), index }
+    const earlier = known.get(idOf(identity))
+    const order = earlier?.order ?? known.size
+    if (isStored(earlier)) continue
+    const wait: Wait = { job, order, ...identity, until: Math.min(now + ms, NEVER), line, state: 'open', end: 0 }
+    known.set(idOf(wait), wait)
+    waits.setWait(wait)
+  }
+  // Of two early signals, the first wins a race. Both win against a time-out of 0.
+  const signalOf = ({ kind, name }: Wait): number => (kind === 'signal' ? waits.signalOf(job, name) : 0)
+  const signalled = openWaitsOf(queue, job).filter((wait) => signalOf(wait) > 0)
+  for (const wait of signalled.sort((a, b) => signalOf(a) - signalOf(b))) endWait(queue, wait, 'done')
+  endDueWaits(queue, job, now)
+  return null
+}

@@ -1,0 +1,40 @@
+/** Q71: usually a take ends a lease. But a step may have crashed its last worker, and its parent would never wake. */
+import { z } from 'zod'
+import type { ErrorCode } from '../../../protocol/errors.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { orderedService } from '../../define.ts'
+import { deadInLeases } from '../dead-expiry.ts'
+import { QUEUES_LOG } from '../logs.ts'
+import { endLeases } from '../take.ts'
+import type { Job, Queue, QueueEvent, QueueState, Queues } from '../types.ts'
+
+/** The leases that have run out with the last attempt of a step whose parent has waited. */
+export function leasesToExpire({ byName, waiting }: Queues, queue: Queue, now: number): number[] {
+  if (waiting.rows === 0 || queue.steps.size === 0) return []
+  const isAwaited = ({ n }: Job): boolean => {
+    const workflow = queue.steps.get(n)?.workflow
+    return workflow !== undefined && byName.get(workflow.queue)?.waits?.hasWaited(workflow.parent) === true
+  }
+  const leases = deadInLeases(queue, now, now).flatMap((job) => (isAwaited(job) ? job.lease : []))
+  return [...new Set(leases)].sort((a, b) => a - b).slice(0, LIMITS.leaseJobs)
+}
+
+export const expireLeases = orderedService({
+  name: '(end leases)',
+  summary: 'Ends the last leases of steps that have run out, so that their parents wake.',
+  since: LEVELS.waits,
+  schema: z.custom<{ queue: string }>(),
+  log: QUEUES_LOG,
+  prepare({ queue: name }, { queues: all }: QueueState, { now }) {
+    const queue = all.byName.get(name)
+    const ends = queue === undefined ? [] : leasesToExpire(all, queue, now)
+    return ends.length === 0 ? { data: {} } : { body: { op: 'expire', queue: name, now, ends } }
+  },
+})
+
+export function applyExpire({ now, body }: QueueEvent, queue: Queue, _: Queues, level: number): ErrorCode | null {
+  if (level < LEVELS.waits) return 'bad_request'
+  endLeases(queue, body.ends, now, level)
+  return null
+}

@@ -1,0 +1,125 @@
+/** A signal gives an open job a value under a name. Only its line has these; the state has a hash and the position. */
+import { z } from 'zod'
+import { type ErrorCode, quote, type Refusal, refuse } from '../../../protocol/errors.ts'
+import { hashOf } from '../../../protocol/hash.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { allows, noRight } from '../../../protocol/rights.ts'
+import type { Occasion, Prepared } from '../../../protocol/service.ts'
+import { orderedService } from '../../define.ts'
+import { payloadField } from '../../schema.ts'
+import { mayBeInBacklog } from '../backlog.ts'
+import { askFiles, confirmedFor } from '../backlog-question.ts'
+import { lastSweptErasure } from '../erased.ts'
+import { isBehind } from '../feed.ts'
+import { findQueue, jobField, lacksQueue, queueField } from '../fields.ts'
+import { QUEUES_LOG } from '../logs.ts'
+import { signalEvent } from '../stored-events.ts'
+import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
+import { waitNameField } from './add.ts'
+import { countEnds, endDueWaits, endWait, openWaitsOf } from './ending.ts'
+import { wake } from './parking.ts'
+import { isWithinShare, refuseForShare } from './shares.ts'
+import { type Wait, Waits } from './tables.ts'
+
+const schema = z.object({
+  queue: queueField,
+  n: jobField,
+  name: waitNameField("the signal's name"),
+  value: payloadField('value', 'any value; nil by default', LIMITS.waits.valueBytes).optional(),
+})
+
+type Request = z.output<typeof schema>
+
+const DISK_FULL = refuse('unavailable', 'a disk is full, and the job does not wait for this signal yet', 'disk_full')
+
+const waitsFor = (queue: Queue, n: number, name: number): Wait[] =>
+  openWaitsOf(queue, n).filter((wait) => wait.kind === 'signal' && wait.name === name)
+
+const mayBeUnloaded = (queue: Queue, n: number): boolean => isBehind(queue) && mayBeInBacklog(queue, n)
+
+function describe(code: ErrorCode, { queue, n }: Request): string {
+  const job = `job ${n} of queue ${quote(queue)}`
+  if (code === 'full') return refuseForShare(queue).description
+  if (code === 'too_large')
+    return `${job} has ${LIMITS.waits.signalsOfJob} signals, and takes only those that it awaits`
+  return `${job} is not open, so it takes no signal: it is done, dropped or erased, or has never existed`
+}
+
+/** Q72: only a signal that comes early can be refused, because an awaited one lets its job finish. */
+function refuseEarly(request: Request, all: Queues, queue: Queue, { disk }: Occasion): Refusal | null {
+  const { n, name } = request
+  if (waitsFor(queue, n, hashOf(name)).length > 0) return null
+  if ((queue.waits?.signalsOf(n).length ?? 0) >= LIMITS.waits.signalsOfJob)
+    return refuse('too_large', describe('too_large', request), 'too_many_waits')
+  if (disk === 'full') return DISK_FULL
+  return isWithinShare(all, queue) ? null : refuseForShare(queue.name)
+}
+
+function prepare(request: Request, state: QueueState, occasion: Occasion): Prepared {
+  const { n, name, value } = request
+  const { id, now, caller } = occasion
+  const all = state.queues
+  const queue = findQueue(state, request.queue)
+  if (queue === undefined) return lacksQueue(request.queue)
+  // `needs` may have seen an earlier state, in which the queue was missing or had another channel.
+  if (caller?.rights && !allows(caller.rights, 'send', queue.channel.name))
+    return { refusal: noRight(`the key lacks the right --send for the channel of queue ${quote(queue.name)}`) }
+  const isLoaded = queue.jobs.has(n)
+  const isConfirmed = confirmedFor(all, { id, queue, numbers: [n] })?.has(n)
+  if (isConfirmed === false || (!isLoaded && !mayBeUnloaded(queue, n)))
+    return { refusal: refuse('not_found', describe('not_found', request), 'not_open') }
+  // The value for an erased job that no sweep has dropped yet would stay in the files.
+  const needsFiles = !isLoaded || lastSweptErasure(state) > n
+  if (needsFiles && !isConfirmed) return askFiles(all, { id, queue, numbers: [n] }, [n])
+  if (queue.waits?.signalOf(n, hashOf(name))) return { data: { status: 'OK', duplicate: true } }
+  const refusal = refuseEarly(request, all, queue, occasion)
+  if (refusal !== null) return { refusal }
+  const job = { made: queue.since, jobs: [n], backlog: isLoaded ? undefined : true }
+  // As a text, the value stays exact when the line is parsed.
+  return { body: { op: 'signal', queue: queue.name, now, ...job, name, json: value?.text ?? 'null' } }
+}
+
+/**
+ * @contract queue:signal
+ * The signal ends the job's open waits with this name, and all later ones. It is kept for as long as the job is open,
+ * also if that is still in a backlog, or dead. A wait whose deadline has passed stays timed out. Only the first value
+ * of a name counts; the reply to a further one has `duplicate`.
+ *
+ * For a job that is closed or unknown, the answer is `not_found` with the reason `not_open`. A limited key needs
+ * `--send` for the queue's channel. A signal that its job awaits is never refused for lack of memory, and may use the
+ * reserve of a full disk.
+ */
+export const signal = orderedService({
+  name: 'queue:signal',
+  summary: 'Gives an open job a value for which it waits, or will wait.',
+  since: LEVELS.waits,
+  schema,
+  log: QUEUES_LOG,
+  needs: ({ queue }, state: QueueState) => ({ send: [findQueue(state, queue)?.channel.name ?? queue] }),
+  prepare,
+  reasons: { not_found: 'not_open', too_large: 'too_many_waits', full: 'too_many_waits' },
+  describe,
+  successAt(position, { queue, n, name }, state) {
+    const first = findQueue(state, queue)?.waits?.signalOf(n, hashOf(name)) || position
+    return { status: 'OK' as const, duplicate: first !== position }
+  },
+})
+
+export function applySignal(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+  const { data } = signalEvent.safeParse(event.body)
+  if (level < LEVELS.waits || data === undefined) return 'bad_request'
+  const [n] = data.jobs
+  const name = hashOf(data.name)
+  const isLoaded = queue.jobs.has(n)
+  if (!isLoaded && !(data.backlog && mayBeUnloaded(queue, n))) return 'not_found'
+  queue.waits ??= new Waits()
+  if (queue.waits.signalOf(n, name) > 0) return null
+  queue.waits.addSignal(n, name, event.n)
+  if (!isLoaded) queue.waits.unloaded.add([n])
+  const ends = countEnds(queue, n)
+  endDueWaits(queue, n, event.now)
+  for (const wait of waitsFor(queue, n, name)) endWait(queue, wait, 'done')
+  if (countEnds(queue, n) > ends) wake(all, queue, n, event.now)
+  return null
+}
