@@ -35,6 +35,13 @@ const OF_JOBS: Record<string, Habit> = {
   tenant: inQueue((node, key, queue) => run(node, queue, { key, dedupe: key, dedupe_until: 'closed' }), {
     per_key: 2,
   }),
+  'held-key': inQueue(async (node, key, queue) => {
+    await add(node, queue, { key })
+    const { lease, jobs } = await take(node, queue)
+    await call(node, 'queue.finish', { queue, lease, postponed: [{ n: jobs[0], delay_ms: 200, whole_key: true }] })
+    await call(node, 'queue.drop', { queue, jobs })
+    await run(node, queue, { key, priority: 1 })
+  }, { per_key: 2 }),
   worker: inQueue(async (node, name, queue) => {
     const client = node.connect()
     const worker = client.queue(queue).work({ name }, () => name)

@@ -42,8 +42,8 @@ function closedAmong(queue: Queue, lease: number, asked: number[] | null | undef
  * `until` is the time at which the lease now expires, and `jobs` has the numbers of the jobs that it still holds. A
  * request with `check` writes nothing to the files.
  *
- * A job in `closed` was dropped, erased or done, and never runs again. So a worker can leave it out and finish the later
- * jobs, even in a serial queue. `closed` is missing if the server has not seen the take.
+ * A job in `closed` was dropped, erased or done, and never runs again. So a worker can leave it out and finish the
+ * later jobs, even in a serial queue. `closed` is missing if the server has not seen the take.
  */
 export const extend = orderedService({
   name: 'queue.extend',

@@ -123,7 +123,7 @@ export const keyOf = (key: unknown): number => (typeof key === 'string' ? hashOf
 export const priorityOf = ({ priority }: Data): number =>
   isCount(priority) && priority <= FROZEN.priority ? priority : 0
 
-/** An *urgent* job overtakes a backlog in the files. One with a key must not, because its key's earlier jobs may be there. */
+/** An *urgent* job overtakes a backlog in the files. One with a key must not pass its key's earlier jobs there. */
 export const isUrgent = ({ key, priority = 0 }: Message): boolean => priority > 0 && key === 0
 
 export const isUrgentLine = (fields: Data): boolean => fields.key === undefined && priorityOf(fields) > 0

@@ -145,8 +145,8 @@ export type Queue = Counts & {
 export type Step = {
   n: number
   /**
-   * The hashes of its `dedupe` and of its payload. `digest` is 0 for a step that was added without a link, and `name` is
-   * negative for an inherited one.
+   * The hashes of its `dedupe` and of its payload. `digest` is 0 for a step that was added without a link, and `name`
+   * is negative for an inherited one.
    */
   name: number
   digest: number

@@ -27,7 +27,7 @@ type Options = { limit: number; json?: true }
 export function addSearch(queue: Command): void {
   queue
     .command('search')
-    .description('Find jobs by a text in their payload or in an error, newest first.')
+    .description('Find jobs by a text in their payload, key, dedupe, meta or errors, newest first.')
     .argument('<queue>')
     .argument('<text>')
     .option('-n, --limit <number>', 'the maximum number of jobs', wholeBetween(1, 1_000_000), 50)

@@ -56,7 +56,7 @@ export const isClosed = ({ state }: Step): boolean => state !== 'open' && state 
 /** No hash is negative, so the heir's handler cannot ask for this name. */
 export const inheritedBy = (workflow: Workflow, step: Step): Step => ({ ...step, name: -step.n, workflow })
 
-/** Q79: nobody waits for an inherited step. So it is in neither `open` nor `ends`, and its link ends when it is closed. */
+/** Q79: nobody waits for an inherited step. So it is in neither `open` nor `ends`, and its link ends with it. */
 export const isInherited = ({ name }: Step): boolean => name < 0
 
 /** Enters a step in all indexes, in place of an earlier one with its name. Its queue must exist unless it is closed. */
