@@ -38,6 +38,10 @@ export type QueueErrorCode =
   | 'step_changed'
   /** A workflow waits for a step that needs the workflow's own slot, key, or position in a serial queue. */
   | 'deadlock'
+  /** The signal for which a job has waited did not come in time. */
+  | 'wait_timeout'
+  /** `job.postpone` ends its handler with this. */
+  | 'postponed'
 
 /** Like `instanceof CallError`, but a comparison of `code` with a misspelt text does not compile. */
 export const isQueueError = (error: unknown): error is CallError & { readonly code: QueueErrorCode } =>

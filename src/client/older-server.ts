@@ -2,6 +2,9 @@
 import { CallError } from './error.ts'
 import { levelNeededBy } from './features.ts'
 
+export const needsLevel = (what: string, level: number): string =>
+  `${what} needs level ${level} of the rules; compasso status says whether a server is too old`
+
 /** Adds the level to such a refusal. The code stays, because programs use it to do without what is new. */
 export function withNeededLevel(service: string, error: CallError): CallError {
   const { code, description, retriable, reason } = error
@@ -9,6 +12,5 @@ export function withNeededLevel(service: string, error: CallError): CallError {
   const name = code === 'unknown_service' ? service : `${send ?? service} ${field}`
   const level = levelNeededBy(name)
   if (level === undefined) return error
-  const why = `${field ?? service} needs level ${level} of the rules; compasso status says whether a server is too old`
-  return new CallError(code, `${description}; ${why}`, retriable, reason)
+  return new CallError(code, `${description}; ${needsLevel(field ?? service, level)}`, retriable, reason)
 }

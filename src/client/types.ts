@@ -2,7 +2,15 @@
 import type { Data } from '../protocol/envelope.ts'
 import type { ServiceTypes } from '../services/types.ts'
 import type { CallError } from './error.ts'
-import type { Handler, Queue, ResultOptions, Worker, WorkOptions } from './queues/types.ts'
+import type {
+  Handler,
+  Queue,
+  ResultOptions,
+  Worker,
+  WorkflowHandler,
+  WorkflowQueue,
+  WorkOptions,
+} from './queues/types.ts'
 import type { ServeHandler, ServeOptions, Serving } from './serve/types.ts'
 
 /** Receives the library's warnings: a pino logger, or `console`. At level debug, a pino logger also gets every message. */
@@ -191,3 +199,16 @@ export type Client = {
    */
   close(graceMs?: number): Promise<void>
 }
+
+/** What `connect` returns: a `Client` whose handlers can wait and postpone, and whose queues can signal. */
+export type WorkflowClient = {
+  /** A queue with the types of its payloads and results. This makes no request; its `set` makes the queue. */
+  queue<Payload = unknown, Result = unknown>(name: string): WorkflowQueue<Payload, Result>
+  /** Runs a handler for each job of a queue; see `Client.work`. */
+  work<Payload = unknown, Result = unknown>(queue: string, handler: WorkflowHandler<Payload, Result>): Worker
+  work<Payload = unknown, Result = unknown>(
+    queue: string,
+    options: WorkOptions,
+    handler: WorkflowHandler<Payload, Result>,
+  ): Worker
+} & Client

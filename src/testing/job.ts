@@ -1,17 +1,25 @@
 /** A job for a unit test of a handler, which needs no cluster. */
-import type { Job, StepOptions } from '../client/queues/types.ts'
+import { CallError } from '../client/error.ts'
+import type { Job, PostponeOptions, StepOptions, WaitForOptions, WorkflowJob } from '../client/queues/types.ts'
 
 export type JobFields = Partial<Omit<Job, 'payload' | 'step'>> & {
   /** Stands in for the workers of all steps: what it returns or throws is the step's outcome. */
   step?: (name: string, queue: { readonly name: string }, payload: unknown, options?: StepOptions) => unknown
+  /** Sees each sleep, which ends when this has. */
+  sleep?: (name: string, ms: number) => unknown
+  /** Returns the value of each signal, or throws its time-out. */
+  waitFor?: (name: string, options?: WaitForOptions) => unknown
+  /** Sees a postponement, before the job throws `postponed`. */
+  postpone?: (ms: number, options?: PostponeOptions) => unknown
 }
 
 /**
- * Makes a job in its first attempt. Its follow-ups and its progress go nowhere, and its steps are rejected.
+ * Makes a job in its first attempt. Its follow-ups and its progress go nowhere, its sleeps end at once, and its steps
+ * and waits for signals are rejected.
  * @param fields replace the defaults, as in `{ attempt: 3, send: mock.fn() }`
  */
-export function makeJob<Payload>(payload: Payload, fields: JobFields = {}): Job<Payload> {
-  const { n = 1, send = (): void => {}, step = refuseStep } = fields
+export function makeJob<Payload>(payload: Payload, fields: JobFields = {}): WorkflowJob<Payload> {
+  const { n = 1, send = (): void => {}, step = refuseStep, waitFor = refuseWait } = fields
   return {
     n,
     id: fields.id ?? `job-${n}`,
@@ -31,9 +39,21 @@ export function makeJob<Payload>(payload: Payload, fields: JobFields = {}): Job<
     sendTo: fields.sendTo ?? ((queue, ...rest) => send(queue.name, ...rest)),
     step: async (...given) => step(...given) as never,
     progress: fields.progress ?? (() => {}),
+    sleep: async (...given) => void (await fields.sleep?.(...given)),
+    waitFor: async (...given) => ((await waitFor(...given)) ?? null) as never,
+    postpone(...given) {
+      fields.postpone?.(...given)
+      throw new CallError('postponed', `job ${n} is postponed by ${given[0]} ms`, true)
+    },
   }
 }
 
 function refuseStep(name: string): never {
   throw new TypeError(`the step ${JSON.stringify(name)} needs a result, as in makeJob(payload, { step: () => result })`)
+}
+
+function refuseWait(name: string): never {
+  throw new TypeError(
+    `the signal ${JSON.stringify(name)} needs a value, as in makeJob(payload, { waitFor: () => value })`,
+  )
 }

@@ -10,6 +10,8 @@ export type WaitOptions = CallOptions & {
   isCopy?: boolean
   /** Whether the reply keeps its fields `large`, because the caller fetches their pieces itself, or needs none. */
   keepsLarge?: boolean
+  /** For a take: whether its worker can run jobs that have begun a wait. */
+  knowsWaits?: boolean
   /** Whether `deadlineMs` begins anew with each piece of a large value, as the default deadline does. */
   perRequest?: boolean
 }
@@ -62,4 +64,11 @@ export function firstDeadline(calls: readonly Call[]): number {
   let first = Number.POSITIVE_INFINITY
   for (const call of calls) if (!call.settled && call.deadline < first) first = call.deadline
   return first
+}
+
+/** A worker that has met an older server takes without `waits`, until a server asks. @returns whether it was added */
+export function offerWaits({ envelope: { data }, options }: Call, { reason }: CallError): boolean {
+  const isWanted = reason === 'needs_waits' && options?.knowsWaits === true && data.waits !== true
+  if (isWanted) data.waits = true
+  return isWanted
 }

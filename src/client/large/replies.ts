@@ -78,7 +78,9 @@ export async function completeRead(reading: Reading, request: Envelope, first: D
         pauseMs = FIRST_PAUSE_MS * 2 ** count
         if (count < MOST_MISSES) throw error
       } else if (!(error instanceof InvalidValue)) throw error
-      return isPage ? withoutPayload(holder, error as CallError) : withoutResult(request.service, n, error as CallError)
+      return isPage
+        ? withoutPayload(holder, error as CallError)
+        : withoutResult(request.service, others, error as CallError)
     }
   }
   for (;;) {
@@ -97,9 +99,11 @@ export async function completeRead(reading: Reading, request: Envelope, first: D
 }
 
 /** One unreadable result must not fail the other jobs of a poll. */
-function withoutResult(service: string, n: unknown, { description: error }: CallError): Data {
+function withoutResult(service: string, { n, end }: Data, { description: error }: CallError): Data {
   if (service === 'queue.job') throw new InvalidValue(error)
-  return service === 'step:wait' ? { n, state: 'dead', error } : { n, state: 'missing', code: 'bad_request', error }
+  return service === 'step:wait'
+    ? { n, end, state: 'dead', error }
+    : { n, state: 'missing', code: 'bad_request', error }
 }
 
 /** Ends a page before its large values have more bytes together than one may have. */

@@ -5,7 +5,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { CallError } from '../error.ts'
-import { type Attempt, type Outcome, Unstorable } from './job.ts'
+import { type Attempt, type Outcome, Unstorable, withSparePriority } from './job.ts'
 import { hasAddedTrace, withoutTrace } from './tracing/carrier.ts'
 
 /** The limit is for JSON, which is longer than MessagePack. */
@@ -22,6 +22,8 @@ export type Finishing = {
   finish(fields: Data): Promise<unknown>
   /** Whether no job may be done after an earlier one that is not. */
   isSerial: boolean
+  /** Whether the job is known to be closed for good, as after a drop. */
+  isClosed(job: Attempt): Promise<boolean>
   /** Called for each outcome that was refused. */
   onRefused(refusal: CallError, job: Attempt): void
   /** Called for each result that was stored. */
@@ -54,7 +56,7 @@ export function finishByParent(outcomes: readonly Outcome[], finishing: Finishin
   return Promise.all([...groups.values()].map((group) => finishAll(group, finishing))).then((all) => all.every(Boolean))
 }
 
-/** @returns whether all outcomes were accepted as they are */
+/** @returns false if a refusal means that the later jobs of a serial queue must run again */
 export async function finishAll(outcomes: readonly Outcome[], finishing: Finishing): Promise<boolean> {
   const refusal = await attempt(outcomes, finishing)
   if (refusal === null) return true
@@ -64,7 +66,12 @@ export async function finishAll(outcomes: readonly Outcome[], finishing: Finishi
     const only = outcomes[0]!
     if (refusal.code === 'too_large' && only.kind === 'done' && only.send.some(hasAddedTrace))
       return finishAll([{ ...only, send: only.send.map(withoutTrace) }], finishing)
+    if (refusal.code === 'bad_request' && only.kind === 'done' && only.send.some((one) => withSparePriority.has(one)))
+      return finishAll([{ ...only, send: only.send.map(withoutSparePriority) }], finishing)
     await failAlone(only, refusal, finishing)
+    // No later job has begun before a released one, and a closed job has left the order.
+    if (finishing.isSerial && refusal.code === 'lease_lost')
+      return only.kind === 'released' || finishing.isClosed(only.job)
   } else {
     const first = outcomes.slice(0, outcomes.length >> 1)
     const second = outcomes.slice(first.length)
@@ -79,10 +86,13 @@ export async function finishAll(outcomes: readonly Outcome[], finishing: Finishi
   return false
 }
 
+const withoutSparePriority = (followUp: Data): Data =>
+  withSparePriority.has(followUp) ? { ...followUp, priority: undefined } : followUp
+
 /** Records the refusal of a job's result as its failure, if the job is still ours. */
 async function failAlone(outcome: Outcome, refusal: CallError, finishing: Finishing): Promise<void> {
   if (outcome.kind === 'released') return
-  if (outcome.kind === 'failed' || refusal.code === 'lease_lost') return finishing.onRefused(refusal, outcome.job)
+  if (outcome.kind !== 'done' || refusal.code === 'lease_lost') return finishing.onRefused(refusal, outcome.job)
   const error = new Unstorable('its result or a follow-up', refusal)
   finishing.onRefused(error, outcome.job)
   await attempt([outcome.job.failed(error)], finishing)
@@ -100,18 +110,24 @@ async function attempt(outcomes: readonly Outcome[], { finish, onDone }: Finishi
 }
 
 function fieldsOf(outcomes: readonly Outcome[]): Data {
-  const lists: Record<'done' | 'failed' | 'released' | 'send', unknown[]> = {
+  const lists: Record<Outcome['kind'] | 'send', unknown[]> = {
     done: [],
     failed: [],
     released: [],
+    parked: [],
+    postponed: [],
     send: [],
   }
   for (const outcome of outcomes) {
     const { n } = outcome.job
     if (outcome.kind === 'released') lists.released.push(n)
-    else if (outcome.kind === 'failed')
-      lists.failed.push({ n, error: outcome.error, delay_ms: outcome.delayMs, final: outcome.final })
-    else {
+    else if (outcome.kind === 'parked') lists.parked.push({ n, after: outcome.after })
+    else if (outcome.kind === 'postponed')
+      lists.postponed.push({ n, delay_ms: outcome.delayMs, whole_key: outcome.wholeKey || undefined })
+    else if (outcome.kind === 'failed') {
+      const { error, delayMs, final, timedOut } = outcome
+      lists.failed.push({ n, error, delay_ms: delayMs, final, ...(timedOut !== undefined && { timed_out: timedOut }) })
+    } else {
       lists.done.push({ n, result: outcome.result })
       for (const followUp of outcome.send) lists.send.push(followUp)
     }

@@ -4,7 +4,8 @@ import { quote } from '../../protocol/errors.ts'
 import { asRefusal } from '../calls/fields.ts'
 import type { Requests } from '../calls/requests.ts'
 import { CallError } from '../error.ts'
-import type { Client } from '../types.ts'
+import type { FetchLarge } from '../large/calls.ts'
+import type { WorkflowClient } from '../types.ts'
 import type { Warn } from '../warnings.ts'
 import type { Adding } from './adding.ts'
 import { checkIsNotJob, checkOptions, JOB_OPTIONS } from './options.ts'
@@ -14,14 +15,15 @@ import type { Carrier } from './tracing/carrier.ts'
 import { isTracing, traceSend } from './tracing/spans.ts'
 import type {
   AddedJob,
-  Handler,
+  DroppedJobs,
   JobStatus,
   NewJob,
-  Queue,
   QueueSettings,
   ResultOptions,
   SendOptions,
   SetSchedule,
+  WorkflowHandler,
+  WorkflowQueue,
   WorkOptions,
 } from './types.ts'
 
@@ -53,11 +55,17 @@ const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
   'onDone',
   'waitForQueue',
   'strictSteps',
+  'park',
 ]
 
-type Calls = Pick<Requests, 'call'> & Pick<Client, 'work' | 'result'> & { adding: Adding; warn: Warn }
+type Calls = Pick<Requests, 'call'> &
+  Pick<WorkflowClient, 'work' | 'result'> & { adding: Adding; warn: Warn; fetchLarge: FetchLarge }
 
-export function createQueue<Payload, Result>(client: Calls, name: string, more?: unknown): Queue<Payload, Result> {
+export function createQueue<Payload, Result>(
+  client: Calls,
+  name: string,
+  more?: unknown,
+): WorkflowQueue<Payload, Result> {
   if (typeof name !== 'string') throw new TypeError(`queue needs a name, as in queue('emails'), got ${quote(name)}`)
   // `names.map(client.queue)` passes an index.
   if (typeof more === 'object' && more !== null)
@@ -104,10 +112,10 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
     }
     return added
   }
-  const change = async (service: string, numbers: number | readonly number[]): Promise<void> => {
+  const change = async (service: string, numbers: number | readonly number[]): Promise<Data | null> => {
     const jobs = [numbers].flat()
     for (const job of jobs) checkIsNotJob(job)
-    if (jobs.length > 0) await call(service, { queue: name, jobs })
+    return jobs.length > 0 ? call(service, { queue: name, jobs }) : null
   }
   return {
     name,
@@ -121,7 +129,7 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
       isTracing() ? traceSend(name, undefined, (trace) => add(payload, options, trace)) : add(payload, options, null),
     addMany: (jobs) =>
       isTracing() ? traceSend(name, jobs?.length, (trace) => addMany(jobs, trace)) : addMany(jobs, null),
-    work(options: WorkOptions | Handler<Payload, Result>, handler?: Handler<Payload, Result>) {
+    work(options: WorkOptions | WorkflowHandler<Payload, Result>, handler?: WorkflowHandler<Payload, Result>) {
       if (typeof options === 'function' && handler === undefined) return client.work(name, options)
       if (typeof options === 'function') throw new TypeError('the options come first: work(options, handler)')
       checkOptions(options, WORK_OPTIONS)
@@ -154,10 +162,20 @@ export function createQueue<Payload, Result>(client: Calls, name: string, more?:
     async unschedule(schedule) {
       await call('schedule.delete', { schedule, channel: name })
     },
-    get: (job) => readJob(call, name, job) as Promise<JobStatus<Result> | undefined>,
+    get: (job) => readJob(call, client.fetchLarge, name, job) as Promise<JobStatus<Result, Payload> | undefined>,
     counts: () => readCounts(call, name),
-    drop: (jobs) => change('queue.drop', jobs),
-    retry: (jobs) => change('queue.retry', jobs),
+    async signal(n, signal, value) {
+      checkIsNotJob(n)
+      const { duplicate } = await call('queue:signal', { queue: name, n, name: signal, value })
+      return { duplicate: duplicate === true }
+    },
+    async drop(jobs) {
+      const { leased } = (await change('queue.drop', jobs)) ?? { leased: [] }
+      return { leased } as DroppedJobs
+    },
+    async retry(jobs) {
+      await change('queue.retry', jobs)
+    },
     async purge() {
       await call('queue.purge', { queue: name })
     },

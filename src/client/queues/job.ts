@@ -6,6 +6,7 @@ import { capture } from '../../protocol/capture.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import type { Large } from '../../protocol/large.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Inherited } from '../../protocol/lineage.ts'
 import { encodeExactly } from '../../protocol/msgpack/codec.ts'
@@ -13,14 +14,17 @@ import { HandlerRun } from '../closing/run.ts'
 import { CallError } from '../error.ts'
 import { textOf } from '../error-text.ts'
 import { captureValue } from '../large/value.ts'
-import { checkOptions, JOB_OPTIONS, jobFieldsOf } from './options.ts'
+import { needsLevel } from '../older-server.ts'
+import { checkOptions, JOB_OPTIONS, jobFieldsOf, postponementOf } from './options.ts'
 import { withStack } from './stacks.ts'
+import { ignoreRejections } from './steps/promise-hooks.ts'
 import { isFinalStepError } from './steps/step.ts'
 import type { Steps } from './steps/steps.ts'
 import type { Span } from './tracing/api.ts'
 import { addTrace, type Carrier } from './tracing/carrier.ts'
-import { carrierWithin, endSpan, isTracing, runInSpan, startAttemptSpan } from './tracing/spans.ts'
-import type { Handler, Job, SendOptions } from './types.ts'
+import { carrierWithin, endSpan, isTracing, runInSpan, type SpanOutcome, startAttemptSpan } from './tracing/spans.ts'
+import type { Job, SendOptions, WorkflowHandler, WorkflowJob } from './types.ts'
+import { timeoutBehind } from './waits/wait.ts'
 
 export type JobErrorOptions = {
   /** The job is dead at once, however many attempts it has left. */
@@ -68,8 +72,16 @@ export const GIVE_BACK = new Error('the job is given back')
  */
 export type Outcome = { job: Attempt; bytes: number } & (
   | { kind: 'done'; returned: unknown; result: unknown; send: readonly Data[] }
-  | { kind: 'failed'; error: string; final?: true | undefined; delayMs?: number | undefined }
+  | {
+      kind: 'failed'
+      error: string
+      final?: true | undefined
+      delayMs?: number | undefined
+      timedOut?: number | undefined
+    }
   | { kind: 'released' }
+  | { kind: 'parked'; after: number }
+  | { kind: 'postponed'; delayMs: number; wholeKey: boolean }
 )
 
 type FollowUp = Data & { payload: ReturnType<typeof captureValue> }
@@ -79,11 +91,19 @@ const ENTRY_BYTES = 32
 const LINE_BYTES = 256
 const NONE: readonly FollowUp[] = []
 
+/**
+ * The follow-ups of `send` with a priority beside a key. They do without it if their queue has no `perKey`.
+ * @internal
+ */
+export const withSparePriority = new WeakSet<Data>()
+
 /** @internal */
 export type AttemptHost = {
   report(n: number, value: unknown): void
   /** Whether the cluster links steps to their parents. */
   isLinked: boolean
+  /** Whether it can park and postpone jobs. */
+  hasWaits: boolean
   /** Undefined if the cluster does not say it. */
   isLast: boolean | undefined
   onLastUnknown(): void
@@ -95,7 +115,7 @@ export type AttemptHost = {
  * Signal and follow-ups are made when a handler asks for them, because they cost more than all the rest.
  * @internal
  */
-export class Attempt implements Job {
+export class Attempt implements WorkflowJob {
   readonly n: number
   readonly id: string
   readonly attempt: number
@@ -116,6 +136,8 @@ export class Attempt implements Job {
   /** Why a follow-up cannot be stored. The handler is not interrupted for that, because it will not run again. */
   #unsendable: Unstorable | null = null
   #hasEnded = false
+  /** Once this is set, it is the attempt's outcome, whatever happens. `error` is what `postpone` has thrown. */
+  #postponement: { delayMs: number; wholeKey: boolean; error: Error } | null = null
   readonly #host: AttemptHost
   #steps: Steps | null = null
   /** Set from the start of its handler until its first outcome, if the application traces. */
@@ -177,7 +199,12 @@ export class Attempt implements Job {
 
   /** It ignores the options that it cannot use, because programs pass wider objects to it. */
   get send(): Job['send'] {
-    return (channel, payload, options) => this.#add(() => followUpOf(channel, payload, usable(options ?? {})))
+    return (channel, payload, options) =>
+      this.#add(() => {
+        const followUp = followUpOf(channel, payload, usable(options ?? {}, this.#host.hasWaits))
+        if (followUp.key != null && followUp.priority !== undefined) withSparePriority.add(followUp)
+        return followUp
+      })
   }
 
   get sendTo(): Job['sendTo'] {
@@ -202,30 +229,62 @@ export class Attempt implements Job {
   }
 
   get step(): Job['step'] {
-    return (name, queue, payload, options = {}) => {
-      if (this.#hasEnded && this.#aborted === null) return this.#refuseLateStep(name)
-      if (this.#steps === null) {
-        this.#steps = this.#host.createSteps(this)
-        if (this.#aborted !== null) this.#steps.abort(this.#aborted.reason)
-      }
-      if (this.handlerRun.isCutShort) this.#steps.withhold()
-      return this.#steps.begin(name, queue?.name, payload, options, this.#trace) as Promise<never>
+    return (name, queue, payload, options = {}) =>
+      this.#begin('step', name, (steps) => steps.begin(name, queue?.name, payload, options, this.#trace))
+  }
+
+  get sleep(): WorkflowJob['sleep'] {
+    return (name, ms) => this.#begin('sleep', name, (steps) => steps.beginWait('sleep', name, ms))
+  }
+
+  get waitFor(): WorkflowJob['waitFor'] {
+    return (name, options = {}) => this.#begin('wait', name, (steps) => steps.beginWait('signal', name, options))
+  }
+
+  #begin(what: string, name: string, begin: (steps: Steps) => Promise<unknown>): Promise<never> {
+    if (this.#postponement !== null) return rejected(this.#unwind())
+    if (this.#hasEnded && this.#aborted === null) {
+      const error = new TypeError(`job ${this.n} cannot begin the ${what} ${quote(name)} after its handler has ended`)
+      this.#host.onLateStep(error)
+      return rejected(error)
+    }
+    if (this.#steps === null) {
+      this.#steps = this.#host.createSteps(this)
+      if (this.#aborted !== null) this.#steps.abort(this.#aborted.reason)
+    }
+    if (this.handlerRun.isCutShort) this.#steps.withhold()
+    return begin(this.#steps) as Promise<never>
+  }
+
+  get postpone(): WorkflowJob['postpone'] {
+    return (ms, options = {}) => {
+      const { delayMs, wholeKey } = postponementOf(ms, options)
+      if (this.#hasEnded && this.#aborted === null && this.#postponement === null)
+        throw new TypeError(`job ${this.n} cannot be postponed after its handler has ended`)
+      const error = this.#host.hasWaits
+        ? new CallError('postponed', `job ${this.n} is postponed by ${delayMs} ms`, true)
+        : new JobError(needsLevel('job.postpone', LEVELS.waits), { delayMs })
+      this.#postponement ??= { delayMs, wholeKey: wholeKey && this.key != null, error }
+      throw this.#unwind()
     }
   }
 
-  #refuseLateStep(name: string): Promise<never> {
-    const error = new TypeError(`job ${this.n} cannot begin the step ${quote(name)} after its handler has ended`)
-    this.#host.onLateStep(error)
-    const refused = Promise.reject(error)
-    refused.catch(() => {})
-    return refused
+  /** What `postpone` has thrown, if it was called. */
+  get postponedWith(): Error | undefined {
+    return this.#postponement?.error
+  }
+
+  /** @returns the error that ends the handler of a postponed job */
+  #unwind(): Error {
+    ignoreRejections(this.handlerRun, 0)
+    return this.#postponement!.error
   }
 
   get progress(): Job['progress'] {
     return (value) => void (this.#hasEnded || this.#host.report(this.n, value))
   }
 
-  run(queue: string, handler: Handler): unknown {
+  run(queue: string, handler: WorkflowHandler): unknown {
     if (isTracing()) this.#span = startAttemptSpan(queue, this)
     const start = (): unknown => this.handlerRun.start(() => handler(this))
     return this.#span === null ? start() : runInSpan(this.#span, start)
@@ -236,8 +295,8 @@ export class Attempt implements Job {
     return this.#span !== null && (this.#host.isLinked || this.meta !== undefined) ? carrierWithin(this.#span) : null
   }
 
-  #endSpan(failure?: { error: unknown }): void {
-    if (this.#span !== null) endSpan(this.#span, failure)
+  #endSpan(outcome?: SpanOutcome): void {
+    if (this.#span !== null) endSpan(this.#span, outcome)
     this.#span = null
   }
 
@@ -273,12 +332,14 @@ export class Attempt implements Job {
 
   failed(thrown: unknown): Outcome {
     this.#hasEnded = true
+    if (this.#isPostponed) return this.released()
     this.#endSpan({ error: thrown })
     const text = thrown instanceof Unstorable ? textOf(thrown.description) : textOf(thrown)
     // A `JobError` is thrown on purpose, and the stack of a `CallError` shows only this library.
     const traced = thrown instanceof JobError ? thrown.cause : thrown
     const error = withStack(text, traced instanceof CallError ? null : traced)
-    const outcome = { job: this, bytes: ENTRY_BYTES + Buffer.byteLength(error), kind: 'failed', error } as const
+    const bytes = ENTRY_BYTES + Buffer.byteLength(error)
+    const outcome = { job: this, bytes, kind: 'failed', error, timedOut: timeoutBehind(thrown) } as const
     if (thrown instanceof Unstorable) return { ...outcome, final: thrown.final || undefined }
     if (isFinalStepError(thrown)) return { ...outcome, final: true }
     if (!(thrown instanceof JobError)) return outcome
@@ -288,16 +349,40 @@ export class Attempt implements Job {
     return { ...outcome, final: thrown.final ? true : undefined, delayMs }
   }
 
+  parked(after: number): Outcome {
+    if (this.#isPostponed) return this.released()
+    this.#endSpan('parked')
+    return { job: this, bytes: 2 * ENTRY_BYTES, kind: 'parked', after }
+  }
+
+  postponed(delayMs: number, wholeKey = false): Outcome {
+    this.#endSpan('postponed')
+    return { job: this, bytes: 2 * ENTRY_BYTES, kind: 'postponed', delayMs, wholeKey }
+  }
+
+  /** On a cluster that cannot postpone, the attempt fails with the same delay. */
+  get #isPostponed(): boolean {
+    return this.#postponement !== null && this.#host.hasWaits
+  }
+
   released(): Outcome {
+    if (this.#isPostponed) return this.postponed(this.#postponement!.delayMs, this.#postponement!.wholeKey)
     this.#endSpan()
     return { job: this, bytes: ENTRY_BYTES, kind: 'released' }
   }
 }
 
+/** The handler may never await it. */
+function rejected(error: Error): Promise<never> {
+  const promise = Promise.reject(error)
+  promise.catch(() => {})
+  return promise
+}
+
 const followUpOf = (channel: string, payload: unknown, options: SendOptions): FollowUp =>
   Object.assign(capture({ channel, ...jobFieldsOf(options) }) as Data, { payload: captureValue(payload, 'payload') })
 
-function usable(options: SendOptions): SendOptions {
+function usable(options: SendOptions, keysHavePriorities: boolean): SendOptions {
   if (typeof options !== 'object') throw new TypeError(`its options must be an object, got ${quote(options)}`)
   if (types.isDate(options)) throw new TypeError('its options must be an object with delayMs, due or key, got a Date')
   const isMisspelt = (name: string): boolean =>
@@ -306,7 +391,8 @@ function usable(options: SendOptions): SendOptions {
   if (unknown !== undefined)
     throw new TypeError(`there is no option ${quote(unknown[0])}; use dedupe, dedupeUntil, delayMs, due or key`)
   const { key, delayMs, due, dedupe, dedupeUntil, priority = 0, meta } = options
-  const isPriority = key == null && Number.isInteger(priority) && priority >= 0 && priority <= LIMITS.priority
+  const isPriority =
+    (key == null || keysHavePriorities) && Number.isInteger(priority) && priority >= 0 && priority <= LIMITS.priority
   return {
     key,
     delayMs,

@@ -2,7 +2,8 @@
 import { types } from 'node:util'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
-import type { SendOptions } from './types.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import type { PostponeOptions, SendOptions } from './types.ts'
 
 export const JOB_OPTIONS: readonly (keyof SendOptions)[] = [
   'key',
@@ -20,6 +21,21 @@ export function checkOptions(options: unknown, known: readonly string[]): void {
     throw new TypeError(`expected an object with any of ${known.join(', ')}, got ${quote(options)}`)
   const unknown = Object.keys(options).find((name) => !known.includes(name) && (options as Data)[name] != null)
   if (unknown !== undefined) throw new TypeError(`there is no option ${quote(unknown)}; there are ${known.join(', ')}`)
+}
+
+/** A time in the past counts as 0. @throws {TypeError} */
+export function wholeMs(ms: unknown, what: string): number {
+  if (typeof ms === 'number' && ms <= LIMITS.delayMs) return Math.max(0, Math.ceil(ms))
+  const given = typeof ms === 'number' ? ms : quote(ms)
+  throw new TypeError(`${what} must be a number of milliseconds up to ${LIMITS.delayMs}, got ${given}`)
+}
+
+/** @throws {TypeError} if the arguments of `job.postpone` are invalid */
+export function postponementOf(ms: number, options: PostponeOptions): { delayMs: number; wholeKey: boolean } {
+  checkOptions(options, ['wholeKey'])
+  const wholeKey = options.wholeKey ?? false
+  if (typeof wholeKey !== 'boolean') throw new TypeError(`wholeKey must be true or false, got ${quote(wholeKey)}`)
+  return { delayMs: wholeMs(ms, 'the time of a postponement'), wholeKey }
 }
 
 export function jobFieldsOf({ key, delayMs, due, dedupe, dedupeUntil, priority, meta }: SendOptions): Data {

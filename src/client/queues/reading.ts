@@ -1,6 +1,10 @@
 /** A handle's `get` and `counts`. */
 import type { Data } from '../../protocol/envelope.ts'
 import { CallError } from '../error.ts'
+import type { FetchLarge } from '../large/calls.ts'
+import { hasLarge } from '../large/replies.ts'
+import { isGone } from '../large/transfer.ts'
+import { InvalidValue } from '../large/value.ts'
 import type { Ask } from './level.ts'
 import { checkIsNotJob, checkOptions } from './options.ts'
 import type { JobCounts } from './types.ts'
@@ -8,7 +12,12 @@ import type { JobCounts } from './types.ts'
 const isMissingJob = (error: unknown): boolean =>
   error instanceof CallError && ['not_found', 'expired'].includes(error.code) && error.reason !== 'unknown_queue'
 
-export async function readJob(ask: Ask, queue: string, job: number | { dedupe: string }): Promise<Data | undefined> {
+export async function readJob(
+  ask: Ask,
+  fetchLarge: FetchLarge,
+  queue: string,
+  job: number | { dedupe: string },
+): Promise<Data | undefined> {
   checkIsNotJob(job)
   if (typeof job === 'object') checkOptions(job, ['dedupe'])
   try {
@@ -17,13 +26,26 @@ export async function readJob(ask: Ask, queue: string, job: number | { dedupe: s
       status: _status,
       timestamp: _timestamp,
       clock: _clock,
+      item,
       ...found
-    } = await ask('queue.job', { queue, ...which })
-    return found
+    } = await ask('queue.job', { queue, ...which, content: true })
+    return item == null ? found : { ...found, ...(await contentOf(item as Data, found, fetchLarge)) }
   } catch (error) {
     if (isMissingJob(error)) return undefined
     throw error
   }
+}
+
+/** A large payload that cannot be read is left out, because the job's state is still of use. */
+async function contentOf(item: Data, { n, channel }: Data, fetchLarge: FetchLarge): Promise<Data> {
+  const content: Data = { payload: item.payload, key: item.key, meta: item.meta }
+  try {
+    if (hasLarge(item))
+      content.payload = await fetchLarge({ n: n as number, channel: channel as string }, item.large, {})
+  } catch (error) {
+    if (!isGone(error) && !(error instanceof InvalidValue)) throw error
+  }
+  return Object.fromEntries(Object.entries(content).filter(([, value]) => value !== undefined))
 }
 
 type Page = { queues: (JobCounts & { queue: string })[]; next: string | null }

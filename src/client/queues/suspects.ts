@@ -1,6 +1,8 @@
 /**
  * A *suspect* is a job in its last attempt whose previous worker has vanished. It runs alone in its worker, and beside
  * no other suspect of the process, so that of all jobs that crashed together only the guilty one dies.
+ *
+ * A parent may wait for its steps for days. While it does, it neither runs alone nor keeps a suspect waiting.
  */
 import { sharedByCopies } from '../../platform/base/copies.ts'
 import { perProcess } from '../../platform/base/per-process.ts'
@@ -36,7 +38,9 @@ export class Suspects {
   /** Whether the worker must not get a suspect now. */
   get isBusy(): boolean {
     if (this.#waitingSince !== null && performance.now() - this.#waitingSince > ISOLATION_TIMEOUT_MS) return false
-    return this.areKnown && this.#leases.size + inProcess.leases.size > 0
+    if (!this.areKnown) return false
+    for (const lease of this.#leases) if (!lease.isWaiting) return true
+    return inProcess.leases.size > 0
   }
 
   /** Takes each answer to a take, before its lease is among the worker's. @returns whether the lease may run */
@@ -59,6 +63,7 @@ export class Suspects {
     return true
   }
 
+  /** Call this when a lease has ended, or its job waits. */
   ended(lease: Lease): void {
     if (!inProcess.leases.delete(lease)) return
     this.#own = null

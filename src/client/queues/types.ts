@@ -31,6 +31,13 @@ export type WorkOptions = {
    * replay gets the result of the stored step, and the worker logs a warning.
    */
   strictSteps?: boolean | undefined
+  /**
+   * Whether a job that awaits a slow step is parked, as for `job.sleep`: it frees its slot, and is replayed when the step
+   * has ended. Default: false.
+   */
+  park?: boolean | undefined
+  /** @internal For a handler that cannot wait: the worker gets no job that has begun a wait. */
+  withoutWaits?: true
 }
 
 export type SendOptions = {
@@ -43,7 +50,7 @@ export type SendOptions = {
   dedupe?: string | undefined
   /** Frees the name when a worker first takes the job, or when it is done or dropped. A dead job is not closed. */
   dedupeUntil?: 'taken' | 'closed' | undefined
-  /** 0 to 255; a job with a higher one is handed out first. It cannot be combined with `key`. */
+  /** 0 to 255; a job with a higher one is handed out first. Beside a `key`, it needs a queue with `perKey`. */
   priority?: number | undefined
   /** Up to 16 KiB of JSON values beside the payload, such as a trace id. */
   meta?: Record<string, unknown> | undefined
@@ -77,7 +84,7 @@ export type Job<Payload = unknown> = {
   readonly user: string
   /**
    * Aborted when the worker learns that the job was dropped or has lost its lease, at the queue's time limit, after
-   * `step_changed` or `deadlock`, when a stop gives the job back, and 5 s after `client.close()`.
+   * `step_changed` or `deadlock`, when the job is parked or a stop gives it back, and 5 s after `client.close()`.
    */
   readonly signal: AbortSignal
   /**
@@ -115,6 +122,39 @@ export type Job<Payload = unknown> = {
 
 /** Does a job. What it returns is stored as the result; a throw is a failure. */
 export type Handler<Payload = unknown, Result = unknown> = (job: Job<Payload>) => Result | PromiseLike<Result>
+
+export type WaitForOptions = {
+  /** Counts from the first attempt that has begun the wait. Default: no limit. */
+  timeoutMs?: number | undefined
+}
+
+export type PostponeOptions = {
+  /** Whether no other job with the same `key` begins in that time either. */
+  wholeKey?: boolean | undefined
+}
+
+/** The job that a handler gets. Programs make values of `Job` for their tests, so only this type has these members. */
+export type WorkflowJob<Payload = unknown> = Job<Payload> & {
+  /**
+   * Waits without a worker: the job is *parked*, and its handler runs again from the start when the time is over. The
+   * first call fixes that time. Each further call with the same name in an attempt is a sleep of its own.
+   */
+  readonly sleep: (name: string, ms: number) => Promise<void>
+  /**
+   * Like `sleep`, until `queue.signal` sends this name to the job. @returns the signal's value, or null
+   * @throws {CallError} `wait_timeout`; unless the handler catches it, the job is dead at once
+   */
+  readonly waitFor: <Value = unknown>(name: string, options?: WaitForOptions) => Promise<Value>
+  /**
+   * Gives the job back for so long, without using an attempt.
+   * @throws {CallError} `postponed`, to end the handler. The job is postponed even if the handler catches that.
+   */
+  readonly postpone: (ms: number, options?: PostponeOptions) => never
+}
+
+export type WorkflowHandler<Payload = unknown, Result = unknown> = (
+  job: WorkflowJob<Payload>,
+) => Result | PromiseLike<Result>
 
 export type Worker = {
   /**
@@ -190,8 +230,12 @@ export type AddedJob<Result> = {
   result(options?: ResultOptions): Promise<Result>
 }
 
-export type JobStatus<Result = unknown> = Omit<JobHistory, 'result' | 'steps'> & {
+export type JobStatus<Result = unknown, Payload = unknown> = Omit<JobHistory, 'result' | 'steps'> & {
   result?: Result
+  /** Missing if the message has expired, or the access key may not read its channel. */
+  payload?: Payload
+  key?: string
+  meta?: Record<string, unknown>
   /** Set if the server that has answered may lack recent changes. */
   stale?: boolean
 }
@@ -237,3 +281,23 @@ export type Queue<Payload = unknown, Result = unknown> = {
   /** Drops all jobs that no worker has. */
   purge(): Promise<void>
 }
+
+/** `leased` has the jobs that a worker had, or whose steps one had. A server of an older release does not say it. */
+// biome-ignore lint/suspicious/noConfusingVoidType: programs may pass the promise on as a `Promise<void>`
+export type DroppedJobs = { leased?: number[] } & void
+
+/** What `client.queue` returns. Programs make values of `Queue` for their tests, so only this type has these members. */
+export type WorkflowQueue<Payload = unknown, Result = unknown> = {
+  work(handler: WorkflowHandler<Payload, Result>): Worker
+  work(options: WorkOptions, handler: WorkflowHandler<Payload, Result>): Worker
+  /**
+   * Ends the job's `waitFor` of this name, now or when the job comes to it. Only the first value for a name counts, and
+   * a later one is a `duplicate`.
+   * @throws {CallError} `not_found` with the reason `not_open` if the job is closed or unknown
+   */
+  signal(n: number, name: string, value?: unknown): Promise<{ duplicate: boolean }>
+  /** See `Queue.get`. */
+  get(job: number | { dedupe: string }): Promise<JobStatus<Result, Payload> | undefined>
+  /** See `Queue.drop`. The handlers of the jobs in `leased` may have begun. */
+  drop(jobs: number | readonly number[]): Promise<DroppedJobs>
+} & Queue<Payload, Result>

@@ -1,10 +1,10 @@
 /** Tests of workers and steps in virtual time. Import this before anything from `src`. */
 import '../../../sim/virtual/seam.ts'
 import type { Cluster, ClusterOptions } from '../../../sim/amqp/cluster/cluster.ts'
-import type { Client, QueueSettings } from '../../../src/client/client.ts'
+import type { QueueSettings, WorkflowClient } from '../../../src/client/client.ts'
 import { virtualTest } from '../../support/virtual.ts'
 
-function sceneOf(cluster: Cluster, client: Client) {
+function sceneOf(cluster: Cluster, client: WorkflowClient) {
   const story = (queue: string, n: number) => client.call('queue.job', { queue, n })
   return {
     cluster,

@@ -29,3 +29,13 @@ test('a test sees the follow-ups of its job, and answers its steps', async () =>
 test('a step without an answer says how to give one', async () => {
   await assert.rejects(handle(makeJob(7, { isLast: true })), /"charge" needs a result, as in makeJob/)
 })
+
+test('a test answers the waits of its job, and sees a postponement', async () => {
+  const seen: unknown[] = []
+  const note = (...given: unknown[]) => seen.push(given)
+  const job = makeJob(7, { sleep: note, postpone: note, waitFor: (name) => `${name}!` })
+  await job.sleep('nap', 1e9)
+  assert.throws(() => job.postpone(5), { code: 'postponed' })
+  assert.deepEqual([await job.waitFor('go'), seen], ['go!', [['nap', 1e9], [5]]])
+  await assert.rejects(makeJob(7).waitFor('go'), /"go" needs a value, as in makeJob/)
+})

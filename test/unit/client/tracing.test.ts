@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test'
 import { context, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { BasicTracerProvider, type ReadableSpan, type SpanProcessor } from '@opentelemetry/sdk-trace-base'
-import type { Handler } from '../../../src/client/client.ts'
+import type { WorkflowHandler } from '../../../src/client/client.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { waitFor } from '../../support/wait.ts'
@@ -31,7 +31,7 @@ const headerOf = (span: ReadableSpan) => `00-${span.spanContext().traceId}-${spa
 const metasOf = (jobs: unknown) => (jobs as Data[]).map(({ meta }) => meta)
 
 /** Runs one job, in a worker that starts within another trace. */
-async function runJob(t: TestContext, { meta, level }: Data, handler: Handler, answer: Answer = () => ADDED) {
+async function runJob(t: TestContext, { meta, level }: Data, handler: WorkflowHandler, answer: Answer = () => ADDED) {
   const takes = [leaseOf(1, { level, jobs: [{ n: 1, attempt: 1, channel: 'q', payload: 1, meta }] })]
   const { client, sent } = await connectToFake(t, (request) => {
     if (request.service === 'step:wait') return null
@@ -105,7 +105,7 @@ test('onDone and onError do not join the trace in which the worker was started',
   const active = new Map<number, string | undefined>()
   const note = (_: unknown, { n }: { n: number }) => void active.set(n, trace.getActiveSpan()?.spanContext().spanId)
   const options = { concurrency: 2, onDone: note, onError: note }
-  const handler: Handler = ({ n }) => assert.equal(n, 1)
+  const handler: WorkflowHandler = ({ n }) => assert.equal(n, 1)
   trace.getTracer('test').startActiveSpan('start-up', () => client.work('q', options, handler))
   await waitFor(() => active.size === 2, 'both callbacks')
   assert.deepEqual([...active.values()], [undefined, undefined])
@@ -113,7 +113,7 @@ test('onDone and onError do not join the trace in which the worker was started',
 
 test('follow-ups go without the trace if the cluster may be too old, or if they are too large with it', async (t) => {
   startSdk(t)
-  const handler: Handler = (job) => job.send('next', 1)
+  const handler: WorkflowHandler = (job) => job.send('next', 1)
   const old = await runJob(t, {}, handler)
   assert.deepEqual(metasOf(old('queue.finish')[0]!.data.send), [undefined])
   const sent = await runJob(t, { level: 16 }, handler, ({ data }) =>
@@ -131,3 +131,19 @@ for (const hook of ['onStart', 'onEnd'])
     const sent = await runJob(t, {}, () => 5)
     assert.deepEqual(sent('queue.finish')[0]!.data.done, [{ n: 1, result: 5 }])
   })
+
+test('an attempt links to its sender, names the type of its error, and has none if it only pauses', async (t) => {
+  const spans = startSdk(t)
+  const handlers: WorkflowHandler[] = [() => JSON.parse('{'), (job) => job.postpone(1), (job) => job.waitFor('go')]
+  for (const handler of handlers)
+    await runJob(t, { meta: REMOTE, level: 17 }, handler, () => ({ waits: [{ state: 'open', end: 0 }], ends: 0 }))
+  assert.deepEqual(
+    spans.map(({ status, attributes }) => [status.code, attributes['error.type'] ?? attributes['compasso.outcome']]),
+    [
+      [SpanStatusCode.ERROR, 'SyntaxError'],
+      [SpanStatusCode.UNSET, 'postponed'],
+      [SpanStatusCode.UNSET, 'parked'],
+    ],
+  )
+  assert.equal(spans[0]!.links[0]!.context.spanId, 'b'.repeat(16))
+})

@@ -1,15 +1,45 @@
 /** Makes the attempts of a take, with what their handlers need for steps and progress. */
 import type { CallError } from '../../error.ts'
 import { supports } from '../../features.ts'
-import { Attempt, type AttemptHost } from '../job.ts'
+import { Attempt, type AttemptHost, type Outcome } from '../job.ts'
 import { Steps } from '../steps/steps.ts'
+import type { ParkingHost } from '../waits/parking.ts'
 import type { OnGone } from './checker.ts'
 import type { Holder, Taken } from './types.ts'
 
-export function createAttempts(taken: Taken, holder: Holder, report: AttemptHost['report'], onGone: OnGone): Attempt[] {
-  const { lease, level = 0 } = taken
-  const { queue, call, warn, strictSteps } = holder
+/** When a job tries again after the cluster had no room for its wait. */
+const NO_ROOM_MS = 30_000
+
+export type AttemptsHost = Pick<AttemptHost, 'report'> &
+  Pick<ParkingHost, 'onWaiting'> & {
+    onGone: OnGone
+    /** Ends an attempt whose handler still waits. */
+    suspend(outcome: Outcome): void
+  }
+
+export function createAttempts(
+  taken: Taken,
+  holder: Holder,
+  { report, onWaiting, onGone, suspend }: AttemptsHost,
+): Attempt[] {
+  const { lease, level = 0, alone: isSuspect = false } = taken
+  const { queue, call, warn, strictSteps, linger } = holder
+  const hasWaits = supports(level, 'waits')
+  const parkingOf = (job: Attempt): ParkingHost => ({
+    run: job.handlerRun,
+    hasWaits,
+    parksForSteps: holder.park && hasWaits,
+    isSuspect,
+    linger,
+    onWaiting,
+    onPark: (after) => suspend(job.parked(after)),
+    onNoRoom({ message }) {
+      warn('a job is postponed, because the cluster has no room for its wait', { queue, n: job.n, why: message })
+      suspend(job.postponed(NO_ROOM_MS))
+    },
+  })
   const host: AttemptHost = {
+    hasWaits,
     isLinked: supports(level, 'linkedSteps'),
     isLast: isLastAttempt(taken),
     onLastUnknown: holder.onLastUnknown,
@@ -17,7 +47,10 @@ export function createAttempts(taken: Taken, holder: Holder, report: AttemptHost
       const { channel, n, inherit } = job
       const onFailure = (error: unknown): void =>
         (error as CallError).code === 'lease_lost' ? onGone(error, (one) => one === job) : job.abort(error)
-      return new Steps({ queue, channel, n, lease, inherit }, { call, warn, strictSteps, onFailure })
+      return new Steps(
+        { queue, channel, n, lease, inherit },
+        { call, warn, strictSteps, onFailure, parking: parkingOf(job) },
+      )
     },
     onLateStep: ({ message }) => warn('a step was not added', { queue, why: message }),
     report,

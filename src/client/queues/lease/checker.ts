@@ -7,19 +7,27 @@ import { handlers } from '../yielding.ts'
 /** How often a worker asks whether jobs of a lease were dropped. With many leases, it asks less often for each. */
 const CHECK_SECONDS = 2
 const CHECKS_PER_SECOND = 50
+/** A job begins only within this time after an answer that has shown it in its lease. */
+const FRESH_MS = 20
 
 /** Without `isGone`, all jobs have left the lease. */
 export type OnGone = (refusal: unknown, isGone?: (job: Attempt) => boolean) => void
 
 export class Checker {
-  readonly #ask: (() => Promise<Data>) | null
+  readonly #ask: ((fields?: Data) => Promise<Data>) | null
   readonly #onGone: OnGone
   #secondsUnchecked = 0
+  #answeredAt = performance.now()
 
   /** @param ask null if the servers would take the question for an extension */
-  constructor(ask: (() => Promise<Data>) | null, onGone: OnGone) {
+  constructor(ask: ((fields?: Data) => Promise<Data>) | null, onGone: OnGone) {
     this.#ask = ask
     this.#onGone = onGone
+  }
+
+  /** Whether a job needs a check before it begins. */
+  get isStale(): boolean {
+    return this.#ask !== null && performance.now() - this.#answeredAt > FRESH_MS
   }
 
   /** Call this once a second, while the lease has a job to lose. */
@@ -36,6 +44,13 @@ export class Checker {
       (reply) => this.hear(reply),
       (refusal) => refusal?.code === 'not_found' && this.#onGone(refusal),
     )
+    this.#answeredAt = performance.now()
+  }
+
+  /** Older servers do not say it. */
+  async isClosed({ n }: Attempt): Promise<boolean> {
+    const reply = await this.#ask?.({ ask_closed: [n] }).catch(() => null)
+    return Array.isArray(reply?.closed) && reply.closed.includes(n)
   }
 
   /** @param reply to a `queue.extend`. Older servers do not list the jobs. */

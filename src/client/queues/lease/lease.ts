@@ -17,7 +17,11 @@ import { AttemptStates } from './states.ts'
 import { startTimeLimit } from './time-limit.ts'
 import type { Holder, Taken } from './types.ts'
 
+const PARKED = new CallError('timeout', 'the job waits without a worker, and will be replayed', true)
+
 export class Lease {
+  /** Set when a job is known to wait for open steps in its slot. A suspect then no longer runs alone. */
+  hasWaited = false
   /** Whether a release of prefetched jobs is not answered yet. A take that overtook it would get newer jobs first. */
   isReturningPrefetched = false
   readonly #holder: Holder
@@ -40,24 +44,40 @@ export class Lease {
       this.#progress ??= new Progress((progress) => holder.ask('queue.extend', { lease, progress }, holder.givenUp))
       this.#progress.report(n, value)
     }
-    this.#states = new AttemptStates(createAttempts(taken, holder, report, this.#lose), max)
+    const attempts = createAttempts(taken, holder, {
+      report,
+      onGone: this.#lose,
+      onWaiting: () => {
+        this.hasWaited = true
+        holder.onChange()
+      },
+      suspend: (outcome) => {
+        outcome.job.steps!.suspend()
+        this.#end(outcome.job, outcome)
+        if (isSerial) this.release()
+        outcome.job.abort(PARKED)
+      },
+    })
+    this.#states = new AttemptStates(attempts, max)
     if (taken.jobs.length > max) this.#buffer = new PrefetchBuffer(this.#states, (job) => this.#returnPrefetched(job))
     this.#runner = new Runner(this.#states, holder, {
       isSerial,
       end: (job, outcome) => this.#end(job, outcome),
       release: () => this.release(),
       check: () => this.#checker.check(),
+      isStale: () => this.#checker.isStale,
     })
     this.#outbox = new Outbox(this.#states, {
       isSerial,
       finish: (fields) => holder.finish({ lease, ...fields }),
+      isClosed: (job) => this.#checker.isClosed(job),
       onRefused: holder.onError,
       onDone: holder.onDone,
       onBroken: () => this.release(),
       onSettled: holder.onChange,
       onDrained: () => this.#onDrained(),
     })
-    const check = () => holder.ask('queue.extend', { lease, check: true }, holder.givenUp)
+    const check = (fields = {}) => holder.ask('queue.extend', { lease, check: true, ...fields }, holder.givenUp)
     this.#checker = new Checker(supports(level, 'linkedSteps') ? check : null, this.#lose)
     this.#extender = new Extender(taken.lease_ms, until - timestamp, {
       extend: (signal) =>
@@ -80,6 +100,13 @@ export class Lease {
 
   get running(): Attempt[] {
     return this.#states.all('running', 'lost')
+  }
+
+  /** Whether all its jobs wait for steps. */
+  get isWaiting(): boolean {
+    const first = this.#states.first('running')
+    const areAllRunning = this.#states.count('running') === this.held
+    return areAllRunning && first?.steps != null && this.running.every(({ steps }) => steps?.isWaiting)
   }
 
   /** The number of jobs without an outcome. */
@@ -138,6 +165,15 @@ export class Lease {
     this.#runner.abortFetch()
     for (const job of this.#states.all('pending', 'fetching')) this.#giveBack(job)
     this.#buffer?.release()
+  }
+
+  /** Gives back the jobs of a key that have not begun. A plain release might arrive before the key is held. */
+  postponeKey(key: string, delayMs: number): void {
+    for (const job of this.#states.all('prefetched', 'pending', 'fetching')) {
+      if (job.key !== key) continue
+      if (this.#states.of(job) === 'fetching') this.#runner.abortFetch()
+      this.#end(job, job.postponed(delayMs))
+    }
   }
 
   /** Call this once a second. */
@@ -217,6 +253,11 @@ export class Lease {
     }
     this.#holder.onChange()
     if (this.busy === 0) this.#runner.reportPace()
+    if (outcome?.kind === 'postponed' && outcome.wholeKey) {
+      this.#holder.onKeyHeld(job.key!, outcome.delayMs)
+      // The key must be held before the take for the free slot arrives.
+      void this.#outbox.send()
+    }
     // The outcomes wait for those of the prefetched jobs, and share their commit.
     if (!this.hasPrefetched) this.#outbox.sendSoon()
   }

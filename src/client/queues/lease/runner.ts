@@ -14,6 +14,8 @@ export type RunnerHost = {
   release(): void
   /** Asks which jobs have left the lease, and acts on the answer. */
   check(): Promise<void>
+  /** Whether a job may have been dropped since the last answer, so that it must not begin without a check. */
+  isStale(): boolean
 }
 
 export class Runner {
@@ -23,6 +25,7 @@ export class Runner {
   /** When it was first run, how many jobs have begun since, and the most slots that they have had at one time. */
   #pace: { since: number; begun: number; slots: number } | null = null
   #fetch: AbortController | null = null
+  #isChecking = false
 
   constructor(states: AttemptStates, holder: Holder, host: RunnerHost) {
     this.#states = states
@@ -79,12 +82,20 @@ export class Runner {
   }
 
   readonly #startNext = (): void => {
-    while (this.#states.count('pending') > 0) {
+    while (this.#states.count('pending') > 0 && !this.#isChecking) {
       if (!betweenHandlers()) return void setImmediate(this.#startNext)
+      if (this.#host.isStale()) return void this.#checkAndRun()
       this.#start(this.#states.first('pending')!)
       const isNextDue = this.#host.isSerial && this.#states.count('running') + this.#states.count('lost') === 0
       if (!isNextDue) return
     }
+  }
+
+  async #checkAndRun(): Promise<void> {
+    this.#isChecking = true
+    await this.#host.check()
+    this.#isChecking = false
+    this.run()
   }
 
   #start(job: Attempt): void {
@@ -92,7 +103,7 @@ export class Runner {
     this.#pace!.begun++
     try {
       const result = job.run(this.#holder.queue, this.#holder.handler)
-      if (!isThenable(result) && job.steps === null) {
+      if (!isThenable(result) && job.steps === null && job.postponedWith === undefined) {
         job.handlerRun.end()
         return this.#succeed(job, result)
       }
@@ -114,12 +125,18 @@ export class Runner {
     }
     const conclude = (failure: Failure | null): void => {
       if (job.handlerRun.isCutShort) return this.#fail(job, GIVE_BACK)
+      if (job.postponedWith !== undefined) return this.#fail(job, job.postponedWith)
       if (failure !== null) return this.#fail(job, failure.error)
       this.#succeed(job, result)
       if (this.#host.isSerial) this.#startNext()
     }
-    if (job.steps === null) conclude(thrown)
-    else void job.steps.close(thrown).then(conclude)
+    if (job.steps === null) return conclude(thrown)
+    // A postponement is no failure of the steps that are still awaited, so the job leaves them as at a stop.
+    if (job.postponedWith !== undefined && job.steps.isWaiting) {
+      job.steps.suspend()
+      job.abort(job.postponedWith)
+    }
+    void job.steps.close(thrown).then(conclude)
   }
 
   #succeed(job: Attempt, result: unknown): void {
@@ -139,7 +156,7 @@ export class Runner {
     const isCausedByLoss = this.#states.of(job) === 'lost' && !(error instanceof JobError)
     this.#host.end(job, isCausedByLoss ? null : outcome)
     if (this.#host.isSerial) this.#host.release()
-    if (error !== GIVE_BACK) this.#holder.onError(error, job)
+    if (outcome.kind === 'failed') this.#holder.onError(error, job)
     betweenHandlers()
   }
 

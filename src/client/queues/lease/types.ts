@@ -3,7 +3,8 @@ import type { Data } from '../../../protocol/envelope.ts'
 import type { Finishing } from '../finish.ts'
 import type { Attempt } from '../job.ts'
 import type { StepsHost } from '../steps/steps.ts'
-import type { Handler } from '../types.ts'
+import type { WorkflowHandler } from '../types.ts'
+import type { Linger } from '../waits/linger.ts'
 
 export type Taken = {
   lease: number
@@ -22,7 +23,9 @@ export type Taken = {
 /** What a lease needs of its worker. */
 export type Holder = Pick<StepsHost, 'call' | 'warn' | 'strictSteps'> & {
   queue: string
-  handler: Handler
+  handler: WorkflowHandler
+  park: boolean
+  linger: Linger
   /** Makes a request about the queue, and repeats it until it is answered or the signal is aborted. */
   ask(service: string, fields: Data, signal: AbortSignal): Promise<Data>
   /** The same for `queue.finish`, until `givenUp`. */
@@ -37,12 +40,14 @@ export type Holder = Pick<StepsHost, 'call' | 'warn' | 'strictSteps'> & {
   onDone: Finishing['onDone']
   /** Called when a handler reads `isLast`, and the cluster has not said it. */
   onLastUnknown(): void
+  /** Called when a job has postponed its whole key. */
+  onKeyHeld(key: string, delayMs: number): void
   /** Called when an extension is overdue. */
   onOverdue(): void
   /** Called when these jobs turn out to have left the lease while they run. */
   onLost(refusal: unknown, jobs: readonly Attempt[]): void
   /** Called when all handlers have ended, with about how long each has taken. */
   onTimed(jobMs: number): void
-  /** Called after `busy`, `held` or `fetching` has fallen. */
+  /** Called after `busy`, `held` or `fetching` has fallen, or `hasWaited` is set. */
   onChange(): void
 }

@@ -1,15 +1,20 @@
-/** Waits for the ends of one parent's stored steps, with a bounded number of requests. */
+/** Waits for the ends of one parent's stored steps and waits, with a bounded number of requests. */
 import { endedBy, pause } from '../../../platform/base/waiting.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import type { Deadlock, EndedStep, EndedSteps } from '../../../protocol/steps.ts'
+import type { Deadlock, EndedStep, EndedSteps, EndedWait } from '../../../protocol/steps.ts'
 import { CallError } from '../../error.ts'
 import { AwaitedJobs } from '../awaited.ts'
 import { isEarly, pauseAfter } from '../polling.ts'
-import { type Ask, FinalStepError, type Parent, type Step } from './step.ts'
+import { keyOf, type Wait, WaitTimeout } from '../waits/wait.ts'
+import { type Ask, type Awaitable, type Ending, FinalStepError, type Parent, type Step } from './step.ts'
 
 /** After `after` has gone back, an answer may begin with steps that are not wanted. */
 const LEAST_ASKED = 16
+/** The ends of waits are kept for later calls, so a replay reads many at a time. */
+const WAITS_ASKED = 100
+/** Most jobs are parked within this time after they have stored a wait, and so need no poll. */
+const POLL_DELAY_MS = 20
 /** A deadlock counts when so many answers in a row have reported it, over at least so long. */
 const DEADLOCK = { answers: 5, ms: 5000 }
 /** On an older server, each step without a link needs a poll of its own. */
@@ -21,8 +26,13 @@ export type ResultsHost = {
   signal: AbortSignal
   /** Whether the handler awaits any step. */
   isWaiting(): boolean
-  onResult(step: Step, result: unknown): void
-  onError(step: Step, error: unknown): void
+  /** Whether the cluster knows waits, and numbers the ends. */
+  hasWaits: boolean
+  /** Whether `isCaughtUp` is worth a request that does not wait. */
+  mustCatchUp(): boolean
+  onEnd(one: Awaitable, ending: Ending): void
+  /** Called when the cursor has moved, or has caught up. */
+  onProgress(): void
   /** Called when the attempt cannot go on. */
   onFailure(error: unknown): void
 }
@@ -30,7 +40,13 @@ export type ResultsHost = {
 export class StepResults {
   readonly #host: ResultsHost
   readonly #linked = new Map<number, Step>()
+  readonly #waits = new Map<string, Wait>()
+  /** The ends of waits that the handler has not asked for yet. */
+  readonly #unclaimed = new Map<string, EndedWait>()
+  /** Nothing in `#linked` or `#waits` has an end up to this cursor. */
   #after = 0
+  #isCaughtUp = false
+  #openUnlinked = 0
   #poll: AbortController | null = null
   #deadlock: { lease: number; since: number; answers: number } | null = null
   readonly #unlinked: AwaitedJobs
@@ -40,6 +56,48 @@ export class StepResults {
     this.#unlinked = new AwaitedJobs(host.ask, MOST_POLLS)
   }
 
+  get after(): number {
+    return this.#after
+  }
+
+  /** Whether all that it waits for was still open at the last answer. */
+  get isCaughtUp(): boolean {
+    return this.#isCaughtUp || this.#open === 0
+  }
+
+  get hasUnlinked(): boolean {
+    return this.#openUnlinked > 0
+  }
+
+  get #open(): number {
+    return this.#linked.size + this.#waits.size
+  }
+
+  hasReportedBefore(end: number): boolean {
+    return this.#after >= end - 1 || this.#open === 0
+  }
+
+  /** Ends a wait whose end has been read already. @returns false if it has not */
+  claim(wait: Wait): boolean {
+    const key = keyOf(wait)
+    const ended = this.#unclaimed.get(key)
+    if (ended === undefined) return false
+    this.#unclaimed.delete(key)
+    this.#waits.delete(key)
+    const { end, state, value = null } = ended
+    if (wait.kind === 'sleep') this.#host.onEnd(wait, { end, result: undefined })
+    else if (state === 'done') this.#host.onEnd(wait, { end, result: value })
+    else this.#host.onEnd(wait, { end, error: new WaitTimeout(wait.name, end) })
+    return true
+  }
+
+  /** @param after a cursor before the ends of these waits  @param ends the job's newest end */
+  addWaits(waits: readonly Wait[], after: number, ends: number): void {
+    const open = waits.filter((wait) => wait.ending === null && !this.claim(wait))
+    for (const wait of open) this.#waits.set(keyOf(wait), wait)
+    if (open.length > 0) this.#readFrom(after, ends)
+  }
+
   /** @param after as `step:add` has returned it, or null for steps without links */
   add(steps: readonly Step[], after: number | null): void {
     if (after === null) {
@@ -47,8 +105,15 @@ export class StepResults {
       return
     }
     for (const step of steps) this.#linked.set(step.n, step)
-    if (this.#poll !== null && after >= this.#after) return
-    this.#after = after
+    this.#readFrom(after)
+  }
+
+  #readFrom(after: number, ends = Number.POSITIVE_INFINITY): void {
+    const isCovered = this.#poll !== null && after >= this.#after
+    if (!isCovered) this.#after = after
+    const staysCaughtUp = this.#isCaughtUp && isCovered && after === this.#after
+    this.#isCaughtUp = Number.isFinite(ends) ? this.#after >= ends : staysCaughtUp
+    if (isCovered) return
     this.#poll?.abort()
     this.#poll = endedBy(this.#host.signal)
     const { signal } = this.#poll
@@ -56,21 +121,22 @@ export class StepResults {
   }
 
   async #pollLinked(signal: AbortSignal): Promise<void> {
-    const { queue, n, lease } = this.#host.parent
-    for (let early = 0; this.#linked.size > 0; ) {
+    const { parent, hasWaits, ask } = this.#host
+    const { queue, n, lease } = parent
+    if (this.#isCaughtUp) await pause(POLL_DELAY_MS, signal)
+    signal.throwIfAborted()
+    for (let early = 0; this.#open > 0; ) {
       const sentAt = performance.now()
       const after = this.#after
-      const max = Math.min(Math.max(this.#linked.size, LEAST_ASKED), LIMITS.leaseJobs)
-      const reply = await this.#host.ask('step:wait', { queue, n, lease, after, max, wait_ms: LIMITS.waitMs }, signal)
+      const max = Math.min(Math.max(this.#open, this.#linked.size > 0 ? LEAST_ASKED : WAITS_ASKED), LIMITS.leaseJobs)
+      const waitMs = this.#isCaughtUp || !this.#host.mustCatchUp() ? LIMITS.waitMs : undefined
+      const fields = { queue, n, lease, after, max, wait_ms: waitMs, ...(hasWaits && { waits: true }) }
+      const reply = await ask('step:wait', fields, signal)
       signal.throwIfAborted()
-      const { ended, deadlock, after: next } = reply as EndedSteps
+      const { deadlock } = reply as EndedSteps
       // An old state may show a step as dead that has been retried since.
       const isUsable = reply.stale !== true
-      if (isUsable) this.#after = next
-      for (const one of isUsable ? ended : []) {
-        const step = this.#linked.get(one.n)
-        if (this.#linked.delete(one.n)) this.#end(step!, one)
-      }
+      if (isUsable) this.#hear(reply as EndedSteps)
       this.#watch(deadlock && isUsable && this.#host.isWaiting() ? deadlock : undefined)
       early = this.#after === after && isEarly(sentAt) ? early + 1 : 0
       if (pauseAfter(early) > 0) await pause(pauseAfter(early), signal)
@@ -78,6 +144,23 @@ export class StepResults {
     }
     this.#poll!.abort()
     this.#poll = null
+  }
+
+  #hear({ ended, waits = [], after, ends }: EndedSteps): void {
+    const hasMoved = after !== this.#after
+    const wasCaughtUp = this.#isCaughtUp
+    this.#after = after
+    this.#isCaughtUp = ends === undefined ? !hasMoved : after >= ends
+    for (const one of ended) {
+      const step = this.#linked.get(one.n)
+      if (this.#linked.delete(one.n)) this.#end(step!, one)
+    }
+    for (const one of waits) {
+      this.#unclaimed.set(keyOf(one), one)
+      const wait = this.#waits.get(keyOf(one))
+      if (wait !== undefined) this.claim(wait)
+    }
+    if (hasMoved || !wasCaughtUp) this.#host.onProgress()
   }
 
   /** @throws {CallError} if the deadlock has lasted */
@@ -91,16 +174,23 @@ export class StepResults {
   }
 
   #awaitUnlinked(step: Step): void {
-    const { signal, onError } = this.#host
-    this.#unlinked.endOf(step.queue, step.n, signal).then(
-      (ended) => this.#end(step, ended),
-      (error) => signal.aborted || onError(step, error.code === 'expired' ? step.errorOf({ state: 'erased' }) : error),
-    )
+    const { signal, onEnd } = this.#host
+    this.#openUnlinked++
+    this.#unlinked
+      .endOf(step.queue, step.n, signal)
+      .finally(() => this.#openUnlinked--)
+      .then(
+        (ended) => this.#end(step, ended),
+        (refusal) => {
+          if (signal.aborted) return
+          onEnd(step, { end: 0, error: refusal.code === 'expired' ? step.errorOf({ state: 'erased' }) : refusal })
+        },
+      )
   }
 
   #end(step: Step, ended: EndedStep): void {
-    if (ended.state === 'done') this.#host.onResult(step, ended.result)
-    else this.#host.onError(step, step.errorOf(ended))
+    const { end = 0, state, result } = ended
+    this.#host.onEnd(step, state === 'done' ? { end, result } : { end, error: step.errorOf(ended) })
   }
 }
 

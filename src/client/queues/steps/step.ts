@@ -1,4 +1,4 @@
-/** One call of `job.step`, from its start until its promise is settled. */
+/** One call of `job.step`, from its start until its promise is settled, and what it has in common with a wait. */
 
 import type { Data } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
@@ -34,10 +34,10 @@ export const isFinalStepError = (thrown: unknown): boolean =>
   (thrown instanceof AggregateError && thrown.errors.length > 0 && thrown.errors.every(isFinalStepError))
 
 /** Tells its step how the handler uses it, and so do the promises that are derived from it. */
-class StepPromise<Value> extends Promise<Value> {
-  #step: Step | undefined
+export class StepPromise<Value> extends Promise<Value> {
+  #step: Awaitable | undefined
 
-  static of(step: Step): Promise<unknown> {
+  static of(step: Awaitable): Promise<unknown> {
     const promise = new StepPromise((resolve, reject) => Object.assign(step, { resolve, reject }))
     // The end of an attempt rejects all steps at once, also those that the handler does not await yet.
     promise.catch(() => {})
@@ -56,20 +56,23 @@ class StepPromise<Value> extends Promise<Value> {
     this.#step.derived.push(derived)
     this.#step.isHandled ||= onError != null
     // `await` and `Promise.all` pass both functions.
-    this.#step.isAwaited ||= onValue != null && onError != null
+    const awaits = onValue != null && onError != null
+    this.#step.isAwaited ||= awaits
+    this.#step.onListener?.(this.#step, awaits)
     return derived
   }
 }
 
-export class Step implements Packed {
+/** `end` is its position in the order of the job's ends, or 0 if it has none. */
+export type Ending = { end: number } & ({ result: unknown } | { error: unknown })
+
+/** A step or a wait. */
+export class Awaitable {
   readonly name: string
-  readonly queue: string
-  fields: Data = {}
-  bytes = 0
-  /** 0 until it is stored. */
-  n = 0
-  /** Whether an earlier attempt is known to have stored it with another payload. */
-  hasChanged = false
+  /** Set when its outcome is known. Its promise may be settled later. */
+  ending: Ending | null = null
+  /** Called at each `then`, until it is settled. */
+  onListener: ((one: Awaitable, awaits: boolean) => void) | null = null
   /** Whether the handler would see its error, and whether the handler waits for it. */
   isHandled = false
   isAwaited = false
@@ -78,10 +81,13 @@ export class Step implements Packed {
   readonly promise: Promise<unknown>
   readonly derived: Promise<unknown>[] = []
 
-  constructor(name: string, queue: string) {
+  constructor(name: string) {
     this.name = name
-    this.queue = queue
     this.promise = StepPromise.of(this)
+  }
+
+  get hasListener(): boolean {
+    return this.derived.length > 0
   }
 
   /**
@@ -90,6 +96,21 @@ export class Step implements Packed {
   interrupt(reason: unknown): void {
     for (const promise of this.derived.splice(0)) promise.catch(() => {})
     this.reject(reason)
+  }
+}
+
+export class Step extends Awaitable implements Packed {
+  readonly queue: string
+  fields: Data = {}
+  bytes = 0
+  /** 0 until it is stored. */
+  n = 0
+  /** Whether an earlier attempt is known to have stored it with another payload. */
+  hasChanged = false
+
+  constructor(name: string, queue: string) {
+    super(name)
+    this.queue = queue
   }
 
   errorOf({ state, error }: Omit<EndedStep, 'n'>): CallError {

@@ -1,4 +1,5 @@
 /** The spans of an add and of an attempt, with OpenTelemetry's names for messaging. */
+import { CallError } from '../../error.ts'
 import { isError, textOf } from '../../error-text.ts'
 import type { Job } from '../types.ts'
 import { type Context, contextOf, guarded, KINDS, registry, SPAN_KEY, type Span, STATUS_ERROR } from './api.ts'
@@ -10,7 +11,13 @@ export const isTracing = (): boolean => registry()?.trace !== undefined
 
 const activeContext = (): Context => registry()?.context?.active() ?? contextOf()
 
-function startSpan(operation: keyof typeof KINDS, queue: string, more: object, parent: Context): Span | null {
+function startSpan(
+  operation: keyof typeof KINDS,
+  queue: string,
+  more: object,
+  parent: Context,
+  links: object[] = [],
+): Span | null {
   const attributes = {
     'messaging.system': 'compasso',
     'messaging.destination.name': queue,
@@ -18,16 +25,27 @@ function startSpan(operation: keyof typeof KINDS, queue: string, more: object, p
     'messaging.operation.type': operation,
     ...more,
   }
-  const options = { kind: KINDS[operation], attributes }
+  const options = { kind: KINDS[operation], attributes, links }
   return guarded(() => registry()!.trace!.getTracer('compasso').startSpan(`${operation} ${queue}`, options, parent))
 }
 
-export function endSpan(span: Span, failure?: { error: unknown }): void {
-  if (failure !== undefined)
+/** How an operation has ended, unless it has succeeded. */
+export type SpanOutcome = { error: unknown } | 'parked' | 'postponed'
+
+function typeOf(error: unknown): string {
+  if (error instanceof CallError) return error.code
+  if (!isError(error)) return '_OTHER'
+  return error.name === 'Error' ? error.constructor.name : error.name
+}
+
+export function endSpan(span: Span, outcome?: SpanOutcome): void {
+  if (typeof outcome === 'string') guarded(() => span.setAttribute('compasso.outcome', outcome))
+  else if (outcome !== undefined)
     guarded(() => {
-      const message = textOf(failure.error)
+      const message = textOf(outcome.error)
       span.setStatus({ code: STATUS_ERROR, message })
-      span.recordException(isError(failure.error) ? failure.error : message)
+      span.recordException(isError(outcome.error) ? outcome.error : message)
+      span.setAttribute('error.type', typeOf(outcome.error))
     })
   guarded(() => span.end())
 }
@@ -56,7 +74,8 @@ export async function traceSend<Added extends { n: number } | unknown[]>(
 export function startAttemptSpan(queue: string, { n, attempt, meta }: Job): Span | null {
   const parent = parentIn(meta ?? {})
   const context = contextOf(parent ? { [SPAN_KEY]: { spanContext: () => parent, isRecording: () => false } } : {})
-  return startSpan('process', queue, { [MESSAGE_ID]: String(n), 'compasso.attempt': attempt }, context)
+  const links = parent === null ? [] : [{ context: parent }]
+  return startSpan('process', queue, { [MESSAGE_ID]: String(n), 'compasso.attempt': attempt }, context, links)
 }
 
 function runIn(context: Context, run: () => unknown): unknown {

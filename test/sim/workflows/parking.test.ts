@@ -1,0 +1,213 @@
+/** When the library parks a job, and what its replays see. */
+import '../../../sim/virtual/seam.ts'
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Queue, WorkflowJob } from '../../../src/client/client.ts'
+import { numbers, workflowTest } from './scene.ts'
+
+const wrapped = async <Value>(begin: () => Promise<Value>): Promise<Value> => await begin()
+
+workflowTest(
+  'a sleep frees the slot, uses no attempt or time, and runs no catch',
+  async ({ queue, fate, warnings }) => {
+    const orders = await queue('orders', { attempts: 1, timeoutMs: 1000 })
+    const signals: AbortSignal[] = []
+    orders.work(async (job) => {
+      signals.push(job.signal)
+      await job.sleep('nap', signals.length === 1 ? 5000.5 : 1e9).catch(assert.fail)
+      await job.sleep('nap', -1)
+      await job.sleep('nap', 5000)
+      return job.attempt
+    })
+    const order = await orders.add(null)
+    await sleep(9000)
+    assert.equal(await fate('orders', order.n), 'delayed 0')
+    assert.equal(await order.result(), 1)
+    assert.deepEqual(
+      signals.map(({ aborted }) => aborted),
+      [true, true, false],
+    )
+    assert.doesNotMatch(warnings(), /handler|attempt/)
+  },
+)
+
+workflowTest('a job reminds after each time-out, until the first value of its signal comes', async ({ queue }) => {
+  const orders = await queue('orders')
+  const mails = await queue('mails')
+  mails.work(() => {})
+  orders.work(async (job) => {
+    for (let round = 0; ; round++)
+      try {
+        return [round, await job.waitFor('approval', { timeoutMs: 2000 }), await job.waitFor('early')]
+      } catch {
+        await job.step(`remind ${round}`, mails, null)
+      }
+  })
+  const order = await orders.add(null)
+  assert.deepEqual(await orders.signal(order.n, 'early'), { duplicate: false })
+  assert.deepEqual(await orders.signal(order.n, 'early', 2), { duplicate: true })
+  await sleep(5500)
+  await orders.signal(order.n, 'approval', { by: 2n ** 60n })
+  assert.deepEqual(await order.result(), [2, { by: 2n ** 60n }, null])
+  assert.equal((await mails.counts()).done, 2)
+  await assert.rejects(orders.signal(order.n, 'approval'), { reason: 'not_open' })
+})
+
+workflowTest('a job that has died of a time-out waits anew after a retry', async ({ queue, fate }) => {
+  const orders = await queue('orders')
+  orders.work((job) => job.waitFor('approval', { timeoutMs: 2000 }))
+  const order = await orders.add(null)
+  await assert.rejects(order.result(), /wait_timeout/)
+  assert.equal(await fate('orders', order.n), 'dead 1')
+  await orders.retry(order.n)
+  await sleep(1000)
+  await orders.signal(order.n, 'approval', 'yes')
+  assert.equal(await order.result(), 'yes')
+})
+
+/** The signal `first` comes after 1 s, and `second` after 4 s. A step sleeps for its payload. */
+const RACES: Record<string, (job: WorkflowJob, steps: Queue) => Promise<unknown>> = {
+  'two signals': (job) => Promise.race([job.waitFor('second'), job.waitFor('first')]),
+  'a signal that never comes': (job) => Promise.race([job.waitFor('never'), job.waitFor('first')]),
+  'async functions': (job) =>
+    Promise.race(['never', 'second', 'first'].map((name) => wrapped(() => job.waitFor(name)))),
+  'a sleep and a step': (job, steps) => Promise.race([job.sleep('limit', 4000), job.step('a', steps, 1000)]),
+  'a sleep and a row of steps': (job, steps) =>
+    Promise.race([job.sleep('limit', 4000), job.step('a', steps, 500).then(() => job.step('b', steps, 500))]),
+  async 'waits that were begun earlier'(job) {
+    const waits = [job.waitFor('second'), job.waitFor('first')]
+    await sleep(300)
+    return Promise.race(waits)
+  },
+  async 'an earlier async function'(job, steps) {
+    const first = wrapped(() => job.waitFor('first'))
+    await job.step('a', steps, 0)
+    return Promise.race([job.waitFor('never'), first])
+  },
+  async 'one signal and each step of a loop'(job, steps) {
+    const cancelled = job.waitFor('second')
+    await Promise.race([cancelled, job.step('a', steps, 0)])
+    await sleep(300)
+    return Promise.race([cancelled, job.step('b', steps, 0)])
+  },
+}
+
+workflowTest(
+  'a race has one winner in all replays, and its loser does not park the work after it',
+  async ({ queue }) => {
+    const races = await queue('races')
+    const steps = await queue('steps')
+    const seen: string[] = []
+    steps.work({ concurrency: 20 }, (job) => sleep(job.payload as number, 'first'))
+    races.work({ concurrency: 20 }, async (job) => {
+      const winner = await RACES[job.payload as string]!(job, steps)
+      await sleep(400)
+      await wrapped(() => sleep(400))
+      seen.push(`${job.payload}: ${job.signal.aborted ? 'parked' : winner}`)
+      await job.sleep('replay', 8000)
+    })
+    const names = Object.keys(RACES)
+    const jobs = await races.addMany(names.map((payload) => ({ payload })))
+    for (const [name, ms] of Object.entries({ first: 1000, second: 3000 })) {
+      await sleep(ms)
+      await Promise.all(jobs.map(({ n }) => races.signal(n, name, name)))
+    }
+    await sleep(3000)
+    assert.equal((await races.counts()).delayed, names.length)
+    await Promise.all(jobs.map((job) => job.result()))
+    assert.deepEqual(new Set(seen), new Set(names.map((name) => `${name}: first`)))
+  },
+)
+
+const JOINS: Record<string, (job: WorkflowJob) => Promise<unknown>> = {
+  all: (job) => Promise.all([job.sleep('a', 500), job.waitFor('go')]),
+  work: (job) => Promise.all([job.sleep('a', 500).then(() => sleep(500)), job.waitFor('go')]),
+  async inTurn(job) {
+    const go = wrapped(() => job.waitFor('go'))
+    await wrapped(() => job.sleep('a', 500))
+    void job.waitFor('never')
+    await go
+  },
+}
+
+workflowTest('a job is parked again for the rest of what it awaits', async ({ queue, fate }) => {
+  const joins = await queue('joins')
+  joins.work((job) => JOINS[job.payload as string]!(job))
+  for (const name of Object.keys(JOINS)) {
+    const job = await joins.add(name)
+    await sleep(2000)
+    assert.equal(await fate('joins', job.n), 'delayed 0', name)
+    await joins.signal(job.n, 'go')
+    await job.result()
+  }
+})
+
+workflowTest('a wait that is not awaited parks nothing, and still ends', async ({ queue }) => {
+  const orders = await queue('orders')
+  let runs = 0
+  orders.work((job) => {
+    runs++
+    void job.waitFor('never')
+    return new Promise((resolve) => job.sleep('nap', 2000).then(resolve))
+  })
+  await (await orders.add(null)).result()
+  assert.equal(runs, 1)
+})
+
+workflowTest('with park, quick steps cost no replay, and many parents do not each linger', async ({ queue }) => {
+  const parents = await queue('parents')
+  const steps = await queue('steps')
+  let runs = 0
+  steps.work({ concurrency: 10 }, () => {})
+  parents.work({ park: true }, async (job) => {
+    runs++
+    if (job.payload === 'slow') return job.step('a', steps, null, { delayMs: 10_000 })
+    for (const i of numbers(5)) await job.step(`row ${i}`, steps, null)
+    return Promise.all(numbers(50).map((i) => job.step(`fan ${i}`, steps, null)))
+  })
+  await (await parents.add('quick')).result()
+  assert.equal(runs, 1)
+  const slow = await parents.addMany(numbers(40).map(() => ({ payload: 'slow' })))
+  await sleep(4000)
+  assert.equal((await parents.counts()).delayed, 40)
+  await Promise.all(slow.map((job) => job.result()))
+  assert.equal(runs, 81)
+})
+
+workflowTest('a parked job keeps its position in a serial queue', async ({ queue }) => {
+  const orders = await queue('orders', { serial: true })
+  const jobs = await orders.addMany(numbers(3).map((payload) => ({ payload })))
+  const begun: unknown[] = []
+  orders.work({ concurrency: 3 }, (job) => begun.push(job.payload) && job.payload === 1 && job.sleep('nap', 1000))
+  await jobs[2]!.result()
+  assert.deepEqual(begun, [0, 1, 1, 2])
+})
+
+workflowTest('bad arguments are refused by name', async ({ queue }) => {
+  const orders = await queue('orders', { attempts: 1 })
+  orders.work(async (job) => {
+    await assert.rejects(job.sleep(1000 as never, 1), /needs a name/)
+    await assert.rejects(job.sleep('a', Number.NaN), /milliseconds up to \d+, got NaN/)
+    await assert.rejects(job.waitFor('a', { timeout: 1 } as never), /no option "timeout"/)
+    assert.throws(() => job.postpone(Number.POSITIVE_INFINITY), /got Infinity/)
+  })
+  await (await orders.add(null)).result()
+})
+
+workflowTest(
+  'at level 16, waits and postponements name the level, and park does nothing',
+  async ({ queue, story }) => {
+    const orders = await queue('orders')
+    const steps = await queue('steps')
+    steps.work(() => sleep(1000, 'done'))
+    orders.work({ park: true }, (job) => {
+      if (job.attempt === 1) return job.sleep('nap', 1)
+      return job.attempt === 2 ? job.postpone(1000) : job.step('a', steps, null)
+    })
+    const order = await orders.add(null)
+    assert.equal(await order.result(), 'done')
+    const { history } = await story('orders', order.n)
+    assert.equal(history.filter(({ error }) => error?.includes('needs level 17')).length, 2)
+  },
+  { level: 16 },
+)
