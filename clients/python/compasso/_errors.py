@@ -42,6 +42,20 @@ class FinalStepError(CallError):
     """Another attempt would get this error again, so the parent is dead at once if its handler ends with it."""
 
 
+class WaitTimeoutError(FinalStepError):
+    end = 0
+    """Its position among the job's ends. If the job dies of it, a retry waits anew."""
+
+
+class Postponed(BaseException):
+    """`job.postpone` ends the handler with this. That is no failure, so it is no Exception."""
+
+    def __init__(self, delay_ms: int, whole_key: bool) -> None:
+        super().__init__(delay_ms, whole_key)
+        self.delay_ms = delay_ms
+        self.whole_key = whole_key
+
+
 class JobError(Exception):
     """A handler raises this to say what happens after the failure.
 

@@ -11,7 +11,7 @@ from ._errors import CallError
 from ._job import BaseJob, Outcome, released, unstorable
 from ._large.call import UPLOAD_CUT
 
-# It yields the fields of each request, is sent the refusal or None, and returns whether all was accepted as it is.
+# It yields the fields of each request, is sent the refusal or None, and returns whether later outcomes may count.
 Finishing = Generator[Fields, CallError | None, bool]
 Refusals = list[tuple[CallError, BaseJob]]
 
@@ -60,6 +60,11 @@ def finish(outcomes: list[Outcome], is_serial: bool, refusals: Refusals) -> Fini
         for outcome in outcomes:
             outcome.job._is_done = outcome.kind == "done"
         return True
+    if refusal.code == "lease_lost" and (closed := [outcome for outcome in outcomes if outcome.job._is_closed]):
+        # Nobody runs these again, so the later jobs of a serial queue overtake nothing.
+        refusals.extend((refusal, outcome.job) for outcome in closed if _is_loss(outcome, refusal))
+        rest = [outcome for outcome in outcomes if not outcome.job._is_closed]
+        return not rest or (yield from finish(rest, is_serial, refusals))
     is_of_all = _is_of_all(refusal)
     if len(outcomes) > 1 and not is_of_all:
         half = len(outcomes) // 2
@@ -75,13 +80,19 @@ def finish(outcomes: list[Outcome], is_serial: bool, refusals: Refusals) -> Fini
         elif outcome.kind == "done" and not is_of_all and refusal.code != "lease_lost":
             failure, refusal = unstorable(outcome.job, refusal)
             yield _fields([failure])
-        if outcome.kind != "released":
+        if _is_loss(outcome, refusal):
             refusals.append((refusal, outcome.job))
-    return False
+    return not any(_is_loss(outcome, refusal) for outcome in outcomes)
+
+
+def _is_loss(outcome: Outcome, refusal: CallError) -> bool:
+    """Whether the refusal discards something that the handler has decided."""
+    is_gone_anyway = outcome.kind in ("parked", "postponed") and refusal.code == "lease_lost"
+    return outcome.kind != "released" and not is_gone_anyway
 
 
 def _fields(outcomes: list[Outcome]) -> Fields:
-    lists: dict[str, list[bytes]] = {"done": [], "failed": [], "released": [], "send": []}
+    lists: dict[str, list[bytes]] = {name: [] for name in ("done", "failed", "released", "parked", "postponed", "send")}
     for outcome in outcomes:
         lists[outcome.kind].append(outcome.entry)
         lists["send"] += outcome.send

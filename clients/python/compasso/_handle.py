@@ -11,11 +11,13 @@ from ._codec import Data, Fields, encode, encode_fields, join_list
 from ._errors import CallError, log
 from ._generics import Payload, Result
 from ._large.call import WholeCall
+from ._large.read import fetch_message, is_large
+from ._large.transfer import Transfer
 from ._level import has_feature
 from ._options import JobOptions, ScheduleOptions, Settings, job_fields, schedule_fields, setting_fields
 from ._plans import Ask, Plan
 from ._tracing import Span, start_send
-from ._views import Counts, JobStatus
+from ._views import Counts, Dropped, JobStatus, Signalled
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -30,6 +32,7 @@ LINE_BYTES = 200
 # An RPC worker may have one of these names.
 SHARED = ("queue.purge", "schedule.delete", "schedule.set")
 OF_ANY_REPLY = ("status", "timestamp", "clock")
+CONTENT = ("payload", "message", "key", "meta")
 
 
 class NewJob(Generic[Payload]):
@@ -152,12 +155,32 @@ class BaseQueue(Generic[Payload, Result]):
             raise TypeError("get needs the number of a job, job.n, and not the job itself")
         which: Data = {"n": n} if dedupe is None else {"dedupe": dedupe}
         try:
-            reply = yield from self._call("queue.job", {"queue": self.name, **which})
+            reply = yield from self._call("queue.job", {"queue": self.name, **which, "content": True})
         except CallError as error:
             if error.code in ("not_found", "expired") and error.reason != "unknown_queue":
                 return None
             raise
-        return cast(JobStatus, {name: value for name, value in reply.items() if name not in OF_ANY_REPLY})
+        content = yield from self._content_of(reply.pop("item", {}))
+        return cast(JobStatus, {name: value for name, value in reply.items() if name not in OF_ANY_REPLY} | content)
+
+    def _content_of(self, item: Data) -> Plan[Data]:
+        if is_large(item):
+            script = fetch_message(self._brokers(), item)
+            try:
+                yield Ask(Transfer(self._brokers(), script, until_answered=False), DEADLINE_MS / 1000)
+            except CallError as error:
+                if error.code != "not_found":
+                    raise
+                return {}
+        if "payload" in item:
+            item.pop("message", None)
+        return {name: item[name] for name in CONTENT if name in item}
+
+    def _signal(self, n: int, name: str, value: Any) -> Plan[Signalled]:
+        if hasattr(n, "n"):
+            raise TypeError("signal needs the number of a job, job.n, and not the job itself")
+        reply = yield from self._call("queue:signal", {"queue": self.name, "n": n, "name": name, "value": value})
+        return {"duplicate": reply.get("duplicate") is True}
 
     def _counts(self) -> Plan[Counts]:
         request = {"queue": self.name}
@@ -174,11 +197,16 @@ class BaseQueue(Generic[Payload, Result]):
         yield from self._call("queue.jobs", {"queue": self.name, "limit": 1})
         raise CallError("not_found", f"there is no queue {self.name!r}", False, "unknown_queue")
 
-    def _manage(self, action: str, jobs: int | Iterable[int]) -> Plan[None]:
+    def _manage(self, action: str, jobs: int | Iterable[int]) -> Plan[Data]:
         if isinstance(jobs, str | bytes) or not isinstance(jobs, int | Iterable):
             raise TypeError(f"{action} needs the number of a job, or a list of numbers, got {jobs!r}")
         if numbers := [jobs] if isinstance(jobs, int) else list(jobs):
-            yield from self._call(f"queue.{action}", {"queue": self.name, "jobs": numbers})
+            return (yield from self._call(f"queue.{action}", {"queue": self.name, "jobs": numbers}))
+        return {"leased": []}
+
+    def _drop(self, jobs: int | Iterable[int]) -> Plan[Dropped]:
+        reply = yield from self._manage("drop", jobs)
+        return {"leased": reply["leased"]} if "leased" in reply else {}
 
     def _purge(self) -> Plan[Data]:
         return self._call("queue.purge", {"queue": self.name})

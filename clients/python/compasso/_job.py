@@ -6,29 +6,33 @@ import os
 import threading
 import unicodedata
 from collections.abc import Callable, Sequence
+from contextvars import Context, copy_context
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, cast
+from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, NoReturn, cast
 
 from ._calls import Brokers
 from ._codec import Data, encode, join_map, split_map
-from ._errors import CallError, FinalStepError, JobError, forked, log, text_of, ungrouped
+from ._errors import CallError, FinalStepError, JobError, Postponed, WaitTimeoutError, forked, log, text_of, ungrouped
+from ._features import FEATURES
 from ._flag import Flag
 from ._generics import Next, NextResult, Payload, PayloadOf
 from ._handle import BaseQueue
 from ._interruption import Interrupted, Interruption
-from ._options import JobOptions, StepOptions, job_fields
+from ._options import LONGEST_DELAY_MS, Duration, JobOptions, StepOptions, job_fields, whole_ms
 from ._plans import Invoke, Plan, Until, block
 from ._progress import Progress, plain_progress
 from ._stacks import with_stack
-from ._steps.step import Parent, Step, dedupe_of
+from ._steps.step import Activity, Host, Parent, Step, dedupe_of
 from ._steps.steps import Steps
+from ._steps.threads import ThreadActivity
 from ._threads import Task
 from ._tracing import Span, start_attempt
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-LONGEST_DELAY_MS = 400 * 86_400_000
+WAIT_NAME_LENGTH = 128
+NEEDS_WAITS = f"needs level {FEATURES['waits'].level} of the rules; compasso status says whether a server is too old"
 INHERITED = ("user", "schedule", "lineage")
 
 
@@ -43,10 +47,20 @@ class Origin(NamedTuple):
     is_last: bool | None
     """None if the cluster does not say whether this is the last attempt."""
     warn_of_last: Task
-    on_step_wait: Task
-    on_step_failure: Callable[[CallError], None]
-    strict_steps: bool
+    host: Host
+    on_hold: Callable[[str, int], None]
+    """A job has postponed this key by so many milliseconds. Only the loop calls it."""
     interruption: Interruption
+
+
+class Deferral(NamedTuple):
+    """The outcome of a job that parks or is postponed, whatever its handler does afterwards."""
+
+    kind: Literal["parked", "postponed", "failed"]
+    entry: bytes
+    holds_key: bool = False
+    error: JobError | None = None
+    """On a cluster that cannot postpone, the attempt fails with this."""
 
 
 class BaseJob(Generic[Payload]):
@@ -57,6 +71,12 @@ class BaseJob(Generic[Payload]):
     """The span of the attempt, if its steps and follow-ups can carry a trace."""
     _is_done = False
     """Whether the cluster has accepted its result."""
+    _is_closed = False
+    """Whether the cluster has said that nobody will run it again, as after a drop."""
+    _deferral: Deferral | None = None
+    _time_limit_error: CallError | None = None
+    _context: Context | None = None
+    """The variables of a handler in a thread, which its hooks see too."""
 
     def __init__(self, item: Data, lease: int, origin: Origin | None = None) -> None:
         self.n: int = item["n"]
@@ -82,6 +102,7 @@ class BaseJob(Generic[Payload]):
         self._over = Flag()
         """Set when the attempt ends or is aborted."""
         self._steps: Steps | None = None
+        self._wait_counts: dict[tuple[str, str], int] = {}
         self._lock = threading.Lock()
         self._send: list[bytes] = []
         self._given_metas: dict[bytes, bytes | None] = {}
@@ -130,6 +151,62 @@ class BaseJob(Generic[Payload]):
             if self._origin is not None:
                 self._origin.progress.report(self.n, plain)
 
+    def postpone(self, ms: Duration, *, whole_key: bool = False) -> NoReturn:
+        """Gives the job back for so long, without using an attempt. With `whole_key`, all jobs of its key wait too.
+
+        It raises Postponed. Even if the handler catches that, the job is neither done nor failed.
+        """
+        delay_ms = whole_ms(ms, "postpone")
+        if not isinstance(whole_key, bool):
+            raise TypeError(f"whole_key must be True or False, got {whole_key!r}")
+        self._check_running("be postponed")
+        origin = self._origin
+        deferral = postponement(self, delay_ms, whole_key)
+        if origin is not None and not origin.host.has_waits:
+            error = JobError(f"postpone {NEEDS_WAITS}", delay_ms=delay_ms)
+            deferral = Deferral("failed", failed(self, error).entry, error=error)
+        if origin is not None and self._defer(deferral):
+            if deferral.holds_key and self.key is not None and not self._over.is_set:
+                origin.brokers.loop.soon(partial(origin.on_hold, self.key, delay_ms))
+            if self._steps is not None:
+                self._steps.give_up()
+        raise Postponed(delay_ms, whole_key)
+
+    def _defer(self, deferral: Deferral) -> bool:
+        """Returns whether it is the first, which alone counts. One operation, because the loop calls this too."""
+        return vars(self).setdefault("_deferral", deferral) is deferral
+
+    def _note_root(self) -> None:
+        """The handler's thread or task calls this first."""
+        raise NotImplementedError
+
+    def _watch_handler(self) -> Activity:
+        raise NotImplementedError
+
+    def _make_sleep(self, name: str, ms: Duration) -> Step:
+        return self._make_wait("sleep", name, whole_ms(ms, "sleep"))
+
+    def _make_wait_for(self, name: str, timeout_ms: Duration | None) -> Step:
+        if self._origin is None:
+            raise RuntimeError(f"job {self.n} cannot wait for a signal, because no worker has taken it")
+        if timeout_ms is None or timeout_ms == math.inf:
+            return self._make_wait("signal", name, None)
+        return self._make_wait("signal", name, whole_ms(timeout_ms, "timeout_ms"))
+
+    def _make_wait(self, kind: str, name: str, ms: int | None) -> Step:
+        if not isinstance(name, str):
+            raise TypeError(f'a wait needs a name, as in job.sleep("a minute", 60_000), got {name!r}')
+        if not 1 <= len(name) <= WAIT_NAME_LENGTH:
+            raise ValueError(f"the name of a wait must have 1 to {WAIT_NAME_LENGTH} characters, got {len(name)}")
+        encode(name, "the name of a wait")
+        self._check_running("wait")
+        if self._origin is not None and not self._origin.host.has_waits:
+            raise CallError("unavailable", f"the wait {name!r} {NEEDS_WAITS}")
+        with self._lock:
+            index = self._wait_counts.get((kind, name), 0)
+            self._wait_counts[kind, name] = index + 1
+        return Step(name, _given(kind=kind, name=name, index=index, ms=ms))
+
     def _with_trace(self, job: Data) -> Data:
         return job if self._span is None else self._span.innermost().carry(job)
 
@@ -152,6 +229,9 @@ class BaseJob(Generic[Payload]):
         if unicodedata.normalize("NFC", queue.name) in own:
             raise ValueError(f"step {name!r} needs another queue: parents that wait could take all places of their own")
         job = {"dedupe": dedupe_of(self.n, own_queue, name), **job_fields(payload, options, StepOptions)}
+        # A step without a priority inherits its parent's.
+        if options.get("priority") == 0 and self.priority > 0:
+            job["priority"] = 0
         encode(queue.name, f"the queue of step {name!r}")
         # A replay compares only queue and payload, so each attempt may have another trace.
         step.queue, step.encoded = queue.name, encode(self._with_trace(job), f"step {name!r}")
@@ -165,8 +245,10 @@ class BaseJob(Generic[Payload]):
             self._check_running("begin a step")
             if self._steps is None:
                 inherit = _given(**{name: self._item.get(name) for name in INHERITED}) if origin.is_linked else None
-                parent = Parent(origin.brokers, origin.queue, self.n, self.lease, inherit, Flag(), origin.strict_steps)
-                self._steps = Steps(parent, self._over, origin.on_step_wait, origin.on_step_failure)
+                parent = Parent(origin.brokers, origin.queue, self.n, self.lease, inherit, Flag(), origin.host)
+                self._steps = Steps(parent, self._over, self._watch_handler())
+            if self._deferral is not None:
+                self._steps.give_up()
             self._steps.is_withholding = origin.interruption.is_noticed
             return self._steps
 
@@ -186,10 +268,13 @@ class BaseJob(Generic[Payload]):
 class Job(BaseJob[Payload]):
     """A message of the queue's channel, for one attempt."""
 
+    _thread: threading.Thread
+    _activity: ThreadActivity
+
     def __init__(self, item: Data, lease: int, signal: threading.Event, origin: Origin | None = None) -> None:
         super().__init__(item, lease, origin)
         self.signal = signal
-        """Set by the time limit, a drop, a lost lease, a stop that gives the job back, and 5 s after `close()`."""
+        """Set by the time limit, a drop, a lost lease, parking, a stop that gives it back, and 5 s after `close()`."""
 
     def step(
         self, name: str, queue: BaseQueue[Next, NextResult], payload: PayloadOf[Next], **options: "Unpack[StepOptions]"
@@ -198,7 +283,7 @@ class Job(BaseJob[Payload]):
 
         A later attempt that asks for a step of the same name gets the same job, so a finished step does not run again.
         Raises CallError: `job_dead`, `job_dropped`, `expired` if the result is gone, or the reason for `signal`.
-        If the worker stops, it raises a BaseException, and the job is given back.
+        If the job parks or the worker stops, it raises a BaseException, and the job is given back.
         """
         step = Step(name)
         steps = self._open_steps()
@@ -209,9 +294,39 @@ class Job(BaseJob[Payload]):
             step.settled.set()
             steps.refused.append((step, error))
             raise
-        block(Until(step.settled))
-        result: NextResult = step.outcome()
+        result: NextResult = self._outcome_of(step)
         return result
+
+    def sleep(self, name: str, ms: Duration) -> None:
+        """Waits without a worker: a BaseException ends the handler, and it is replayed when the time has come.
+
+        The first call fixes that time. In the replay, this call returns.
+        """
+        step = self._make_sleep(name, ms)
+        if self._origin is not None:
+            self._open_steps().begin(step, True)
+            self._outcome_of(step)
+
+    def wait_for(self, name: str, *, timeout_ms: Duration | None = None) -> Any:
+        """Waits as `sleep` does, and returns the value of `queue.signal(job.n, name, value)`.
+
+        Raises CallError `wait_timeout`. Unless the handler catches that, the job is dead.
+        """
+        step = self._make_wait_for(name, timeout_ms)
+        self._open_steps().begin(step, True)
+        return self._outcome_of(step)
+
+    def _outcome_of(self, step: Step) -> Any:
+        self._activity.enter(step)
+        block(Until(step.settled))
+        return step.outcome()
+
+    def _note_root(self) -> None:
+        self._thread = threading.current_thread()
+
+    def _watch_handler(self) -> Activity:
+        self._activity = ThreadActivity(self._origin_of_steps().brokers.loop, self._thread)
+        return self._activity
 
 
 MakeJob = Callable[[Data, int, threading.Event, Origin], BaseJob]
@@ -223,7 +338,7 @@ class Outcome(NamedTuple):
     """`entry` belongs into the list `kind` of a `queue.finish`."""
 
     job: BaseJob
-    kind: Literal["done", "failed", "released"]
+    kind: Literal["done", "failed", "released", "parked", "postponed"]
     entry: bytes
     send: Sequence[bytes] = ()
     result: Any = None
@@ -250,18 +365,26 @@ def _within(span: Span, attempting: Attempting) -> Attempting:
         outcome, error = yield from attempting
         # A job that a stop releases has not failed.
         is_released = isinstance(error, Interrupted) or (isinstance(error, CallError) and error.code == "closed")
-        if error is not None and not is_released:
+        if outcome.job._time_limit_error is not None:
+            span.fail(outcome.job._time_limit_error)
+        elif outcome.kind in ("parked", "postponed"):
+            span.note("compasso.outcome", outcome.kind)
+        elif error is not None and not is_released:
             span.fail(error)
         return outcome, error
 
 
 def _attempt(handler: Callable[[Any], Any], job: BaseJob, following: int) -> Attempting:
+    if not job._has_own_task:
+        job._context = copy_context()
     try:
-        result, error = yield Invoke(handler, job, job._over, following)
+        result, error = yield Invoke(handler, job, job._over, following, job._context, job._note_root)
         error = yield from job._end_handler(error)
     finally:
         job._has_ended = True
         job._over.set("timeout", f"the attempt at job {job.n} has ended")
+    if job._deferral is not None:
+        return deferred(job, job._deferral), job._deferral.error
     if error is not None:
         text = text_of(error)
         if job._origin is not None:
@@ -295,11 +418,22 @@ def failed(job: BaseJob, error: BaseException, text: str | None = None) -> Outco
     delays = [delay for one in wishes if (delay := _clamped(one.delay_ms)) is not None]
     is_final = any(one.final for one in wishes) or any(isinstance(one, FinalStepError) for one in errors)
     entry |= _given(final=is_final or None, delay_ms=max(delays, default=None))
+    causes = [*errors, *(one.__cause__ for one in errors)]
+    entry |= _given(timed_out=min((one.end for one in causes if isinstance(one, WaitTimeoutError)), default=None))
     return Outcome(job, "failed", encode(entry))
 
 
 def released(job: BaseJob) -> Outcome:
     return Outcome(job, "released", encode(job.n))
+
+
+def deferred(job: BaseJob, deferral: Deferral) -> Outcome:
+    return Outcome(job, deferral.kind, deferral.entry)
+
+
+def postponement(job: BaseJob, delay_ms: int, whole_key: bool) -> Deferral:
+    holds_key = whole_key and job.key is not None and delay_ms > 0
+    return Deferral("postponed", encode(_given(n=job.n, delay_ms=delay_ms, whole_key=holds_key or None)), holds_key)
 
 
 def _given(**fields: Any) -> Data:

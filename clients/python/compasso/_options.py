@@ -3,12 +3,13 @@
 import math
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta, timezone, tzinfo
-from typing import Any, Literal, TypedDict
+from typing import Any, Literal, SupportsFloat, TypedDict
 
 from ._codec import Data
 from ._errors import in_ms
 
 Duration = float | timedelta
+LONGEST_DELAY_MS = 400 * 86_400_000
 
 
 class StepOptions(TypedDict, total=False):
@@ -18,7 +19,7 @@ class StepOptions(TypedDict, total=False):
     due: float | str | datetime | None
     """A number is in milliseconds since 1970, and a datetime without a zone is in this machine's."""
     priority: int | None
-    """0 to 255; a job with a higher one is handed out first. It cannot be combined with `key`."""
+    """0 to 255; a job with a higher one is handed out first. With `key`, the queue needs `per_key`."""
     meta: Mapping[str, Any] | None
     """Up to 16 KiB of JSON values beside the payload, such as a trace id."""
 
@@ -120,6 +121,16 @@ def setting_fields(settings: Settings) -> Data:
     if isinstance(fields.get("rate"), Mapping):
         fields["rate"] = fields_of(fields["rate"], Rate.__annotations__)
     return fields
+
+
+def whole_ms(duration: Duration, what: str) -> int:
+    """For a wait or a postponement. A time in the past means now."""
+    ms = in_ms(duration)
+    if isinstance(ms, bool) or not isinstance(ms, SupportsFloat):
+        raise TypeError(f"{what} needs milliseconds or a timedelta, got {duration!r}")
+    if not ms <= LONGEST_DELAY_MS:
+        raise ValueError(f"{what} needs at most {LONGEST_DELAY_MS} ms, which is 400 days, got {duration!r}")
+    return math.ceil(max(ms, 0))
 
 
 def _rounded(duration: Any) -> Any:

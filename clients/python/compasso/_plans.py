@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Generator
 from contextlib import closing
+from contextvars import Context, copy_context
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
 
@@ -48,6 +49,10 @@ class Invoke:
     abort: Flag | None = None
     following: int = 0
     """How many more functions the plan expects to run directly after this one."""
+    context: Context | None = None
+    """For a thread. By default it is a copy, so that the next function does not find this one's variables."""
+    on_begin: Callable[[], None] | None = None
+    """It is called first, in the function's thread or task."""
 
 
 Wait = Ask | Pause | Until | Invoke
@@ -74,8 +79,11 @@ def block(wait: Wait) -> Any:
     """Returns the answer, also if that is a CallError."""
     # This runs for each job, and `match` would take longer than a short handler.
     if isinstance(wait, Invoke):
+        if wait.on_begin is not None:
+            wait.on_begin()
+        context = copy_context() if wait.context is None else wait.context
         try:
-            return run_handler(wait.function, wait.argument), None
+            return context.run(run_handler, wait.function, wait.argument), None
         except BaseException as error:
             return None, error
     match wait:

@@ -13,7 +13,7 @@ from ._handle import BaseQueue, NewJob
 from ._job import Job
 from ._options import JobOptions, ScheduleOptions, Settings, job_fields
 from ._plans import follow
-from ._views import Counts, JobStatus
+from ._views import Counts, Dropped, JobStatus, Signalled
 from ._worker import Worker
 
 if TYPE_CHECKING:
@@ -39,6 +39,7 @@ class QueueClient(Protocol):
         on_done: Callable[[Any, Job], None] | None,
         wait_for_queue: bool,
         strict_steps: bool,
+        park: bool,
     ) -> Worker: ...
 
     def result(self, queue: str, n: int, *, deadline_ms: float | timedelta) -> Any: ...
@@ -82,6 +83,7 @@ class Queue(BaseQueue[Payload, Result]):
         on_done: Callable[[Result, Job[Payload]], None] | None = None,
         wait_for_queue: bool = False,
         strict_steps: bool = False,
+        park: bool = False,
     ) -> Worker:
         """See `Client.work`."""
         return self._client.work(
@@ -95,6 +97,7 @@ class Queue(BaseQueue[Payload, Result]):
             on_done=on_done,
             wait_for_queue=wait_for_queue,
             strict_steps=strict_steps,
+            park=park,
         )
 
     def result(self, n: int, *, deadline_ms: float | timedelta = math.inf) -> Result:
@@ -121,9 +124,13 @@ class Queue(BaseQueue[Payload, Result]):
         """How many jobs are in each state."""
         return follow(self._counts())
 
-    def drop(self, jobs: int | Iterable[int]) -> None:
+    def signal(self, n: int, name: str, value: Any = None) -> Signalled:
+        """Gives `value` to the job's `wait_for(name)`, now or later. Raises `not_found` if the job is not open."""
+        return follow(self._signal(n, name, value))
+
+    def drop(self, jobs: int | Iterable[int]) -> Dropped:
         """Cancels open jobs, also running ones. If one is not open, it raises `not_found`, and drops none."""
-        follow(self._manage("drop", jobs))
+        return follow(self._drop(jobs))
 
     def retry(self, jobs: int | Iterable[int]) -> None:
         """Makes open jobs, such as dead ones, due at once with all their attempts. It fails as `drop` does."""

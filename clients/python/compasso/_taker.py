@@ -6,7 +6,8 @@ A lease has a slot from its first handler until its finish is answered. The take
 behind the finish, so that both can share a commit. If its jobs come before the slot is free, they wait for it.
 
 A suspect is a job on its last attempt whose previous lease ran out. It may be what ends its workers, so it runs alone.
-The servers give none to a take that says `busy`, and answer `alone` when one is given or is next.
+The servers give none to a take that says `busy`, and answer `alone` when one is given or is next. A parent that
+rests, because it waits for open steps, runs no code: it needs no isolation, and does not make its worker busy.
 """
 
 import math
@@ -20,7 +21,7 @@ from ._codec import Data, Fields, encode, encode_fields
 from ._errors import CallError, log
 from ._features import FEATURES, stated_level, supports
 from ._job import MakeJob
-from ._lease.lease import Lease
+from ._lease.lease import Holder, Lease
 from ._lease.prefetch import plan_prefetch
 from ._loop import Loop, Timer
 
@@ -34,6 +35,8 @@ SUSPECT_PAUSE_SECONDS = 1
 SUSPECT_WAIT_SECONDS = 60
 # After an older server has refused `sequential`, takes go without it for so long.
 UPGRADE_SECONDS = 60
+# A job waits so long for a step before it parks. Each parking halves that, until a take finds no backlog.
+LINGER_SECONDS = 0.2
 NO_QUEUE_PAUSE_SECONDS = 1
 NO_QUEUE = "queue %r does not exist yet, and the worker waits for it"
 NO_LAST = "queue %r: job.is_last may be false in a last attempt, because it needs level %d of the rules"
@@ -52,6 +55,7 @@ class Taker:
         ahead: bool,
         wait_for_queue: bool,
         strict_steps: bool,
+        park: bool,
         on_lease: Callable[[Lease], None],
         make_job: MakeJob,
         on_settled: Callable[[Lease], None],
@@ -67,15 +71,25 @@ class Taker:
         self._brokers = brokers
         self._queue = request["queue"]
         self._waits_for_queue = wait_for_queue
-        self._strict_steps = strict_steps
         # A worker gives each of these warnings once.
         self._warn_of_queue = cache(partial(brokers.loop.warn, NO_QUEUE, self._queue))
-        self._warn_of_last = cache(partial(log.warning, NO_LAST, self._queue, FEATURES["fair_jobs"].level))
+        warn_of_last = cache(partial(log.warning, NO_LAST, self._queue, FEATURES["fair_jobs"].level))
         self._fields = encode_fields(request)
         self._concurrency = concurrency
         self._on_lease = on_lease
-        self._make_job = make_job
-        self._on_settled = on_settled
+        self._holder = Holder(
+            brokers=brokers,
+            queue=self._queue,
+            batch=self._batch,
+            strict_steps=strict_steps,
+            park=park,
+            make_job=make_job,
+            warn_of_last=warn_of_last,
+            on_overdue=self._end_polls,
+            on_rest=self._note_rest,
+            on_hold=self._hold_key,
+            on_settled=on_settled,
+        )
         self._on_refusal = on_refusal
         self._on_drained = on_drained
         self._suspects = _suspects.setdefault(brokers.loop, set())
@@ -85,6 +99,12 @@ class Taker:
         self._waiting: dict[Lease, Timer] = {}
         """The leases that have no slot yet, oldest first."""
         self._fetching: set[Lease] = set()
+        self._resting: set[Lease] = set()
+        self._holds: dict[Lease, tuple[str, int]] = {}
+        """The keys that leases have postponed, with their delays, until the cluster holds them."""
+        self._linger_seconds = LINGER_SECONDS
+        self._says_waits = True
+        """The first take tries it, so that it passes over no job that has waited."""
         self._width = 1
         self._pace = Pace()
         self._timer = Timer()
@@ -104,7 +124,7 @@ class Taker:
         while len(self._takes) < min(self._width, self._concurrency - len(self.leases) + len(self._followed)):
             if not self._suspects.isdisjoint(self.leases):
                 return
-            is_busy = bool(self.leases or self._takes or self._suspects)
+            is_busy = self._runs_jobs() or bool(self._takes)
             until = max(self._paused_until, self._suspect_seen_at + SUSPECT_PAUSE_SECONDS if is_busy else 0)
             pause = OVERDUE_PAUSE_SECONDS if self._is_overdue() else until - time.monotonic()
             if self._fetching and self._has_enough_to_fetch():
@@ -127,6 +147,10 @@ class Taker:
     def free(self, lease: Lease) -> None:
         self.leases.discard(lease)
         self._fetching.discard(lease)
+        self._resting.discard(lease)
+        self._holds.pop(lease, None)
+        if lease.has_parked:
+            self._linger_seconds /= 2
         self._suspects.discard(lease)
         self._followed.pop(lease, None)
         self._waiting.pop(lease, Timer()).cancel()
@@ -144,6 +168,24 @@ class Taker:
             take.limit(seconds)
         self.go_on()
 
+    def _runs_jobs(self) -> bool:
+        return len(self.leases) > len(self._resting) or bool(self._suspects)
+
+    def _note_rest(self, lease: Lease, is_resting: bool) -> None:
+        if is_resting and lease in self.leases:
+            self._resting.add(lease)
+            self._suspects.discard(lease)
+            self.go_on()
+        else:
+            self._resting.discard(lease)
+
+    def _hold_key(self, lease: Lease, key: str, delay_ms: int) -> None:
+        """That lease releases its own further jobs, together with the postponement."""
+        if lease in self.leases:
+            self._holds[lease] = key, delay_ms
+            for other in self.leases - {lease}:
+                other.postpone_key(key, delay_ms)
+
     def _is_overdue(self) -> bool:
         """A take would then end the worker's own lease."""
         now = time.monotonic()
@@ -151,7 +193,7 @@ class Taker:
 
     def _has_enough_to_fetch(self) -> bool:
         """Further large jobs would spend their time limits waiting for the budget, while other workers may be idle."""
-        self._fetching = {lease for lease in self._fetching if lease.fetching is not None}
+        self._fetching = {lease for lease in self._fetching if lease.is_fetching}
         return len(self._fetching) >= MOST_HOLDERS
 
     def _take(self, is_busy: bool) -> None:
@@ -163,6 +205,8 @@ class Taker:
             fields = {**fields, "sequential": encode(True)}
         if self._prefetches and (prefetch := plan_prefetch(self.job_seconds, self._batch)):
             fields = {**fields, "ahead": encode(prefetch)}
+        if self._says_waits:
+            fields = {**fields, "waits": encode(True)}
         is_early = len(self.leases) + len(self._takes) >= self._concurrency
         followed = next(reversed(self._followed)) if is_early else None
 
@@ -170,7 +214,9 @@ class Taker:
             # After an outage, an early take that overtook its finish might end that lease.
             return followed in self._followed or self._is_overdue()
 
-        take = Call(self._brokers, "queue.take", fields, until_answered=True, is_held=is_held)
+        take = Call(
+            self._brokers, "queue.take", fields, until_answered=True, is_held=is_held, final_reason="needs_waits"
+        )
         self._takes.add(take)
         take.start(partial(self._hear, take, fields, time.monotonic()))
 
@@ -182,6 +228,10 @@ class Taker:
         if not isinstance(reply, CallError):
             self._knows_busy = "alone" in reply
             has_backlog = len(reply["jobs"]) >= self._batch
+            if not has_backlog or time.monotonic() - sent_at > LINGER_SECONDS:
+                self._linger_seconds = LINGER_SECONDS
+            if reply["jobs"]:
+                self._says_waits = supports(stated_level(reply), "waits")
             self._prefetches = self._wants_prefetch and has_backlog and supports(stated_level(reply), "ahead")
             if not reply["jobs"]:
                 # An answer without jobs is not recorded, so a late copy of that take may lease some.
@@ -195,6 +245,10 @@ class Taker:
                 self._suspect_since = math.inf
                 if not self._takes:
                     self._paused_until = time.monotonic() + self._pace.after_empty(sent_at)
+        elif reply.reason == "needs_waits":
+            self._says_waits = True
+        elif "waits" in sent and reply.code == "bad_request":
+            self._says_waits = False
         elif "ahead" in sent and reply.code == "bad_request":
             self._prefetches = False
         elif "sequential" in sent and reply.code == "bad_request":
@@ -218,22 +272,14 @@ class Taker:
 
     def _begin(self, taken: Data) -> None:
         if taken.get("alone"):
-            may_run = not (self.leases or self._suspects) or self._has_waited_enough()
+            may_run = not self._runs_jobs() or self._has_waited_enough()
         else:
             may_run = self._suspects.isdisjoint(self.leases)
-        lease = Lease(
-            self._brokers,
-            self._queue,
-            taken,
-            self._batch,
-            self._make_job,
-            self._warn_of_last,
-            self._end_polls,
-            self._on_settled,
-            self._strict_steps,
-        )
+        lease = Lease(self._holder, taken, self._linger_seconds)
+        for key, delay_ms in self._holds.values():
+            lease.postpone_key(key, delay_ms)
         self.leases.add(lease)
-        if lease.fetching is not None:
+        if lease.is_fetching:
             self._fetching.add(lease)
         if self._last_seconds is not None:
             lease.outbox.limit(self._last_seconds)
@@ -249,7 +295,7 @@ class Taker:
             self._suspect_since = math.inf
             self._suspect_seen_at = -math.inf
             # A late loop would leave replies unread while their leases run out.
-            is_narrow = taken.get("serial") or self._brokers.loop.is_late or lease.fetching is not None
+            is_narrow = taken.get("serial") or self._brokers.loop.is_late or lease.is_fetching
             self._width = 1 if is_narrow else min(self._width + 1, MOST_TAKES)
             self._waiting[lease] = Timer()
             self._fill_slots()

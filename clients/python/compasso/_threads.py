@@ -78,7 +78,6 @@ def run_handler(handler: Callable[[Any], Any], argument: Any) -> Any:
             with suppress(Exception):
                 sys.stdout.flush()
             os._exit(code)
-        run_guarded(close_old_connections)
 
 
 def run_guarded(task: Task) -> None:

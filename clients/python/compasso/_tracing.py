@@ -14,7 +14,7 @@ from importlib import import_module
 from typing import Any
 
 from ._codec import Data
-from ._errors import text_of
+from ._errors import CallError, text_of
 
 FIELDS = ("traceparent", "tracestate")
 META_BYTES = 16 * 1024
@@ -39,7 +39,10 @@ class Tracer:
             **more,
         }
         kind = self.trace.SpanKind[kind]
-        return self._own.start_span(f"{operation} {queue}", context=parent, kind=kind, attributes=attributes)
+        sender = None if parent is None else self.trace.get_current_span(parent).get_span_context()
+        links = [self.trace.Link(sender)] if sender is not None and sender.is_valid else []
+        name = f"{operation} {queue}"
+        return self._own.start_span(name, context=parent, kind=kind, attributes=attributes, links=links)
 
 
 _tracer_of = cache(Tracer)
@@ -69,6 +72,7 @@ class Span:
             self._span.end()
 
     def fail(self, error: BaseException) -> None:
+        self.note("error.type", error.code if isinstance(error, CallError) else type(error).__name__)
         with suppress(Exception):
             self._span.set_status(self._tracer.trace.Status(self._tracer.trace.StatusCode.ERROR, text_of(error)))
             self._span.record_exception(error)

@@ -1,4 +1,4 @@
-"""What a handle's `get` and `counts` return."""
+"""What a handle's methods return."""
 
 from typing import Any, Literal, TypedDict
 
@@ -26,7 +26,7 @@ class _OfEveryJob(TypedDict):
 
 
 class JobStatus(_OfEveryJob, total=False):
-    """The reply of the service `queue.job`."""
+    """The reply of the service `queue.job`, and the job's content if that is kept and the key may read it."""
 
     result: Any
     error: str
@@ -37,3 +37,20 @@ class JobStatus(_OfEveryJob, total=False):
     until: int
     worker: str
     behind: int
+    parked: int
+    waits_for: list[Data]
+    key_held_until: int
+    payload: Any
+    message: str
+    key: str
+    meta: Data
+
+
+class Dropped(TypedDict, total=False):
+    leased: list[int]
+    """The jobs that a worker had, or whose steps it had, so they may have run. Missing if the cluster does not say."""
+
+
+class Signalled(TypedDict):
+    duplicate: bool
+    """Whether the job had this signal already. It then keeps the first value."""

@@ -28,7 +28,7 @@ class Handle(Case):
         self.assertEqual(queue.counts(), counts)
         jobs = [queue.get(first), queue.get(dedupe="1"), queue.get(dedupe="other"), queue.get(1)]
         self.assertEqual([job and job["state"] for job in jobs], ["waiting", "dropped", None, None])
-        self.assertEqual(set(jobs[0] or ()), {"n", "channel", "state", "attempt", "history"})
+        self.assertEqual(set(jobs[0] or ()), {"n", "channel", "state", "attempt", "history", "payload"})
         self.assertRaisesRegex(TypeError, "either", queue.get)
         self.assertRaisesRegex(TypeError, "number of a job", queue.drop, "12")
         self.assertRaisesRegex(TypeError, "not the job itself", queue.get, queue.add(0))

@@ -101,6 +101,24 @@ class Tracing(Case, unittest.IsolatedAsyncioTestCase):
                 await asyncio.wait_for(told.wait(), LIMIT_MS / 1000)
         self.assertEqual(self.paths(), ["outside", "process q", "start"])
 
+    def test_an_attempt_links_to_its_sender_and_says_how_it_has_ended(self) -> None:
+        def handle(job: Job) -> None:
+            if job.attempt == 1:
+                raise KeyError("a")
+            if job.attempt == 2:
+                job.signal.wait()
+            else:
+                job.wait_for("a")
+
+        queue = self.queue(attempts=4, backoff_ms=0, timeout_ms=2000)
+        queue.add(0)
+        queue.work(handle)
+        self.until(lambda: len(exporter.get_finished_spans()) == 4)
+        spans: list[Any] = sorted(exporter.get_finished_spans(), key=lambda one: one.start_time or 0)
+        ends = [(one.status.is_ok, *map(one.attributes.get, ("error.type", "compasso.outcome"))) for one in spans[1:]]
+        self.assertEqual(ends, [(False, "KeyError", None), (False, "timeout", None), (True, None, "parked")])
+        self.assertEqual([one.links[0].context.span_id for one in spans[1:]], [spans[0].context.span_id] * 3)
+
     def test_the_meta_of_the_program_wins(self) -> None:
         queue, other = self.queue(), self.queue("2")
         kept: list[Data] = [FOREIGN, {"traceparent": 5}, {"a": "x" * 16_370}, {"a": [1e20] * 744}]

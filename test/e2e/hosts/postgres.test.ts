@@ -16,7 +16,9 @@ const SETTINGS = `import os
 INSTALLED_APPS = ["django.contrib.auth", "django.contrib.contenttypes", "shop"]
 DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres"}}
 if "KEEPS" in os.environ:
-    DATABASES["default"].update(CONN_MAX_AGE=None, CONN_HEALTH_CHECKS=True)
+    DATABASES["default"].update(CONN_MAX_AGE=None)
+DATABASES["aged"] = {**DATABASES["default"], "CONN_MAX_AGE": 1e-9}
+DATABASES["memory"] = {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:", "CONN_MAX_AGE": 1e-9}
 `
 const SIGN_UPS = `from django.db import transaction
 from shop.jobs import sign_up
@@ -24,6 +26,16 @@ sign_up("bia")
 with transaction.atomic():
     sign_up("nobody")
     transaction.set_rollback(True)
+`
+const SESSIONS = `import os
+from compasso import Client
+from django.db import connections, transaction
+def handle(job):
+    alias, sql = job.payload
+    if sql == "atomic":
+        return transaction.atomic(alias).__enter__()
+    connections[alias].cursor().execute(sql)
+Client(os.environ["BROKER_URL"]).work("sessions", handle).wait()
 `
 const ASYNC_WORKER = `import asyncio, os
 from asgiref.sync import sync_to_async
@@ -141,6 +153,23 @@ describe('applications on PostgreSQL', { skip: isMissing() || isMissing(POSTGRES
     const earlier = await payloadsOf('emails')
     await project.run([...DJANGO, 'shell', '-c', SIGN_UPS])
     assert.deepEqual(await payloadsOf('emails'), [...earlier, { user: 1 }])
+  })
+
+  test('a healthy connection of Django stays, unless it is too old and outside a transaction', async (t) => {
+    const queue = client.queue('sessions')
+    await queue.set({ attempts: 1 })
+    project.start(t, [...DJANGO, 'shell', '-c', SESSIONS])
+    const run = async (alias: string, sql: string): Promise<unknown> =>
+      (await queue.add([alias, sql])).result({ signal: AbortSignal.timeout(WAIT_MS) })
+    const useSession = async (alias: string): Promise<void> => {
+      await run(alias, 'CREATE TEMPORARY TABLE kept (n int)')
+      await run(alias, 'SELECT * FROM kept')
+    }
+    await useSession('default')
+    await useSession('memory')
+    await assert.rejects(useSession('aged'), /"kept" does not exist/)
+    await run('aged', 'atomic')
+    await useSession('aged')
   })
 
   for (const { kind, words, env } of [

@@ -1,5 +1,7 @@
-"""Asks regularly which jobs a lease still has. Only the loop uses it."""
+"""Asks which jobs a lease still has: regularly on the loop, and with `confirm` before a job begins late."""
 
+import math
+import time
 import weakref
 from collections.abc import Callable
 
@@ -8,8 +10,12 @@ from .._codec import Data, Fields, encode
 from .._errors import CallError
 from .._flag import Flag
 from .._loop import Timer
+from .._plans import Ask, Plan
 
 CHECK_SECONDS = 2
+# A job begins only if the cluster has confirmed its lease within this time, so short jobs share a check.
+TRUST_SECONDS = 0.02
+RESEND_SECONDS = 1
 # With many long leases, each is checked less often.
 CHECKS_PER_SECOND = 50
 _checked: "weakref.WeakSet[Checker]" = weakref.WeakSet()
@@ -28,13 +34,37 @@ class Checker:
         """Whether another check follows the next answer."""
         self._brokers = brokers
         self._loop = brokers.loop
-        self._names = names
+        self._fields = {**names, "check": encode(True)}
+        self._trusted_until = math.inf
         self._on_reply = on_reply
         self._on_refusal = on_refusal
         self._settling = settling
         self._timer = Timer()
 
+    @property
+    def is_outdated(self) -> bool:
+        return time.monotonic() > self._trusted_until
+
+    def confirm(self, wanted: set[int], abort: Flag) -> Plan[bool]:
+        """Returns whether the lease still has these jobs. During an outage, it waits."""
+        check = Call(
+            self._brokers,
+            "queue.extend",
+            self._fields,
+            until_answered=True,
+            is_certain=True,
+            resend_after=RESEND_SECONDS,
+            abort=abort,
+        )
+        try:
+            reply = yield Ask(check)
+        except CallError:
+            return False
+        self._trusted_until = time.monotonic() + TRUST_SECONDS
+        return wanted.issubset(reply["jobs"])
+
     def start(self) -> None:
+        self._trusted_until = time.monotonic() + TRUST_SECONDS
         self._timer = self._loop.after(CHECK_SECONDS, self._check)
 
     def stop(self) -> None:
@@ -43,8 +73,7 @@ class Checker:
 
     def _check(self) -> None:
         """Asks whether jobs were dropped, retried or erased. Unlike an extension, that stores nothing."""
-        fields = {**self._names, "check": encode(True)}
-        Call(self._brokers, "queue.extend", fields, abort=self._settling).start(self._hear_check)
+        Call(self._brokers, "queue.extend", self._fields, abort=self._settling).start(self._hear_check)
 
     def _hear_check(self, reply: Data | CallError) -> None:
         if not isinstance(reply, CallError):

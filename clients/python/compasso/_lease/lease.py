@@ -5,26 +5,27 @@ import threading
 import time
 import weakref
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
 from .._calls import Brokers
-from .._codec import Data, encode_fields
+from .._codec import Data, encode, encode_fields
 from .._errors import CallError, JobError
 from .._features import stated_level, supports
 from .._flag import Flag
 from .._interruption import Interruption, Signal, current_interruption
-from .._job import BaseJob, MakeJob, Origin, attempt, failed
+from .._job import BaseJob, Deferral, MakeJob, Origin, attempt, deferred, failed, postponement
 from .._large.read import fetch
 from .._large.transfer import Transfer
 from .._loop import Timer
 from .._plans import Ask, Plan, give_way
 from .._progress import Progress
+from .._steps.step import Host
 from .._threads import Task
 from .checker import Checker
 from .extender import Extender
 from .outbox import Outbox
 from .prefetch import KEEP_SECONDS
-from .states import AttemptStates
+from .states import OVER, AttemptStates
 
 # The jobs of a batch share their time limit. After this part of it, only the running one stays in the lease. At the
 # limit it would be too late for the others: the servers may by then have counted their attempts as failed.
@@ -32,6 +33,25 @@ BEGIN_WITHIN = 1 / 10
 # A parent that is given back has so long for its `finally` blocks. It may be waiting for a thread that has ended.
 UNWINDING_SECONDS = 5
 STOPPED = CallError("closed", "the worker has stopped")
+DEFERRED = CallError("closed", "the job waits without a worker, and will be replayed")
+# A job whose wait finds no room in the cluster tries again after this time.
+NO_ROOM_MS = 30_000
+
+
+class Holder(NamedTuple):
+    """What a lease needs of its worker."""
+
+    brokers: Brokers
+    queue: str
+    batch: int
+    strict_steps: bool
+    park: bool
+    make_job: MakeJob
+    warn_of_last: Task
+    on_overdue: Task
+    on_rest: Callable[["Lease", bool], None]
+    on_hold: Callable[["Lease", str, int], None]
+    on_settled: Callable[["Lease"], None]
 
 
 def _weakly(method: Any) -> Callable[..., None]:
@@ -51,20 +71,12 @@ def _is_last(taken: Data) -> bool | None:
 class Lease:
     """All methods but `run` belong to the loop."""
 
-    def __init__(
-        self,
-        brokers: Brokers,
-        queue: str,
-        taken: Data,
-        batch: int,
-        make_job: MakeJob,
-        warn_of_last: Task,
-        on_overdue: Task,
-        on_settled: Callable[["Lease"], None],
-        strict_steps: bool,
-    ) -> None:
-        self.has_timed_out = False
-        """Whether the time limit has ended an attempt, whose handler may go on."""
+    def __init__(self, holder: Holder, taken: Data, linger_seconds: float) -> None:
+        brokers = holder.brokers
+        queue = holder.queue
+        self.has_left_handler = False
+        """Whether an attempt has ended before its handler, which may go on for ever."""
+        self.has_parked = False
         self.job_seconds = math.inf
         """How long its handlers have taken on average."""
         self._begin_by = math.inf
@@ -73,38 +85,42 @@ class Lease:
         self._queue = queue
         names = encode_fields({"queue": queue, "lease": taken["lease"]})
         self._is_serial = taken.get("serial") is True
-        self._on_settled = on_settled
+        self._holder = holder
         self.interruption = Interruption()
         self._signal = Signal(self.interruption)
         self._settling = Flag()
         is_linked = supports(stated_level(taken), "linked_steps")
         progress = Progress(brokers, names, self._settling)
-        # The other jobs of a batch would wait with a parent, and the servers would take them for jobs that can move.
-        on_wait = _weakly(self._trim)
-        on_failure = _weakly(self._hear_step_failure)
-        origin = Origin(
-            brokers,
-            queue,
-            progress,
-            is_linked,
-            _is_last(taken),
-            warn_of_last,
-            on_wait,
-            on_failure,
-            strict_steps,
-            self.interruption,
+        has_waits = supports(stated_level(taken), "waits")
+        host = Host(
+            strict_steps=holder.strict_steps,
+            has_waits=has_waits,
+            parks_for_steps=holder.park and has_waits,
+            is_suspect=taken.get("alone") is True,
+            linger_seconds=linger_seconds,
+            # The other jobs of a batch would wait with a parent, and the servers would think that they can move.
+            on_wait=_weakly(self._trim),
+            on_rest=_weakly(self._rest),
+            on_failure=_weakly(self._hear_step_failure),
+            on_park=_weakly(self._park),
+            on_full=_weakly(self._wait_for_room),
         )
-        jobs = [make_job(item, taken["lease"], self._signal, origin) for item in taken["jobs"]]
-        self._states = AttemptStates(jobs, batch)
-        self.fetching = Flag() if self._states.of(jobs[0]) == "fetching" else None
-        """Exists until the fetch of a large payload is over, and aborts it."""
+        on_hold = _weakly(self._hold)
+        origin = Origin(
+            brokers, queue, progress, is_linked, _is_last(taken), holder.warn_of_last, host, on_hold, self.interruption
+        )
+        jobs = [holder.make_job(item, taken["lease"], self._signal, origin) for item in taken["jobs"]]
+        self._states = AttemptStates(jobs, holder.batch)
+        self.is_fetching = self._states.of(jobs[0]) == "fetching"
+        self._no_more_begins = Flag()
+        """Aborts what precedes a handler: the fetch of a large payload, and the check of the lease."""
         self._abort_code: str | None = None
         self._unwinding: Timer | None = None
         """Set if the running job is given back, whatever its handler does."""
-        self.outbox = Outbox(brokers, names, self._states, self._is_serial)
+        self.outbox = Outbox(brokers, names, self._states, self._is_serial, is_linked)
         on_reply = _weakly(self._keep_only)
         on_refusal = _weakly(self._lose)
-        self.extender = Extender(brokers, names, taken, on_overdue, on_reply, on_refusal)
+        self.extender = Extender(brokers, names, taken, holder.on_overdue, on_reply, on_refusal)
         left: float = (taken.get("deadline", math.inf) - taken["timestamp"]) / 1000
         self._time_limit = Timer() if left == math.inf else self._loop.after(left, self._time_out)
         is_shared = left < math.inf and len(jobs) > 1
@@ -114,7 +130,7 @@ class Lease:
         self._checker = Checker(brokers, names, self._settling, on_reply, on_refusal)
         if is_linked:
             self._checker.start()
-        if len(jobs) > batch:
+        if len(jobs) > holder.batch:
             # A lease with prefetched jobs has no time limit, so this replaces no timer.
             self._begin_by = time.monotonic() + KEEP_SECONDS
             self._trimming = self._loop.after(KEEP_SECONDS, self._trim)
@@ -127,25 +143,28 @@ class Lease:
     ) -> Plan[None]:
         began_at = time.monotonic()
         current_interruption.set(self.interruption)
-        if self.fetching is not None and not (yield from self._fetch(self.fetching, report)):
+        if self.is_fetching and not (yield from self._fetch(self._no_more_begins, report)):
             return
         states = self._states
         for job in states.jobs:
             if self._loop.is_late:
                 yield from give_way(self._loop)
-            if stopping.is_set() or self._signal.is_set() or not self._loop.is_running:
-                return
             # A handler that computes makes the loop's timer late.
             has_waited_too_long = states.begun > 0 and time.monotonic() > self._begin_by
-            if has_waited_too_long or not states.begin(job):
+            if has_waited_too_long or (self._checker.is_outdated and not (yield from self._confirm(job))):
+                return
+            if stopping.is_set() or self._signal.is_set() or not self._loop.is_running or not states.begin(job):
                 return
             # The loop may have heard of the loss just before the job began.
             if self._abort_code == "lease_lost":
                 states.lose()
             outcome, error = yield from attempt(handler, job, max(0, states.busy - 1))
+            # This is the child of a fork, where the lock of the states may be taken for good.
+            if not self._loop.is_running:
+                return
             self.job_seconds = (time.monotonic() - began_at) / states.begun
             is_aborted = isinstance(error, CallError) and error.code == self._abort_code
-            if self.has_timed_out or self._unwinding is not None or (is_aborted and self._settling.is_set):
+            if self.has_left_handler or self._unwinding is not None or (is_aborted and self._settling.is_set):
                 return
             if self.interruption.has_cut_short(error):
                 states.give_back(job)
@@ -154,8 +173,23 @@ class Lease:
             states.end(job, None if is_aborted else outcome)
             if error is not None:
                 yield from report(error, job)
-                if self._is_serial:
-                    return
+            if self._holds_key() or (self._is_serial and outcome.kind != "done"):
+                return
+
+    def _confirm(self, job: BaseJob) -> Plan[bool]:
+        """A part of `run`. If a job has left the lease, the rest is released: after a retry, that job comes first."""
+        states = self._states
+        if states.of(job) in OVER:
+            return False
+        earlier = states.jobs[: states.begun] if self._is_serial else []
+        wanted = {one.n for one in earlier} | {
+            one.n for one in states.jobs[states.begun :] if states.of(one) not in OVER
+        }
+        return (yield from self._checker.confirm(wanted, self._no_more_begins))
+
+    def _holds_key(self) -> bool:
+        deferral = self._states.current._deferral
+        return deferral is not None and deferral.holds_key
 
     def _fetch(self, abort: Flag, report: Callable[[BaseException, BaseJob], Plan[None]]) -> Plan[bool]:
         """A part of `run`. Returns whether the job has its payload."""
@@ -171,17 +205,23 @@ class Lease:
             self._states.fetched()
             return True
         finally:
-            self.fetching = None
+            self.is_fetching = False
         # A job that is released would come back at once, and for ever.
         if not (abort.is_set or self._brokers.is_closed):
             self._states.end(job, failed(job, JobError(str(error), final=error.code == "bad_request")))
             yield from report(error, job)
         return False
 
-    def end_fetch(self) -> None:
-        """A job that still waits for its payload has not begun, and is released."""
-        if (fetching := self.fetching) is not None:
-            fetching.set()
+    def end_preparing(self) -> None:
+        """A job that still waits for its payload or for a check has not begun, and is released."""
+        self._no_more_begins.set()
+
+    def postpone_key(self, key: str, delay_ms: int) -> None:
+        """Postpones the key's jobs that have not begun. A release might arrive before the hold, and bring them back."""
+        with self._states.lock:
+            for job in self._states.unbegun():
+                if job.key == key:
+                    self._states.end(job, deferred(job, postponement(job, delay_ms, True)))
 
     @property
     def is_followable(self) -> bool:
@@ -189,7 +229,8 @@ class Lease:
 
         A serial queue has no jobs for it before they are applied. After the time limit, it might end this lease.
         """
-        return self.outbox.has_sent_all and not (self._is_serial or self._signal.is_set() or self.outbox.refusals)
+        must_wait = self._is_serial or self._signal.is_set() or self._holds_key() or self.outbox.refusals
+        return self.outbox.has_sent_all and not must_wait
 
     def settle(self) -> None:
         """Sends the outcomes so far, and gives back the other jobs. Only the first call counts."""
@@ -204,6 +245,7 @@ class Lease:
             was_running = self._states.is_running
             has_given_back = self._give_back()
         if was_running:
+            self.has_left_handler = self._states.current._deferral is not None
             text = "the worker of queue %r no longer waits, and running jobs are given back: job %d"
             self._loop.warn(text, self._queue, self._states.current.n)
         self._settle(STOPPED, aborts=has_given_back)
@@ -222,8 +264,29 @@ class Lease:
         """If the running job waits for steps, ends its handler and gives it back."""
         steps = self._states.current._steps
         if self._abort_code is None and steps is not None and steps.is_waiting():
-            self._unwinding = self._loop.after(UNWINDING_SECONDS, self.cut)
-            self._abort(STOPPED)
+            self._unwind(STOPPED)
+
+    def _unwind(self, reason: CallError) -> None:
+        self._unwinding = self._loop.after(UNWINDING_SECONDS, self.cut)
+        self._abort(reason)
+
+    def _park(self, after: int) -> None:
+        self.has_parked = True
+        self._defer(Deferral("parked", encode({"n": self._states.current.n, "after": after})))
+
+    def _wait_for_room(self) -> None:
+        self._defer(postponement(self._states.current, NO_ROOM_MS, False))
+
+    def _defer(self, deferral: Deferral) -> None:
+        """The outcome is sent when the handler has ended, so that its `finally` blocks do not run beside a replay."""
+        if self._abort_code is None and self._states.current._defer(deferral):
+            self._unwind(DEFERRED)
+
+    def _rest(self, is_resting: bool) -> None:
+        self._holder.on_rest(self, is_resting)
+
+    def _hold(self, key: str, delay_ms: int) -> None:
+        self._holder.on_hold(self, key, delay_ms)
 
     def _trim(self) -> None:
         """Finishes or gives back all jobs but the last one that has begun."""
@@ -246,12 +309,14 @@ class Lease:
         error = CallError("timeout", "the attempt has reached the queue's time limit")
         with self._states.lock:
             job = self._states.current
-            self.has_timed_out = self._states.is_running
-            if self.has_timed_out or self._states.of(job) == "fetching":
+            self.has_left_handler = self._states.is_running
+            if self.has_left_handler or self._states.of(job) == "fetching":
                 self._states.end(job, failed(job, JobError(error.description)))
-                self.outbox.refusals.append((error, job))
+                if job._deferral is None:
+                    job._time_limit_error = error
+                    self.outbox.refusals.append((error, job))
             has_given_back = self._give_back()
-        self._settle(error, aborts=has_given_back or self.has_timed_out)
+        self._settle(error, aborts=has_given_back or self.has_left_handler)
 
     def _settle(self, reason: CallError, *, aborts: bool) -> None:
         """Sends the last outcomes. All attempts must have ended."""
@@ -261,6 +326,9 @@ class Lease:
         self._time_limit.cancel()
         self._trimming.cancel()
         self._checker.stop()
+        self.end_preparing()
+        if self._unwinding is not None:
+            self._unwinding.cancel()
         if aborts:
             self._abort(reason)
         self.outbox.offer_last(self._states.collect(), self._end)
@@ -271,13 +339,13 @@ class Lease:
             self._states.lose()
         self._checker.repeats = False
         self._signal.set()
-        self.end_fetch()
+        self.end_preparing()
         for job in self._states.jobs:
             job._over.set(reason.code, reason.description)
 
     def _end(self) -> None:
         self.extender.stop()
-        self._on_settled(self)
+        self._holder.on_settled(self)
 
     def _keep_only(self, reply: Data) -> None:
         """Older servers do not list the jobs of a lease."""

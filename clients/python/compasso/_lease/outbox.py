@@ -4,7 +4,7 @@ import math
 from functools import partial
 
 from .._calls import Brokers
-from .._codec import Data, Fields
+from .._codec import Data, Fields, encode_fields
 from .._errors import CallError
 from .._finish import Finishing, Refusals, finish_by_parent
 from .._job import Outcome, released
@@ -17,13 +17,16 @@ LAST_UPLOAD_SECONDS = 1
 
 
 class Outbox:
-    def __init__(self, brokers: Brokers, names: Fields, states: AttemptStates, is_serial: bool) -> None:
+    def __init__(
+        self, brokers: Brokers, names: Fields, states: AttemptStates, is_serial: bool, can_check: bool
+    ) -> None:
         self.refusals: Refusals = []
         self._brokers = brokers
         self._loop = brokers.loop
         self._names = names
         self._states = states
         self._is_serial = is_serial
+        self._can_check = can_check
         self._unsent: list[Outcome] = []
         self._sending: list[Outcome] = []
         self._answered: list[Outcome] = []
@@ -68,7 +71,9 @@ class Outbox:
             self._sending = self._unsent
             self._unsent = []
             # In a serial queue, no job may be done after an earlier one that is not.
-            is_broken = self._is_serial and any(job.n < self._sending[0].job.n for _, job in self.refusals)
+            is_broken = self._is_serial and any(
+                job.n < self._sending[0].job.n and not job._is_closed for _, job in self.refusals
+            )
             if is_broken:
                 self._sending = [released(outcome.job) for outcome in self._sending]
             self._follow(finish_by_parent(self._sending, self._is_serial, self.refusals), None)
@@ -76,6 +81,23 @@ class Outbox:
             self._loop.soon(self._on_drained)
             # A cycle with the lease would keep its payloads in memory.
             self._on_drained = None
+
+    def _hear(self, plan: Finishing, reply: Data | CallError) -> None:
+        """If a job has left a lease that it shares, asks which ones are closed, so that the plan can skip them."""
+        has_lost_job = isinstance(reply, CallError) and reply.code == "lease_lost"
+        if not (has_lost_job and self._can_check and len(self._states.jobs) > 1):
+            self._follow(plan, reply)
+            return
+
+        def hear_closed(check: Data | CallError) -> None:
+            closed = set() if isinstance(check, CallError) else set(check.get("closed", ()))
+            for outcome in self._sending:
+                outcome.job._is_closed |= outcome.job.n in closed
+            self._follow(plan, reply)
+
+        question = encode_fields({"check": True, "ask_closed": [outcome.job.n for outcome in self._sending]})
+        self._finish = WholeCall(self._brokers, "queue.extend", self._names | question, until_answered=True)
+        self._finish.start(hear_closed, self._finish_seconds)
 
     def _follow(self, plan: Finishing, reply: Data | CallError | None) -> None:
         self._finish = None
@@ -90,6 +112,6 @@ class Outbox:
             self._sending = []
             self.offer([])
         else:
-            self._finish.start(partial(self._follow, plan), self._finish_seconds)
+            self._finish.start(partial(self._hear, plan), self._finish_seconds)
             if not self._may_upload:
                 self._loop.soon(self._finish.cut_upload)

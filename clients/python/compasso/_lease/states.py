@@ -7,7 +7,7 @@ or lost, all before it have ended, and none after it has begun.
 from _thread import RLock
 from typing import Literal
 
-from .._job import BaseJob, Outcome, released
+from .._job import BaseJob, Outcome, deferred, released
 
 State = Literal["prefetched", "pending", "fetching", "running", "lost", "ended", "settled"]
 
@@ -37,7 +37,10 @@ class AttemptStates:
     def __init__(self, jobs: list[BaseJob], batch: int) -> None:
         # The loop may be a real thread beside greenlets, so this is the lock that gevent does not replace.
         self.lock = RLock()
-        """Each method is atomic. Hold this to act on a state that you have read, and never wait meanwhile."""
+        """Each method is atomic. Hold this to act on a state that you have read, and never wait meanwhile.
+
+        The child of a fork must not take it: the thread that held it may not exist there.
+        """
         self.jobs = jobs
         self.current = jobs[0]
         """The last job that has begun, or else the first."""
@@ -62,6 +65,10 @@ class AttemptStates:
     def unended(self) -> list[BaseJob]:
         with self.lock:
             return [job for job, state in self._states.items() if state not in OVER] if self.busy else []
+
+    def unbegun(self) -> list[BaseJob]:
+        with self.lock:
+            return [job for job in self.unended() if self._states[job] not in ("running", "lost")]
 
     def fetched(self) -> None:
         with self.lock:
@@ -88,6 +95,9 @@ class AttemptStates:
         with self.lock:
             if self._states[job] in OVER:
                 return
+            # A job that parks or is postponed gets no other outcome. Like a release, that would undo a lost attempt.
+            if job._deferral is not None:
+                outcome = None if self._states[job] == "lost" else deferred(job, job._deferral)
             self._move(job, "settled" if outcome is None else "ended")
             self.busy -= 1
             if outcome is not None:

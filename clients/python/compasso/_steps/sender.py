@@ -72,7 +72,7 @@ class Sender:
     def _hear(self, part: list[Step], reply: Data | CallError) -> None:
         if not isinstance(reply, CallError):
             self._go_on(self._store(part, reply))
-        elif reply.code != "already_exists" or len(part) > 1 or self._parent.strict_steps:
+        elif reply.code != "already_exists" or len(part) > 1 or self._parent.host.strict_steps:
             self._go_on(self._handle_refusal(part, reply))
         elif changed := OTHER_PAYLOAD.search(reply.description):
             self._use_stored(part[0], int(changed[1]))

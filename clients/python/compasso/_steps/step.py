@@ -1,24 +1,48 @@
-"""One call of `job.step`, and the job that has made it."""
+"""One call of `job.step`, `job.sleep` or `job.wait_for`, and the job that has made it."""
 
 import hashlib
 import unicodedata
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 from urllib.parse import quote
 
 from .._calls import Brokers, Call
 from .._codec import Data, Fields, encode_fields
-from .._errors import CallError, FinalStepError
+from .._errors import CallError, FinalStepError, WaitTimeoutError
 from .._flag import Flag
 from .._large.call import WholeCall
+from .._threads import Task
 
 # In UTF-16 code units, as the library for Node counts, so that both hash the same names. Servers count code points.
 DEDUPE_LENGTH = 128
 
 
 class GivenBack(BaseException):
-    """The worker stops, and another one will replay the job. That is no failure of a step, so it is no Exception."""
+    """The job parks or its worker stops, and it will be replayed. That is no failure, so it is no Exception."""
+
+
+class Host(NamedTuple):
+    """What steps and waits need of their lease. Only the loop calls its functions."""
+
+    strict_steps: bool
+    """Whether a step is refused if an earlier attempt has stored it with another payload."""
+    has_waits: bool
+    """Whether the cluster can park and postpone jobs."""
+    parks_for_steps: bool
+    is_suspect: bool
+    linger_seconds: float
+    """How long a job keeps its slot for a step that may be quick."""
+    on_wait: Task
+    """The job begins to wait."""
+    on_rest: Callable[[bool], None]
+    """Whether it now waits for other workers, so that it cannot be what ends this process."""
+    on_failure: Callable[[CallError], None]
+    """The attempt cannot go on: its lease is lost, a step has changed, or there is a deadlock."""
+    on_park: Callable[[int], None]
+    """It gets the last end that the attempt has read."""
+    on_full: Task
+    """The cluster has no room for the job's wait."""
 
 
 class Parent(NamedTuple):
@@ -30,8 +54,7 @@ class Parent(NamedTuple):
     """None if the cluster knows steps only by their `dedupe`."""
     ended: Flag
     """Set when its steps need no further request."""
-    strict_steps: bool
-    """Whether a step is refused if an earlier attempt has stored it with another payload."""
+    host: Host
 
     def fields(self, **more: Any) -> Fields:
         return encode_fields({"queue": self.queue, "n": self.n, "lease": self.lease, **more})
@@ -56,8 +79,10 @@ class Parent(NamedTuple):
 
 
 class Step:
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, wait: Data | None = None) -> None:
         self.name = name
+        self.wait = wait
+        """For a sleep or a wait for a signal, which has no queue or job: its entry in `wait:add`."""
         self.queue = ""
         self.encoded = b""
         self.n = 0
@@ -84,6 +109,10 @@ class Step:
     def error_of(self, ended: Data) -> CallError | None:
         if ended["state"] == "done":
             return None
+        if self.wait is not None:
+            timeout = WaitTimeoutError("wait_timeout", f"the signal {self.name!r} has not come in time")
+            timeout.end = ended["end"]
+            return timeout
         job = f"step {self.name!r}: job {self.n} of queue {self.queue!r}"
         match ended["state"]:
             case "dead":
@@ -95,6 +124,20 @@ class Step:
             case "erased":
                 return FinalStepError("expired", f"{job} has no result: that was erased, or has expired")
         return CallError("unauthorised", f"{job} has ended, but the key lacks --read for its queue", False, "no_right")
+
+
+class Busy(Exception):
+    """Ends a survey: a part of the handler runs, or waits for something other than the job's steps and waits."""
+
+
+class Activity(Protocol):
+    """The threads or tasks of a handler. The loop calls `then` after it has heard of all that they had begun."""
+
+    def give_turn(self, then: Callable[[bool], None]) -> None:
+        """Tells whether the handler has had time to pass on the ends so far."""
+
+    def survey(self, then: Callable[[list[Step]], None]) -> None:
+        """Tells which steps and waits block the handler. There are none if it may go on without an end."""
 
 
 def dedupe_of(parent: int, queue: str, name: str) -> str:

@@ -1,4 +1,6 @@
-"""The steps of one attempt. sender.py stores them, and results.py waits for them.
+"""The steps and waits of one attempt.
+
+sender.py and waits.py store them, results.py reads their ends, and turns.py delivers those or parks the job.
 
 - A job is done only if each step that it has begun is stored, or its handler has been told why that is not.
 - An attempt whose steps were interrupted has failed, even if its handler catches that.
@@ -6,31 +8,35 @@
 """
 
 import copy
+import math
 import time
-from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from .._codec import Data
 from .._errors import CallError, FinalStepError
 from .._flag import Flag
+from .._loop import Timer
 from .._plans import Plan, Until
-from .._threads import Task
 from .results import LinkedResults, UnlinkedResults
 from .sender import Sender
-from .step import GivenBack, Parent, Step
+from .step import Activity, GivenBack, Parent, Step
+from .turns import Turns
+from .waits import WaitSender
 
 # How long a stopping worker tries to store the steps of a handler that has ended.
 STORING_SECONDS = 15
+# A replay costs more with each step, so a job with many lingers longer before it parks.
+LINGER_SECONDS_PER_STEP = 0.002
+LONGEST_LINGER_SECONDS = 5
+# Nothing reports that the handler begins to await a task that has a step.
+REST_CHECK_SECONDS = 0.25
 
 
 class Steps:
-    """The handler's side uses `begin`, `refused` and `close`. The rest belongs to the loop.
+    """The handler's side uses `begin`, `refused`, `give_up` and `close`, and the loop the rest. `over` aborts it."""
 
-    `over` aborts the steps. `on_wait` is called when the job begins to wait for one, and `on_failure` when the attempt
-    cannot go on: its lease is lost, a step has changed, or there is a deadlock.
-    """
-
-    def __init__(self, parent: Parent, over: Flag, on_wait: Task, on_failure: Callable[[CallError], None]) -> None:
+    def __init__(self, parent: Parent, over: Flag, activity: Activity) -> None:
         self.refused: list[tuple[Step, BaseException]] = []
         """The steps that were never stored, each with the reason."""
         self.is_withholding = False
@@ -38,12 +44,17 @@ class Steps:
         self._parent = parent
         self._loop = parent.brokers.loop
         self._over = over
-        self._on_wait = on_wait
-        self._on_failure = on_failure
+        self._host = parent.host
         self._names: dict[str, object] = {}
         self._senders: dict[str, Sender] = {}
-        self._linked = LinkedResults(parent, self._settle, self._fail, self.is_waiting)
-        self._unlinked = UnlinkedResults(parent, self._settle)
+        self._linked = LinkedResults(parent, self._hear_end, self._fail, self.is_waiting, self._review)
+        self._unlinked = UnlinkedResults(parent, self._hear_end)
+        self._waits = WaitSender(parent, self._linked.follow_waits, self._refuse_waits)
+        self._turns = Turns(self._loop, self, activity, self._waits)
+        self._turns.is_ordered = self._host.parks_for_steps
+        self._has_warned_of_busy = False
+        self._is_resting = False
+        self._rest_check = Timer()
         self._pending: dict[Step, None] = {}
         self._reason: CallError | None = None
         """Why no step gets its result any more."""
@@ -51,13 +62,18 @@ class Steps:
         self._closed_at: float | None = None
         self._has_returned = False
         self._stored = Flag()
+        parent.ended.listen(self._stop_timers)
         over.listen(partial(self._loop.soon, self._abort_if_over))
 
     def begin(self, step: Step, has_waiter: bool) -> None:
         # One operation, because several threads may begin steps at once.
-        if self._names.setdefault(step.name, claim := object()) is not claim:
+        if step.wait is None and self._names.setdefault(step.name, claim := object()) is not claim:
             raise ValueError(f"job {self._parent.n} has two steps {step.name!r}; each needs its own name")
         self._loop.soon(partial(self._add, step, has_waiter))
+
+    def give_up(self) -> None:
+        """For a job that is postponed: ends its steps and waits as a stop does, also later ones."""
+        self._loop.soon(partial(self._abort, CallError("closed", "the job is postponed")))
 
     def close(self, raised: BaseException | None) -> Plan[BaseException | None]:
         """Call this when the handler has ended. Returns why the attempt has failed, or None."""
@@ -74,6 +90,58 @@ class Steps:
         is_late = time.monotonic() - self._closed_at > STORING_SECONDS
         return is_late or any(sender.is_full for sender in self._senders.values())
 
+    def knows_ends_before(self, end: int) -> bool:
+        return self._is_answered() and (self._linked.after >= end or self._linked.open_count == 0)
+
+    def can_park(self) -> bool:
+        wants_to = self._host.parks_for_steps or self._linked.has_open_waits
+        # No end would wake the job for a step that has no link, or waits for room.
+        are_all_linked = 0 < len(self._pending) == self._linked.open_count
+        return wants_to and are_all_linked and self._waits.is_answered and self._linked.is_caught_up
+
+    def linger_seconds(self, awaited: list[Step]) -> float:
+        steps = sum(step.wait is None for step in awaited)
+        if steps == len(awaited) and not self._host.parks_for_steps:
+            return math.inf
+        if steps == 0 or self._host.is_suspect:
+            return 0
+        return min(self._host.linger_seconds + LINGER_SECONDS_PER_STEP * len(self._names), LONGEST_LINGER_SECONDS)
+
+    def park(self) -> None:
+        self._host.on_park(self._linked.after)
+
+    def warn_of_busy_handler(self) -> None:
+        if not self._has_warned_of_busy and (step := next((one for one in self._pending if one.is_awaited()), None)):
+            self._has_warned_of_busy = True
+            self._parent.warn(f"it cannot park, because its handler runs or waits for something besides {step.name!r}")
+
+    def _is_answered(self) -> bool:
+        return self._waits.is_answered and all(one.is_full or not one.unsent for one in self._senders.values())
+
+    def _review(self) -> None:
+        self._turns.note_change()
+        # A suspect that can park stays alone for the moment that this takes.
+        self._check_rest(is_parking=self._host.is_suspect and self.can_park())
+        self._conclude()
+
+    def _check_rest(self, is_parking: bool = False) -> None:
+        self._rest_check.cancel()
+        # The steps of a suspect's replay may have ended long ago.
+        may_have_ends = self._host.is_suspect and self._linked.open_count > 0 and not self._linked.is_caught_up
+        is_moving = may_have_ends or self._turns.holds_ends or not self._is_answered()
+        may_rest = bool(self._pending) and not (is_moving or self._parent.ended.is_set)
+        is_resting = may_rest and not is_parking and self.is_waiting()
+        if may_rest and not is_resting:
+            self._rest_check = self._loop.after(REST_CHECK_SECONDS, self._check_rest)
+        if is_resting != self._is_resting:
+            self._is_resting = is_resting
+            self._host.on_rest(is_resting)
+
+    def _stop_timers(self) -> None:
+        self._turns.stop()
+        self._waits.stop()
+        self._check_rest()
+
     def _add(self, step: Step, has_waiter: bool) -> None:
         self._pending[step] = None
         if self._stored.is_set:
@@ -83,11 +151,17 @@ class Steps:
         self._abort_if_over()
         if self._parent.ended.is_set or self.is_withholding:
             return
-        if step.queue not in self._senders:
-            self._senders[step.queue] = Sender(self._parent, step.queue, self._follow, self._refuse, self._conclude)
-        self._senders[step.queue].add(step)
+        if step.wait is not None:
+            self._turns.is_ordered = True
+            if self._linked.add_wait(step, step.wait):
+                self._waits.add(step)
+        else:
+            if step.queue not in self._senders:
+                self._senders[step.queue] = Sender(self._parent, step.queue, self._follow, self._refuse, self._review)
+            self._senders[step.queue].add(step)
         if has_waiter:
-            self._on_wait()
+            self._host.on_wait()
+        self._review()
 
     def _follow(self, stored: list[Step], after: int | None) -> None:
         if after is None:
@@ -95,12 +169,39 @@ class Steps:
         else:
             self._linked.add(stored, after)
 
+    def _hear_end(self, step: Step, ended: Data | CallError) -> None:
+        if step.wait is None:
+            self._senders[step.queue].note_room()
+        else:
+            self._waits.forget(step)
+        if isinstance(ended, CallError):
+            self._settle(step, None, ended)
+            return
+        self._turns.is_ordered |= self._linked.has_seen_waits
+        result = ended.get("result" if step.wait is None else "value")
+        self._turns.offer(step, ended.get("end", 0), partial(self._settle, step, result, step.error_of(ended)))
+
     def _settle(self, step: Step, result: Any, error: CallError | None) -> None:
-        self._senders[step.queue].note_room()
         if self._closed_at is None and step in self._pending:
             del self._pending[step]
             step.result, step.error = result, error
             step.settled.set()
+            self._review()
+
+    def _refuse_waits(self, waits: list[Step], refusal: CallError) -> None:
+        if self._closed_at is not None:
+            return
+        if refusal.code == "lease_lost":
+            self._fail(refusal)
+        elif refusal.code == "full":
+            self._parent.warn(f"it is postponed, because there is no room for its wait: {refusal.description}")
+            self._host.on_full()
+        elif refusal.code == "too_large":
+            self._fail(FinalStepError(refusal.code, refusal.description, False, refusal.reason))
+        else:
+            for step in waits:
+                self._linked.forget_wait(step)
+                self._hear_end(step, copy.copy(refusal))
 
     def _refuse(self, step: Step, refusal: CallError) -> None:
         if refusal.code == "lease_lost":
@@ -111,12 +212,12 @@ class Steps:
             description = f"step {step.name!r}: {refusal.description.removeprefix('jobs.0.')}"
             error = CallError(refusal.code, description, False, refusal.reason)
             self.refused.append((step, error))
-            self._settle(step, None, error)
+            self._hear_end(step, error)
 
     def _fail(self, error: CallError) -> None:
         if not (self._parent.ended.is_set or self._over.is_set):
             self._failure = error
-            self._on_failure(error)
+            self._host.on_failure(error)
             self._abort(error)
 
     def _abort_if_over(self) -> None:
@@ -137,6 +238,7 @@ class Steps:
 
     def _close(self, has_returned: bool) -> None:
         self._closed_at, self._has_returned = time.monotonic(), has_returned
+        self._turns.stop()
         self._abort_if_over()
         self._conclude()
 
@@ -147,14 +249,15 @@ class Steps:
         is_storing = any(one.unsent and (self._has_returned or not one.is_full) for one in self._senders.values())
         if is_storing and not self._parent.ended.is_set:
             if self.is_waiting():
-                self._on_wait()
+                self._host.on_wait()
             return
         if self._has_returned and self._failure is None:
             self._failure = next((error for step, error in self.refused if not step.is_error_seen()), None)
             if self._failure is None and (errors := [error for _, error in self.refused]):
                 # The error of a thread may have ended in a future that nobody reads.
                 self._parent.warn(f"a handler has returned, but {len(errors)} of its steps were not added: {errors[0]}")
-            if self._failure is None and (left := next((one for one in self._pending if one.is_awaited()), None)):
+            left = next((one for one in self._pending if one.wait is None and one.is_awaited()), None)
+            if self._failure is None and left is not None:
                 self._parent.warn(f"a handler has ended before a step; {left.name!r} runs, but nothing gets its result")
         self._parent.ended.set()
         self._stored.set()

@@ -1,9 +1,9 @@
 """The client for asyncio. It has the methods of `compasso.Client`, and those that wait are coroutines."""
 
 from .._codec import Data
-from .._errors import CallError, JobError
+from .._errors import CallError, JobError, Postponed
 from .._handle import NewJob
-from .._views import Counts, JobStatus
+from .._views import Counts, Dropped, JobStatus, Signalled
 from ._client import Client
 from ._job import Job
 from ._queue import AddedJob, Queue
@@ -16,12 +16,15 @@ __all__ = [
     "Client",
     "Counts",
     "Data",
+    "Dropped",
     "Job",
     "JobError",
     "JobStatus",
     "NewJob",
+    "Postponed",
     "Queue",
     "Serving",
+    "Signalled",
     "Subscription",
     "Worker",
 ]

@@ -82,6 +82,7 @@ class Client(BaseClient):
         on_done: Callable[[Any, Job], Awaitable[None] | None] | None = None,
         wait_for_queue: bool = False,
         strict_steps: bool = False,
+        park: bool = False,
     ) -> Worker:
         """Runs `handler` for the jobs of a queue, in up to `concurrency` tasks of the running event loop.
 
@@ -101,6 +102,7 @@ class Client(BaseClient):
             Tasks,
             Job,
             strict_steps,
+            park,
         )
         self._workers.append(worker)
         return worker

@@ -144,6 +144,8 @@ class Series:
                 self._scheduled.begin()
         elif (invoke := self._take_over()) is None:
             return None, None
+        if invoke.on_begin is not None:
+            invoke.on_begin()
         references = count_references(invoke.argument)
         try:
             result = invoke.function(invoke.argument)

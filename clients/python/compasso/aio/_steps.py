@@ -3,6 +3,7 @@
 A coroutine begins its step when it runs, so a handler can build a list of them, and await those in turn or under a
 semaphore. A step whose coroutine never runs begins when the handler has let go of that, or else when it returns. The
 exception is the rest of a list that the handler has begun to await: after a `break` or an error, that must not run.
+A sleep or a wait for a signal begins only if its coroutine runs.
 """
 
 import asyncio
@@ -18,7 +19,8 @@ from typing import Any
 from .._errors import log
 from .._job import BaseJob
 from .._plans import Pause, Plan
-from .._steps.step import Step
+from .._steps.step import GivenBack, Step
+from ._activity import TaskActivity
 from ._plans import post, resolve
 
 # `wait_for` and `gather` each need a tick of the event loop before they run a coroutine.
@@ -55,8 +57,10 @@ class LazyStep(Step):
 
 
 class LazySteps:
-    def __init__(self, job: BaseJob[Any]) -> None:
+    def __init__(self, job: BaseJob[Any], activity: TaskActivity | None) -> None:
         self._job = job
+        self._activity = activity
+        self._unbegun_waits: dict[int, LazyStep] = {}
         self._indexes = itertools.count()
         self._unbegun: dict[int, LazyStep] = {}
         self._new: deque[LazyStep] = deque()
@@ -66,7 +70,7 @@ class LazySteps:
 
     def make(self, name: str, prepare: Callable[[Step], None]) -> Coroutine[Any, Any, Any]:
         """Any thread may call this."""
-        step = LazyStep(name, next(self._indexes))
+        step = self._make_step(name)
         try:
             prepare(step)
         except Exception as error:
@@ -79,6 +83,18 @@ class LazySteps:
         self._new.append(step)
         return coroutine
 
+    def make_wait(self, wanted: Step) -> Coroutine[Any, Any, Any]:
+        step = self._make_step(wanted.name)
+        step.wait = wanted.wait
+        step.coroutine = self._run_wait(step)
+        self._unbegun_waits[step.index] = step
+        return step.coroutine
+
+    def _make_step(self, name: str) -> LazyStep:
+        if self._activity is not None:
+            self._activity.enter()
+        return LazyStep(name, next(self._indexes))
+
     def begin_rest(self, has_returned: bool) -> Plan[None]:
         """Call this when the handler has ended."""
         for _ in range(LAST_TICKS if self._unbegun and has_returned else 0):
@@ -89,8 +105,13 @@ class LazySteps:
         if skipped and has_returned:
             text = "job %d has awaited only the first steps that it has built; %d were not added, beginning with %r"
             log.warning(text, self._job.n, len(skipped), skipped[0].name)
-        for step in skipped:
-            if step.is_discarded():
+        waits = [step for step in list(self._unbegun_waits.values()) if step.may_run()]
+        if has_returned and (forgotten := next((step for step in waits if step.is_discarded()), None)):
+            log.warning("job %d has not waited for %r, because it has not awaited that", self._job.n, forgotten.name)
+        # The replay will await them, so Python must not warn of a missing await.
+        is_parked = self._job._deferral is not None and self._job._deferral.kind == "parked"
+        for step in [*skipped, *waits]:
+            if is_parked or step.is_discarded():
                 step.coroutine.close()
 
     def _begin_discarded(self) -> None:
@@ -142,15 +163,32 @@ class LazySteps:
                 # Like any coroutine, it reads its arguments when it runs.
                 self._begin(step, prepare)
             if not step.is_invalid:
-                woken = asyncio.get_running_loop().create_future()
-                step.settled.listen(partial(self._wake, woken))
-                await woken
-                if self._job._over.is_set:
-                    raise asyncio.CancelledError
+                await self._until_settled(step)
         finally:
             step.is_running = False
         step.has_raised = step.error is not None
         return step.outcome()
+
+    async def _run_wait(self, step: LazyStep) -> Any:
+        del self._unbegun_waits[step.index]
+        step.task = asyncio.current_task()
+        step.is_running = True
+        try:
+            self._begin_discarded()
+            if self._job._has_ended:
+                raise asyncio.CancelledError
+            self._job._open_steps().begin(step, True)
+            await self._until_settled(step)
+        finally:
+            step.is_running = False
+        return step.outcome()
+
+    async def _until_settled(self, step: LazyStep) -> None:
+        woken = asyncio.get_running_loop().create_future()
+        step.settled.listen(partial(self._wake, woken))
+        await (woken if self._activity is None else self._activity.block(woken, step))
+        if self._job._over.is_set or isinstance(step.error, GivenBack):
+            raise asyncio.CancelledError
 
 
 def _resolve_all(futures: "list[asyncio.Future[None]]") -> None:
