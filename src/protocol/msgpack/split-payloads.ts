@@ -26,9 +26,9 @@ type Cut = { start: number; end: number; path: Path; value: unknown }
 type Search = { bytes: Buffer; read: ReadPayload; path: Path; cuts: Cut[] }
 
 /** Each place has one of these names, and a search for them is much faster than a walk. */
-const NAMES = [Buffer.from('payload'), Buffer.from('result')] as const
+const NAMES = [Buffer.from('payload'), Buffer.from('result'), Buffer.from('value')]
 
-export const mayHavePayloads = (bytes: Buffer): boolean => bytes.includes(NAMES[0]) || bytes.includes(NAMES[1])
+export const mayHavePayloads = (bytes: Buffer): boolean => NAMES.some((name) => bytes.includes(name))
 
 /** @param decode gets the message with nil for each payload, and refuses it if it is malformed */
 export function decodeAround(
