@@ -12,6 +12,7 @@ import { temporaryFolder } from '../../support/temporary.ts'
 import { watch } from '../processes/broker-harness.ts'
 import { crossLargeValues } from './python-large.ts'
 import { crossTrace } from './python-trace.ts'
+import { crossWaits } from './python-waits.ts'
 import { crossLanguages } from './python-workflow.ts'
 
 /** An erasure lets other requests wait, so this file runs last. */
@@ -55,6 +56,7 @@ test('the Python package passes its tests', { skip: packageIsMissing(), concurre
     t.test('Node, threads and asyncio take over a workflow from each other, and no step runs twice', (t) =>
       crossLanguages(t, files.KEY),
     ),
+    t.test('Node and Python take turns on a job that waits, and agree on its past', (t) => crossWaits(t, files.KEY)),
     t.test('Node and Python agree on large values and on their digests', (t) => crossLargeValues(t, files.KEY)),
   ])
   await t.test('a trace goes from Node through Python and back', (t) => crossTrace(t, files.KEY))
