@@ -55,8 +55,8 @@ export async function readCounts(ask: Ask, queue: string, after: string | null =
   const { queues, next } = (await ask('queues', { queue, after })) as Page
   const found = queues.find((one) => one.queue.normalize() === queue.normalize())
   if (found !== undefined) {
-    const { waiting, delayed, leased, dead, done, failed, dropped } = found
-    return { waiting, delayed, leased, dead, done, failed, dropped }
+    const { waiting, delayed, leased, dead, done, failed, dropped, parked } = found
+    return { waiting, delayed, leased, dead, done, failed, dropped, ...(parked !== undefined && { parked }) }
   }
   // The refusal of this request says whether the queue or the right is missing. Otherwise the queue has just been made.
   if (next === null) await ask('queue.jobs', { queue, limit: 1 })

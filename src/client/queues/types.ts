@@ -241,7 +241,10 @@ export type JobStatus<Result = unknown, Payload = unknown> = Omit<JobHistory, 'r
 }
 
 /** `done` and `dropped` count jobs since the queue was made, and `failed` counts attempts. */
-export type JobCounts = Record<'waiting' | 'delayed' | 'leased' | 'dead' | 'done' | 'failed' | 'dropped', number>
+export type JobCounts = Record<'waiting' | 'delayed' | 'leased' | 'dead' | 'done' | 'failed' | 'dropped', number> & {
+  /** Those of the delayed jobs that sleep or wait, if there are any. */
+  parked?: number
+}
 
 /** A queue, and the channel of the same name. Its methods reject with a `TypeError` for an unknown option. */
 export type Queue<Payload = unknown, Result = unknown> = {

@@ -8,6 +8,7 @@ import type { DefinedUser } from '../../gateway/access/visitor.ts'
 import { quote } from '../../protocol/errors.ts'
 import type { Steps } from '../../services/queues/reads/job-history.ts'
 import { pageSize, type QueuePage } from '../../services/queues/reads/reads.ts'
+import type { OpenJob } from '../../services/queues/view.ts'
 import type { Declaration, Declarations } from './declarations.ts'
 
 const SERVICES: Readonly<Record<Access, readonly string[]>> = {
@@ -22,6 +23,12 @@ const SERVICES: Readonly<Record<Access, readonly string[]>> = {
 const FURTHER_FIELDS = ['term', 'dead_to', 'send', 'user']
 
 type Sources = { own: Client; outsider: Client | undefined; declarations: Declarations }
+
+/** The console's own rights would name the steps in queues that the user may not read. */
+function hideForeignWaits(jobs: readonly OpenJob[], own: unknown): void {
+  for (const job of jobs)
+    if (job.waits_for !== undefined) job.waits_for = job.waits_for.filter(({ queue }) => (queue ?? own) === own)
+}
 
 export function createUserCalls(
   user: User,
@@ -65,6 +72,8 @@ export function createUserCalls(
       const reply = await own.call(service, data, options)
       const steps = service === 'queue.job' ? (reply.steps as Steps | undefined) : undefined
       if (steps != null) steps.found = steps.found.filter(({ queue }) => queue === data.queue)
+      if (service === 'queue.job') hideForeignWaits([reply as OpenJob], data.queue)
+      if (service === 'queue.jobs') hideForeignWaits(reply.jobs as OpenJob[], data.queue)
       return reply
     }
     if (outsider !== undefined) return outsider.call(service, data, options)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { after, before, describe, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
-import { type Client, connect } from '../../../src/client/client.ts'
+import { connect, type WorkflowClient } from '../../../src/client/client.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import {
   assertAccessible,
@@ -28,7 +28,7 @@ const answer = (page: Page, name: string) => page.getByRole('dialog').getByRole(
 describe('the view Queues', { skip: hasNoBrowser() }, () => {
   let cluster: Cluster
   let browser: Browser
-  let client: Client
+  let client: WorkflowClient
   before(async () => {
     cluster = await startCluster()
     browser = await startBrowser()
@@ -78,6 +78,38 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await shows(page, part, shown)
     await shows(page, '.notice', `behind the dead job ${n}`)
     assert.doesNotMatch(await page.locator('body').innerText(), /\u202e/)
+  })
+
+  test('waits, signals, postponements and the drop of a running job are shown, with names as text', async (t) => {
+    const queue = client.queue<string>('waits')
+    await queue.set({ perKey: 2 })
+    const worker = queue.work({ concurrency: 2, onError() {} }, async (job) => {
+      if (job.payload === 'throttled') return job.postpone(HOUR_MS, { wholeKey: true })
+      await Promise.all([job.waitFor(ERROR, { timeoutMs: HOUR_MS }), job.sleep('nap', HOUR_MS)])
+      await job.progress('awake')
+      return once(job.signal, 'abort')
+    })
+    t.after(() => worker.stop(0).then(() => client.call('queue.delete', { queue: queue.name })))
+    const { n } = await queue.add('order')
+    const throttled = await queue.add('throttled', { key: 'ana' })
+    const page = await openConsole(t, browser, cluster, `queues/waits/${throttled.n}`)
+    await shows(page, '.queue-job li', 'postponed with its key until')
+    await shows(page, '.queue-jobs', 'its key is held until')
+    await page.getByRole('link', { name: '1 parked' }).click()
+    await shows(page, '.queue-jobs h2', 'Jobs: parked')
+    await shows(page, '.queue-jobs', `signal “${ERROR}”`)
+    assert.doesNotMatch(await page.locator('.queue-jobs').innerText(), /throttled/)
+    await page.getByRole('link', { name: String(n), exact: true }).click()
+    await shows(page, '.queue-waits', `signal “${ERROR}” since`)
+    await assertAccessible(page)
+    await press(page, 'Run now')
+    await shows(page, '.queue-job output', 'A new start')
+    await queue.signal(n, ERROR)
+    await shows(page, '.queue-job li', `got the signal “${ERROR}”`)
+    await shows(page, '.queue-job', 'awake')
+    await press(page, 'Drop')
+    await answer(page, 'Drop')
+    await shows(page, '.queue-job output', `A worker was running ${n}`)
   })
 
   test('a large payload or result is shown by its size and its beginning, as text', async (t) => {

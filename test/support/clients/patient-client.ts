@@ -24,7 +24,7 @@ export const readFresh = <Name extends ServiceName>(
 ): Promise<ReplyOf<Name>> => untilCertain(() => client.call(service, data))
 
 /** Gives a client whose `call` repeats every read that is answered as stale, because that may lack the last write. */
-export function withFreshReads(client: Client): Client {
+export function withFreshReads<Given extends Client>(client: Given): Given {
   const call: Client['call'] = (service, data, options) => untilCertain(() => client.call(service, data, options))
   return Object.create(client, { call: { value: call } })
 }

@@ -13,6 +13,7 @@ import { misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, printTable } from '../../terminal/output.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { readQueue } from './list.ts'
+import { describeEvent, describeWait } from './waits.ts'
 
 const MOST_STEPS = 20
 
@@ -32,7 +33,7 @@ export function readJobNumber(text: string): number {
 export function addJob(program: Command): void {
   program
     .command('job')
-    .description('Show a job: its state, payload and result, and all its attempts.')
+    .description('Show a job: its state, what it waits for, its payload and result, and its history.')
     .argument('<queue>')
     .argument('[job]', 'its number', readJobNumber)
     .option('--dedupe <name>', 'instead of a number: the name that its sender gave it')
@@ -56,11 +57,11 @@ export function addJob(program: Command): void {
     })
 }
 
-function printHistory(
-  { n, state, attempt, due, since, until, worker, behind, result, large, progress, steps, history }: JobHistory,
-  item: Data | undefined,
+function describeState(
+  { state, attempt, due, since, until, worker, behind, parked }: JobHistory,
   isSerial: boolean,
-): void {
+): string {
+  if (parked !== undefined) return `parked since ${timeOf(parked)}`
   const by = worker === undefined ? '' : ` to ${escapeControls(worker)}`
   const waits =
     behind === undefined
@@ -68,7 +69,14 @@ function printHistory(
       : ` behind job ${behind}, which ${isSerial ? 'is first in this serial queue' : 'has the same key'}`
   const from = since === undefined ? '' : `, since ${timeOf(since)}`
   const detail = state === 'leased' ? `${by} until ${timeOf(until)}, in attempt ${attempt}${from}` : waits
-  print(`job ${n} is ${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`)
+  return `${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`
+}
+
+function printHistory(job: JobHistory, item: Data | undefined, isSerial: boolean): void {
+  const { n, result, large, progress, steps, history } = job
+  print(`job ${n} is ${describeState(job, isSerial)}`)
+  for (const wait of job.waits_for ?? []) print(`waits for: ${escapeControls(describeWait(wait))}`)
+  if (job.key_held_until !== undefined) print(`its key is held until ${timeOf(job.key_held_until)}, by a postponement`)
   if (item !== undefined) print(`payload: ${escapeControls(showPayload(item) ?? stringify(item.message))}`)
   else print('payload: it has left the history by a rule; a worker still gets it while the job is open')
   if (item?.key !== undefined) print(`key: ${escapeControls(item.key as string)}`)
@@ -86,12 +94,12 @@ function printHistory(
   print('')
   printTable(
     ['attempt', 'outcome', 'time', 'worker', 'error'],
-    history.map(({ attempt = '', event, timestamp, worker = '', error = '' }) => [
-      String(attempt),
-      event,
-      timeOf(timestamp),
-      worker,
-      error,
+    history.map((one) => [
+      String(one.attempt ?? ''),
+      describeEvent(one),
+      timeOf(one.timestamp),
+      one.worker ?? '',
+      one.error ?? '',
     ]),
   )
   const { stack } = history.findLast(({ error }) => error !== undefined) ?? {}

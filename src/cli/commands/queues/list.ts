@@ -14,6 +14,7 @@ import { showAge } from '../storage/amounts.ts'
 const HELP = `
 "delayed" jobs wait for their time, also after a failure. "dead" jobs have used up their attempts, and stay until you
 retry or drop them, or for the time of "queue set --dead-keep".
+Jobs that sleep or await a signal are "parked"; they count as delayed, and "queue jobs --state parked" lists them.
 "oldest" is how long the next job has waited for a worker, or behind a dead job.
 Queues in trouble come first, and their notes say why and for how long.
 
@@ -79,6 +80,8 @@ function rowOf(view: JudgedQueue): (string | number)[] {
     ...view.troubles.map(describeTrouble),
     view.paused && 'paused',
     view.serial && 'serial',
+    view.parked !== undefined && `${view.parked} parked`,
+    view.held_keys !== undefined && `${view.held_keys} held key${view.held_keys === 1 ? '' : 's'}`,
     view.held_by !== undefined && `held back by dead job ${view.held_by}`,
     view.untaken_large !== undefined && `large job ${view.untaken_large} needs an up-to-date worker`,
     channel !== queue && `channel ${channel}`,

@@ -19,6 +19,8 @@ import { readJobNumber } from './job.ts'
 import { readQueue } from './list.ts'
 import { addSearch } from './search.ts'
 import { addSet } from './set.ts'
+import { addSignal } from './signal.ts'
+import { summariseWaits } from './waits.ts'
 
 const examples = (...lines: string[]): string =>
   `\nExamples:\n${lines.map((line) => `  ./compasso queue ${line}\n`).join('')}`
@@ -26,35 +28,45 @@ const examples = (...lines: string[]): string =>
 export function addQueue(program: Command): void {
   const queue = program
     .command('queue')
-    .description('Create, change, empty, purge or delete a queue; list, search, retry or drop its jobs.')
+    .description('Create, change, empty, purge or delete a queue; list, search, signal, retry or drop its jobs.')
     .addHelpText('after', examples('set emails', 'jobs emails --state dead', 'retry emails --dead', 'delete emails'))
   addSet(queue)
   addJobs(queue)
   addSearch(queue)
   addDead(queue)
-  addForJobs(queue, 'retry', 'Run open jobs now, and reset their count of attempts.', 'will run again')
+  addSignal(queue)
+  addForJobs(
+    queue,
+    'retry',
+    'Run open jobs now, and reset their attempts. It ends sleeps, but no wait for a signal.',
+    'will run again',
+  )
   addForJobs(queue, 'drop', 'Close open jobs and their steps without running them.', 'will not run')
   addEmpty(queue)
   addPurge(queue)
   addDelete(queue)
 }
 
-type Wanted = { queue: string; state?: OpenState | undefined; after?: number | undefined; limit: number }
+type Wanted = { queue: string; state?: OpenState | 'parked' | undefined; after?: number | undefined; limit: number }
 
 async function readJobs(
   client: Client,
   wanted: Wanted,
 ): Promise<{ jobs: OpenJob[]; next: number | null; stale?: true }> {
   const jobs: OpenJob[] = []
+  const wantsParked = wanted.state === 'parked'
+  const which = wanted.state === 'parked' ? ({ state: 'delayed', parked: true } as const) : { state: wanted.state }
   let isStale = false
   for (let { after } = wanted; ; ) {
     const limit = Math.min(wanted.limit - jobs.length, LIMITS.historyItems)
     const page: { jobs: OpenJob[]; next: number | null; stale?: boolean } = await client.call('queue.jobs', {
-      ...wanted,
+      queue: wanted.queue,
+      ...which,
       limit,
       after,
     })
-    jobs.push(...page.jobs)
+    // An older server ignores `parked`.
+    jobs.push(...page.jobs.filter(({ parked }) => !wantsParked || parked !== undefined))
     isStale ||= page.stale === true
     if (page.next === null || jobs.length >= wanted.limit)
       return { jobs, next: page.next, ...(isStale && { stale: true as const }) }
@@ -67,7 +79,15 @@ function addJobs(queue: Command): void {
     .command('jobs')
     .description('List the open jobs of a queue, oldest first.')
     .argument('<queue>')
-    .addOption(new Option('--state <state>', 'only these jobs').choices(['waiting', 'delayed', 'leased', 'dead']))
+    .addOption(
+      new Option('--state <state>', 'only these jobs; delayed includes parked').choices([
+        'waiting',
+        'delayed',
+        'parked',
+        'leased',
+        'dead',
+      ]),
+    )
     .option('--after <job>', 'only jobs with a higher number', readJobNumber)
     .option('-n, --limit <number>', 'the maximum number of jobs', wholeBetween(1, 1_000_000), 50)
     .option('--json', 'print JSON: {"jobs": […], "next"}')
@@ -76,20 +96,26 @@ function addJobs(queue: Command): void {
       const found = await withClient((client) => readJobs(client, { queue: name, ...options }))
       if (json === true) return printJson(found)
       if (found.jobs.length === 0) return say(`queue ${quote(name)} has no ${options.state ?? 'open'} jobs`)
-      printTable(
-        ['job', 'state', 'attempts', 'until', 'worker', 'since', 'last error'],
-        found.jobs.map(({ n, state, attempt, due, since, until, worker = '', error = '' }) => [
-          String(n),
-          state,
-          attempt,
-          timeOf(due ?? until),
-          worker,
-          timeOf(since),
-          error,
-        ]),
-      )
+      printJobs(found.jobs)
       if (found.next !== null) say(`there may be more — add --after ${found.next}`)
     })
+}
+
+function printJobs(jobs: readonly OpenJob[]): void {
+  const hasWaits = jobs.some((job) => summariseWaits(job) !== '')
+  printTable(
+    ['job', 'state', 'attempts', 'until', 'worker', 'since', ...(hasWaits ? ['waits for'] : []), 'last error'],
+    jobs.map((job) => [
+      String(job.n),
+      job.parked === undefined ? job.state : 'parked',
+      job.attempt,
+      timeOf(job.due ?? job.until),
+      job.worker ?? '',
+      timeOf(job.since ?? job.parked),
+      ...(hasWaits ? [summariseWaits(job)] : []),
+      job.error ?? '',
+    ]),
+  )
 }
 
 type ForJobs = { dead?: true; group?: string; yes?: true; json?: true }
@@ -106,7 +132,7 @@ function addForJobs(queue: Command, verb: 'retry' | 'drop', description: string,
     .option('--dead', 'all dead jobs')
     .option('--group <group>', 'the dead jobs of a group that "queue dead" lists; counts them, and asks')
     .option('-y, --yes', 'with --group: do not ask; required without a terminal')
-    .option('--json', 'print JSON: {"jobs": […]}')
+    .option('--json', `print JSON: {"jobs": […]}${verb === 'drop' ? ', with "leased" if some were running' : ''}`)
     .addHelpText(
       'after',
       examples(`${verb} emails 813 820`, `${verb} emails --dead`, `${verb} emails --group 5f0c1a9e42`),
@@ -119,16 +145,22 @@ function addForJobs(queue: Command, verb: 'retry' | 'drop', description: string,
         const listed = dead === true ? (await readJobs(client, all)).jobs.map(({ n }) => n) : [...new Set(named)]
         const parts = group === undefined ? inParts(listed) : await confirmGroup(client, name, group, verb, yes)
         const jobs: number[] = []
+        const leased: number[] = []
         for await (const part of dead === true ? stillDead(client, name, parts) : parts) {
-          await client.call(`queue.${verb}`, { queue: name, ...part }).catch((error) => {
+          const reply = await client.call(`queue.${verb}`, { queue: name, ...part }).catch((error) => {
             if (jobs.length > 0) say(`the first ${jobs.length} jobs ${outcome}; the error concerns the others`)
             throw error
           })
           jobs.push(...part.jobs)
+          const running = (reply as { leased?: number[] }).leased ?? []
+          for (const n of running)
+            say(`job ${n} or one of its steps was running — its worker is told to stop, but it may have had effects`)
+          leased.push(...running)
         }
-        if (json === true) printJson({ jobs })
+        const again = leased.length > 0 ? ' again' : ''
+        if (json === true) printJson({ jobs, ...(leased.length > 0 && { leased }) })
         else if (jobs.length === 0) say(`queue ${quote(name)} has no dead jobs`)
-        else print(`${jobs.length === 1 ? `job ${jobs[0]}` : `${jobs.length} jobs`} ${outcome}`)
+        else print(`${jobs.length === 1 ? `job ${jobs[0]}` : `${jobs.length} jobs`} ${outcome}${again}`)
       })
     })
 }

@@ -26,6 +26,7 @@ COMPASSO_IS_LAST is 1 in the job's last attempt and 0 before it, or empty if the
 Its standard output is stored as the result, of up to 16 MiB. It may use the commands "progress" and "step".
 If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once.
 The command is killed at the queue's time limit, and if the worker dies or loses the job.
+A command cannot sleep or await a signal. Jobs that have done so are left to a library's workers, with a warning.
 
 After Ctrl-C, the worker finishes its running jobs, but releases jobs that wait for a step. A second Ctrl-C releases all
 its jobs to other workers. Start several workers, on any machine, to share the load. See docs/guide/jobs.md.
@@ -88,7 +89,7 @@ async function work(
   }
   await withClient(
     async (client) => {
-      const worker = client.work(queue, { concurrency, name, onError, waitForQueue }, handle)
+      const worker = client.work(queue, { concurrency, name, onError, waitForQueue, withoutWaits: true }, handle)
       say(`waiting for jobs of queue ${quote(queue)}; ${commandName()} enqueue adds one`)
       await runner.attend(worker)
     },

@@ -52,6 +52,12 @@ export const ifStillDead = (action: Action): Action => ({
   params: { ...action.params, dead_since: Number.MAX_SAFE_INTEGER },
 })
 
+const warningOf = (running: number[]): string =>
+  t(
+    `A worker was running ${list(running)} or a step of it, which may have had effects.`,
+    `Um worker executava ${list(running)} ou uma etapa sua, o que pode ter tido efeitos.`,
+  )
+
 function problemOf(error: ApiError): string {
   if (!isUncertain(error)) return capitalised(error.message)
   return t(
@@ -84,6 +90,7 @@ export function useActions(): { buttonOf(action: Action): ComponentChildren; rep
     output.current!.focus()
     setSending(true)
     let count = 0
+    const running: number[] = []
     const soFar = (): string =>
       count === 0
         ? ''
@@ -96,10 +103,12 @@ export function useActions(): { buttonOf(action: Action): ComponentChildren; rep
         setOutcome({ tone: 'faint', text: soFar() + t('Waiting for the servers…', 'Esperando os servidores…') })
         await action.check?.()
         // Each press is a new request. With an earlier id, it would get the success of that time, and do nothing.
-        await call(action.service, { ...action.params, ...part })
+        const reply = await call<{ leased?: number[] }>(action.service, { ...action.params, ...part })
+        if (action.service === 'queue.drop') running.push(...(reply.leased ?? []))
         count += part?.jobs.length ?? 0
       }
-      setOutcome({ tone: 'good', text: action.success })
+      if (running.length === 0) setOutcome({ tone: 'good', text: action.success })
+      else setOutcome({ tone: 'warn', text: `${action.success} ${warningOf(running)}` })
       // The page still shows the jobs as they were, and a second retry could take them from a worker.
       setSettling(action)
       setTimeout(() => setSettling((last) => (last === action ? null : last)), 2 * POLL_MS)

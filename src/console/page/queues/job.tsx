@@ -10,7 +10,8 @@ import { linkTo } from '../route.ts'
 import { number, t, timeOf } from '../words.ts'
 import { type Action, Actions, dropOf, ifStillDead, retryOf } from './actions.tsx'
 import { MAX_STEPS, Steps } from './steps.tsx'
-import { isClosed, outlookOf, stateNamed, toneOf } from './words.ts'
+import { Waits } from './waits.tsx'
+import { isClosed, outlookOf, shownState, stateNamed, toneOf } from './words.ts'
 
 type ShownJob = Answer & JobHistory & { result?: string; progress?: string; steps: FoundSteps }
 type Item = Message & { key?: string; dedupe?: string; priority?: number }
@@ -70,7 +71,9 @@ function actionsOf(queue: string, job: ShownJob): Action[] {
   const drop = dropOf(queue, [job.n], t('Drop', 'Descartar'))
   if (job.state === 'dead') return [retryOf(queue, [job.n], t('Retry', 'Repetir')), drop].map(ifStillDead)
   if (job.state === 'leased') return [takeBackOf(queue, job.n), drop]
-  return job.state === 'delayed' ? [runNowOf(queue, job.n), drop] : [drop]
+  // A retry ends a parked job's sleeps, but no wait for a signal or a step.
+  const canRunNow = job.parked === undefined || job.waits_for?.some(({ kind }) => kind === 'sleep')
+  return job.state === 'delayed' && canRunNow ? [runNowOf(queue, job.n), drop] : [drop]
 }
 
 type SentPage = Answer & { items: Item[]; floor?: number }
@@ -99,7 +102,8 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
   return (
     <section class="queue-job" aria-labelledby="job-title">
       <h2 id="job-title" ref={heading} tabIndex={-1}>
-        {t('Job', 'Tarefa')} {n} {job !== null && <span class={toneOf(job.state)}>{stateNamed(job.state)}</span>}
+        {t('Job', 'Tarefa')} {n}{' '}
+        {job !== null && <span class={toneOf(shownState(job))}>{stateNamed(shownState(job))}</span>}
       </h2>
       <Status of={reading} />
       {job !== null && (
@@ -107,6 +111,7 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
           <p class="faint">{outlookOf(job)}</p>
           {item?.dedupe !== undefined && <Parent dedupe={item.dedupe} />}
           <Actions actions={actionsOf(queue, job)} />
+          <Waits waits={job.waits_for ?? []} />
           {job.progress !== undefined && <Text title={t('Progress', 'Progresso')} text={job.progress} />}
           <Steps {...job.steps} />
           {item === undefined ? <Status of={sent} /> : <Sent item={item} />}
@@ -178,12 +183,27 @@ function Text({ title, text }: { title: string; text: string }) {
   )
 }
 
-function Happened({ event, attempt, timestamp, worker, error, stack, isLast }: JobEvent & { isLast: boolean }) {
+function Happened({
+  event,
+  attempt,
+  timestamp,
+  worker,
+  error,
+  stack,
+  name,
+  due,
+  whole_key,
+  isLast,
+}: JobEvent & { isLast: boolean }) {
+  const isPostponement = event === 'released' && due !== undefined
   return (
     <li>
       {timestamp !== undefined && <time>{timeOf(timestamp)}</time>}{' '}
       {attempt !== undefined && `${t('attempt', 'tentativa')} ${number(attempt)}: `}
-      <span class={toneOf(event)}>{stateNamed(event)}</span>
+      <span class={toneOf(event)}>{stateNamed(isPostponement ? 'postponed' : event)}</span>
+      {whole_key && t(' with its key', ' com a sua chave')}
+      {isPostponement && ` ${t('until', 'até')} ${timeOf(due)}`}
+      {name !== undefined && ` “${name}”`}
       {worker !== undefined && <span class="faint"> · {worker}</span>}
       {event === 'failed' && <pre>{error}</pre>}
       {stack !== undefined && (

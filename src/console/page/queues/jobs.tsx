@@ -17,7 +17,7 @@ import { statesNamed } from './words.ts'
 const PAGE = 25
 
 /** Null stands for all open jobs. */
-export type Shown = OpenState | 'finished' | null
+export type Shown = OpenState | 'parked' | 'finished' | null
 
 type Cursor = number | string
 type Rows = Answer & { rows: Row[]; next: Cursor | null }
@@ -28,7 +28,8 @@ function useRows(queue: SeenQueue, shown: Shown, cursor: Cursor | undefined): Re
   closed.current = queue.done + queue.dropped
   const last = useRef<{ cursor: Cursor | undefined; closed: number; page: Rows } | null>(null)
   const ask = async (previews: boolean): Promise<Rows> => {
-    const which = shown === 'finished' ? { finished: true, older: cursor } : { state: shown, after: cursor }
+    const open = shown === 'parked' ? { state: 'delayed', parked: true } : { state: shown }
+    const which = shown === 'finished' ? { finished: true, older: cursor } : { ...open, after: cursor }
     const page = await call<Answer & JobPage>('queue.jobs', {
       queue: queue.queue,
       ...which,

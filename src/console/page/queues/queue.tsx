@@ -12,7 +12,7 @@ import type { QueueOverview, SeenQueue } from './list.ts'
 import { Schedules } from './schedules.tsx'
 import { Trends } from './trends.tsx'
 import { Troubles } from './troubles.tsx'
-import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, periodOf, statesNamed, toneOf } from './words.ts'
+import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, parkedNamed, periodOf, statesNamed, toneOf } from './words.ts'
 
 export function Queue({ queue, overview, job }: { queue: SeenQueue; overview: QueueOverview; job: number | null }) {
   const counts = [
@@ -23,7 +23,8 @@ export function Queue({ queue, overview, job }: { queue: SeenQueue; overview: Qu
     })),
     { state: 'finished' as const, tone: 'faint', count: number(queue.done + queue.dropped) },
   ]
-  const shown: Shown = counts.find(({ state }) => state === param('state'))?.state ?? null
+  const shown: Shown =
+    [...counts.map(({ state }) => state), 'parked' as const].find((state) => state === param('state')) ?? null
   return (
     <>
       <Actions actions={[pauseOf(queue), purgeOf(queue)]}>
@@ -85,7 +86,7 @@ function purgeOf(queue: SeenQueue): Action {
 }
 
 function HoldUps({ queue }: { queue: SeenQueue }) {
-  const { paused, limited_by: limit, held_by: holder } = queue
+  const { paused, limited_by: limit, held_by: holder, parked, held_keys: heldKeys } = queue
   return (
     <>
       {paused && (
@@ -104,6 +105,20 @@ function HoldUps({ queue }: { queue: SeenQueue }) {
                 'Jobs wait because as many are leased as its concurrency allows.',
                 'As tarefas esperam porque a fila atingiu sua concorrência.',
               )}
+        </p>
+      )}
+      {parked !== undefined && (
+        <p class="notice faint">
+          {t(
+            'Delayed jobs that sleep, or wait for a signal or a step:',
+            'Tarefas adiadas que dormem, ou esperam um sinal ou uma etapa:',
+          )}{' '}
+          <a href={`${linkTo('queues', queue.queue)}?state=parked`}>{parkedNamed(parked)}</a>.
+        </p>
+      )}
+      {heldKeys !== undefined && (
+        <p class="notice faint">
+          {t('Keys held by a postponement:', 'Chaves retidas por uma postergação:')} {number(heldKeys)}.
         </p>
       )}
       {holder !== undefined && (

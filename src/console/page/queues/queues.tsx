@@ -9,7 +9,7 @@ import { Queue } from './queue.tsx'
 import { Schedules } from './schedules.tsx'
 import { rangeMs, Trends } from './trends.tsx'
 import { lastedFor, troubleHeadline, troubleNamed } from './troubles.tsx'
-import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, statesNamed, toneOf } from './words.ts'
+import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, parkedNamed, statesNamed, toneOf } from './words.ts'
 
 const MAX_WORKERS = 3
 /** A shorter list needs no search. */
@@ -126,6 +126,8 @@ function remarkOn(queue: SeenQueue): [tone: string, text: string] | null {
   if (queue.limited_by === 'rate') return ['faint', t('at its rate', 'no limite da taxa')]
   if (queue.limited_by === 'concurrency') return ['faint', t('at its concurrency', 'no limite da concorrência')]
   if (queue.failing && queue.troubles.length === 0) return ['warn', t('failing', 'falhando')]
+  if (queue.held_keys !== undefined) return ['faint', t('held keys', 'chaves retidas')]
+  if (queue.parked !== undefined) return ['faint', parkedNamed(queue.parked)]
   const isIdle = OPEN_STATES.every((state) => queue[state] === 0) && queue.workers.length === 0
   return isIdle ? ['faint', t('idle', 'ociosa')] : null
 }

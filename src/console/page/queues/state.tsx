@@ -1,12 +1,14 @@
 import type { JobHistory } from '../../../services/queues/reads/job-history.ts'
-import { type Outlook, outlookOf, stateNamed, toneOf } from './words.ts'
+import { waitNamed } from './waits.tsx'
+import { type Outlook, outlookOf, shownState, stateNamed, toneOf } from './words.ts'
 
-/** A job's state in a table, with its progress or its last error. The progress is the text of its JSON. */
-export function State({ job }: { job: Outlook & Pick<JobHistory, 'state' | 'error' | 'progress'> }) {
-  const note = (job.progress as string | undefined) ?? job.error
+/** A job's state in a table, with its waits, its progress or its last error. The progress is the text of its JSON. */
+export function State({ job }: { job: Outlook & Pick<JobHistory, 'state' | 'error' | 'progress' | 'waits_for'> }) {
+  const note = job.waits_for?.map(waitNamed).join(', ') ?? (job.progress as string | undefined) ?? job.error
   return (
     <>
-      <span class={toneOf(job.state)}>{stateNamed(job.state)}</span> <span class="faint">{outlookOf(job)}</span>
+      <span class={toneOf(shownState(job))}>{stateNamed(shownState(job))}</span>{' '}
+      <span class="faint">{outlookOf(job)}</span>
       {note !== undefined && <code>{note}</code>}
     </>
   )

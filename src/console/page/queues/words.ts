@@ -6,7 +6,7 @@ import type { SeenQueue, Totals } from './list.ts'
 
 export const OPEN_STATES: readonly OpenState[] = ['waiting', 'leased', 'delayed', 'dead']
 
-type Named = JobHistory['state'] | JobEvent['event'] | 'finished'
+type Named = JobHistory['state'] | JobEvent['event'] | 'finished' | 'postponed'
 
 export function stateNamed(state: Named): string {
   const names: Record<Named, string> = {
@@ -19,17 +19,25 @@ export function stateNamed(state: Named): string {
     finished: t('finished', 'encerrada'),
     failed: t('failed', 'falhou'),
     expired: t('the lease ran out', 'a reserva expirou'),
-    parked: t('parked', 'estacionada'),
-    signalled: t('signalled', 'sinalizada'),
     released: t('given back', 'devolvida'),
+    postponed: t('postponed', 'postergada'),
+    parked: t('parked', 'estacionada'),
+    signalled: t('got the signal', 'recebeu o sinal'),
     retried: t('retried', 'repetida'),
   }
   return names[state] ?? state
 }
 
-/** The same for several jobs. */
-export const statesNamed = (state: OpenState | 'finished'): string =>
+/** On the wire, a parked job is delayed. */
+export const shownState = ({ state, parked }: Pick<JobHistory, 'state' | 'parked'>): Named =>
+  parked === undefined ? state : 'parked'
+
+/** The name of a state for several jobs. */
+export const statesNamed = (state: OpenState | 'parked' | 'finished'): string =>
   stateNamed(state) + (state === 'waiting' ? '' : t('', 's'))
+
+export const parkedNamed = (count: number): string =>
+  `${number(count)} ${count === 1 ? stateNamed('parked') : statesNamed('parked')}`
 
 const TONES: Partial<Record<Named, string>> = {
   leased: 'ask',
@@ -62,10 +70,20 @@ export function periodOf(ms: number): string {
 
 export const isClosed = ({ state }: Pick<JobHistory, 'state'>): boolean => state === 'done' || state === 'dropped'
 
-export type Outlook = Pick<JobHistory, 'worker' | 'since' | 'until' | 'due' | 'behind'> & { ended?: number }
+export type Outlook = Pick<
+  JobHistory,
+  'worker' | 'since' | 'until' | 'due' | 'behind' | 'parked' | 'key_held_until'
+> & { ended?: number }
 
 /** Who has a job and for how long, what it waits for, or when it has ended; empty if none of these applies. */
-export function outlookOf({ worker, since, until, due, behind, ended }: Outlook): string {
+export function outlookOf(job: Outlook): string {
+  const held =
+    job.key_held_until && `${t('its key is held until', 'sua chave está retida até')} ${timeOf(job.key_held_until)}`
+  return [ownOutlookOf(job), held].filter(Boolean).join(', ')
+}
+
+function ownOutlookOf({ worker, since, until, due, behind, parked, ended }: Outlook): string {
+  if (parked !== undefined) return `${t('since', 'desde')} ${timeOf(parked)}`
   if (ended !== undefined) return [timeOf(ended), worker].filter(Boolean).join(', ')
   if (behind !== undefined) return t(`behind job ${behind}`, `atrás da tarefa ${behind}`)
   if (until !== undefined)
