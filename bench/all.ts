@@ -35,6 +35,7 @@ const STEPS: readonly Part[][] = [
   [bench('amqp-many', '--work amqp-many --rounds 3 --seconds 5 --warm-up 15')],
   [bench('queues', '--work publish-queue,pipeline --rounds 3 --seconds 1')],
   [bench('retention', '--work retention --history 10 --rounds 2')],
+  [bench('sleepers', '--work sleepers')],
   [bench('ageing', '--work ageing')],
   [bench('sick-host', '--work sick-host')],
   [bench('failover', '--peers --work failover --rounds 2')],

@@ -52,9 +52,9 @@ export async function memory(cluster: Cluster): Promise<number> {
   return Math.max(...cluster.servers.map((name) => memoryOf(pids[name]!)))
 }
 
-/** @returns the resident memory of a process, MB */
-export const memoryOf = (pid: number): number =>
-  (Number(/VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) * 1024) / 1e6
+/** @returns the resident memory of a process, or with `VmHWM` its peak, MB */
+export const memoryOf = (pid: number, field: 'VmRSS' | 'VmHWM' = 'VmRSS'): number =>
+  (Number(new RegExp(`${field}:\\s+(\\d+) kB`).exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) * 1024) / 1e6
 
 /** @returns the CPU time of all processes without any requests, in percent of one core */
 export async function idleCpu(cluster: Cluster): Promise<number> {

@@ -13,6 +13,7 @@ import {
   MANY_WORKS,
   RETENTION_WORKS,
   SICK_WORKS,
+  SLEEPER_WORKS,
   STEADY_WORKS,
   WORKS,
 } from './works.ts'
@@ -27,7 +28,7 @@ export const USAGE = `usage: npm run bench -- [options]
                            amqp stands for ${AMQP_WORKS.join(', ')};
                            amqp-steady and amqp-many stand for all works that begin so;
                            backlog stands for ${BACKLOG_WORKS.join(', ')};
-                           retention, ageing and sick-host stand for all works that begin so
+                           retention, sleepers, ageing and sick-host stand for all works that begin so
   --against REVISION       also measures another version of this repository, in turns; prints ratios
   --engines                also measures Compasso on three nodes of etcd and of RabbitMQ; prints ratios
   --keys                   measures publish and jobs under ACCESS=keys, with a limited key and a full one
@@ -39,6 +40,7 @@ export const USAGE = `usage: npm run bench -- [options]
   --servers 1,3,5          numbers of servers (3)
   --history 0,1,5          millions of events that exist before the measurement, such as 0.5 (0);
                            for backlog, millions of waiting jobs, and at least 0.1;
+                           for sleepers, millions of workflows, such as 0.01 (0.1);
                            for retention, millions of events, and at least 1
   --gigabytes N            for ageing, the larger of its two histories, such as 0.5 (3; with --quick, 0.3)
   --bytes 100,4096         lengths of messages, 20 to 65536 (100); the works with 16k and 64k have their own
@@ -89,6 +91,7 @@ const GROUPS = new Map([
   ['amqp-steady', STEADY_WORKS],
   ['amqp-many', MANY_WORKS],
   ['backlog', BACKLOG_WORKS],
+  ['sleepers', SLEEPER_WORKS],
   ['sick-host', SICK_WORKS],
   ['ageing', AGEING_WORKS],
   ['retention', RETENTION_WORKS],

@@ -33,6 +33,7 @@ import {
   MANY_WORKS,
   ownBytesOf,
   SICK_WORKS,
+  SLEEPER_WORKS,
   STEADY_WORKS,
   usesQueues,
   WORKS,
@@ -186,7 +187,7 @@ function featureCosts(rows: readonly Row[]): string {
 
 /** Workloads that compare Compasso with itself. */
 function ownCosts(rows: readonly Row[]): string {
-  const lines = rows.map((row) => [titled(row), shown(row), row.base!.name, againstBase(row)])
+  const lines = rows.map((row) => [titled(row), shown(row), row.base?.name ?? '', row.base ? againstBase(row) : ''])
   return withRounds(table(['workload', 'median', 'compared with', 'result'], lines), rows)
 }
 
@@ -201,6 +202,13 @@ function backlog(): string {
   if (rows.length === 0) return ''
   const [servers, jobs, bytes] = NAMES.map((name) => LABELS[name](rows[0]![name]))
   return `${ownCosts(rows)}${jobs} jobs of ${bytes} wait on ${servers}.\n`
+}
+
+function sleepers(): string {
+  const rows = largest((work) => SLEEPER_WORKS.includes(work))
+  if (rows.length === 0) return ''
+  const [servers, count] = NAMES.map((name) => LABELS[name](rows[0]![name]))
+  return `${ownCosts(rows)}${count} workflows sleep on ${servers}.\n`
 }
 
 function retention(): string {
@@ -310,6 +318,7 @@ const sections = {
   beside: featureCosts(large.flatMap(([own]) => (own!.base === undefined ? [] : own!))),
   steady: ownCosts(largest((work) => STEADY_WORKS.includes(work))),
   backlog: backlog(),
+  sleepers: sleepers(),
   retention: retention(),
   ageing: ageing(),
   'sick-host': sickHost(),

@@ -180,7 +180,7 @@ function describeLoad({ rounds, unit }: Row): string[] {
 
 export function figure(value: number, unit: Unit): string {
   if (unit === 'per second' || (unit === 'ms' && value >= 100)) return Math.round(value).toLocaleString('en')
-  if (unit === 'views') return String(value)
+  if (unit === 'views' || unit === 'events') return String(value)
   return value.toFixed(unit === 'MB' ? 0 : unit === 'ms' ? 2 : 1)
 }
 

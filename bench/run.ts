@@ -8,6 +8,7 @@ import { fill, MILLION, startClusters, type Version } from './clusters.ts'
 import type { Options } from './options.ts'
 import { startPeers } from './peers/peers.ts'
 import { hasQueues, type Measured, measureBacklogWorks, measureQueueLoad } from './queues/run.ts'
+import { measureSleepers, missesSleeperGoal } from './queues/sleepers.ts'
 import { plantQuiet } from './quiet-page.ts'
 import { describeSample, type Row, rowsOf, type Setting } from './report.ts'
 import { measureRetention } from './retention/run.ts'
@@ -24,6 +25,7 @@ import {
   MANY_WORKS,
   ownBytesOf,
   SICK_WORKS,
+  SLEEPER_WORKS,
   STEADY_WORKS,
   usesQueues,
   WORKS,
@@ -67,6 +69,14 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
       say(`could not be measured: ${outcome.failed.at(-1)}`)
     }
   }
+  /** A row that misses its goal is reported, and fails the run. */
+  const judge = (rows: Row[], misses: (row: Row) => boolean, why: string): Row[] => {
+    for (const { work } of rows.filter(misses)) {
+      outcome.failed.push(`${work}: ${why}`)
+      say(outcome.failed.at(-1)!)
+    }
+    return rows
+  }
   for (const key of options.works.filter(isLone)) await attempt(key, () => measureLone(key, options, say))
   const plainWorks = options.works.filter(
     (key) => !usesQueues(key) && !forgets(key) && !isLone(key) && ![...AGEING_WORKS, ...SICK_WORKS].includes(key),
@@ -108,26 +118,20 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
       await attempt('amqp-steady', () => measureSteady(setting, bench).then(rowsIn))
     if (queueWorks.some((key) => MANY_WORKS.includes(key)))
       await attempt('amqp-many', () => measureManyQueues(setting, bench).then(rowsIn))
+    if (queueWorks.some((key) => SLEEPER_WORKS.includes(key)))
+      await attempt('sleepers', async () =>
+        judge(rowsIn(await measureSleepers(setting, bench)), missesSleeperGoal, 'costs more than its goal allows'),
+      )
     if (options.works.some(forgets)) await attempt('retention', () => measureRetention(setting, bench).then(rowsIn))
   }
   if (options.works.some((key) => AGEING_WORKS.includes(key)))
-    await attempt('ageing', async () => {
-      const rows = await measureAgeing(options, say)
-      for (const { work } of rows.filter(missesGoal)) {
-        outcome.failed.push(`${work}: reads more than its goal allows`)
-        say(outcome.failed.at(-1)!)
-      }
-      return rows
-    })
+    await attempt('ageing', async () =>
+      judge(await measureAgeing(options, say), missesGoal, 'reads more than its goal allows'),
+    )
   if (options.works.some((key) => SICK_WORKS.includes(key)))
-    await attempt('sick-host', async () => {
-      const rows = await measureSickHost(options, say)
-      for (const { work } of rows.filter(holdsUpClients)) {
-        outcome.failed.push(`${work}: holds up clients more than its goal allows`)
-        say(outcome.failed.at(-1)!)
-      }
-      return rows
-    })
+    await attempt('sick-host', async () =>
+      judge(await measureSickHost(options, say), holdsUpClients, 'holds up clients more than its goal allows'),
+    )
   return outcome
 }
 

@@ -8,7 +8,7 @@ import { quietPage } from './quiet-page.ts'
 import type { Fault } from './system.ts'
 import { startTemporary } from './temporary.ts'
 
-export type Unit = 'per second' | 'ms' | 's' | 'MB' | 'MB read' | '% of a core' | 'views'
+export type Unit = 'per second' | 'ms' | 's' | 'MB' | 'MB read' | '% of a core' | 'views' | 'events'
 
 /** Load from clients that send the next call as soon as one is answered. */
 export type LoadWork = {
@@ -94,7 +94,16 @@ export type AgeingWork = { title: string; unit: 'MB read'; figure: 'get' | 'star
 /** What one sick host of three costs: a rate beside its slow disk, or the outage when such a listener is cut off. */
 export type SickWork = { title: string; unit: 'per second' | 's'; figure: 'jobs' | 'amqp' | 'active' | 'standby' }
 
+/** A figure of nodes on which `--history` million workflows sleep. */
+export type SleeperWork = {
+  title: string
+  unit: Unit
+  figure: 'park' | 'events' | 'idle' | 'memory' | 'start' | 'wake'
+  queues: true
+}
+
 export type Work =
+  | SleeperWork
   | SickWork
   | AgeingWork
   | LoadWork
@@ -193,6 +202,13 @@ const steady = (figure: SteadyWork['figure'], what: string): SteadyWork => ({
 
 const many = (figure: ManyWork['figure'], what: string, unit: Unit): ManyWork => ({
   title: `10,000 AMQP queues: ${what}`,
+  unit,
+  figure,
+  queues: true,
+})
+
+const sleepers = (figure: SleeperWork['figure'], what: string, unit: Unit): SleeperWork => ({
+  title: `sleepers: ${what}`,
   unit,
   figure,
   queues: true,
@@ -320,6 +336,12 @@ export const WORKS: Readonly<Record<string, Work>> = {
   'backlog-recover': backlog('recover', 'kill -9 of a server, until it is a member again', 's'),
   'backlog-drain': backlog('drain', 'jobs taken and finished', 'per second', 'a short queue'),
   'backlog-urgent': backlog('urgent', 'from enqueue of an urgent job to its handler, p50', 'ms', 'an empty queue'),
+  'sleepers-park': sleepers('park', 'workflows added and parked', 'per second'),
+  'sleepers-events': sleepers('events', 'written while they sleep', 'events'),
+  'sleepers-idle': sleepers('idle', 'all nodes and workers while they sleep', '% of a core'),
+  'sleepers-memory': sleepers('memory', 'peak memory of a node', 'MB'),
+  'sleepers-start': sleepers('start', 'from add of a new job to its handler, p50', 'ms'),
+  'sleepers-wake': sleepers('wake', 'kill -9 of all, until each has finished once', 's'),
   'retention-disk': retention('disk', 'largest directory late in the run', 'MB', 'earlier'),
   'retention-memory': retention('memory', 'most memory late in the run', 'MB', 'earlier'),
   'retention-publish': retention(
@@ -385,6 +407,9 @@ export const MANY_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('amq
 
 /** The works that `--work backlog` stands for. */
 export const BACKLOG_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('backlog-'))
+
+/** The works that `--work sleepers` stands for. */
+export const SLEEPER_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('sleepers-'))
 
 /** The works that `--work ageing` stands for. */
 export const AGEING_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('ageing-'))
