@@ -20,11 +20,11 @@ import { withStack } from './stacks.ts'
 import { ignoreRejections } from './steps/promise-hooks.ts'
 import { isFinalStepError } from './steps/step.ts'
 import type { Steps } from './steps/steps.ts'
+import { timeoutBehind } from './steps/wait.ts'
 import type { Span } from './tracing/api.ts'
 import { addTrace, type Carrier } from './tracing/carrier.ts'
 import { carrierWithin, endSpan, isTracing, runInSpan, type SpanOutcome, startAttemptSpan } from './tracing/spans.ts'
 import type { Job, SendOptions, WorkflowHandler, WorkflowJob } from './types.ts'
-import { timeoutBehind } from './waits/wait.ts'
 
 export type JobErrorOptions = {
   /** The job is dead at once, however many attempts it has left. */

@@ -32,8 +32,8 @@ export type WorkOptions = {
    */
   strictSteps?: boolean | undefined
   /**
-   * Whether a job that awaits a slow step is parked, as for `job.sleep`: it frees its slot, and is replayed when the step
-   * has ended. Default: false.
+   * Whether a job that awaits a slow step is parked, as for `job.sleep`: it frees its slot, and is replayed when the
+   * step has ended. Default: false.
    */
   park?: boolean | undefined
   /** @internal For a handler that cannot wait: the worker gets no job that has begun a wait. */
@@ -289,7 +289,7 @@ export type Queue<Payload = unknown, Result = unknown> = {
 // biome-ignore lint/suspicious/noConfusingVoidType: programs may pass the promise on as a `Promise<void>`
 export type DroppedJobs = { leased?: number[] } & void
 
-/** What `client.queue` returns. Programs make values of `Queue` for their tests, so only this type has these members. */
+/** What `client.queue` returns. Programs make values of `Queue` for tests, so only this type has these members. */
 export type WorkflowQueue<Payload = unknown, Result = unknown> = {
   work(handler: WorkflowHandler<Payload, Result>): Worker
   work(options: WorkOptions, handler: WorkflowHandler<Payload, Result>): Worker

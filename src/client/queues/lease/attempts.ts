@@ -2,8 +2,8 @@
 import type { CallError } from '../../error.ts'
 import { supports } from '../../features.ts'
 import { Attempt, type AttemptHost, type Outcome } from '../job.ts'
+import type { ParkingHost } from '../steps/parking.ts'
 import { Steps } from '../steps/steps.ts'
-import type { ParkingHost } from '../waits/parking.ts'
 import type { OnGone } from './checker.ts'
 import type { Holder, Taken } from './types.ts'
 

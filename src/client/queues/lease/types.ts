@@ -2,9 +2,9 @@
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Finishing } from '../finish.ts'
 import type { Attempt } from '../job.ts'
+import type { Linger } from '../steps/linger.ts'
 import type { StepsHost } from '../steps/steps.ts'
 import type { WorkflowHandler } from '../types.ts'
-import type { Linger } from '../waits/linger.ts'
 
 export type Taken = {
   lease: number

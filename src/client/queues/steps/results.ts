@@ -6,8 +6,8 @@ import type { Deadlock, EndedStep, EndedSteps, EndedWait } from '../../../protoc
 import { CallError } from '../../error.ts'
 import { AwaitedJobs } from '../awaited.ts'
 import { isEarly, pauseAfter } from '../polling.ts'
-import { keyOf, type Wait, WaitTimeout } from '../waits/wait.ts'
 import { type Ask, type Awaitable, type Ending, FinalStepError, type Parent, type Step } from './step.ts'
+import { keyOf, type Wait, WaitTimeout } from './wait.ts'
 
 /** After `after` has gone back, an answer may begin with steps that are not wanted. */
 const LEAST_ASKED = 16

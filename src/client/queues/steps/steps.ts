@@ -22,14 +22,14 @@ import { pack } from '../parts.ts'
 import { callUntilAnswered } from '../polling.ts'
 import type { Carrier } from '../tracing/carrier.ts'
 import type { StepOptions } from '../types.ts'
-import { Parking, type ParkingHost, type Rest } from '../waits/parking.ts'
-import { WaitSender } from '../waits/sender.ts'
-import { checkWait, keyOf, Wait } from '../waits/wait.ts'
 import { EndOrder } from './order.ts'
+import { Parking, type ParkingHost, type Rest } from './parking.ts'
 import { ignoreRejections } from './promise-hooks.ts'
 import { StepResults } from './results.ts'
 import { type SenderHost, StepSender } from './sender.ts'
 import { type Ask, type Awaitable, type Ending, FinalStepError, type Parent, Step } from './step.ts'
+import { checkWait, keyOf, Wait } from './wait.ts'
+import { WaitSender } from './wait-sender.ts'
 
 const STEP_OPTIONS = JOB_OPTIONS.filter((option) => !option.startsWith('dedupe'))
 /** How long a stopping worker tries to store the steps of a handler that has ended. */

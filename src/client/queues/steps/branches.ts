@@ -1,13 +1,13 @@
 /**
- * Finds out whether a handler has gone on to work of its own. The loser of a `Promise.race` looks as awaited as the rest
+ * Finds out whether a handler does work of its own. The loser of a `Promise.race` looks as awaited as the rest
  * of a `Promise.all`, but a job that was parked for a loser would never finish what follows the race.
  *
  * A *branch* is the code that the end of a step or wait resumes. It *works* while it awaits a promise that it has made,
  * and no step or wait. In doubt it works: its job then keeps its slot, and its waits still end.
  */
 import type { HandlerRun } from '../../closing/run.ts'
-import { canWatchPromises, watchRun } from '../steps/promise-hooks.ts'
-import { type Awaitable, StepPromise } from '../steps/step.ts'
+import { canWatchPromises, watchRun } from './promise-hooks.ts'
+import { type Awaitable, StepPromise } from './step.ts'
 
 /** `awaited` has steps and waits, and `pending` the promises that the branch has made and awaits. */
 type Branch = { awaited: Set<Awaitable>; pending: Set<object> }

@@ -5,7 +5,7 @@ import type { AddedWaits } from '../../../protocol/steps.ts'
 import { LONGEST_TIMER_MS } from '../../calls/waits.ts'
 import { CallError } from '../../error.ts'
 import { BUSY_MS } from '../polling.ts'
-import type { Ask, Parent } from '../steps/step.ts'
+import type { Ask, Parent } from './step.ts'
 import type { Wait } from './wait.ts'
 
 export type WaitSenderHost = {

@@ -1,8 +1,8 @@
 /** Decides when an attempt only waits, and so is parked, or at least stops running alone. */
 import { type HandlerRun, outsideRuns } from '../../closing/run.ts'
-import type { Awaitable } from '../steps/step.ts'
 import { Branches } from './branches.ts'
 import type { Linger } from './linger.ts'
+import type { Awaitable } from './step.ts'
 import { Wait } from './wait.ts'
 
 /** What a worker adds to the steps of an attempt. `compasso step` has no worker. */

@@ -3,8 +3,8 @@ import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { WaitKind } from '../../../protocol/steps.ts'
 import { checkOptions, wholeMs } from '../options.ts'
-import { Awaitable, FinalStepError } from '../steps/step.ts'
 import type { WaitForOptions } from '../types.ts'
+import { Awaitable, FinalStepError } from './step.ts'
 
 /** `index` counts the earlier calls of the attempt with the same kind and name. */
 export type WaitId = { kind: WaitKind; name: string; index: number }
