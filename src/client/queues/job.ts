@@ -86,6 +86,8 @@ export type Outcome = { job: Attempt; bytes: number } & (
 
 type FollowUp = Data & { payload: ReturnType<typeof captureValue> }
 
+/** When a job tries again after it has begun a wait on a cluster that is not upgraded yet. */
+const UPGRADE_MS = 60_000
 const ENTRY_BYTES = 32
 /** A follow-up is a line of its own. */
 const LINE_BYTES = 256
@@ -241,7 +243,11 @@ export class Attempt implements WorkflowJob {
     return (name, options = {}) => this.#begin('wait', name, (steps) => steps.beginWait('signal', name, options))
   }
 
-  #begin(what: string, name: string, begin: (steps: Steps) => Promise<unknown>): Promise<never> {
+  #begin(what: 'step' | 'sleep' | 'wait', name: string, begin: (steps: Steps) => Promise<unknown>): Promise<never> {
+    if (what !== 'step' && !this.#host.hasWaits) {
+      const error = new JobError(needsLevel(`a ${what}`, LEVELS.waits), { delayMs: UPGRADE_MS })
+      this.#postponement ??= { delayMs: UPGRADE_MS, wholeKey: false, error }
+    }
     if (this.#postponement !== null) return rejected(this.#unwind())
     if (this.#hasEnded && this.#aborted === null) {
       const error = new TypeError(`job ${this.n} cannot begin the ${what} ${quote(name)} after its handler has ended`)
@@ -332,7 +338,7 @@ export class Attempt implements WorkflowJob {
 
   failed(thrown: unknown): Outcome {
     this.#hasEnded = true
-    if (this.#isPostponed) return this.released()
+    if (this.#isPostponed || this.awaitsUpgrade) return this.released()
     this.#endSpan({ error: thrown })
     const text = thrown instanceof Unstorable ? textOf(thrown.description) : textOf(thrown)
     // A `JobError` is thrown on purpose, and the stack of a `CallError` shows only this library.
@@ -363,6 +369,11 @@ export class Attempt implements WorkflowJob {
   /** On a cluster that cannot postpone, the attempt fails with the same delay. */
   get #isPostponed(): boolean {
     return this.#postponement !== null && this.#host.hasWaits
+  }
+
+  /** Whether that failure might kill the job, which is therefore released instead. */
+  get awaitsUpgrade(): boolean {
+    return this.#postponement !== null && !this.#host.hasWaits && this.#host.isLast !== false
   }
 
   released(): Outcome {

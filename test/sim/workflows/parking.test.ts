@@ -211,3 +211,17 @@ workflowTest(
   },
   { level: 16 },
 )
+
+workflowTest(
+  'at level 16, a wait neither kills its job nor lets it pass',
+  async ({ queue, fate, warnings }) => {
+    const orders = await queue('orders', { attempts: 1 })
+    const worker = orders.work((job) => job.waitFor('approval').catch(() => 'caught'))
+    const { n } = await orders.add(null)
+    await sleep(10_000)
+    await worker.stop()
+    assert.equal(await fate('orders', n), 'waiting 0')
+    assert.match(warnings(), /needs level 17/)
+  },
+  { level: 16 },
+)

@@ -1,10 +1,14 @@
 /** Runs the handlers of a lease's pending jobs, and makes an outcome of what each returns or throws. */
+import { pause } from '../../../platform/base/waiting.ts'
 import { type Attempt, GIVE_BACK, JobError, type Outcome } from '../job.ts'
 import type { Failure } from '../steps/steps.ts'
 import { betweenHandlers, handlers, watchPromises } from '../yielding.ts'
 import { fetchPayload } from './fetching.ts'
 import type { AttemptStates } from './states.ts'
 import type { Holder } from './types.ts'
+
+/** A released job comes back at once, so one that awaits an upgrade keeps its slot for so long. */
+const UPGRADE_PAUSE_MS = 3000
 
 export type RunnerHost = {
   isSerial: boolean
@@ -125,6 +129,7 @@ export class Runner {
     }
     const conclude = (failure: Failure | null): void => {
       if (job.handlerRun.isCutShort) return this.#fail(job, GIVE_BACK)
+      if (job.awaitsUpgrade) return void this.#releaseLater(job)
       if (job.postponedWith !== undefined) return this.#fail(job, job.postponedWith)
       if (failure !== null) return this.#fail(job, failure.error)
       this.#succeed(job, result)
@@ -137,6 +142,12 @@ export class Runner {
       job.abort(job.postponedWith)
     }
     void job.steps.close(thrown).then(conclude)
+  }
+
+  async #releaseLater(job: Attempt): Promise<void> {
+    this.#holder.onError(job.postponedWith, job)
+    await pause(UPGRADE_PAUSE_MS, this.#holder.givenUp)
+    this.#fail(job, GIVE_BACK)
   }
 
   #succeed(job: Attempt, result: unknown): void {

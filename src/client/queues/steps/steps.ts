@@ -8,14 +8,12 @@
  */
 import { createHash } from 'node:crypto'
 import { quote } from '../../../protocol/errors.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { stepPrefix } from '../../../protocol/steps.ts'
 import { asRefusal } from '../../calls/fields.ts'
 import type { Requests } from '../../calls/requests.ts'
 import { outsideRuns } from '../../closing/run.ts'
 import { CallError } from '../../error.ts'
-import { needsLevel } from '../../older-server.ts'
 import type { Warn } from '../../warnings.ts'
 import { checkOptions, JOB_OPTIONS } from '../options.ts'
 import { pack } from '../parts.ts'
@@ -156,7 +154,6 @@ export class Steps {
     const wait = new Wait(kind, name)
     return this.#begin(wait, () => {
       wait.ms = checkWait(kind, name, time)
-      if (!this.#host.parking?.hasWaits) throw new CallError('unavailable', needsLevel('a wait', LEVELS.waits), true)
       const first = keyOf(wait)
       wait.index = this.#waitCounts.get(first) ?? 0
       this.#waitCounts.set(first, wait.index + 1)
