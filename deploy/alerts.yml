@@ -105,6 +105,11 @@ groups:
         for: 1m
         annotations:
           summary: Idle workers leave a ready job untaken.
+      - alert: CompassoDeadlock
+        expr: queue_kind:compasso_jobs_trouble:majority{kind="deadlock"}
+        for: 1m
+        annotations:
+          summary: A parked job waits for a step that waits behind it.
       - alert: CompassoOldLease
         expr: queue_kind:compasso_jobs_trouble:majority{kind="old_lease"}
         for: 1m

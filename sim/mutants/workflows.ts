@@ -33,9 +33,9 @@ const ROWS: readonly Row[] = [
     'await stopWorkers(CLOSE_MS)',
   ],
   ['a retry leaves the steps dead', `${SERVER}/cascade.js`, "!isDead(queue, job, event.now, 'event')", 'true'],
-  ['a retry leaves the steps dropped', `${SERVER}/cascade.js`, "setState(step, 'void')", 'void 0'],
+  ['a retry leaves the steps dropped', `${SERVER}/cascade.js`, 'voidIfLost(step)', 'void 0'],
   ['a revival leaves the parent dead', `${SERVER}/revival.js`, 'restartLinked(all, queue, parent, event)', 'void 0'],
-  ['nobody looks for deadlocks', `${SERVER}/wait.js`, 'steps.length === 0 ?', 'false ?'],
+  ['nobody looks for deadlocks', `${SERVER}/wait.js`, 'isIdle ?', 'false ?'],
 ]
 
 export const WORKFLOW_MUTANTS: readonly Mutant[] = ROWS.map(([name, file, find, replace]) => ({

@@ -5,7 +5,23 @@
 import { askStorage } from '../../src/platform/net/ask-storage.ts'
 import { LIMITS } from '../../src/protocol/limits.ts'
 import { type AgeingNode, DAY_MS, HOUR_MS } from './node.ts'
-import { add, call, DIES, declare, finish, overAmqp, receive, relay, run, send, serveOnce, take } from './work.ts'
+import {
+  add,
+  addStep,
+  call,
+  DIES,
+  declare,
+  finish,
+  overAmqp,
+  park,
+  receive,
+  relay,
+  run,
+  send,
+  serveOnce,
+  take,
+  takeOne,
+} from './work.ts'
 
 export type Habit = (node: AgeingNode, fresh: string, own: string) => Promise<unknown>
 
@@ -35,13 +51,16 @@ const OF_JOBS: Record<string, Habit> = {
   tenant: inQueue((node, key, queue) => run(node, queue, { key, dedupe: key, dedupe_until: 'closed' }), {
     per_key: 2,
   }),
-  'held-key': inQueue(async (node, key, queue) => {
-    await add(node, queue, { key })
-    const { lease, jobs } = await take(node, queue)
-    await call(node, 'queue.finish', { queue, lease, postponed: [{ n: jobs[0], delay_ms: 200, whole_key: true }] })
-    await call(node, 'queue.drop', { queue, jobs })
-    await run(node, queue, { key, priority: 1 })
-  }, { per_key: 2 }),
+  'held-key': inQueue(
+    async (node, key, queue) => {
+      await add(node, queue, { key })
+      const { lease, jobs } = await take(node, queue)
+      await call(node, 'queue.finish', { queue, lease, postponed: [{ n: jobs[0], delay_ms: 200, whole_key: true }] })
+      await call(node, 'queue.drop', { queue, jobs })
+      await run(node, queue, { key, priority: 1 })
+    },
+    { per_key: 2 },
+  ),
   worker: inQueue(async (node, name, queue) => {
     const client = node.connect()
     const worker = client.queue(queue).work({ name }, () => name)
@@ -87,6 +106,33 @@ const OF_JOBS: Record<string, Habit> = {
     await finish(node, 'steps', { result: fresh })
     await job.result()
     await worker.stop()
+  }),
+  approval: inQueue(async (node, name, queue) => {
+    await declare(node, 'steps')
+    const [n] = await add(node, queue)
+    const job = await takeOne(node, queue)
+    await addStep(node, job, 'steps', name)
+    await finish(node, 'steps', { result: name })
+    await park(node, job, [
+      { kind: 'signal', name },
+      { kind: 'sleep', name, ms: 300 * DAY_MS },
+    ])
+    await call(node, 'queue:signal', { queue, n, name, value: name })
+    await finish(node, queue)
+  }),
+  'unheard-signal': inQueue(async (node, name, queue) => {
+    const numbers = await add(node, queue, {}, 70)
+    for (const n of [numbers[0], numbers.at(-1)]) await call(node, 'queue:signal', { queue, n, name, value: name })
+    await call(node, 'queue.purge', { queue })
+  }),
+  'crashed-step': inQueue(async (node, name, queue) => {
+    await declare(node, 'crashing', { attempts: 1, lease_ms: 1000 })
+    await add(node, queue)
+    const job = await takeOne(node, queue)
+    await addStep(node, job, 'crashing', name)
+    await park(node, job, [{ kind: 'signal', name }])
+    await take(node, 'crashing')
+    await finish(node, queue)
   }),
   'large-value': inQueue(async ({ client }, fresh, queue) => {
     await client.queue(queue).drop((await client.queue(queue).add(fresh.padEnd(LIMITS.payloadBytes + 1))).n)

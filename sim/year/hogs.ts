@@ -5,7 +5,7 @@ import type { Data } from '../../src/protocol/envelope.ts'
 import { bytesIn, disk } from '../virtual/disk.ts'
 import { compactions } from '../virtual/threads.ts'
 import { type AgeingNode, DAY_MS, HOUR_MS } from './node.ts'
-import { add, call, DIES, declare, finish, overAmqp, run, send, serveOnce, take, times } from './work.ts'
+import { add, call, DIES, declare, finish, overAmqp, park, run, send, serveOnce, take, takeOne, times } from './work.ts'
 
 /** This queue exists when a hog begins. */
 export const HOG = 'hog'
@@ -144,6 +144,18 @@ export const HOGS: Readonly<Record<string, Hog>> = {
       await call(node, 'step:add', { queue: HOG, n, lease, to: 'steps', jobs })
       await finish(node, 'steps', {}, JOBS)
       await call(node, 'queue.finish', { queue: HOG, lease, failed: [{ n, ...DIES }] })
+    },
+    wayOut: dropAll,
+  },
+  waits: {
+    cap: 'waits',
+    async grow(node, prefix) {
+      await add(node, HOG)
+      await park(
+        node,
+        await takeOne(node, HOG),
+        variantsOf(prefix, 100).map((name) => ({ kind: 'signal', name })),
+      )
     },
     wayOut: dropAll,
   },

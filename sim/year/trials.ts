@@ -12,10 +12,11 @@ import { costs } from './rules/costs.ts'
 import { coverage } from './rules/coverage.ts'
 import { ends } from './rules/ends.ts'
 import { limits } from './rules/limits.ts'
+import { waits } from './rules/waits.ts'
 import type { Verdict } from './run.ts'
 import { readSetup, type Setup } from './setups.ts'
 
-const RULES: Readonly<Record<string, Rule>> = { coverage, ends, costs, limits, caps }
+const RULES: Readonly<Record<string, Rule>> = { coverage, ends, costs, limits, caps, waits }
 
 function requireAmong(word: string, known: readonly string[], what: string): void {
   if (known.includes(word)) return

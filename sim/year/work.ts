@@ -23,7 +23,7 @@ export async function add(node: AgeingNode, channel: string, job: Data = {}, cou
 }
 
 export async function take(node: AgeingNode, queue: string, max = 1): Promise<{ lease: number; jobs: number[] }> {
-  const { lease, jobs } = await call(node, 'queue.take', { queue, max, wait_ms: WAIT_MS })
+  const { lease, jobs } = await call(node, 'queue.take', { queue, max, waits: true, wait_ms: WAIT_MS })
   if (lease === null) throw new Violation(`the queue ${queue} hands out no job`)
   return { lease: lease as number, jobs: (jobs as { n: number }[]).map(({ n }) => n) }
 }
@@ -52,6 +52,22 @@ export async function run(
   const numbers = await add(node, queue, job, count)
   await finish(node, queue, outcome, count)
   return numbers
+}
+
+export type Held = { queue: string; n: number; lease: number }
+
+export async function takeOne(node: AgeingNode, queue: string): Promise<Held> {
+  const { lease, jobs } = await take(node, queue)
+  return { queue, n: jobs[0]!, lease }
+}
+
+export const addStep = (node: AgeingNode, parent: Held, to: string, name: string): Promise<Data> =>
+  call(node, 'step:add', { ...parent, to, jobs: [{ payload: name, dedupe: `${parent.n}/${parent.queue}/${name}` }] })
+
+/** Begins the waits, and parks their job. */
+export async function park(node: AgeingNode, { queue, n, lease }: Held, waits: Data[]): Promise<void> {
+  const { ends } = await call(node, 'wait:add', { queue, n, lease, waits })
+  await call(node, 'queue.finish', { queue, lease, parked: [{ n, after: ends }] })
 }
 
 /** Starts a worker of an RPC service, calls it, and stops it. */

@@ -11,7 +11,7 @@ import { countReady, fullAt } from './queues/room.ts'
 import { countBlocked, countUnparkedTimers, mostDelayed, mostIdle } from './queues/shares.ts'
 import type { Queue, Route } from './queues/types.ts'
 import { senderOf } from './queues/uploads/shares.ts'
-import { mostRows, rowsOf } from './queues/waits/shares.ts'
+import { mostRows, rowsOf } from './queues/wait-shares.ts'
 import { countLinks, linksOf } from './queues/workflows/links.ts'
 
 const byQueue =

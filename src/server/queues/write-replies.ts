@@ -39,8 +39,12 @@ export function createWriteReplies(
   const { state, completion, waking, ownRequests } = host
   const hasWaited = new WeakSet<ReplyTo>()
 
-  const parkTake = (replyTo: ReplyTo, queue: Queue, data: Data, stale: boolean): void =>
-    answer(replyTo, { data, stale, park: waking.parkTake(queue, waitOf(replyTo), time.agreed()) })
+  const parkTake = (replyTo: ReplyTo, queue: Queue, data: Data, stale: boolean): void => {
+    const park = waking.parkTake(queue, waitOf(replyTo), time.agreed())
+    // A listener gets no job that has waited, and must not ask for it without a pause. Reviews still wake it.
+    const mayBePassingOver = park.againMs === 0 && queue.waits !== undefined && fieldsOf(replyTo).term != null
+    answer(replyTo, { data, stale, park: mayBePassingOver ? { ...park, againMs: null } : park })
+  }
 
   /** The queue's next jobs may be only in the files. */
   const takeAfterLoads = async (

@@ -27,6 +27,9 @@ export type JobState =
 /** The value of `failedAt` if a job's last lease ran out. */
 export const EXPIRED = -1
 
+/** The deadline of a wait without a time-out. It is the last second of the year 9999, so a job may be due then. */
+export const NEVER = 253_402_300_799_000
+
 /** From level 17 on, the `due` of a dead job is the time of its death. */
 export type Job = Message & {
   priority: number

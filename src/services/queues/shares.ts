@@ -18,7 +18,7 @@ import {
   SHARE_OF_FREE,
 } from './room.ts'
 import { BLOCKED, type JobState, type Queue, type Queues, TIMED } from './types.ts'
-import { isWithinShare, TOO_MANY_WAITS } from './waits/shares.ts'
+import { isWithinShare, TOO_MANY_WAITS } from './wait-shares.ts'
 
 /** So much more is kept for the small queues or keys, when a large one has reached a limit. */
 const RESERVE = 1 / 8

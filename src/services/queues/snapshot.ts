@@ -29,7 +29,7 @@ import {
   type Sizes,
 } from './types.ts'
 import { restoreUploads, type StoredUploads, storeUploads } from './uploads/state.ts'
-import { recountWaits } from './waits/shares.ts'
+import { recountWaits } from './wait-shares.ts'
 import type { Target } from './waits/shelf.ts'
 import { Waits } from './waits/tables.ts'
 import { createWorkflows } from './workflows/links.ts'

@@ -3,13 +3,13 @@
 import { backoffOf, isDead } from './attempts.ts'
 import { openJobs } from './feed.ts'
 import { findHoldUp } from './hold-up.ts'
+import { NEVER } from './job.ts'
 import { countDelayed, heldBy, isWaiting } from './jobs.ts'
 import { keyHeldUntil } from './key-holds.ts'
 import { firstOfKey, previousOfKey } from './key-order.ts'
 import { hasRunOut } from './outages.ts'
 import { BLOCKED, EXPIRED, type Job, LEASED, type Queue, READY, type Settings, TIMED } from './types.ts'
 import { parkingAt } from './waits/ending.ts'
-import { NEVER } from './waits/tables.ts'
 
 export const OPEN_STATES = ['waiting', 'delayed', 'leased', 'dead'] as const
 export type OpenState = (typeof OPEN_STATES)[number]
@@ -38,10 +38,10 @@ export type DeadPage = { groups: DeadGroup[]; dead_since: number; next: number |
 
 /** A reason why a queue needs attention. troubles/watch.ts defines them. */
 export type Trouble = {
-  kind: 'no_worker' | 'untaken_job' | 'no_progress' | 'old_lease' | 'growing_backlog' | 'dead_jobs'
+  kind: 'no_worker' | 'untaken_job' | 'no_progress' | 'old_lease' | 'growing_backlog' | 'dead_jobs' | 'deadlock'
   /** When it began, as far as the server has seen, in Unix ms. */
   since?: number
-  /** The first job of an old lease, or the untaken job. */
+  /** The first job of an old lease, the untaken job, or the parked job in a deadlock. */
   job?: number
 }
 

@@ -141,6 +141,7 @@ export const CASES: Readonly<Record<string, readonly Case[]>> = {
   CompassoBacklogGrows: troubleCases('growing_backlog', 2),
   CompassoNoProgress: troubleCases('no_progress', 2),
   CompassoUntakenJob: troubleCases('untaken_job', 2),
+  CompassoDeadlock: troubleCases('deadlock', 2),
   CompassoOldLease: troubleCases('old_lease', 2),
   CompassoJobsWithoutWorker: [
     ...troubleCases('no_worker', 3),

@@ -25,6 +25,8 @@ const REQUESTS: Record<string, Data> = {
   'queue.finish': { queue: 'mine', lease: 1, released: [1] },
   'step:add': { queue: 'mine', n: 1, lease: 1, to: 'mine-too', jobs: [{ dedupe: '1/mine/a', payload: 1 }] },
   'step:wait': { queue: 'mine', n: 1, lease: 1 },
+  'wait:add': { queue: 'mine', n: 1, lease: 1, waits: [{ kind: 'signal', name: 'a' }] },
+  'queue:signal': { queue: 'mine', n: 1, name: 'a' },
   'upload:begin': { upload: 'u'.repeat(16), as: 'text', bytes: 1, channel: 'mine' },
   'upload:check': { channel: 'mine' },
   'upload:read': { upload: 'u'.repeat(16), n: 1, piece: 1, queue: 'mine-never' },

@@ -76,6 +76,8 @@ const requestsFor = (queue: string, channel = queue): Record<string, Data[]> => 
     { queue: 'open', n: 1, lease: 1, to: queue, jobs },
   ],
   'step:wait': [{ queue, n: 1, lease: 1 }],
+  'wait:add': [{ queue, n: 1, lease: 1, waits: [{ kind: 'signal', name: 'a' }] }],
+  'queue:signal': [{ queue, n: 1, name: 'a' }],
   'upload:begin': [{ upload, as: 'text', bytes: 1, channel }],
   'upload:check': [{ channel }],
   'upload:read': [

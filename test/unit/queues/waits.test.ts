@@ -8,6 +8,7 @@ import type { EndedSteps } from '../../../src/protocol/steps.ts'
 import { forget } from '../../../src/services/forget.ts'
 import { holdsOf } from '../../../src/services/queues/holds.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { createWatch, LOOK_MS } from '../../../src/services/queues/troubles/watch.ts'
 import { createWaking } from '../../../src/services/queues/waking.ts'
 import { createBench, START } from './harness.ts'
 import { createFilledWaitingBench, createWaitingBench, sleep, waitFor } from './waiting-state.ts'
@@ -220,6 +221,45 @@ test('an older worker passes over a job that has waited, and is told why it gets
   assert.equal(call('queue.take', { queue: 'orders' }).reason, 'needs_waits')
   assert.equal(take().n, job.n)
 })
+
+/** @returns the troubles of the orders during two minutes */
+function troublesDuring({ bench, state }: Tools, act: () => unknown = () => {}): string[] {
+  const watch = createWatch(() => false)
+  const seen = new Set<string>()
+  for (const until = bench.now + 120_000; bench.now < until; bench.now += LOOK_MS) {
+    act()
+    watch.look(state.queues, bench.now)
+    for (const { kind, job } of watch.troublesOf(state.queues.byName.get('orders')!, bench.now))
+      seen.add(`${kind} ${job}`)
+  }
+  return [...seen]
+}
+
+test('neither parked jobs nor a backlog that is being parked are a trouble', () => {
+  const tools = createWaitingBench()
+  for (let left = 24; left > 0; left--) tools.add()
+  assert.deepEqual(
+    troublesDuring(tools, () => tools.park(tools.take(), waitFor('a'))),
+    [],
+  )
+  assert.deepEqual(troublesDuring(tools), [])
+})
+
+for (const serial of [false, true])
+  test(`parked jobs that wait for each other by ${serial ? 'order' : 'key'} are a trouble`, () => {
+    const tools = createWaitingBench({ serial })
+    const { call, begin, take, park, read, addStep } = tools
+    const job = begin({ key: 'k' })
+    addStep(job)
+    const step = take('steps')
+    const last = addStep(step, 'a', { key: 'k' }, 'orders')
+    park(step)
+    assert.equal(read(job).deadlock.step, last)
+    park(job)
+    assert.deepEqual(troublesDuring(tools), [`deadlock ${job.n}`])
+    call('queue.drop', { queue: 'orders', jobs: [last] })
+    assert.deepEqual(troublesDuring(tools), [])
+  })
 
 test('at its share, a queue refuses new workflows, but the begun ones finish, and other queues go on', () => {
   const { call, state, add, take, park, wait, finish, signal } = createWaitingBench()

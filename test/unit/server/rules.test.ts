@@ -40,7 +40,7 @@ const KNOWN: Record<number, object> = {
   14: { effects: 'e15ce009d4c49e3d', erasures: 'f73fbc210e8e41a1' },
   15: { effects: 'c17b38dd3dc8c18e', erasures: '7ed4aa897b8326bc' },
   16: { effects: '9c81f9bc7635536d', erasures: '44ff03e1e6f7873b' },
-  17: { effects: 'd524d7f53e5766e5', erasures: '46588462d6a779c3' },
+  17: { effects: 'bfa2c708cd05865e', erasures: '46588462d6a779c3' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
@@ -57,7 +57,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '87a6b94b0fe0dcf1',
+      requests: '2f32864bb513b147',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,

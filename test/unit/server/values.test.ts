@@ -106,6 +106,7 @@ const SAMPLES: Data = {
 /** What a request needs beyond a sample of each required field. */
 const NEEDED: Record<string, Data> = {
   'step:add': { jobs: [{ payload: 1, dedupe: '1/1/a' }] },
+  'wait:add': { waits: [{ kind: 'signal', name: 'a' }] },
   'schedule.set': { every_ms: 1000 },
   enqueue: { payload: 1 },
   history: { channel: 'samba' },

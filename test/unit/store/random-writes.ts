@@ -123,6 +123,12 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
     const dedupe = `${parent.n}/${encodeURIComponent(parent.queue)}/${random.between(1, 5)}`
     return { ...parent, to: 's', jobs: [{ dedupe, payload: 1 }] }
   },
+  'wait:add': (random, state) => ({ ...openJob(random, state), waits: [{ kind: 'signal', name: name(random) }] }),
+  'queue:signal'(random, state) {
+    const { queue, n } = openJob(random, state)
+    return { queue, n, name: name(random), value: text(random) }
+  },
+  '(end leases)': () => ({ queue: 's' }),
   '(lose steps)': (random, { queues }) => ({ queue: queue(random), steps: [...queues.workflows.steps.keys()] }),
   '(report deaths)'(_, { queues }) {
     const { name, deaths } = [...queues.byName.values()].find((one) => one.deaths !== undefined) ?? {}

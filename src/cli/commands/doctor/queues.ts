@@ -34,6 +34,8 @@ function remedyFor({ kind, job }: Trouble, queue: string): string {
   if (kind === 'no_worker') return 'start a worker'
   if (kind === 'untaken_job')
     return `start another up-to-date worker for job ${job}; if waiting parents fill the workers, set their option park`
+  if (kind === 'deadlock')
+    return `a step of job ${job} waits behind that job: ${command} drop ${queue} ${job}, and give such steps another key or queue`
   if (kind === 'growing_backlog') return 'add workers, or slow the producers down'
   if (kind === 'old_lease') return `restart the worker or AMQP consumer of job ${job} if it hangs`
   if (kind === 'dead_jobs') return `read ${command} dead ${queue}, and retry or drop them`

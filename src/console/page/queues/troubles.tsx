@@ -9,6 +9,7 @@ export function troubleNamed({ kind }: Trouble): string {
     no_worker: t('no worker', 'sem worker'),
     untaken_job: t('untaken job', 'tarefa ignorada'),
     no_progress: t('no progress', 'sem progresso'),
+    deadlock: t('deadlock', 'impasse'),
     old_lease: t('old lease', 'reserva antiga'),
     growing_backlog: t('growing backlog', 'acúmulo crescente'),
     dead_jobs: t('dead jobs', 'tarefas mortas'),
@@ -54,6 +55,7 @@ function explain({ kind }: Trouble, { dead }: SeenQueue): string {
     no_worker: t('Nobody works on this queue.', 'Ninguém trabalha nesta fila.'),
     untaken_job: t('Idle workers leave a ready job untaken.', 'Workers ociosos deixam de pegar uma tarefa pronta.'),
     no_progress: t('Workers take jobs, but finish none.', 'Os workers pegam tarefas, mas não concluem nenhuma.'),
+    deadlock: t('A job waits for a step that waits behind it.', 'Uma tarefa espera uma etapa que está atrás dela.'),
     old_lease: t('A worker holds a job for unusually long.', 'Um worker retém uma tarefa por tempo incomum.'),
     growing_backlog: t(
       'Jobs arrive faster than they are done.',

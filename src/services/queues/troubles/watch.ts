@@ -11,6 +11,7 @@ import { nextAllowed } from '../pace.ts'
 import { nextJobOf } from '../take.ts'
 import { BLOCKED, type Lease, type Queue, type Queues } from '../types.ts'
 import { freeSince, type Trouble, viewQueue } from '../view.ts'
+import { createDeadlockWatch } from './deadlocks.ts'
 import { lastDeclinedAt } from './declined.ts'
 import { LASTING_MS, UNTAKEN_MS } from './list.ts'
 
@@ -21,6 +22,8 @@ const RISE = { jobs: 10, pauseMs: 70_000 }
 const FAILING_MS = 20_000
 /** The jobs of so many held keys are left out of a backlog. */
 const MOST_HELD_KEYS = 100
+/** A running job in a cycle may not await its steps, and a free worker may come. */
+const DEADLOCK_MS = 2 * LOOK_MS
 const NEVER = Number.POSITIVE_INFINITY
 
 /** `aliveAt` is when the lease was taken, last reported progress, or last waited for steps. */
@@ -29,6 +32,7 @@ type SeenLease = { takenAt: number; aliveAt: number; reportedAt?: number; lastLi
 type Seen = {
   at: number
   closed: number
+  parks: number
   failed: number
   failedAt: number
   /** Since when each state has held at every look, or NEVER. */
@@ -63,6 +67,7 @@ export function createWatch(
 ): Watch {
   const queues = new WeakMap<Queue, Seen>()
   const leases = new WeakMap<Lease, SeenLease>()
+  const deadlocks = createDeadlockWatch()
   let watched = new Set<Queue>()
 
   const seeLease = (queue: Queue, lease: Lease, now: number): SeenLease => {
@@ -118,6 +123,9 @@ export function createWatch(
     const seen = last !== undefined && last.at <= now ? last : firstSight(queue, waiting, now)
     if (seen !== last) queues.set(queue, seen)
     const hasClosed = closed !== seen.closed
+    const parks = queue.waits?.parks ?? 0
+    // Workers that park one job after another work off the backlog, although none may be done for days.
+    const hasParked = parks !== seen.parks
     const hasFailed = queue.failed !== seen.failed
     if (hasFailed) seen.failedAt = now
     const hasReported = seeLeases(queue, seen, hasClosed, now)
@@ -134,14 +142,15 @@ export function createWatch(
     const onset = (holds: boolean, since: number): number => (holds ? Math.min(since, now) : NEVER)
 
     seen.deadAt = onset((view ?? queue).dead > 0, seen.deadAt)
-    seen.untakenAt = onset(isWanting && !isLeased && !hasClosed && !hasFailed, seen.untakenAt)
+    seen.untakenAt = onset(isWanting && !isLeased && !hasClosed && !hasFailed && !hasParked, seen.untakenAt)
     if (seen.untakenAt < NEVER) seen.untakenAt = Math.max(seen.untakenAt, ...queue.workers.values())
     const isServed = now - seen.untakenAt < UNTAKEN_MS
-    seen.stalledAt = onset((isWanting || isFailing) && isServed && !hasClosed && !hasReported, seen.stalledAt)
+    const isStuck = (isWanting && !hasParked) || isFailing
+    seen.stalledAt = onset(isStuck && isServed && !hasClosed && !hasReported, seen.stalledAt)
     seeNextJob(queue, seen, isWanting && freeAt <= now && allowedAt <= now && !hasClosed, now)
     const hasBacklog = isWanting || (!isHeldBack && waiting > 0 && hasBusyKey(queue, now))
     seen.rise = hasBacklog ? followRise(seen.rise, waiting, now) : noRise(waiting, now)
-    return Object.assign(seen, { at: now, closed, failed: queue.failed })
+    return Object.assign(seen, { at: now, closed, parks, failed: queue.failed })
   }
 
   return {
@@ -149,6 +158,7 @@ export function createWatch(
       const before = watched
       watched = new Set(nonEmptyQueues(all))
       for (const queue of watched) see(queue, now)
+      for (const queue of watched) deadlocks.look(all, queue, now)
       for (const queue of before) if (!watched.has(queue)) see(queue, now)
       return watched.size > 0
     },
@@ -159,6 +169,9 @@ export function createWatch(
       const patienceMs = Math.max(LASTING_MS, queue.settings.timeout_ms ?? 0, 2 * Math.min(...silences))
       const silentAt = silent === undefined ? NEVER : leases.get(silent)!.aliveAt
       const troubles: Trouble[] = []
+      const cycle = deadlocks.findingIn(queue, now)
+      if (cycle !== undefined && now - cycle.since >= DEADLOCK_MS)
+        troubles.push({ kind: 'deadlock', since: cycle.since, job: cycle.job })
       if (now - untakenAt >= UNTAKEN_MS) troubles.push({ kind: 'no_worker', since: untakenAt })
       if (passedOver?.hasLasted) troubles.push({ kind: 'untaken_job', since: passedOver.since, job: passedOver.job })
       if (now - stalledAt >= patienceMs) troubles.push({ kind: 'no_progress', since: stalledAt })
@@ -204,6 +217,7 @@ function countOfHeldKeys(queue: Queue, now: number): number {
 const firstSight = ({ done, dropped, failed }: Queue, waiting: number, now: number): Seen => ({
   at: now,
   closed: done + dropped,
+  parks: 0,
   failed,
   failedAt: 0,
   deadAt: NEVER,

@@ -1,12 +1,8 @@
 /** How waits end. Nothing here moves a job; parking.ts does that. */
 import { DEAD, type Job, type Queue, type Queues } from '../types.ts'
-import { voidIfLost } from '../workflows/links.ts'
+import { countEnds, voidIfLost } from '../workflows/links.ts'
 import { changeShelved, unshelve } from './shelving.ts'
 import type { Parking, Wait } from './tables.ts'
-
-/** How many ends the steps and waits of a job have had. */
-export const countEnds = ({ workflows, waits }: Queue, n: number): number =>
-  workflows.get(n)?.ends.length ?? waits?.endsOf(n) ?? 0
 
 export const openWaitsOf = ({ waits }: Queue, n: number): Wait[] =>
   waits?.waitsOf(n).filter(({ state }) => state === 'open') ?? []

@@ -1,15 +1,16 @@
 /** Parks jobs, and wakes them. Time needs no waking, because a parked job is due at its first deadline. */
 import type { Data } from '../../../protocol/envelope.ts'
 import { noteChange } from '../activity.ts'
+import { NEVER } from '../job.ts'
 import { letWait, makeDue } from '../jobs.ts'
 import { repack } from '../packing/policy.ts'
 import type { MemoryState } from '../room.ts'
 import { EXPIRED, type Job, type Queue, type Queues, type Step, type Workflow } from '../types.ts'
-import { setState } from '../workflows/links.ts'
-import { countEnds, endDueWaits, openWaitsOf, voidFatalTimeout } from './ending.ts'
-import { recountWaits } from './shares.ts'
+import { recountWaits } from '../wait-shares.ts'
+import { countEnds, setState } from '../workflows/links.ts'
+import { endDueWaits, openWaitsOf, voidFatalTimeout } from './ending.ts'
 import { shelve } from './shelving.ts'
-import { NEVER, Waits } from './tables.ts'
+import { Waits } from './tables.ts'
 
 /** Call this at the end of a `finish`, which has released its parked jobs. */
 export function applyParking(all: Queues, queue: Queue, body: Data, now: number): void {

@@ -4,9 +4,6 @@ import { NO_JOB } from '../packing/packed-jobs.ts'
 import { Table } from '../packing/table.ts'
 import { Shelf, type Target } from './shelf.ts'
 
-/** The deadline of a wait without a time-out. It is the last second of the year 9999, so a job may be due then. */
-export const NEVER = 253_402_300_799_000
-
 const STATES = ['open', 'done', 'timeout', 'void'] as const
 const COLUMNS = { job: 0, order: 1, kind: 2, name: 3, index: 4, until: 5, line: 6, state: 7, end: 8 }
 
@@ -43,6 +40,7 @@ export class Waits {
   /** Job, hash of the name, and position. */
   readonly #signals = new Table()
   #changes = 0
+  #parks = 0
 
   constructor(targets: Target[] = []) {
     this.shelf = new Shelf(targets)
@@ -63,6 +61,11 @@ export class Waits {
   /** It rises when a wait changes. No snapshot has it. */
   get changes(): number {
     return this.#changes
+  }
+
+  /** It rises when a job is parked. No snapshot has it. */
+  get parks(): number {
+    return this.#parks
   }
 
   /** The positions of the lines with names and values. */
@@ -98,6 +101,7 @@ export class Waits {
   park(job: number, { since, until }: Parking): void {
     this.#parked.add([job, since, until])
     this.#byTime.add([until, job])
+    this.#parks++
   }
 
   /** @returns whether the job was parked */

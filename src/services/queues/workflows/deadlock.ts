@@ -13,12 +13,12 @@
 
 import type { Deadlock } from '../../../protocol/steps.ts'
 import { isDead } from '../attempts.ts'
+import { NEVER } from '../job.ts'
 import { heldBy } from '../jobs.ts'
 import { keyHeldUntil } from '../key-holds.ts'
 import { firstOfKey } from '../key-order.ts'
 import { nextAllowed } from '../pace.ts'
 import { BLOCKED, type Job, LEASED, type Queue, type Queues } from '../types.ts'
-import { NEVER } from '../waits/tables.ts'
 
 /** A job, the one from which the search has reached it, and whether any job on that path waits for a slot. */
 type Node = { queue: Queue; n: number; from: Node | null; viaSlot?: boolean }

@@ -47,6 +47,10 @@ export function workflowOf({ name: queue, workflows, waits }: Queue, parent: num
   return workflows.get(parent)!
 }
 
+/** How many ends the steps and waits of a job have had. */
+export const countEnds = ({ workflows, waits }: Queue, n: number): number =>
+  workflows.get(n)?.ends.length ?? waits?.endsOf(n) ?? 0
+
 /** A queue's name is in NFC, but its channel may have been made before it, in another spelling. */
 export const isNamedAfter = (queue: string, channel: string): boolean =>
   queue === channel || spellingOf(queue) === spellingOf(channel)

@@ -15,11 +15,10 @@ import { heldBy } from '../jobs.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import type { Queue, QueueEvent, QueueState, Queues, Step, Workflow } from '../types.ts'
 import { LEASE_RAN_OUT } from '../view.ts'
-import { countEnds } from '../waits/ending.ts'
 import { describeLostParent, PARENT_FIELDS } from './add.ts'
 import { findDeadlock } from './deadlock.ts'
 import { holdsParent } from './line.ts'
-import { isInherited, setState } from './links.ts'
+import { countEnds, isInherited, setState } from './links.ts'
 
 /** What the server needs to complete an entry: the step's queue, its `end`, and the position of its result or error. */
 export type Source = Pick<Step, 'queue' | 'end' | 'line'>

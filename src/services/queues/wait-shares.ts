@@ -1,8 +1,8 @@
 /** Which waits and signals a server refuses for lack of memory. No event depends on these limits. */
-import { quote, type Refusal, refuse } from '../../../protocol/errors.ts'
-import { LIMITS } from '../../../protocol/limits.ts'
-import { SHARE_OF_FREE } from '../room.ts'
-import type { Queue, Queues } from '../types.ts'
+import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { SHARE_OF_FREE } from './room.ts'
+import type { Queue, Queues } from './types.ts'
 
 /** For each job of JOBS_IN_MEMORY. A row takes about 30 bytes. */
 const ROWS_PER_JOB = 6
