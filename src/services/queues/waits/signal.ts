@@ -7,7 +7,7 @@ import { LIMITS } from '../../../protocol/limits.ts'
 import { allows, noRight } from '../../../protocol/rights.ts'
 import type { Occasion, Prepared } from '../../../protocol/service.ts'
 import { orderedService } from '../../define.ts'
-import { payloadField } from '../../schema.ts'
+import { omissible, payloadField } from '../../schema.ts'
 import { mayBeInBacklog } from '../backlog.ts'
 import { askFiles, confirmedFor } from '../backlog-question.ts'
 import { lastSweptErasure } from '../erased.ts'
@@ -27,7 +27,7 @@ const schema = z.object({
   queue: queueField,
   n: jobField,
   name: waitNameField("the signal's name"),
-  value: payloadField('value', 'any value; nil by default', LIMITS.waits.valueBytes).nullish(),
+  value: omissible(payloadField('value', 'any value; nil by default', LIMITS.waits.valueBytes)),
 })
 
 type Request = z.output<typeof schema>
