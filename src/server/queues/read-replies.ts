@@ -28,7 +28,7 @@ import {
 } from '../../services/queues/reads/reads.ts'
 import { readResults } from '../../services/queues/reads/results.ts'
 import type { Queue } from '../../services/queues/types.ts'
-import { findLink } from '../../services/queues/waits/shelving.ts'
+import { hasLink } from '../../services/queues/waits/shelving.ts'
 import { loseSteps, waitForSteps } from '../../services/queues/workflows/wait.ts'
 import type { ServiceTypes } from '../../services/types.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
@@ -76,8 +76,7 @@ export function createReadReplies(
     const { item, content } = fieldsOf(replyTo)
     if (content !== true) return item === true && !isClosedIn(job)
     // An expired message stays in the files for a while.
-    const isKept =
-      !isClosedIn(job) || job.n > floorOf(files, job.channel) || findLink(state.queues, job.n) !== undefined
+    const isKept = !isClosedIn(job) || job.n > floorOf(files, job.channel) || hasLink(state.queues, job.n)
     return isKept && checkReadsPayloads(queue, replyTo.batch.caller?.rights ?? undefined) === null
   }
 

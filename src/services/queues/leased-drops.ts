@@ -18,7 +18,8 @@ function isRunning({ byName }: Queues, own: Queue, { n: root }: Job): boolean {
     if (queue.jobs.get(n)?.state === LEASED) return true
     for (const step of queue.workflows.get(n)?.steps.values() ?? []) {
       const target = byName.get(step.queue)
-      if (target?.steps.has(step.n)) reached.push([target, step.n])
+      // A job adopts even its own ancestor if the `dedupe` matches. A true step is younger than its parent.
+      if (step.n > n && target?.steps.has(step.n)) reached.push([target, step.n])
     }
   }
   return false

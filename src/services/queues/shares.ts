@@ -85,11 +85,18 @@ function isFullFor(all: Queues, { jobs }: Queue, key: number, state: JobState, c
   return (jobs.packed?.countOfKey(key, state) ?? 0) >= most * SMALL_KEY
 }
 
-function excessOf(all: Queues, queue: Queue, key: number, delayedBefore: number | null): string | null {
+function excessOf(
+  all: Queues,
+  queue: Queue,
+  key: number,
+  delayedBefore: number | null,
+  isStep: boolean,
+): string | null {
   const own = (): string => `queue ${quote(queue.name)}`
   if (queue.dead >= mostIdle(all))
     return `another job in ${own()}: it has ${queue.dead} dead jobs; retry or drop them, or set dead_keep_ms`
-  if (!isWithinShare(all, queue)) return `another job in ${own()}: ${TOO_MANY_WAITS}`
+  // Q72: the jobs that fill this share may need their steps to finish.
+  if (!isStep && !isWithinShare(all, queue)) return `another job in ${own()}: ${TOO_MANY_WAITS}`
   if (!hasRoomToPack(all, queue))
     return `another job in ${own()}: too many of its jobs are delayed, dead or behind a key; run or drop some`
   if (key !== 0 && isFullFor(all, queue, key, BLOCKED, countBlocked(queue)) && hasJobOfKey(queue, key))
@@ -122,6 +129,7 @@ export function refuseForRoom(
   line: LineFields,
   now: number,
   earlier = noneEarlier(),
+  isStep = false,
 ): Refusal | null {
   const { queues } = state.queues.channels.get(channel)!
   const isDelayed = (line.due ?? 0) > now
@@ -132,7 +140,7 @@ export function refuseForRoom(
     lack = `a job with a priority: too many jobs of channel ${quote(channel)} have one; run or drop some`
   else
     for (const queue of queues)
-      lack ??= excessOf(state.queues, queue, keyOf(line.key), isDelayed ? earlier.delayed : null)
+      lack ??= excessOf(state.queues, queue, keyOf(line.key), isDelayed ? earlier.delayed : null, isStep)
   if (lack !== null) return refuse('full', `the servers have no memory for ${lack}`, 'no_memory')
   earlier.delayed += Number(isDelayed)
   earlier.urgent += Number(isUrgent)

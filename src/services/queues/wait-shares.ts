@@ -3,6 +3,7 @@ import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { SHARE_OF_FREE } from './room.ts'
 import type { Queue, Queues } from './types.ts'
+import { withAncestors } from './workflows/links.ts'
 
 /** For each job of JOBS_IN_MEMORY. A row takes about 30 bytes. */
 const ROWS_PER_JOB = 6
@@ -40,14 +41,17 @@ export function isWithinShare(all: Queues, queue: Queue): boolean {
 /**
  * Q72: only jobs that finish free any room, and each may need more on its way. So the limit rises with each wait that a
  * job has, and the jobs that fill the room up to one limit are then below the next. Only waits count for these limits,
- * because awaited signals and shelved steps could pass them all.
+ * because awaited signals and shelved steps could pass them all. A step has come as far as its ancestors, which need it.
  */
 export function mayWait(all: Queues, queue: Queue, n: number): boolean {
   if (isWithinShare(all, queue)) return true
   const own = queue.waits!
   // Early signals may have filled the share, and go only when their jobs have run.
-  if (!own.hasWaited(n) && own.signalsOf(n).length === 0) return false
-  const progress = Math.log1p(own.countWaits(n)) / Math.log1p(LIMITS.waits.ofJob)
+  const isNew = !own.hasWaited(n) && own.signalsOf(n).length === 0 && !queue.steps.has(n)
+  if (isNew) return false
+  let begun = 0
+  for (const job of withAncestors(all, queue, n)) begun += job.queue.waits?.countWaits(job.n) ?? 0
+  const progress = Math.log1p(begun) / Math.log1p(LIMITS.waits.ofJob)
   let count = 0
   for (const { waits } of all.waiting.queues) count += waits!.waitCount
   return count < budgetOf(all) * (1 + RESERVE + OVERDRAFT * progress)

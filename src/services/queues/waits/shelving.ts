@@ -46,6 +46,10 @@ export function findShelved({ waiting }: Queues, step: number): { own: Queue; pa
   return undefined
 }
 
+/** Unlike `findLink`, this does not read all shelved steps of the parent. */
+export const hasLink = (all: Queues, n: number): boolean =>
+  all.workflows.steps.has(n) || findShelved(all, n) !== undefined
+
 /** The step of an open job, whether it is shelved or not. */
 export function findLink(all: Queues, n: number): Pick<Step, 'queue' | 'line'> | undefined {
   const shelved = findShelved(all, n)

@@ -116,7 +116,7 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
   if (asked.every(({ known }) => isStored(known))) return { data: replyOf(asked, () => true) }
   if (queueOfSteps(all, to) === undefined)
     return all.channels.has(to) ? lacksQueue(to) : { refusal: noQueueOn(to, all) }
-  if (!mayLink(all, own) || !mayShelveMore(all, own)) return { refusal: NO_LINKS }
+  if (!mayLink(all, own, n) || !mayShelveMore(all, own)) return { refusal: NO_LINKS }
   return prepareLines(request, own, asked, state, occasion)
 }
 
@@ -150,6 +150,7 @@ function prepareLines(request: Request, own: Queue, asked: Asked[], state: Queue
     { channel, jobs: withPriority(jobs, own.jobs.get(n)!.priority, channel, state) },
     state,
     occasion,
+    true,
   )
   if (!('body' in prepared)) return prepared
   const lineage = lineageBelow({ n, channel: own.channel.name, key: own.jobs.get(n)!.key, ...request.inherit })
@@ -238,6 +239,8 @@ function adopt(state: QueueState, target: Queue, { made, parent, steps }: Data, 
   const all = state.queues
   const own = [...all.byName.values()].find(({ since }) => since === made)
   if (!isCount(parent) || !own?.jobs.has(parent) || !Array.isArray(steps)) return
+  // A job's steps are all shelved, or none is. This event has come after its lease, and the replay asks again.
+  if (own.waits?.shelf.stepsOf(parent).length) return
   for (const [n, name] of steps.filter(Array.isArray)) {
     if (!isCount(n) || !isCount(name) || all.workflows.steps.has(n)) continue
     const workflow = workflowOf(own, parent)

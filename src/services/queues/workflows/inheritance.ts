@@ -28,12 +28,15 @@ export function handOverSteps(all: Queues, queue: Queue, parent: number, { now, 
   const workflow = queue.workflows.get(parent)
   if (workflow === undefined) return
   const heir = queue.steps.get(parent)?.workflow
+  // The same event may have closed that parent, whose dead steps keep their links until its end.
+  const isHeirOpen = heir !== undefined && all.byName.get(heir.queue)!.workflows.has(heir.parent)
+  const isOwnHeir = heir === workflow
   const expired = new Set(Array.isArray(body.expired_steps) ? body.expired_steps : [])
   const dead = new Map<number, Step>()
   for (const step of workflow.steps.values()) {
     const hasDied = step.state === 'dead' || (expired.has(step.n) && isDeadInLease(all, step, now, 'event'))
     if (hasDied) dead.set(step.name, step)
-    else if (heir !== undefined && !isClosed(step)) link(all, inheritedBy(heir, step))
+    else if (isHeirOpen && !isOwnHeir && !isClosed(step)) link(all, inheritedBy(heir, step))
     else continue
     workflow.steps.delete(step.name)
   }

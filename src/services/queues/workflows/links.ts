@@ -27,10 +27,26 @@ const RESERVE = 1 / 2
 /** The last request may take a queue far beyond a small limit. */
 const OVERSHOOT = 10_000
 
-/** Whether a queue's parents may link more steps. Only requests ask this. */
-export function mayLink(all: Queues, own: Queue): boolean {
+/** An open job, and then its linked ancestors. */
+export function* withAncestors({ byName }: Queues, own: Queue, n: number): Generator<{ queue: Queue; n: number }> {
+  // A job adopts even its own ancestor if the `dedupe` matches. A true parent is older than its step.
+  for (let job = { queue: own, n }; ; ) {
+    yield job
+    const workflow = job.queue.steps.get(job.n)?.workflow
+    if (workflow === undefined || workflow.parent >= job.n) return
+    job = { queue: byName.get(workflow.queue)!, n: workflow.parent }
+  }
+}
+
+const isInWaitingWorkflow = (all: Queues, own: Queue, job: number): boolean =>
+  [...withAncestors(all, own, job)].some(({ queue, n }) => queue.workflows.has(n) && queue.waits?.hasWaited(n))
+
+/** Whether a job may link more steps. Only requests ask this. */
+export function mayLink(all: Queues, own: Queue, parent: number): boolean {
   const count = countLinks(all)
   if (count < all.accepted) return true
+  // Parked parents may have filled the limit, and can be parked again only if their next steps have links.
+  if (count < (1 + RESERVE / 2) * all.accepted && isInWaitingWorkflow(all, own, parent)) return true
   let sharers = 1
   for (const queue of nonEmptyQueues(all)) if (queue !== own && queue.workflows.size > 0) sharers++
   const free = (1 + RESERVE) * all.accepted + OVERSHOOT - count
