@@ -41,7 +41,7 @@ export function isWithinShare(all: Queues, queue: Queue): boolean {
 /**
  * Q72: only jobs that finish free any room, and each may need more on its way. So the limit rises with each wait that a
  * job has, and the jobs that fill the room up to one limit are then below the next. Only waits count for these limits,
- * because awaited signals and shelved steps could pass them all. A step has come as far as its ancestors, which need it.
+ * because awaited signals and shelved steps could pass them all. A step has come as far as its ancestors.
  */
 export function mayWait(all: Queues, queue: Queue, n: number): boolean {
   if (isWithinShare(all, queue)) return true
