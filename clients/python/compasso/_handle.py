@@ -189,7 +189,7 @@ class BaseQueue(Generic[Payload, Result]):
             page = yield from self._call("queues", request)
             views = {view["queue"]: view for view in page["queues"]}
             if view := views.get(self.name) or views.get(unicodedata.normalize("NFC", self.name)):
-                return cast(Counts, {name: view[name] for name in Counts.__annotations__})
+                return cast(Counts, {name: view[name] for name in Counts.__annotations__ if name in view})
             if page["next"] is None:
                 break
             request["after"] = page["next"]

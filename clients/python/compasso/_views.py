@@ -5,9 +5,7 @@ from typing import Any, Literal, TypedDict
 from ._codec import Data
 
 
-class Counts(TypedDict):
-    """The first four count open jobs. The others are totals, and `failed` counts attempts."""
-
+class _OfEveryQueue(TypedDict):
     waiting: int
     delayed: int
     leased: int
@@ -15,6 +13,13 @@ class Counts(TypedDict):
     done: int
     failed: int
     dropped: int
+
+
+class Counts(_OfEveryQueue, total=False):
+    """`done` and `dropped` are totals of jobs, and `failed` of attempts. The others count open jobs."""
+
+    parked: int
+    """Those of the delayed jobs that sleep or wait, if there are any."""
 
 
 class _OfEveryJob(TypedDict):

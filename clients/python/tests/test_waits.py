@@ -64,6 +64,13 @@ class Waiting(Case):
 
 
 class Threads(Waiting):
+    def test_counts_have_parked_jobs_if_there_are_any(self) -> None:
+        self.assertNotIn("parked", self.own.counts())
+        self.own.work(lambda job: job.wait_for("a"))
+        self.until_parked("a")
+        counts = self.own.counts()
+        self.assertEqual((counts["delayed"], counts.get("parked")), (1, 1))
+
     def test_an_order_is_reminded_until_it_is_approved(self) -> None:
         def handle(job: Job) -> Any:
             job.send_to(self.steps, "shipped")

@@ -60,6 +60,22 @@ test('the commands show what a job waits for, with its name as text, and signal 
   assert.match(await run(`queue signal orders ${job.n} late`, 1), /not_found/)
 })
 
+test('the command explains a text without quotes, a misspelt name and a signal to a dead job', async () => {
+  const { job } = await park('slips', 'approval')
+  assert.match(await run(`queue signal slips ${job.n} approval ana`, 2), /its own quotes: '"ana"'/)
+  assert.match(await run(`queue signal slips ${job.n} aproval`), /still waits for signal "approval"/)
+  assert.doesNotMatch(await run(`queue signal slips ${job.n} approval true`), /still waits/)
+
+  const queue = client.queue('late')
+  await queue.set()
+  queue.work((job) => job.waitFor('approval', { timeoutMs: 1 }))
+  const late = await queue.add(null)
+  await assert.rejects(late.result(), { code: 'job_dead' })
+  assert.match(await run(`queue signal late ${late.n} approval 7`), /is dead.*queue retry/)
+  await client.call('queue.retry', { queue: queue.name, jobs: [late.n] })
+  assert.equal(await late.result(), 7)
+})
+
 test('values from the command line and HTTP stay exact, the first one counts, and a long one is refused', async () => {
   const queue = 'exact'
   await client.queue(queue).set()

@@ -3,8 +3,11 @@ import type { Command } from 'commander'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
+import type { Payload } from '../../../protocol/payload/payload.ts'
+import type { JobHistory } from '../../../services/queues/reads/job-history.ts'
 import { withClient } from '../../cluster/session.ts'
-import { print, printJson } from '../../terminal/output.ts'
+import { misuse } from '../../failure.ts'
+import { print, printJson, say } from '../../terminal/output.ts'
 import { onlyPayloadOfInput, readPayload } from '../../terminal/payloads.ts'
 import { readJobNumber } from './job.ts'
 import { explainOlderServer } from './search.ts'
@@ -19,6 +22,9 @@ Examples:
   ./compasso queue signal orders 813 approval '{"by": "ana"}'
   ./compasso queue signal orders 813 approval - < decision.json
 `
+
+/** Words that are certainly no JSON, and are safe to show between a shell's quotes. */
+const BARE_TEXT = /^(?!(true|false|null) *$)\p{L}[\p{L}\d @._-]{0,60}$/iu
 
 export function addSignal(queue: Command): void {
   queue
@@ -40,12 +46,34 @@ async function signal(
   typed: string | undefined,
   { json }: { json?: true },
 ): Promise<void> {
-  const value = typed === '-' ? await onlyPayloadOfInput() : readPayload(typed ?? 'null', 'the value')
-  const { duplicate } = await withClient((client) =>
-    client.call('queue:signal', { queue, n, name, value }).catch(explainOlderServer),
+  const value = await readValue(typed)
+  const [job, { duplicate }] = await withClient((client) =>
+    Promise.all([
+      // Only for a note. A key may have the right to signal a job, but not to read it.
+      client.call('queue.job', { queue, n }).catch(() => null),
+      client.call('queue:signal', { queue, n, name, value }).catch(explainOlderServer),
+    ]),
   )
-  const named = `signal ${escapeControls(quote(name))}`
   if (json === true) printJson({ duplicate })
-  else if (duplicate) print(`job ${n} had ${named} already, and keeps its first value`)
-  else print(`job ${n} has ${named}${typed === undefined ? ', without a value' : ''}`)
+  else if (duplicate) print(`job ${n} had ${named(name)} already, and keeps its first value`)
+  else print(`job ${n} has ${named(name)}${typed === undefined ? ', without a value' : ''}`)
+  if (job !== null) sayIfNotWoken(job, name)
+}
+
+async function readValue(typed = 'null'): Promise<Payload> {
+  if (typed === '-') return onlyPayloadOfInput()
+  if (BARE_TEXT.test(typed)) throw misuse(`the value is not valid JSON — a text needs its own quotes: '"${typed}"'`)
+  return readPayload(typed, 'the value')
+}
+
+/** Every open job accepts every signal, so a misspelt or late one would look like a success. */
+function sayIfNotWoken({ state, waits_for: waits = [] }: Pick<JobHistory, 'state' | 'waits_for'>, name: string): void {
+  const awaited = waits.filter(({ kind }) => kind === 'signal').map((wait) => wait.name ?? '')
+  const awaitsOthers = awaited.length > 0 && !awaited.includes(name)
+  if (state === 'dead') say('the job is dead, so it gets the signal only after "queue retry"')
+  else if (awaitsOthers) say(`the job still waits for ${awaited.map(named).join(', ')}`)
+}
+
+function named(name: string): string {
+  return `signal ${escapeControls(quote(name))}`
 }
