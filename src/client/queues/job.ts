@@ -17,10 +17,12 @@ import { captureValue } from '../large/value.ts'
 import { needsLevel } from '../older-server.ts'
 import { checkOptions, JOB_OPTIONS, jobFieldsOf, postponementOf } from './options.ts'
 import { withStack } from './stacks.ts'
+import type { Activity } from './steps/activity.ts'
 import { ignoreRejections } from './steps/promise-hooks.ts'
 import { isFinalStepError } from './steps/step.ts'
 import type { Steps } from './steps/steps.ts'
 import { timeoutBehind } from './steps/wait.ts'
+import type { Watching } from './steps/watching.ts'
 import type { Span } from './tracing/api.ts'
 import { addTrace, type Carrier } from './tracing/carrier.ts'
 import { carrierWithin, endSpan, isTracing, runInSpan, type SpanOutcome, startAttemptSpan } from './tracing/spans.ts'
@@ -106,6 +108,7 @@ export type AttemptHost = {
   isLinked: boolean
   /** Whether it can park and postpone jobs. */
   hasWaits: boolean
+  watching: Watching | null
   /** Undefined if the cluster does not say it. */
   isLast: boolean | undefined
   onLastUnknown(): void
@@ -142,6 +145,7 @@ export class Attempt implements WorkflowJob {
   #postponement: { delayMs: number; wholeKey: boolean; error: Error } | null = null
   readonly #host: AttemptHost
   #steps: Steps | null = null
+  #activity: Activity | null = null
   /** Set from the start of its handler until its first outcome, if the application traces. */
   #span: Span | null = null
   readonly #item: Data
@@ -290,10 +294,18 @@ export class Attempt implements WorkflowJob {
     return (value) => void (this.#hasEnded || this.#host.report(this.n, value))
   }
 
+  /** Null if its handler is not watched. */
+  get activity(): Activity | null {
+    return this.#activity
+  }
+
   run(queue: string, handler: WorkflowHandler): unknown {
     if (isTracing()) this.#span = startAttemptSpan(queue, this)
     const start = (): unknown => this.handlerRun.start(() => handler(this))
-    return this.#span === null ? start() : runInSpan(this.#span, start)
+    this.#activity = this.#host.watching?.begin(this.handlerRun) ?? null
+    const result = this.#span === null ? start() : runInSpan(this.#span, start)
+    this.#activity?.noteReturned(result)
+    return result
   }
 
   /** The trace for its steps and follow-ups, if the cluster is known to accept a `meta`. */

@@ -122,6 +122,20 @@ workflowTest(
 const JOINS: Record<string, (job: WorkflowJob) => Promise<unknown>> = {
   all: (job) => Promise.all([job.sleep('a', 500), job.waitFor('go')]),
   work: (job) => Promise.all([job.sleep('a', 500).then(() => sleep(500)), job.waitFor('go')]),
+  nested: (job) => Promise.allSettled([Promise.any([wrapped(() => wrapped(() => job.waitFor('go')))]), 1, sleep(100)]),
+  returned: async (job) => job.waitFor('go').finally(() => {}),
+  async leftovers(job) {
+    await Promise.race([new Promise(() => {}), sleep(100)])
+    await null
+    await job.waitFor('go')
+  },
+  async generator(job) {
+    async function* values() {
+      yield await sleep(100)
+      yield await job.waitFor('go')
+    }
+    for await (const _ of values());
+  },
   async inTurn(job) {
     const go = wrapped(() => job.waitFor('go'))
     await wrapped(() => job.sleep('a', 500))
@@ -140,6 +154,64 @@ workflowTest('a job is parked again for the rest of what it awaits', async ({ qu
     await joins.signal(job.n, 'go')
     await job.result()
   }
+})
+
+/** `shared` was made outside the handler, as by a pool of connections. */
+type Beside = (wait: () => Promise<unknown>, ask: () => Promise<unknown>, shared: Promise<unknown>) => Promise<unknown>
+
+async function after(work: unknown, next: () => Promise<unknown>): Promise<void> {
+  await work
+  await next()
+}
+
+const BESIDE: Record<string, Beside> = {
+  'after the wait': (wait, ask) => Promise.all([wait(), after(sleep(900), ask)]),
+  'before the wait': (wait, ask) => Promise.all([sleep(900).then(ask), wrapped(wait)]),
+  'for each item': (wait, ask) => Promise.all([after(sleep(10), wait), after(sleep(900), () => after(ask(), wait))]),
+  'in a race': (wait, ask) => after(Promise.race([sleep(900), wait()]), () => after(ask(), wait)),
+  'a shared promise': (wait, ask, shared) => Promise.all([wait(), after(shared, ask)]),
+  // biome-ignore lint/suspicious/noThenProperty: query builders are such objects
+  'a thenable': (wait, ask) => Promise.all([wait(), after({ then: (go: () => void) => setTimeout(go, 900) }, ask)]),
+  async 'awaited later'(wait, ask) {
+    const asked = after(sleep(900), ask)
+    await wait()
+    await asked
+  },
+}
+
+for (const plainJobs of [0, 120])
+  workflowTest(`work beside a wait ends before parking, after ${plainJobs} plain jobs`, async ({ queue, fate }) => {
+    const orders = await queue('orders', { attempts: 1 })
+    const mails = await queue('mails')
+    let shared: Promise<unknown>
+    mails.work(() => {})
+    await orders.addMany(numbers(plainJobs).map(() => ({ payload: 'plain' })))
+    orders.work({ concurrency: 40 }, (job) => {
+      const ask = () => job.step('ask', mails, null)
+      return BESIDE[job.payload as string]?.(() => job.waitFor('go'), ask, shared)
+    })
+    for (const [index, name] of Object.keys(BESIDE).entries()) {
+      shared = sleep(900)
+      const order = await orders.add(name)
+      await sleep(3000)
+      assert.deepEqual(
+        [name, (await mails.counts()).done, await fate('orders', order.n)],
+        [name, index + 1, 'delayed 0'],
+      )
+      await orders.signal(order.n, 'go')
+      await order.result()
+    }
+  })
+
+workflowTest('endless work that is not awaited only delays parking', async ({ queue, fate }) => {
+  const orders = await queue('orders')
+  orders.work((job) => {
+    void wrapped(() => new Promise(() => {}))
+    return job.waitFor('go')
+  })
+  const order = await orders.add(null)
+  await sleep(32_000)
+  assert.equal(await fate('orders', order.n), 'delayed 0')
 })
 
 workflowTest('a wait that is not awaited parks nothing, and still ends', async ({ queue }) => {

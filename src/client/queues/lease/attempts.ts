@@ -23,14 +23,18 @@ export function createAttempts(
   { report, onWaiting, onGone, suspend }: AttemptsHost,
 ): Attempt[] {
   const { lease, level = 0, alone: isSuspect = false } = taken
-  const { queue, call, warn, strictSteps, linger } = holder
+  const { queue, call, warn, strictSteps, linger, watching } = holder
   const hasWaits = supports(level, 'waits')
+  if (holder.park) watching.keepOn()
   const parkingOf = (job: Attempt): ParkingHost => ({
     run: job.handlerRun,
     hasWaits,
     parksForSteps: holder.park && hasWaits,
     isSuspect,
     linger,
+    watching,
+    activity: job.activity,
+    onUnwatched: () => suspend(job.released()),
     onWaiting,
     onPark: (after) => suspend(job.parked(after)),
     onNoRoom({ message }) {
@@ -40,6 +44,7 @@ export function createAttempts(
   })
   const host: AttemptHost = {
     hasWaits,
+    watching: hasWaits ? watching : null,
     isLinked: supports(level, 'linkedSteps'),
     isLast: isLastAttempt(taken),
     onLastUnknown: holder.onLastUnknown,

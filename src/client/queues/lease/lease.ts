@@ -246,6 +246,7 @@ export class Lease {
 
   /** Every attempt ends here, exactly once. With null, the cluster is told nothing. */
   #end(job: Attempt, outcome: Outcome | null): void {
+    job.activity?.stop()
     if (outcome === null) this.#states.move(job, 'settled')
     else {
       this.#outbox.add(outcome)

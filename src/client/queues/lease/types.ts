@@ -4,6 +4,7 @@ import type { Finishing } from '../finish.ts'
 import type { Attempt } from '../job.ts'
 import type { Linger } from '../steps/linger.ts'
 import type { StepsHost } from '../steps/steps.ts'
+import type { Watching } from '../steps/watching.ts'
 import type { WorkflowHandler } from '../types.ts'
 
 export type Taken = {
@@ -26,6 +27,7 @@ export type Holder = Pick<StepsHost, 'call' | 'warn' | 'strictSteps'> & {
   handler: WorkflowHandler
   park: boolean
   linger: Linger
+  watching: Watching
   /** Makes a request about the queue, and repeats it until it is answered or the signal is aborted. */
   ask(service: string, fields: Data, signal: AbortSignal): Promise<Data>
   /** The same for `queue.finish`, until `givenUp`. */

@@ -1,9 +1,14 @@
 /** Decides when an attempt only waits, and so is parked, or at least stops running alone. */
 import { type HandlerRun, outsideRuns } from '../../closing/run.ts'
-import { Branches } from './branches.ts'
+import type { Activity } from './activity.ts'
 import type { Linger } from './linger.ts'
+import { canWatchPromises } from './promise-hooks.ts'
 import type { Awaitable } from './step.ts'
 import { Wait } from './wait.ts'
+import type { Watching } from './watching.ts'
+
+/** Work that the handler does not await may be an endless loop, so it keeps a job in its slot only so long. */
+const LOOSE_WORK_MS = 30_000
 
 /** What a worker adds to the steps of an attempt. `compasso step` has no worker. */
 export type ParkingHost = {
@@ -14,6 +19,10 @@ export type ParkingHost = {
   parksForSteps: boolean
   isSuspect: boolean
   linger: Linger
+  watching: Watching
+  activity: Activity | null
+  /** Gives the job back, so that its replay is watched from the start. */
+  onUnwatched(): void
   /** @param after the newest end that the attempt has seen */
   onPark(after: number): void
   /** Called when the cluster has no room for a wait. It must end the attempt. */
@@ -39,10 +48,13 @@ export type Parkable = {
 }
 
 export class Parking {
-  /** Null until the job has begun something for which it may be parked. */
-  branches: Branches | null = null
   readonly #host: ParkingHost
   readonly #attempt: Parkable
+  /** Whether the job has begun something for which it may be parked. */
+  #isEnabled = false
+  /** In a runtime without promise hooks, this is the only sign that the handler waits. */
+  #hasAwaitedSinceDelivery = false
+  #looseWorkUntil: number | null = null
   #isPlanned = false
   #timer: NodeJS.Timeout | undefined
 
@@ -54,16 +66,38 @@ export class Parking {
 
   /** Whether anything depends on the attempt's coming to rest. */
   get isWatching(): boolean {
-    return this.branches !== null || this.#host.isSuspect
+    return this.#isEnabled || this.#host.isSuspect
+  }
+
+  /** Whether the handler awaits work of its own, or may do so. */
+  get isWorking(): boolean {
+    return this.#isEnabled && (this.#activity?.isWorking ?? !this.#hasAwaitedSinceDelivery)
+  }
+
+  /** Null unless it has seen all of the attempt. */
+  get #activity(): Activity | null {
+    const { activity } = this.#host
+    return activity?.isStopped ? null : activity
   }
 
   enable(): void {
-    this.branches ??= new Branches(this.#host.run, this.#attempt.onWorked)
+    this.#isEnabled = true
+    this.#host.watching.keepOn()
+    if (this.#activity !== null) this.#activity.onWorked = this.#attempt.onWorked
+  }
+
+  noteAwaited(): void {
+    this.#hasAwaitedSinceDelivery = true
+  }
+
+  noteDelivery(): void {
+    this.#hasAwaitedSinceDelivery = false
+    this.#looseWorkUntil = null
   }
 
   stop(): void {
     clearTimeout(this.#timer)
-    this.branches?.stop()
+    this.#activity?.stop()
   }
 
   /** Call this after each change. It decides after the promises of this tick, when the handler has acted on it. */
@@ -81,15 +115,28 @@ export class Parking {
   #decide(hasLingered: boolean): void {
     clearTimeout(this.#timer)
     const rest = this.#attempt.rest()
-    if (rest === null || this.branches?.isWorking) return
+    if (rest === null) return
     const { parksForSteps, isSuspect, linger, onWaiting } = this.#host
     const waits = rest.awaited.filter((one) => one instanceof Wait).length
     const mayPark = rest.canBeWoken && (waits > 0 || parksForSteps)
     if (!mayPark) return onWaiting()
+    if (this.#activity === null && canWatchPromises()) return this.#host.onUnwatched()
+    if (this.isWorking) return onWaiting()
+    const looseMs = this.#msForLooseWork()
+    if (looseMs > 0) {
+      this.#timer = setTimeout(() => this.#decide(false), looseMs)
+      return onWaiting()
+    }
     // While a suspect lingers, its worker would run nothing else.
     const lingers = waits < rest.awaited.length && !hasLingered && !isSuspect
     if (hasLingered) linger.noteParked()
     if (lingers) this.#timer = setTimeout(() => this.#decide(true), linger.msFor(rest.steps))
     else this.#attempt.park()
+  }
+
+  #msForLooseWork(): number {
+    if (!this.#activity?.hasLooseWork) return 0
+    this.#looseWorkUntil ??= performance.now() + LOOSE_WORK_MS
+    return Math.ceil(this.#looseWorkUntil - performance.now())
   }
 }

@@ -1,13 +1,17 @@
 /** Follows the promises that a handler makes. All handlers share one hook of V8, which exists only while it is used. */
 import v8 from 'node:v8'
 import { currentRun, type HandlerRun, outsideRuns } from '../../closing/run.ts'
+import { type Origin, originOf } from './origin.ts'
 
 export type RunWatcher = {
   /** @param parent the promise that `then` or `await` has derived it from, or else undefined */
-  onMade(promise: object, parent: object): void
-  /** Called before the callback that settles a derived promise. */
+  onMade(promise: object, parent: object | undefined, origin: Origin): void
+  /** Called before the callback that settles a derived promise, and before a promise adopts a thenable. */
   onResumed(promise: object): void
-  onSettled(promise: object): void
+  /** Called after either. */
+  onPaused(): void
+  /** Called when it is settled. V8 may also call it earlier, before the promise adopts a thenable. */
+  onResolved(promise: object): void
 }
 
 const watchers = new WeakMap<HandlerRun, RunWatcher>()
@@ -44,11 +48,12 @@ const CALLBACKS: v8.HookCallbacks = {
     const run = currentRun()
     if (run === undefined || !watchers.has(run)) return
     makers.set(promise, run)
-    watchers.get(run)!.onMade(promise, parent)
+    watchers.get(run)!.onMade(promise, parent, originOf(CALLBACKS.init!))
   },
   before: (promise) => watchers.get(makers.get(promise)!)?.onResumed(promise),
+  after: (promise) => watchers.get(makers.get(promise)!)?.onPaused(),
   settled(promise) {
-    watchers.get(makers.get(promise)!)?.onSettled(promise)
+    watchers.get(makers.get(promise)!)?.onResolved(promise)
     // Outside the run, or the promise that `then` makes would come here in turn.
     if (ignoring.get(currentRun()!))
       outsideRuns(() => queueMicrotask(() => void Promise.prototype.then.call(promise, ignore, ignore)))
@@ -61,6 +66,11 @@ function addUser(): void {
 
 function removeUser(): void {
   if (--users === 0) unhook()
+}
+
+/** V8 names no parent for the result of `then` on a subclass of `Promise`. */
+export function noteDerived(promise: object, parent: object): void {
+  watchers.get(makers.get(promise)!)?.onMade(promise, parent, 'other')
 }
 
 /** @returns the function that ends the watch */

@@ -6,6 +6,7 @@ import type { Inherited } from '../../../protocol/lineage.ts'
 import type { EndedStep } from '../../../protocol/steps.ts'
 import { CallError } from '../../error.ts'
 import type { Packed } from '../parts.ts'
+import { noteDerived } from './promise-hooks.ts'
 
 /** A running job, as its steps name it. `inherit` is null if the cluster knows steps only by their `dedupe`. */
 export type Parent = {
@@ -53,6 +54,7 @@ export class StepPromise<Value> extends Promise<Value> {
     const derived = super.then(onValue, onError) as StepPromise<Done | Failed>
     derived.#step = this.#step
     if (this.#step === undefined) return derived
+    noteDerived(derived, this)
     this.#step.derived.push(derived)
     this.#step.isHandled ||= onError != null
     // `await` and `Promise.all` pass both functions.

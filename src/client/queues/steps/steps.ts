@@ -117,7 +117,7 @@ export class Steps {
     })
     this.#order = new EndOrder({
       isKnownBefore: (end) => this.#isAnswered && this.#results.hasReportedBefore(end),
-      isWorking: () => this.#parking?.branches?.isWorking === true,
+      isWorking: () => this.#parking?.isWorking === true,
       deliver: (one) => this.#deliver(one),
     })
     const parkable = { rest: () => this.#rest(), park: () => this.#park(), onWorked: () => this.#onChange() }
@@ -167,6 +167,7 @@ export class Steps {
     if (this.#isParked) this.#warnOfWorkBeside()
     if (this.#isSuspended) return one.promise
     this.#pending.add(one)
+    this.#host.parking?.activity?.noteStep(one.promise)
     one.onListener = this.#onListener
     if (signal.aborted) this.abort(signal.reason)
     else if (!this.#isWithholding)
@@ -277,7 +278,7 @@ export class Steps {
 
   readonly #onListener = (one: Awaitable, awaits: boolean): void => {
     if (this.#ended.signal.aborted) return
-    if (awaits) this.#parking?.branches?.noteAwaited(one)
+    if (awaits) this.#parking?.noteAwaited()
     const isFirst = one.derived.length === 1
     if (isFirst && one.ending?.end) this.#order.add(one)
     this.#onChange()
@@ -295,7 +296,7 @@ export class Steps {
     if (this.#closedAt !== null || !this.#pending.delete(one)) return
     const ending = one.ending!
     one.onListener = null
-    if (one.hasListener) this.#parking?.branches?.noteDelivery(one)
+    if (one.hasListener) this.#parking?.noteDelivery()
     if ('result' in ending) return one.resolve(ending.result)
     // A step that was never stored must not fail unseen.
     if (this.#host.parking && !this.#refused.has(one)) ignoreRejections(this.#host.parking.run, 0)
@@ -330,7 +331,7 @@ export class Steps {
 
   #warnOfWorkBeside(): void {
     const { queue, n } = this.#senderHost.parent
-    this.#host.warn('a handler has gone on after its job was parked; turn work beside a wait into a step', { queue, n })
+    this.#host.warn('a handler has gone on after its job was parked; await that work before the wait', { queue, n })
   }
 
   #refuseWait(wait: Wait, refusal: unknown): void {
