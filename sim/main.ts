@@ -18,6 +18,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
+import { JOB_CASES } from './amqp/ledger/jobs/records.ts'
 import { type RunOptions, runSeed } from './cluster/cluster.ts'
 import { END_CASES } from './cuts/ends.ts'
 import { PIECE_CASES } from './cuts/pieces.ts'
@@ -165,6 +166,7 @@ function describeWeather(seed: number, options: RunOptions): string {
 
 /** What must happen in enough seeds. */
 async function casesOf(plan: Plan): Promise<readonly string[]> {
+  if (plan.profile === 'amqp jobs') return JOB_CASES
   if (isAmqp(plan.profile)) return (await import('./amqp/run.ts')).AMQP_CASES
   // Jobs are erased only in weather without queues of its own (cuts/guests.ts).
   const ofCuts = [
@@ -213,7 +215,8 @@ async function many(plan: Plan): Promise<number> {
   )
   console.log(`${virtual} virtual seconds in ${seconds.toFixed(1)} s: ${Math.round(virtual / seconds)} per second`)
   const never = [...faults].filter(([, times]) => times === 0).map(([kind]) => kind)
-  const lacking = [undefined, 'amqp'].includes(plan.profile) && sum.seeds >= ENOUGH_SEEDS && never.length > 0
+  const lacking =
+    [undefined, 'amqp', 'amqp jobs'].includes(plan.profile) && sum.seeds >= ENOUGH_SEEDS && never.length > 0
   if (lacking) console.log(`these faults never happened: ${never.join(', ')}`)
   return sum.failed > 0 || lacking ? 1 : 0
 }

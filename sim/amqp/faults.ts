@@ -179,9 +179,10 @@ export function skipAhead({ cluster, furthestJumpMs }: Stage, moreMs = 0): void 
 /** Each run has only some kinds of faults, so that the rarer ones meet each other too. */
 export async function injectFaults(stage: Stage): Promise<void> {
   const { random, cluster, ledger } = stage
-  const kinds = Array.from({ length: random.pick([0, 1, 2, 3, 6]) }, () => random.pick(Object.keys(FAULTS)))
+  const possible = Object.keys(FAULTS).filter((kind) => !stage.skippedFaults?.test(kind))
+  const kinds = Array.from({ length: random.pick([0, 1, 2, 3, 6]) }, () => random.pick(possible))
   if (random.chance(0.5)) kinds.push(...stage.favoured)
-  const [pauseMs, begun] = [random.pick([1500, 4000]), [] as unknown[]]
+  const [pauseMs, begun] = [random.pick(stage.faultPausesMs), [] as unknown[]]
   for (;;) {
     await sleep(random.between(1, pauseMs))
     if (!stage.isBusy || kinds.length === 0) break

@@ -12,6 +12,7 @@ import { findOutstanding, STUCK_SECONDS, watchProgress } from './ledger/progress
 import { fail, NEVER, type QueueRecord, REASONS, vhostOf } from './ledger/records.ts'
 import { checkQuotas, SMALL_PIECES, usePieces } from './pieces.ts'
 import { FIRST_PROGRAMS, PROGRAMS } from './programs/index.ts'
+import { jobs } from './programs/jobs/jobs.ts'
 import { Stage } from './stage.ts'
 
 /** Such a run begins at level 10 of the rules. */
@@ -29,6 +30,12 @@ const PIECES_EVERY = { seeds: 7, from: 5 }
 /** In such a run, idle queues stop their long polls, as they do among thousands. */
 const DORMANT = ', dormant'
 const DORMANT_EVERY = { seeds: 11, from: 7 }
+/** This program runs alone, and no seed draws it. Its seeds vary the cluster, as those of `amqp` do. */
+const JOBS = 'jobs'
+const JOBS_PROFILE = `amqp ${JOBS}`
+/** With these sizes, its few jobs make backlogs, and are packed. */
+const TINY_SIZES = { ready: 4, tail: 2, load: 4 }
+const JOBS_BUSY_MS = 3000
 const BUSY_MS = 8000
 /** The time that clients and leases need to find each other again after the last fault. */
 const RECOVERY_MS = 2000
@@ -71,12 +78,14 @@ export type AmqpOutcome = {
   wholeAfterMs: number
 }
 
-export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_MS): Promise<AmqpOutcome> {
+export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs?: number): Promise<AmqpOutcome> {
   const [cluster, ledger] = [new Cluster(seed), new Ledger()]
   const [stage, judge] = [new Stage(cluster, ledger), new LineJudge(ledger)]
-  const isMixed = profile === 'amqp' ? seed % MIXED_EVERY === 0 : profile.endsWith(MIXED)
-  const hasNodes = profile === 'amqp' ? seed % NODES_EVERY === 0 : profile.includes(NODES)
-  const isDirect = profile === 'amqp' ? seed % DIRECT_EVERY === 0 : profile.includes(DIRECT)
+  const isOfJobs = profile.startsWith(JOBS_PROFILE)
+  const isDrawn = profile === 'amqp' || profile === JOBS_PROFILE
+  const isMixed = isDrawn ? seed % MIXED_EVERY === 0 : profile.endsWith(MIXED)
+  const hasNodes = isDrawn ? seed % NODES_EVERY === 0 : profile.includes(NODES)
+  const isDirect = isDrawn ? seed % DIRECT_EVERY === 0 : profile.includes(DIRECT)
   const hasPieces = profile === 'amqp' ? seed % PIECES_EVERY.seeds >= PIECES_EVERY.from : profile.includes(PIECES)
   const isDormant = profile === 'amqp' ? seed % DORMANT_EVERY.seeds >= DORMANT_EVERY.from : profile.includes(DORMANT)
   const options = {
@@ -91,6 +100,7 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
     },
     isDirect,
   }
+  if (isOfJobs) adaptToJobs(options, stage.random)
   if (hasNodes) stage.favoured.push('broker is killed', 'link to a listener breaks')
   if (isDirect) stage.favoured.push('link to a server breaks')
   const programs = programsOf(
@@ -106,13 +116,9 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
     .run({ ...options, hasManagement: programs.includes('monitoring') }, async () => {
       cluster.note(`${programs.join(', ')}; ${JSON.stringify(options)}`)
       if (hasPieces) usePieces(stage)
-      await runBusy(stage, programs, busyMs)
+      await runBusy(stage, programs, busyMs ?? (isOfJobs ? JOBS_BUSY_MS : BUSY_MS))
       calmAt = performance.now()
-      await drain(stage)
-      checkCounters(stage)
-      checkConnections(cluster)
-      await checkLeaks(cluster)
-      await checkQuotas(cluster)
+      if (!isOfJobs) await drainAndCheck(stage)
       for (const epilogue of stage.epilogues) await epilogue()
     })
     .catch((thrown: Error) => thrown)
@@ -133,12 +139,15 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs = BUSY_
 
 function programsOf(profile: string, random: Random): string[] {
   const [names, given] = [Object.keys(PROGRAMS), profile.slice('amqp '.length)]
+  if (given === JOBS) return [JOBS]
   // They are drawn in any case, so that the rest of the run gets the same random numbers.
   const drawn = [random.pick(names), random.chance(0.6) ? 'topology' : random.pick(names)]
   const chosen = [...new Set(given === '' ? drawn : given.split('+'))]
   const unknown = chosen.find((name) => !names.includes(name))
   if (unknown !== undefined)
-    throw new Error(`there is no program ${JSON.stringify(unknown)}; the programs are ${names.join(', ')}`)
+    throw new Error(
+      `there is no program ${JSON.stringify(unknown)}; the programs are ${names.join(', ')}, or ${JOBS} alone`,
+    )
   return chosen.sort((a, b) => FIRST_PROGRAMS.indexOf(b) - FIRST_PROGRAMS.indexOf(a))
 }
 
@@ -148,6 +157,15 @@ const drawCluster = (random: Random): ClusterOptions => ({
   listeners: random.pick([1, 2]),
   sizes: { dedupe: 10_000, ...(random.chance(0.4) && { ready: 30, tail: 10, load: 15, entries: 100 }) },
 })
+
+function adaptToJobs(options: ClusterOptions, random: Random): void {
+  options.listeners = 1
+  // Two servers race and lag as three do, at less cost.
+  if (options.servers === 3) options.servers = random.pick([1, 2, 2, 3])
+  if (options.brokers !== undefined) options.brokers = 2
+  if (options.sizes?.ready !== undefined) Object.assign(options.sizes, TINY_SIZES)
+  if (options.level !== undefined && random.chance(0.7)) options.level = LEVELS.fairJobs
+}
 
 function describe({ log, clock, origin, seq, id, time, stillLeased, meta, payload, ...rest }: Line): string {
   return `${log} ${JSON.stringify({ ...rest, payload: typeof payload === 'string' ? payload.slice(0, 12) : undefined })}`
@@ -163,7 +181,7 @@ async function runBusy(stage: Stage, programs: readonly string[], busyMs: number
       stage.ledger.noMemoryAt = cluster.scheduler.now
   }
   stage.isUpgrading = cluster.servers[0]!.state.level < NEWEST_LEVEL
-  for (const name of programs) await PROGRAMS[name]!(stage)
+  for (const name of programs) await (name === JOBS ? jobs : PROGRAMS[name]!)(stage)
   if (stage.isUpgrading) await upgrade(stage)
   const faults = Promise.all([injectFaults(stage), random.chance(stage.wrongClocks) && setClockWrong(stage, busyMs)])
   await sleep(busyMs)
@@ -171,6 +189,14 @@ async function runBusy(stage: Stage, programs: readonly string[], busyMs: number
   await faults
   cluster.note('the faults have ended')
   await sleep(RECOVERY_MS)
+}
+
+async function drainAndCheck(stage: Stage): Promise<void> {
+  await drain(stage)
+  checkCounters(stage)
+  checkConnections(stage.cluster)
+  await checkLeaks(stage.cluster)
+  await checkQuotas(stage.cluster)
 }
 
 async function drain(stage: Stage): Promise<void> {

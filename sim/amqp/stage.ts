@@ -1,7 +1,7 @@
 /** What the programs of a run have in common, and how they connect. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ChannelModel, ConfirmChannel } from 'amqplib'
-import { CallError, type Client } from '../../src/client/client.ts'
+import { CallError, type WorkflowClient } from '../../src/client/client.ts'
 import { aborted } from '../../src/platform/base/waiting.ts'
 import type { Random } from '../random.ts'
 import type { Process } from '../virtual/scheduler.ts'
@@ -39,6 +39,10 @@ export class Stage {
   readonly draining = new AbortController()
   /** The faults to which the programs are most exposed. Half of the runs have them. */
   readonly favoured: string[] = []
+  /** The faults that would not touch the programs. */
+  skippedFaults: RegExp | null = null
+  /** A run draws one of these as its longest pause between two faults. */
+  faultPausesMs = [1500, 4000]
   /** They run in turn after all other checks, so they may do what other programs would not survive. */
   readonly epilogues: (() => Promise<void>)[] = []
   /** The part of the runs in which a clock is wrong. */
@@ -117,7 +121,7 @@ export class Stage {
   }
 
   /** Starts a process with a client of the library. It begins again after a kill, or a call without an answer. */
-  native(name: string, work: (client: Client) => Promise<unknown>): void {
+  native(name: string, work: (client: WorkflowClient) => Promise<unknown>): void {
     const process = this.cluster.scheduler.spawn(name, async () => {
       const client = this.cluster.connect()
       const again = (error: unknown): Promise<unknown> =>

@@ -10,6 +10,7 @@ import { CUT_MUTANTS } from './cuts.ts'
 import { DIRECT_MUTANTS } from './direct.ts'
 import { DISK_MUTANTS } from './disk.ts'
 import { ISSUER_MUTANTS } from './issuers.ts'
+import { JOB_MUTANTS } from './jobs.ts'
 import { LARGE_VALUE_MUTANTS } from './large-values.ts'
 import { LEVEL_MUTANTS } from './levels.ts'
 import { LISTENER_MUTANTS } from './listener.ts'
@@ -355,6 +356,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...WORKFLOW_MUTANTS,
   ...RESULT_MUTANTS,
   ...TENANT_MUTANTS,
+  ...JOB_MUTANTS,
   ...LARGE_VALUE_MUTANTS,
   ...DIRECT_MUTANTS,
   ...YEAR_MUTANTS,

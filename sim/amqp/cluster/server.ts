@@ -49,6 +49,7 @@ export type ServerOptions = {
 export type Server = {
   process: Process
   state: State
+  position(): number
   /** Delete a service to make the server refuse it, as an older one does. */
   services: Map<string, unknown>
   onRequests(requests: readonly ClientRequest[]): void
@@ -117,7 +118,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
   steps.post({ type: 'connected' })
   setInterval(() => steps.post({ type: 'tick', time: Date.now(), roster: { ranks, live: ranks } }), TICK_MS)
   const setDisk = (disk: DiskState): void => void process.after(0, () => steps.post({ type: 'disk', state: disk }))
-  return { process, state, services, onRequests, leave, setDisk }
+  return { process, state, position: () => follower.position, services, onRequests, leave, setDisk }
 }
 
 /** @param leased gets the result of each event that can end leases, by its position */

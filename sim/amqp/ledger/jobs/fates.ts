@@ -1,0 +1,278 @@
+/** Follows each job's state, attempts and owner by the lines of the log. */
+import type { Data } from '../../../../src/protocol/envelope.ts'
+import { LEVELS, RULES_LOG } from '../../../../src/protocol/levels.ts'
+import type { Line } from '../../cluster/log.ts'
+import { fail } from '../records.ts'
+import { type Count, JobRecord, type Moment, type QueueRecord, type Task } from './records.ts'
+import { checkOutcome } from './runs.ts'
+import { checkTake } from './takes.ts'
+import { WaitLedger } from './waits.ts'
+
+/** The channels of `dead_to`, and of follow-ups. */
+export const REPORTS = 'obituaries'
+export const FOLLOW_UPS = 'receipts'
+
+type Options = { queues: readonly string[]; level: number; loadsAll: boolean; count: Count }
+
+export class JobLedger {
+  readonly jobs = new Map<unknown, JobRecord>()
+  readonly queues = new Map<unknown, QueueRecord>()
+  readonly waits: WaitLedger
+  readonly count: Count
+  /** Whether the servers have room for all jobs in memory. */
+  readonly loadsAll: boolean
+  level: number
+  /** The position of the last retry. */
+  retriedAt = 0
+  /** The last line of one of the queues. */
+  moment: Moment = { n: 0, now: 0 }
+  readonly #leases = new Map<unknown, { until: number; deadline: number }>()
+
+  constructor({ queues, level, loadsAll, count }: Options) {
+    for (const name of queues)
+      this.queues.set(name, { name, settings: { attempts: 0, lease_ms: 0 }, open: new Set(), holds: new Map() })
+    this.level = level
+    this.loadsAll = loadsAll
+    this.count = count
+    this.waits = new WaitLedger(count)
+  }
+
+  get open(): JobRecord[] {
+    return [...this.queues.values()].flatMap(({ open }) => [...open].filter(({ isErased }) => !isErased))
+  }
+
+  take(line: Line): void {
+    const queue = this.queues.get(line.log === 'publications' ? line.channel : line.queue)
+    if (typeof line.now === 'number') this.waits.passTime({ n: line.n, now: line.now })
+    if (line.log === RULES_LOG) this.level = line.level as number
+    else if (line.op === 'erase') this.#erase(line)
+    else if (line.adopts !== undefined) this.#adopt(line.adopts as { parent: number; steps: [number][] })
+    else if (line.log === 'publications') queue === undefined ? this.#receive(line) : this.#add(queue, line)
+    else if (queue !== undefined) this.#change(queue, line)
+  }
+
+  #receive({ channel, payload }: Line): void {
+    if (channel !== REPORTS && channel !== FOLLOW_UPS) return
+    const job = this.jobs.get((payload as Data).n)!
+    const left = channel === REPORTS ? --job.owedReports : --job.owedFollowUps
+    if (left < 0 && !job.isErased) fail('doubled', `${job} is ${job.state}, and has a message too many in ${channel}`)
+    if (channel === REPORTS) this.count('death reported')
+  }
+
+  #add(queue: QueueRecord, { n, payload, key, dedupe, priority = 0, due = 0, parent_lease: lease }: Line): void {
+    const job: JobRecord = Object.assign(new JobRecord(n, queue, payload as Task), { key, dedupe, priority, due })
+    const parent = this.jobs.get(job.task.parent)
+    const twin = this.loadsAll && dedupe !== undefined && this.open.find((other) => other.dedupe === dedupe)
+    if (twin) fail('doubled', `${job} has the name of ${twin}, which is open`)
+    this.jobs.set(n, job)
+    queue.open.add(job)
+    if (parent === undefined) return
+    const earlier = parent.stepOf(job.task.name!)
+    if (earlier !== undefined && earlier.state !== 'dropped' && !earlier.isErased)
+      fail('doubled', `${earlier} is a step of ${parent}, and is stored again as job ${n}`)
+    parent.steps.push(job)
+    job.isUnsteady = lease === undefined || earlier !== undefined
+    if (lease === undefined) return
+    job.hasLineage = true
+    job.isErased = parent.isErased
+    if (parent.lease !== lease && !job.isErased) fail('wrong', `the former lease ${lease} of ${parent} adds a step`)
+    this.#own(parent, job)
+    const mustInherit = this.loadsAll && key === undefined && parent.runOf(lease)!.level >= LEVELS.waits
+    if (!mustInherit || parent.priority === 0 || queue.settings.serial) return
+    if (priority !== parent.priority) fail('wrong', `${job} lacks the priority of ${parent}`)
+    this.count('priority inherited')
+  }
+
+  #adopt({ parent, steps }: { parent: number; steps: [number][] }): void {
+    const owner = this.jobs.get(parent)
+    if (owner?.isOpen) for (const [n] of steps) this.#own(owner, this.jobs.get(n)!)
+  }
+
+  #own(owner: JobRecord | undefined, step: JobRecord): void {
+    step.owner?.owned.delete(step)
+    step.owner = step.isOpen ? owner : undefined
+    step.owner?.owned.add(step)
+  }
+
+  #change(queue: QueueRecord, line: Line): void {
+    const { n, op, stillLeased } = line
+    this.moment = { n, now: line.now as number }
+    const named = ((line.jobs ?? []) as number[]).map((number) => this.jobs.get(number)!)
+    for (const job of named)
+      if (!job.isOpen && !job.isErased) fail('wrong', `${job} is ${job.state}, and line ${n} has a ${op} for it`)
+    for (const job of queue.open) if (job.state === 'leased' && stillLeased?.has(job.lease) === false) this.#fail(job)
+    if (op === 'set') Object.assign(queue.settings, line)
+    else if (op === 'take') this.#lease(queue, line)
+    else if (op === 'extend') this.#extend(queue, line.lease)
+    else if (op === 'finish') this.#finish(line)
+    else if (op === 'retry') this.#retry(named)
+    else if (op === 'wait') this.waits.add(named[0]!, line)
+    else if (op === 'signal') this.waits.signal(named[0]!, line)
+    else if (op === 'expire') this.count('lease ended for a parked parent')
+    else if (op === 'drop') for (const job of named) this.#drop(job)
+    else if (op === 'purge') for (const job of queue.open) if (job.state !== 'leased') this.#drop(job)
+  }
+
+  #lease(queue: QueueRecord, line: Line): void {
+    const { n, now } = this.moment
+    const jobs = line.leased!.map((number) => this.jobs.get(number)!)
+    for (const [key, until] of queue.holds) if (until <= now) queue.holds.delete(key)
+    checkTake(this, queue, jobs, line)
+    this.#leases.set(n, { until: 0, deadline: now + (queue.settings.timeout_ms || Infinity) })
+    this.#extend(queue, n)
+    const isSerial = queue.settings.serial === true
+    for (const job of jobs) {
+      const attempt = ++job.attempt
+      job.runs.push({ job, lease: n, attempt, level: this.level, isSerial, isLast: !job.hasAttempts, begunSteps: [] })
+      if (job.isOpen) Object.assign(job, { state: 'leased', lease: n, due: 0, isParked: false, hasNews: false })
+      this.waits.noteTake(job, this.moment)
+    }
+  }
+
+  #extend({ settings }: QueueRecord, n: unknown): void {
+    const lease = this.#leases.get(n)!
+    lease.until = Math.min(this.moment.now + settings.lease_ms, lease.deadline)
+  }
+
+  #finish(line: Line): void {
+    const postponed = (line.postponed ?? []) as Data[]
+    const parked = ((line.parked ?? []) as Data[]).map(({ n }) => n)
+    const released = ((line.released ?? []) as number[])
+      .filter((n) => !parked.includes(n))
+      .map((n) => postponed.find((one) => one.n === n) ?? { n })
+    for (const outcome of ['done', 'failed', 'released', 'parked'] as const)
+      for (const entry of (outcome === 'released' ? released : (line[outcome] ?? [])) as Data[]) {
+        const job = this.jobs.get(entry.n)!
+        if (job.isErased && !job.isOpen) continue
+        if (job.lease !== line.lease) fail('doubled', `${job} is ${job.state}, and ${outcome} by lease ${line.lease}`)
+        checkOutcome(job.runs.at(-1)!, outcome, entry)
+        if (outcome === 'done') this.#complete(job, (line.expired_steps ?? []) as number[])
+        else if (outcome === 'failed') this.#reportFailure(job, entry)
+        else this.#giveBack(job, outcome === 'parked', entry)
+        job.lease = 0
+        job.changedAt = line.n
+      }
+  }
+
+  #giveBack(job: JobRecord, isParked: boolean, { delay_ms: ms, whole_key: wholeKey }: Data): void {
+    if (job.state === 'dead' && this.level >= LEVELS.waits) fail('wrong', `${job} is dead, and is given back`)
+    Object.assign(job, { state: 'waiting', attempt: job.attempt - 1, isParked })
+    if (isParked) this.count(job.waits.size > 0 ? 'job parked' : 'job parked for a step')
+    if (typeof ms !== 'number' || ms === 0) return
+    const { holds } = job.queue
+    job.due = this.moment.now + ms
+    if (wholeKey && job.key !== undefined) holds.set(job.key, Math.max(job.due, holds.get(job.key) ?? 0))
+    this.count('job postponed')
+  }
+
+  /** A done job's dead steps are dropped, and its open ones pass to its own owner. */
+  #complete(job: JobRecord, expired: readonly number[]): void {
+    for (const step of job.owned) {
+      if (this.level < LEVELS.waits) this.#own(undefined, step)
+      else if (step.state === 'dead' || (expired.includes(step.n) && this.#isDead(step))) {
+        this.#dropStep(step)
+        this.count('dead step dropped with a done job')
+      } else {
+        this.#own(job.owner, step)
+        if (job.owner !== undefined) this.count('step inherited')
+      }
+    }
+    job.doneAt = this.moment
+    if (job.runs.at(-1)!.hasFollowUp) job.owedFollowUps++
+    this.#close(job, 'done')
+  }
+
+  #reportFailure(job: JobRecord, { final, dead_steps: deadSteps = [] }: Data): void {
+    const { uncaught, lease } = job.runs.at(-1)!
+    this.#fail(job, final === true)
+    if (job.state !== 'dead') return
+    if (uncaught !== undefined) this.waits.forget(job, uncaught)
+    const causes = job.steps.filter(({ n }) => (deadSteps as number[]).includes(n))
+    job.diedOf = causes.map(({ n }) => n)
+    const hasRecovered = (step: JobRecord): boolean =>
+      step.changedAt > lease && step.state !== 'dropped' && !step.isErased && !this.#isDead(step)
+    if (causes.some(hasRecovered)) this.#revive(job)
+  }
+
+  #fail(job: JobRecord, isFinal = false): void {
+    const dies = isFinal || !job.hasAttempts
+    if (dies && job.state !== 'dead') this.#noteDeath(job)
+    if (dies && job.parent !== undefined) job.parent.hasNews = true
+    job.state = dies ? 'dead' : 'waiting'
+  }
+
+  #noteDeath(job: JobRecord): void {
+    if (job.queue.settings.dead_to) job.owedReports++
+    job.isUnsteady = true
+  }
+
+  /** A job is also dead if its last lease has run out, although no line has ended that yet. */
+  #isDead({ state, hasAttempts, lease }: JobRecord): boolean {
+    return state === 'dead' || (state === 'leased' && !hasAttempts && this.#leases.get(lease)!.until <= this.moment.now)
+  }
+
+  #retry(jobs: readonly JobRecord[]): void {
+    this.retriedAt = this.moment.n
+    const retried = jobs.filter(({ isOpen }) => isOpen)
+    for (const job of retried) job.queue.holds.delete(job.key)
+    for (const job of retried) {
+      this.#restart(job)
+      for (const step of job.owned) {
+        if (step.parent !== job || !this.#isDead(step)) continue
+        if (step.state === 'leased') this.#noteDeath(step)
+        retried.push(step)
+      }
+    }
+    for (const { n, parent } of jobs) if (parent?.diedOf.includes(n)) this.#revive(parent)
+  }
+
+  #revive(job: JobRecord): void {
+    this.#restart(job)
+    this.count('parent revived')
+    if (job.parent?.diedOf.includes(job.n)) this.#revive(job.parent)
+  }
+
+  #restart(job: JobRecord): void {
+    if (job.isParked) this.waits.endSleeps(job, this.moment)
+    Object.assign(job, { state: 'waiting', attempt: 0, lease: 0, due: 0, isParked: false, diedOf: [] })
+    job.changedAt = this.moment.n
+  }
+
+  #drop(job: JobRecord): void {
+    if (!job.isOpen) return
+    const steps = [...job.owned]
+    for (const step of steps) this.#dropStep(step)
+    const wasLeased = job.state === 'leased' || steps.some(({ dropped }) => dropped!.wasLeased)
+    job.dropped = { at: performance.now(), wasLeased }
+    job.isUnsteady = true
+    if (job.isParked) this.count(job.isErased ? 'parked job erased' : 'parked job dropped')
+    this.#close(job, 'dropped')
+  }
+
+  #dropStep(step: JobRecord): void {
+    if (step.state === 'leased' && this.#isDead(step)) this.#noteDeath(step)
+    if (step.parent === undefined) this.count('inherited step dropped')
+    this.#drop(step)
+  }
+
+  #close(job: JobRecord, state: 'done' | 'dropped'): void {
+    if (job.parent !== undefined) job.parent.hasNews = true
+    Object.assign(job, { state, lease: 0, isParked: false })
+    job.queue.open.delete(job)
+    this.#own(undefined, job)
+  }
+
+  #erase({ kind, message, channel, key }: Line): void {
+    const isNamed = (job: JobRecord): boolean =>
+      kind === 'key' ? job.queue.name === channel && job.key === key : job.n === message
+    const named = [...this.jobs.values()].filter(isNamed)
+    const erased = [...named]
+    for (const job of erased) {
+      job.isErased = true
+      job.isUnsteady = true
+      erased.push(...job.steps.filter(({ hasLineage }) => hasLineage))
+    }
+    for (const job of named) this.#drop(job)
+    if (kind === 'key') this.queues.get(channel)?.holds.delete(key)
+  }
+}

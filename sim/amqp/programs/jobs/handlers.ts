@@ -1,0 +1,141 @@
+/** The kinds of jobs, and the worker that runs them. */
+import { CallError, JobError, type Worker } from '../../../../src/client/client.ts'
+import { Violation } from '../../../checks/violation.ts'
+import { FOLLOW_UPS } from '../../ledger/jobs/fates.ts'
+import { type Task, waitId } from '../../ledger/jobs/records.ts'
+import { checkCalmStart } from '../../ledger/jobs/runs.ts'
+import type { Contender } from '../../ledger/jobs/waits.ts'
+import { fail } from '../../ledger/records.ts'
+import { type Client, DAY_MS, isCalm, type Scene, unless } from './scene.ts'
+import { isTimeOut, Witness } from './witness.ts'
+
+type Script = (witness: Witness, ms: number) => Promise<unknown>
+
+const YES: Contender = { kind: 'signal', name: 'yes' }
+const NO: Contender = { kind: 'signal', name: 'no' }
+const SLEEP: Contender = { kind: 'sleep', name: 'limit' }
+const STEP: Contender = { kind: 'step', name: 'quote' }
+const LONGEST_WORK_MS = 150
+/** The errors with which an attempt may end. */
+const EXPECTED = ['lease_lost', 'job_dead', 'job_dropped', 'expired', 'wait_timeout', 'timeout']
+
+/** The loser stays open while the handler works, and may end before the replay that the last sleep causes. */
+const race =
+  (one: Contender, other: Contender): Script =>
+  async (witness, ms) => {
+    await (witness.job.n % 2 === 0 ? witness.race(one, other) : witness.race(other, one))
+    await witness.work(witness.job.n % 3 === 0 ? 250 : 5)
+    await witness.sleep('afterwards', ms)
+  }
+
+/** These have steps only in `chores`, so they can be steps themselves. */
+const INNER: Readonly<Record<string, Script>> = {
+  leaf: (witness, ms) => witness.work(Math.min(ms / 10, LONGEST_WORK_MS)),
+  async naps(witness, ms) {
+    for (let round = 0; round < 2; round++) await witness.sleep('nap', ms)
+  },
+  /** A step, a wait and a sleep share one name. */
+  async approval(witness, ms) {
+    await witness.step('yes', 'chores')
+    await Promise.all([witness.waitFor('yes'), witness.sleep('yes', ms)])
+  },
+  async reminders(witness, ms) {
+    for (let round = 0; ; round++) {
+      try {
+        return await witness.waitFor('yes', round < 2 ? ms : 9 * DAY_MS)
+      } catch (error) {
+        if (!isTimeOut(error)) throw error
+      }
+      await witness.step(`reminder ${round}`, 'chores')
+    }
+  },
+  async deadline(witness, ms) {
+    try {
+      await witness.waitFor('yes', ms)
+    } catch (error) {
+      if (isTimeOut(error) && witness.isCurrent) witness.run.uncaught = waitId('signal', 'yes')
+      throw error
+    }
+  },
+  vote: race(YES, NO),
+  offer: race(YES, SLEEP),
+  quote: race(STEP, SLEEP),
+  veto: race(STEP, NO),
+  fan: (witness, delayMs) =>
+    Promise.all([{}, { key: 'a' }, { delayMs }].map((options, i) => witness.step(`${i}`, 'chores', 'leaf', options))),
+  async fallback(witness) {
+    await witness.step('first card', 'chores', 'declined').catch(unless('job_dead'))
+    await witness.step('second card', 'chores')
+  },
+  async unawaited(witness, ms) {
+    void witness.begin('later', 'chores', 'declined', { delayMs: 2 * ms })
+    void witness.job.sleep('never', DAY_MS)
+    await witness.work(30)
+  },
+  async throttled(witness, ms) {
+    const { random } = witness.scene.stage
+    if (witness.run.job.runs.length > 2) return
+    try {
+      witness.postpone(ms, random.chance(0.6))
+    } catch (error) {
+      if (random.chance(0.5)) throw random.pick([error, new JobError('after a postponement', { final: true })])
+    }
+  },
+}
+
+export const INNER_KINDS = Object.keys(INNER)
+
+const SCRIPTS: Readonly<Record<string, Script>> = {
+  ...INNER,
+  async nested(witness) {
+    const kinds = [INNER_KINDS[witness.job.n % INNER_KINDS.length]!, 'unawaited']
+    await Promise.all(kinds.map((kind, i) => witness.step(`${i}`, 'parts', kind)))
+    if (witness.job.n % 3 > 0) await witness.waitFor('no')
+  },
+  async declined({ run }) {
+    if (run.job.runs.length === 1) throw new JobError('declined', { final: true })
+  },
+  // The rest are for stories.
+  sleeper: (witness) => witness.sleep('night', DAY_MS),
+  patient: (witness) => witness.waitFor('yes'),
+  delegate: (witness, delayMs) => witness.step('out', 'back', 'leaf', { delayMs }).catch(unless('job_dead')),
+  cycle: (witness) => witness.step('out', 'back', 'return', { delayMs: 500 }),
+  return: (witness) => witness.step('home', 'front', 'leaf', { key: 'cycle' }),
+}
+
+async function handle(witness: Witness): Promise<number> {
+  const { scene, job, run } = witness
+  const { stage, ledger } = scene
+  if (job.attempt !== run.attempt && witness.isCurrent)
+    fail('wrong', `${run.job} is in attempt ${job.attempt}, and has used only ${run.attempt - 1}`)
+  if (isCalm(scene)) checkCalmStart(run, ledger.retriedAt)
+  run.hasFollowUp = job.n % 4 === 0
+  if (run.hasFollowUp) job.send(FOLLOW_UPS, { n: job.n })
+  await SCRIPTS[job.payload.kind]!(witness, job.payload.ms)
+  if (stage.isBusy && stage.random.chance(0.1)) throw new JobError('by chance', { final: stage.random.chance(0.3) })
+  run.hasReturned = true
+  run.wasAborted = job.signal.aborted
+  return job.n
+}
+
+type Options = { concurrency: number; park?: boolean; ahead?: boolean }
+
+export function startWorker(scene: Scene, client: Client, queue: string, options: Options): Worker {
+  const { scheduler } = scene.stage.cluster
+  const onError = (error: unknown, { n }: { n: number }): void => {
+    const job = scene.ledger.jobs.get(n)
+    const isExpected = error instanceof JobError || (error instanceof CallError && EXPECTED.includes(error.code))
+    if (!isExpected) scheduler.fail(new Violation(`wrong: ${job} fails with ${error}`))
+  }
+  return client.work<Task>(queue, { name: 'w', ...options, onError }, async (job) => {
+    try {
+      const witness = new Witness(scene, client, job)
+      witness.run.mayPark = options.park === true
+      return await handle(witness)
+    } catch (error) {
+      // The library would take it for a failure of the job.
+      if (error instanceof Violation) scheduler.fail(error)
+      throw error
+    }
+  })
+}
