@@ -123,8 +123,11 @@ type Options = { concurrency: number; park?: boolean; ahead?: boolean }
 export function startWorker(scene: Scene, client: Client, queue: string, options: Options): Worker {
   const { scheduler } = scene.stage.cluster
   const onError = (error: unknown, { n }: { n: number }): void => {
-    const job = scene.ledger.jobs.get(n)
-    const isExpected = error instanceof JobError || (error instanceof CallError && EXPECTED.includes(error.code))
+    const job = scene.ledger.jobs.get(n)!
+    // A step from below level 12 is awaited as any result is, so its erasure gives `not_found`.
+    const hasLostOldStep = job.steps.some(({ isErased, hasLineage }) => isErased && !hasLineage)
+    const codes = hasLostOldStep ? [...EXPECTED, 'not_found'] : EXPECTED
+    const isExpected = error instanceof JobError || (error instanceof CallError && codes.includes(error.code))
     if (!isExpected) scheduler.fail(new Violation(`wrong: ${job} fails with ${error}`))
   }
   return client.work<Task>(queue, { name: 'w', ...options, onError }, async (job) => {
