@@ -7,8 +7,8 @@ import type { Queue, Queues } from './types.ts'
 
 export type BacklogQuestion = { id: string; queue: Queue; jobs: number[]; confirm(found: ReadonlySet<number>): void }
 
-/** A drop, a retry or a signal, with all the jobs that it names. */
-type Request = { id: string; queue: Queue; numbers: readonly number[] }
+/** A drop, a retry or a signal, with all the jobs that it names. An answer counts only until the next `erasure`. */
+type Request = { id: string; queue: Queue; numbers: readonly number[]; erasure?: number }
 
 const QUESTION = Symbol('stands in place of an answer')
 /** What this server's files have said for the last requests. If an entry is lost, they are asked again. */
@@ -16,7 +16,7 @@ const confirmed = new WeakMap<Queues, Map<string, ReadonlySet<number>>>()
 const MOST_CONFIRMED = 100
 
 /** The id alone is not enough, because each key has ids of its own. */
-const nameOf = ({ id, queue, numbers }: Request): string => `${queue.since} ${numbers} ${id}`
+const nameOf = ({ id, queue, numbers, erasure }: Request): string => `${queue.since} ${erasure} ${numbers} ${id}`
 
 export const confirmedFor = (all: Queues, request: Request): ReadonlySet<number> | undefined =>
   confirmed.get(all)?.get(nameOf(request))

@@ -178,3 +178,27 @@ for (const end of ['fails', 'reaches its time limit'])
     })
     assert.equal(await (await parents.add(null)).result(), 'done')
   })
+
+for (const park of [true, false])
+  workflowTest(`without memory for links, a job is postponed instead of parked; park: ${park}`, async (scene) => {
+    const { cluster, queue, counts, warnings } = scene
+    const parents = await queue('parents', { attempts: 1 })
+    const steps = await queue('steps')
+    let accepted = 5
+    Object.defineProperty(cluster.servers[0]!.state.queues, 'accepted', { get: () => accepted, set() {} })
+    steps.work(({ payload }) => payload)
+    parents.work({ park }, async (job) => {
+      for (const i of numbers(9)) await job.step(`${i}`, steps, i)
+      return job.waitFor('approval')
+    })
+    const parent = await parents.add(null)
+    await sleep(10_000)
+    assert.deepEqual(await counts('parents').then(({ delayed, parked }) => [delayed, parked]), [1, undefined])
+    assert.match(warnings(), /no room to park it/)
+    accepted = 1000
+    await sleep(30_000)
+    assert.equal((await counts('parents')).parked, 1)
+    await parents.signal(parent.n, 'approval', 'yes')
+    assert.equal(await parent.result(), 'yes')
+    assert.equal((await counts('steps')).done, 9)
+  })

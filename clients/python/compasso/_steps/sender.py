@@ -32,6 +32,7 @@ class Sender:
         on_stored: Callable[[list[Step], int | None], None],
         on_refused: Callable[[Step, CallError], None],
         on_change: Task,
+        may_go_unlinked: Callable[[CallError], bool],
     ) -> None:
         self.unsent: list[Step] = []
         self.is_full = False
@@ -42,6 +43,7 @@ class Sender:
         self._on_stored = on_stored
         self._on_refused = on_refused
         self._on_change = on_change
+        self._may_go_unlinked = may_go_unlinked
         self._is_linked = parent.inherit is not None
         self._most = PART_JOBS
         self._pause = FIRST_PAUSE_SECONDS
@@ -127,6 +129,8 @@ class Sender:
 
     def _handle_refusal(self, part: list[Step], refusal: CallError) -> bool:
         if refusal.reason == "too_many_steps":
+            if not self._may_go_unlinked(refusal):
+                return True
             self._parent.warn(f"its further steps get no link to it: {refusal.description}")
             self._is_linked = False
         elif len(part) > 1 and refusal.code in OF_SOME:

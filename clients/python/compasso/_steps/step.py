@@ -42,7 +42,7 @@ class Host(NamedTuple):
     on_park: Callable[[int], None]
     """It gets the last end that the attempt has read."""
     on_full: Task
-    """The cluster has no room for the job's wait."""
+    """The cluster has no room for the job's wait or link."""
 
 
 class Parent(NamedTuple):

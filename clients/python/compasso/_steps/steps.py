@@ -53,6 +53,8 @@ class Steps:
         self._turns = Turns(self._loop, self, activity, self._waits)
         self._turns.is_ordered = self._host.parks_for_steps
         self._has_warned_of_busy = False
+        self._may_be_parked = self._host.parks_for_steps
+        self._link_refusal: CallError | None = None
         self._is_resting = False
         self._rest_check = Timer()
         self._pending: dict[Step, None] = {}
@@ -157,11 +159,27 @@ class Steps:
                 self._waits.add(step)
         else:
             if step.queue not in self._senders:
-                self._senders[step.queue] = Sender(self._parent, step.queue, self._follow, self._refuse, self._review)
+                self._senders[step.queue] = Sender(
+                    self._parent, step.queue, self._follow, self._refuse, self._review, self._may_go_unlinked
+                )
             self._senders[step.queue].add(step)
+        if step.wait is not None:
+            self._may_be_parked = True
+            if self._link_refusal is not None and not self._may_go_unlinked(self._link_refusal):
+                return
         if has_waiter:
             self._host.on_wait()
         self._review()
+
+    def _may_go_unlinked(self, refusal: CallError) -> bool:
+        """Postpones a job that may be parked: only a link keeps a step from running again in a replay days later."""
+        self._link_refusal = refusal
+        if not self._may_be_parked or self._closed_at is not None:
+            return True
+        if not self._over.is_set:
+            self._parent.warn(f"it is postponed, because there is no room to park it: {refusal.description}")
+            self._host.on_full()
+        return False
 
     def _follow(self, stored: list[Step], after: int | None) -> None:
         if after is None:

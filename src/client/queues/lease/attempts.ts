@@ -38,7 +38,7 @@ export function createAttempts(
     onWaiting,
     onPark: (after) => suspend(job.parked(after)),
     onNoRoom({ message }) {
-      warn('a job is postponed, because the cluster has no room for its wait', { queue, n: job.n, why: message })
+      warn('a job is postponed, because the cluster has no room to park it', { queue, n: job.n, why: message })
       suspend(job.postponed(NO_ROOM_MS))
     },
   })

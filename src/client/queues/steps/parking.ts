@@ -25,7 +25,7 @@ export type ParkingHost = {
   onUnwatched(): void
   /** @param after the newest end that the attempt has seen */
   onPark(after: number): void
-  /** Called when the cluster has no room for a wait. It must end the attempt. */
+  /** Called when the cluster has no room for a wait or a link. It must end the attempt. */
   onNoRoom(refusal: Error): void
   /** Called when the job waits for open steps in its slot. */
   onWaiting(): void

@@ -27,6 +27,8 @@ export type SenderHost = {
   onStored(steps: readonly Step[], after: number | null): void
   onRefused(step: Step, error: unknown): void
   onFull(): void
+  /** Called when the cluster has no room for links. Unless it ends the attempt, further steps do without. */
+  onNoLinks(refusal: Error): void
 }
 
 export class StepSender {
@@ -98,6 +100,8 @@ export class StepSender {
     const { parent, warn } = this.#host
     const about = { queue: parent.queue, n: parent.n, why }
     if (reason === 'too_many_steps') {
+      this.#host.onNoLinks(error as Error)
+      if (this.#host.signal.aborted) return
       warn('the further steps of a job get no link to it', about)
       this.#isLinked = false
     } else if (part.length > 1 && PER_JOB_CODES.includes(code)) this.#most = part.length >> 1

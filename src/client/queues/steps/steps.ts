@@ -71,6 +71,7 @@ export class Steps {
   #failure: Failure | null = null
   #isSuspended = false
   #isParked = false
+  #linkRefusal: Error | null = null
   #isWithholding = false
   /** When the handler has ended. Its promises are no longer settled one by one then. */
   #closedAt: number | null = null
@@ -104,6 +105,10 @@ export class Steps {
       },
       onRefused: (step, error) => this.#refuse(step, error),
       onFull: () => this.#onChange(),
+      onNoLinks: (refusal) => {
+        this.#linkRefusal = refusal
+        this.#postponeIfUnlinked()
+      },
     }
     this.#waitSender = new WaitSender({
       parent,
@@ -111,6 +116,7 @@ export class Steps {
       signal,
       onStored: (waits, after, ends) => {
         this.#results.addWaits(waits, after, ends)
+        this.#postponeIfUnlinked()
         this.#onChange()
       },
       onRefused: (wait, error) => this.#refuseWait(wait, error),
@@ -327,6 +333,13 @@ export class Steps {
   #park(): void {
     this.#host.parking!.onPark(this.#results.after)
     this.#isParked = true
+  }
+
+  /** Only a link keeps a step from running again in a replay that comes days later. The next replay asks for it anew. */
+  #postponeIfUnlinked(): void {
+    const { parking } = this.#host
+    const mayBeParked = this.#closedAt === null && (parking?.parksForSteps || this.#waitCounts.size > 0)
+    if (this.#linkRefusal !== null && mayBeParked) parking!.onNoRoom(this.#linkRefusal)
   }
 
   #warnOfWorkBeside(): void {

@@ -67,12 +67,14 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
   if (caller?.rights && !allows(caller.rights, 'send', queue.channel.name))
     return { refusal: noRight(`the key lacks the right --send for the channel of queue ${quote(queue.name)}`) }
   const isLoaded = queue.jobs.has(n)
-  const isConfirmed = confirmedFor(all, { id, queue, numbers: [n] })?.has(n)
+  const erasures = [...state.storage.open, ...state.storage.receipts]
+  const asked = { id, queue, numbers: [n], erasure: erasures.reduce((last, one) => Math.max(last, one.n), 0) }
+  const isConfirmed = confirmedFor(all, asked)?.has(n)
   if (isConfirmed === false || (!isLoaded && !mayBeUnloaded(queue, n)))
     return { refusal: refuse('not_found', describe('not_found', request), 'not_open') }
   // The value for an erased job that no sweep has dropped yet would stay in the files.
   const needsFiles = !isLoaded || lastSweptErasure(state) > n
-  if (needsFiles && !isConfirmed) return askFiles(all, { id, queue, numbers: [n] }, [n])
+  if (needsFiles && !isConfirmed) return askFiles(all, asked, [n])
   if (queue.waits?.signalOf(n, hashOf(name))) return { data: { status: 'OK', duplicate: true } }
   const refusal = refuseEarly(request, all, queue, occasion)
   if (refusal !== null) return { refusal }
