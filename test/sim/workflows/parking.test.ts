@@ -297,3 +297,15 @@ workflowTest(
   },
   { level: 16 },
 )
+
+workflowTest('the worker warns of a forgotten await, and of a job that it cannot park', async ({ queue, warnings }) => {
+  const orders = await queue('orders')
+  orders.work(({ payload, waitFor }) =>
+    payload ? void waitFor('approval') : new Promise((resolve, reject) => waitFor('approval').then(resolve, reject)),
+  )
+  await (await orders.add(true)).result()
+  assert.match(warnings(), /without awaiting/)
+  await orders.add(false)
+  await sleep(65_000)
+  assert.match(warnings(), /is not parked/)
+})

@@ -5,6 +5,7 @@ asyncio shows that only in private attributes and in its coroutines. Whatever is
 
 import asyncio
 import gc
+import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
@@ -19,6 +20,8 @@ from ._plans import post
 
 # An end needs about two ticks of the event loop to pass each task, `gather` or `wait` on its way to the handler.
 TURN_TICKS = 12
+# A task that the handler has begun, and does not await yet, delays parking for so long. It may never end.
+LOOSE_WORK_SECONDS = 30
 # Python 3.10 has neither.
 TASK_GROUP: Any = getattr(asyncio, "TaskGroup", ())
 TIMEOUT: Any = getattr(asyncio, "Timeout", ())
@@ -30,6 +33,7 @@ class TaskActivity:
         """The futures on which steps and waits are awaited."""
         self._loop = loop
         self._root = root
+        self._blocked_at = 0.0
         self._branches: WeakSet[asyncio.Task[Any]] = WeakSet()
 
     def enter(self) -> None:
@@ -42,6 +46,7 @@ class TaskActivity:
     async def block(self, woken: "asyncio.Future[None]", step: Step) -> None:
         self.enter()
         self._blocked[woken] = step
+        self._blocked_at = time.monotonic()
         try:
             await woken
         finally:
@@ -54,7 +59,11 @@ class TaskActivity:
         def look() -> None:
             awaited: list[Step] = []
             with suppress(Busy, KeyError, AttributeError, RecursionError):
-                awaited = Survey(self._blocked).awaited_by(self._root, self._branches)
+                survey = Survey(self._blocked)
+                found = survey.awaited_by(self._root, self._branches)
+                if time.monotonic() - self._blocked_at < LOOSE_WORK_SECONDS:
+                    survey.visit_loose_tasks()
+                awaited = found
             self._loop.soon(partial(then, awaited))
 
         self._after_turn(look)
@@ -79,6 +88,7 @@ class Survey:
         self._blocked = blocked
         self._seen: set[object] = set()
         self._awaited: list[Step] = []
+        self._loose: list[asyncio.Task[Any]] = []
         self._held_locks: set[object] = set()
         self._wanted_locks: set[object] = set()
 
@@ -90,6 +100,10 @@ class Survey:
         if not self._wanted_locks <= self._held_locks:
             raise Busy
         return awaited
+
+    def visit_loose_tasks(self) -> None:
+        """Those in the variables of the coroutines that were visited. The list grows meanwhile."""
+        self._visit_unfinished(self._loose)
 
     def _visit_unfinished(self, futures: Iterable[Any]) -> None:
         for future in futures:
@@ -116,6 +130,7 @@ class Survey:
         if waiter is None or waiter.done():
             raise Busy
         chain = list(_chain(task.get_coro()))
+        self._loose.extend(one for coroutine in chain for one in _tasks_in_variables(coroutine))
         # The stack of a coroutine has the exit of each `async with` around it, and the iterator of each `for`.
         values = gc.get_referents(*chain)
         frame = next((one.cr_frame for one in chain if _waits_for_tasks(one)), None)
@@ -150,6 +165,15 @@ def _chain(coroutine: Any) -> Iterator[Any]:
     while isinstance(coroutine, CoroutineType):
         yield coroutine
         coroutine = coroutine.cr_await
+
+
+def _tasks_in_variables(coroutine: Any) -> "Iterator[asyncio.Task[Any]]":
+    frame = coroutine.cr_frame
+    if frame.f_globals.get("__name__", "").partition(".")[0] in ("asyncio", "compasso"):
+        return
+    for value in frame.f_locals.values():
+        members = tuple(value) if type(value) in (list, set, tuple) else (value,)
+        yield from (one for one in members if issubclass(type(one), asyncio.Task))
 
 
 def _waits_for_tasks(coroutine: Any) -> bool:

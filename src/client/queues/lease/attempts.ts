@@ -9,6 +9,7 @@ import type { Holder, Taken } from './types.ts'
 
 /** When a job tries again after the cluster had no room for its wait. */
 const NO_ROOM_MS = 30_000
+const KEPT_SLOT = 'a job is not parked, because its handler awaits a promise of its own, or runs on Bun without park'
 
 export type AttemptsHost = Pick<AttemptHost, 'report'> &
   Pick<ParkingHost, 'onWaiting'> & {
@@ -36,6 +37,7 @@ export function createAttempts(
     activity: job.activity,
     onUnwatched: () => suspend(job.released()),
     onWaiting,
+    onKeptSlot: () => warn(KEPT_SLOT, { queue, n: job.n }),
     onPark: (after) => suspend(job.parked(after)),
     onNoRoom({ message }) {
       warn('a job is postponed, because the cluster has no room to park it', { queue, n: job.n, why: message })

@@ -10,6 +10,8 @@ import type { Watching } from './watching.ts'
 /** Work that the handler does not await may be an endless loop, so it keeps a job in its slot only so long. */
 const LOOSE_WORK_MS = 30_000
 
+const KEPT_SLOT_MS = 60_000
+
 /** What a worker adds to the steps of an attempt. `compasso step` has no worker. */
 export type ParkingHost = {
   run: HandlerRun
@@ -27,6 +29,8 @@ export type ParkingHost = {
   onPark(after: number): void
   /** Called when the cluster has no room for a wait or a link. It must end the attempt. */
   onNoRoom(refusal: Error): void
+  /** Called when it could have been parked for a minute, but for its own work. */
+  onKeptSlot(): void
   /** Called when the job waits for open steps in its slot. */
   onWaiting(): void
 }
@@ -121,7 +125,12 @@ export class Parking {
     const mayPark = rest.canBeWoken && (waits > 0 || parksForSteps)
     if (!mayPark) return onWaiting()
     if (this.#activity === null && canWatchPromises()) return this.#host.onUnwatched()
-    if (this.isWorking) return onWaiting()
+    // Without hooks, only the worker's option says that no work of the handler's own runs beside a wait.
+    const cannotTell = !canWatchPromises() && !parksForSteps
+    if (cannotTell || this.isWorking) {
+      this.#timer = setTimeout(this.#host.onKeptSlot, KEPT_SLOT_MS)
+      return onWaiting()
+    }
     const looseMs = this.#msForLooseWork()
     if (looseMs > 0) {
       this.#timer = setTimeout(() => this.#decide(false), looseMs)

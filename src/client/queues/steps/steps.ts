@@ -206,6 +206,9 @@ export class Steps {
    */
   async close(thrown: Failure | null): Promise<Failure | null> {
     const { queue, n } = this.#senderHost.parent
+    const skipped = thrown ? undefined : [...this.#pending].find((one) => one instanceof Wait && !one.hasListener)
+    if (skipped !== undefined)
+      this.#host.warn('a handler has returned without awaiting a sleep or signal', { queue, n, name: skipped.name })
     this.#deliverUnheard()
     this.#closedAt = performance.now()
     if (this.#isParked && thrown === null) this.#warnOfWorkBeside()
