@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import amqplib from 'amqplib'
-import { type Client, connect } from '../../../src/client/client.ts'
+import { connect, type WorkflowClient } from '../../../src/client/client.ts'
 import { showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { readSpace } from '../../../src/platform/disk/space.ts'
 import { METRICS } from '../../../src/platform/metrics/catalogue.ts'
@@ -13,11 +13,12 @@ import type { Past } from '../../../src/protocol/console/past.ts'
 import type { LogLine, Summary } from '../../../src/protocol/console/summary.ts'
 import { compasso } from '../../support/clients/command.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 const PATIENT = { deadlineMs: 60_000 }
 
 let cluster: Cluster
-let client: Client
+let client: WorkflowClient
 
 /** A data folder whose first server has seen its disk fill for a week, at a rate that leaves three days. */
 async function fillingFolder() {
@@ -51,7 +52,7 @@ async function counted(sample: RegExp, least: number): Promise<void> {
   }, `${sample} to reach ${least}`)
 }
 
-test('every process serves its metrics, and the console serves every metric of the catalogue', async () => {
+test('every process serves its metrics, and the console serves every metric of the catalogue', async (t) => {
   for (const name of ['ref', 'broker', 'proxy', 'console', 'server-1', 'bot-1']) {
     const response = await fetch(new URL('/metrics', cluster.healthUrl(name)))
     assert.match(response.headers.get('content-type')!, /^text\/plain; version=0\.0\.4/)
@@ -60,7 +61,7 @@ test('every process serves its metrics, and the console serves every metric of t
   await client.serve('echo', {}, (request) => request).ready
   await client.call('queue.set', { queue: 'limited', limit: 5, lease_ms: 3_600_000 })
   // A lease and a trouble have metrics only while they last.
-  await client.call('enqueue', { channel: 'limited', jobs: [{ payload: 1 }, { payload: 2 }] })
+  await client.call('enqueue', { channel: 'limited', jobs: [{ payload: 1 }, { payload: 2 }, { payload: 3 }] })
   const take = () =>
     waitFor(async () => {
       const taken = await client.call('queue.take', { queue: 'limited' })
@@ -70,6 +71,12 @@ test('every process serves its metrics, and the console serves every metric of t
   const failed = [{ n: jobs[0]!.n, error: 'no', final: true }]
   await client.call('queue.finish', { queue: 'limited', lease: lease!, failed })
   await take()
+  const waiting = client.work('limited', (job) => job.waitFor('never'))
+  await counted(/^compasso_jobs_parked/, 1)
+  await waiting.stop()
+  const env = { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir }
+  const backup = await compasso(['backup', join(temporaryFolder(t), 'backup')], env)
+  assert.equal(backup.code, 0, backup.errors)
   const amqp = await amqplib.connect(`amqp://127.0.0.1:${cluster.config.amqpPort}`)
   const channel = await amqp.createConfirmChannel()
   channel.publish('amq.topic', 'unroutable', Buffer.alloc(0))
