@@ -52,7 +52,12 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   library('a drop breaks a serial lease', 'lease/checker', 'reply.closed.includes(n)', 'false'),
   library('a postponed job fails', 'job', 'this.#postponement !== null && this.#host.hasWaits', 'false'),
   library('a prefetched job of a held key begins', 'lease/lease', 'job.key !== key', 'true'),
-  library('the loser of a race parks its job', 'steps/parking', 'this.#activity?.isWorking', 'false'),
+  library(
+    'the loser of a race parks its job',
+    'steps/parking',
+    'const mayPark =',
+    'if (this.isWorking) return this.#attempt.park(); const mayPark =',
+  ),
   library('ends are delivered as they arrive', 'steps/steps', 'ending.end > 0', 'false'),
   library('a wait below its level kills its job', 'job', 'this.#host.isLast !== false', 'false'),
   library('a name has only one wait', 'steps/steps', 'wait.index + 1', '0'),
