@@ -8,6 +8,7 @@ import {
   type Clues,
   clusterOfProcess,
   type Folder,
+  isOriginalOf,
   judgeNode,
   mayConnect,
   mayPublish,
@@ -112,8 +113,18 @@ const changedList: Scene = (random, check) => {
   check(!areApart(old, [...old, ...times(random.between(1, 7), 'added')]), 'a cluster that grows avoids itself')
 }
 
+/** A folder starts at a new address, and asks who is at its old one. */
+const newAddress: Scene = (random, check) => {
+  const own = { cluster: OURS, rank: random.between(1, 3), instance: 'own' }
+  const original = { ...own, instance: 'other' }
+  const afterMove = random.pick([null, own, { ...original, rank: own.rank + 1 }, { ...original, cluster: THEIRS }])
+  check(isOriginalOf(own, original), "J10: a copy dials its original's peers")
+  check(!isOriginalOf(own, afterMove), 'a moved server avoids its cluster')
+}
+
 const SCENES = [
   ...REF_SCENES,
+  newAddress,
   changedList,
   memberAmongStrangers,
   strangerAmongMembers,

@@ -4,6 +4,10 @@ import type { Mutant } from './mutant.ts'
 const TRUST = 'core/ref/trust'
 
 const CHANGES: readonly [name: string, find: string, replace: string, file?: string][] = [
+  ['another cluster is the original', ' && other.cluster === own.cluster', ''],
+  ['another rank is the original', ' && other.rank === own.rank', ''],
+  ['a renamed host is its own original', 'other.instance !== own.instance', 'true'],
+  ['no folder has an original', 'other.instance !== own.instance', 'false'],
   ['half of a list is no copy', '2 * shared <=', '2 * shared <'],
   ['two copies dial the original', 'shared === 0', 'false'],
   ['a longer list is a copy', 'Math.min(', 'Math.max('],
@@ -43,11 +47,29 @@ const CHANGES: readonly [name: string, find: string, replace: string, file?: str
   ['a broker takes the first of two clusters', 'more.length === 0', 'true'],
 ]
 
-export const BELONGING_MUTANTS: readonly Mutant[] = CHANGES.map(([name, find, replace, file]) => ({
-  name: `belonging: ${name}`,
-  file: `${file ?? 'protocol/belonging'}.js`,
-  find,
-  replace,
-  profile: 'belonging',
-  seeds: 5,
-}))
+/** The profile of sim/amqp/newcomers.ts. */
+export const NEWCOMERS = 'newcomers'
+
+const OF_LISTENERS: readonly [name: string, find: string, replace: string][] = [
+  ['a new listener trusts the stored term', '#mayBeCopy = true', '#mayBeCopy = false'],
+  ['a new listener takes a heartbeat for a renewal', 'isHeard && !this.#mayBeCopy', 'isHeard'],
+  ['a new listener gives no time for a renewal', 'isHeard ? PROOF_MS : 0', '0'],
+  ['a new listener never trusts a term', 'this.#mayBeCopy = false', ''],
+]
+
+export const BELONGING_MUTANTS: readonly Mutant[] = [
+  ...CHANGES.map(([name, find, replace, file = 'protocol/belonging']) => ({
+    name,
+    find,
+    replace,
+    file,
+    profile: 'belonging',
+  })),
+  ...OF_LISTENERS.map(([name, find, replace]) => ({
+    name,
+    find,
+    replace,
+    file: 'amqp/listener/listener',
+    profile: NEWCOMERS,
+  })),
+].map((one) => ({ ...one, name: `belonging: ${one.name}`, file: `${one.file}.js`, seeds: 5 }))

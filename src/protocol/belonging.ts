@@ -106,3 +106,12 @@ export function areApart(a: readonly string[], b: readonly string[]): boolean {
   const shared = a.filter((entry) => b.includes(entry)).length
   return a.length === 2 && b.length === 2 ? shared === 0 : 2 * shared <= Math.min(a.length, b.length)
 }
+
+type Server = { cluster?: unknown; rank?: unknown; instance?: unknown }
+
+/**
+ * Whether the server that answers at a folder's last address is the one from which that folder was copied. The address
+ * may also be another name of this host, or belong to another server by now.
+ */
+export const isOriginalOf = (own: Server, other: Server | null): boolean =>
+  other !== null && other.cluster === own.cluster && other.rank === own.rank && other.instance !== own.instance

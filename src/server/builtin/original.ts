@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Replica } from '../../core/replica.ts'
 import { askServerStatus } from '../../platform/net/ask.ts'
+import { isOriginalOf } from '../../protocol/belonging.ts'
 import type { Endpoint } from '../../protocol/replica.ts'
 import type { ServerContext } from '../context.ts'
 
@@ -21,8 +22,7 @@ export function watchOriginal({ clusterKey, logger }: ServerContext, replica: Re
   const watch = async (): Promise<void> => {
     for (let round = 0; isApart(); round++) {
       const its = await askServerStatus({ url, port: 'peers', credentials: clusterKey.credentials })
-      // The old address may be another name of this host.
-      const runs = its?.cluster === replica.cluster && its.rank === replica.rank && its.instance !== replica.instance
+      const runs = isOriginalOf(replica, its)
       if (runs && round === 0)
         logger.warn({ original: url }, 'this folder is a copy of a running server, so it joins only what its ref hears')
       mayRun &&= runs
