@@ -33,6 +33,10 @@ if TYPE_CHECKING:
 
 WAIT_NAME_LENGTH = 128
 NEEDS_WAITS = f"needs level {FEATURES['waits'].level} of the rules; compasso status says whether a server is too old"
+# When a job tries again after it has begun a wait on a cluster that is not upgraded yet.
+UPGRADE_MS = 60_000
+# A released job comes back at once, so one that awaits an upgrade keeps its slot for so long.
+UPGRADE_PAUSE_SECONDS = 3
 INHERITED = ("user", "schedule", "lineage")
 
 
@@ -56,11 +60,11 @@ class Origin(NamedTuple):
 class Deferral(NamedTuple):
     """The outcome of a job that parks or is postponed, whatever its handler does afterwards."""
 
-    kind: Literal["parked", "postponed", "failed"]
+    kind: Literal["parked", "postponed", "failed", "released"]
     entry: bytes
     holds_key: bool = False
     error: JobError | None = None
-    """On a cluster that cannot postpone, the attempt fails with this."""
+    """What is reported on a cluster that can neither park nor postpone."""
 
 
 class BaseJob(Generic[Payload]):
@@ -160,11 +164,18 @@ class BaseJob(Generic[Payload]):
         if not isinstance(whole_key, bool):
             raise TypeError(f"whole_key must be True or False, got {whole_key!r}")
         self._check_running("be postponed")
+        self._postpone("postpone", delay_ms, whole_key)
+
+    def _postpone(self, what: str, delay_ms: int, whole_key: bool) -> NoReturn:
+        """On an older cluster, the attempt fails with that delay. If that might kill the job, it is released."""
         origin = self._origin
         deferral = postponement(self, delay_ms, whole_key)
         if origin is not None and not origin.host.has_waits:
-            error = JobError(f"postpone {NEEDS_WAITS}", delay_ms=delay_ms)
-            deferral = Deferral("failed", failed(self, error).entry, error=error)
+            error = JobError(f"{what} {NEEDS_WAITS}", delay_ms=delay_ms)
+            if origin.is_last is False:
+                deferral = Deferral("failed", failed(self, error).entry, error=error)
+            else:
+                deferral = Deferral("released", released(self).entry, error=error)
         if origin is not None and self._defer(deferral):
             if deferral.holds_key and self.key is not None and not self._over.is_set:
                 origin.brokers.loop.soon(partial(origin.on_hold, self.key, delay_ms))
@@ -201,7 +212,7 @@ class BaseJob(Generic[Payload]):
         encode(name, "the name of a wait")
         self._check_running("wait")
         if self._origin is not None and not self._origin.host.has_waits:
-            raise CallError("unavailable", f"the wait {name!r} {NEEDS_WAITS}")
+            self._postpone(f"the wait {name!r}", UPGRADE_MS, False)
         with self._lock:
             index = self._wait_counts.get((kind, name), 0)
             self._wait_counts[kind, name] = index + 1
@@ -380,6 +391,8 @@ def _attempt(handler: Callable[[Any], Any], job: BaseJob, following: int) -> Att
     try:
         result, error = yield Invoke(handler, job, job._over, following, job._context, job._note_root)
         error = yield from job._end_handler(error)
+        if job._deferral is not None and job._deferral.kind == "released":
+            yield Until(job._over, UPGRADE_PAUSE_SECONDS)
     finally:
         job._has_ended = True
         job._over.set("timeout", f"the attempt at job {job.n} has ended")

@@ -10,7 +10,7 @@ from typing import Any
 from unittest.mock import patch
 
 from gate import Gate
-from support import LIMIT_MS, Case
+from support import Case
 from support_aio import work_in_background
 
 from compasso import Client, Job, JobError, aio
@@ -77,14 +77,27 @@ class Postponing(Case):
         self.result(numbers[-1])
         self.assertEqual(begun, [0, 1, 1, 2])
 
-    def test_an_older_cluster_gets_a_failure_that_names_the_level(self) -> None:
+    @patch("compasso._job.UPGRADE_PAUSE_SECONDS", 0.05)
+    def test_on_an_older_cluster_a_job_neither_dies_nor_passes_its_wait(self) -> None:
+        errors: dict[int, list[str]] = {}
+
+        def handle(job: Job) -> None:
+            with suppress(BaseException):
+                job.wait_for("approval") if job.payload else job.postpone(1)
+
+        def note(error: BaseException, job: Job) -> None:
+            errors.setdefault(job.n, []).append(str(error))
+
         with Client(os.environ["HELD_BROKER"]) as client:
             queue = client.queue(self.name)
             queue.set(attempts=1)
-            queue.work(lambda job: job.sleep("a", 1) if job.payload else job.postpone(1), park=True)
-            for sleeps in (True, False):
-                with self.refused("job_dead", "needs level 17"):
-                    queue.add(sleeps).result(deadline_ms=LIMIT_MS)
+            numbers = [queue.add(waits).n for waits in (True, False)]
+            worker = queue.work(handle, park=True, concurrency=2, on_error=note)
+            self.until(lambda: all(len(errors.get(n, [])) > 1 for n in numbers))
+            worker.stop()
+            self.assertEqual(queue.counts()["waiting"], 2)
+        for n in numbers:
+            self.assertIn("needs level 17", errors[n][0])
 
 
 class Drops(Case):

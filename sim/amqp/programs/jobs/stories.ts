@@ -74,6 +74,8 @@ const rollback: Story = async (scene, client) => {
   await takeAsOlderWorker(scene, client, 'front')
   if (plain!.runs.length === 0) fail('stuck', `${plain} waits behind a job that needs a newer worker`)
   await drop(scene, client, plain!)
+  // A server that has not applied the drop yet would make a take for that job, which then gets nothing.
+  await sleep(200)
   if (!(await takeAsOlderWorker(scene, client, 'front'))) fail('silent', `an older worker is not told of ${woken}`)
   startWorker(scene, client, 'front', { concurrency: 1 })
 }
