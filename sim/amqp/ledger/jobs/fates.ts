@@ -14,6 +14,9 @@ export const FOLLOW_UPS = 'receipts'
 
 type Options = { queues: readonly string[]; level: number; loadsAll: boolean; count: Count }
 
+const names = ({ kind, message, channel, key }: Line, job: JobRecord): boolean =>
+  kind === 'key' ? job.queue.name === channel && job.key === key : job.n === message
+
 export class JobLedger {
   readonly jobs = new Map<unknown, JobRecord>()
   readonly queues = new Map<unknown, QueueRecord>()
@@ -27,6 +30,8 @@ export class JobLedger {
   /** The last line of one of the queues. */
   moment: Moment = { n: 0, now: 0 }
   readonly #leases = new Map<unknown, { until: number; deadline: number }>()
+  /** Until a compaction takes them up, these also reach the jobs whose `add` was under way. */
+  readonly #openErasures = new Set<Line>()
 
   constructor({ queues, level, loadsAll, count }: Options) {
     for (const name of queues)
@@ -45,7 +50,8 @@ export class JobLedger {
     const queue = this.queues.get(line.log === 'publications' ? line.channel : line.queue)
     if (typeof line.now === 'number') this.waits.passTime({ n: line.n, now: line.now })
     if (line.log === RULES_LOG) this.level = line.level as number
-    else if (line.op === 'erase') this.#erase(line)
+    else if (line.op === 'erase') this.#beginErasure(line)
+    else if (line.op === 'cut') this.#takeUpErasures(line.known as number)
     else if (line.adopts !== undefined) this.#adopt(line.adopts as { parent: number; steps: [number][] })
     else if (line.log === 'publications') queue === undefined ? this.#receive(line) : this.#add(queue, line)
     else if (queue !== undefined) this.#change(queue, line)
@@ -66,6 +72,7 @@ export class JobLedger {
     if (twin) fail('doubled', `${job} has the name of ${twin}, which is open`)
     this.jobs.set(n, job)
     queue.open.add(job)
+    job.isErased = [...this.#openErasures].some((erasure) => names(erasure, job))
     if (parent === undefined) return
     const earlier = parent.stepOf(job.task.name!)
     if (earlier !== undefined && earlier.state !== 'dropped' && !earlier.isErased)
@@ -74,7 +81,7 @@ export class JobLedger {
     job.isUnsteady = lease === undefined || earlier !== undefined
     if (lease === undefined) return
     job.hasLineage = true
-    job.isErased = parent.isErased
+    job.isErased ||= parent.isErased
     if (parent.lease !== lease && !job.isErased) fail('wrong', `the former lease ${lease} of ${parent} adds a step`)
     this.#own(parent, job)
     const mustInherit = this.loadsAll && key === undefined && parent.runOf(lease)!.level >= LEVELS.waits
@@ -262,10 +269,18 @@ export class JobLedger {
     this.#own(undefined, job)
   }
 
-  #erase({ kind, message, channel, key }: Line): void {
-    const isNamed = (job: JobRecord): boolean =>
-      kind === 'key' ? job.queue.name === channel && job.key === key : job.n === message
-    const named = [...this.jobs.values()].filter(isNamed)
+  #beginErasure(line: Line): void {
+    this.#openErasures.add(line)
+    this.#erase(line)
+  }
+
+  #takeUpErasures(upTo: number): void {
+    for (const line of this.#openErasures) if (line.n <= upTo && this.#openErasures.delete(line)) this.#erase(line)
+  }
+
+  #erase(line: Line): void {
+    const { kind, channel, key } = line
+    const named = [...this.jobs.values()].filter((job) => names(line, job))
     const erased = [...named]
     for (const job of erased) {
       job.isErased = true
