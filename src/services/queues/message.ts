@@ -75,7 +75,11 @@ export type LineFields = {
   meta: Payload | undefined
 }
 
-/** The fields that a request adds to its line. @param path where the job is in its request */
+/**
+ * The fields that a request adds to its line.
+ * @param path where the job is in its request
+ * @internal
+ */
 export function lineFieldsOf(
   sent: SentJob,
   channel: string,
