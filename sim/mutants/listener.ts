@@ -113,7 +113,7 @@ const ROWS: readonly Row[] = [
     'this.#used < this.limit / 2',
   ],
   ['the deaths before a publish make a cycle', 'delays', `${QUEUES}/dead-letters.js`, '!old.has(one)', 'true'],
-  ['a new term looks for no spent messages', 'poison', `${QUEUES}/queue.js`, 'await this.#dropSpent(', 'void ('],
+  ['a new term looks for no spent messages', 'poison', `${QUEUES}/queue.js`, 'await this.#deaths.dropSpent()', ''],
   ['a stock overtakes a requeue', 'soleGetter', STORE, 'this.#prefetched.noteReturn(answered)', ''],
   ['a stock is not counted', 'soleGetter', STORE, 'return this.#prefetched.release()', 'return null'],
   ['a stock overtakes a priority', 'soleGetter', STORE, '!forbidsStock(settings)', 'true'],
@@ -152,7 +152,7 @@ const ROWS: readonly Row[] = [
   [
     'a large body that nobody takes stays leased',
     'sharedPrefetch, pieces',
-    `${QUEUES}/queue.js`,
+    `${QUEUES}/large-delivery.js`,
     'if (isDelivered)',
     'if (true)',
   ],

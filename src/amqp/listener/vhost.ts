@@ -19,7 +19,7 @@ import type { MessageMemory } from './message-memory.ts'
 import { EventCopier } from './own/events.ts'
 import { OWN_QUEUES, OwnRequests } from './own/requests.ts'
 import { ClusterStore } from './queues/cluster-store.ts'
-import { DELAY_QUEUE, DELAY_SETTINGS } from './queues/delays.ts'
+import { DELAY_QUEUE, DELAY_SETTINGS, roleOf } from './queues/delays.ts'
 import { MemoryStore } from './queues/memory-store.ts'
 import type { Native, NativeView } from './queues/native.ts'
 import { Queue, type QueueHost } from './queues/queue.ts'
@@ -397,12 +397,14 @@ export class Vhost {
           (one) => one.kind === 'queue' && one.name === name && one.vhost === this.field.vhost,
         ),
       settings,
+      role: roleOf(name),
       readers,
     }
     const queue = new Queue(
       this.#host,
       { name, settings, declared, owner: null, ...owned },
       (events) => new ClusterStore(options, events),
+      options.role,
     )
     this.queues.set(name, queue)
     this.#queueChanges++

@@ -7,10 +7,12 @@ import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { counts } from '../counts.ts'
 import { headersOf, type Message, withHeaders } from '../message.ts'
+import { countUnroutable } from '../unroutable.ts'
 import { refuse } from '../wire/refusal.ts'
 import { fieldIn, fieldOf, plainOf, without } from '../wire/tables.ts'
 import type { Consumer } from './consumers.ts'
 import { copiesOf, type DeadLetter } from './dead-letters.ts'
+import { CLIENT_ROLE, type Role } from './role.ts'
 import type { QueueSettings } from './settings.ts'
 
 /** Line breaks are removed from the names that clients give. */
@@ -27,7 +29,7 @@ export const DELAY_SETTINGS: QueueSettings = {
 }
 
 /** It only makes the delay queue take its due messages. The queue forwards those, and never delivers one. */
-export const DELAY_CONSUMER: Consumer = {
+const DELAY_CONSUMER: Consumer = {
   isExclusive: true,
   credit: () => LIMITS.leaseJobs,
   hasRivals: () => true,
@@ -56,14 +58,14 @@ function delayOf(message: Message): number {
   return ms <= LIMITS.delayMs ? ms : 0
 }
 
-export const withDelay = ({ meta, payload }: Data, message: Message): Data => ({
+const withDelay = ({ meta, payload }: Data, message: Message): Data => ({
   delay_ms: delayOf(message),
   meta: { ...(meta as Data), delayed_by: message.delayedBy },
   payload,
 })
 
 /** As in the plug-in, the header becomes negative, so that no exchange delays the message again. */
-export function dueLetterOf(message: Message): DeadLetter {
+function dueLetterOf(message: Message): DeadLetter {
   const { routingKey, hiddenKeys = [], delayedBy = [] } = message
   return {
     message: withHeaders({ ...message, delayedBy: undefined }, [
@@ -75,3 +77,18 @@ export function dueLetterOf(message: Message): DeadLetter {
     mayEnter: () => true,
   }
 }
+
+const DELAY_ROLE: Role = {
+  forwardsAll: true,
+  consumer: DELAY_CONSUMER,
+  noun: 'delayed message',
+  logFields: () => ({}),
+  completeJob: withDelay,
+  letterOf: dueLetterOf,
+  countDropped(letters) {
+    counts.dropped.unroutable += letters
+  },
+  onNoRoute: (vhost, letter) => countUnroutable(vhost, letter, 'dropped'),
+}
+
+export const roleOf = (queue: string): Role => (queue === DELAY_QUEUE ? DELAY_ROLE : CLIENT_ROLE)

@@ -13,14 +13,13 @@ import { isLargeBody, LISTENER_LIMITS } from '../limits.ts'
 import { type Message, sizeOf } from '../message.ts'
 import type { MessageMemory } from '../message-memory.ts'
 import { Pending } from '../pending.ts'
-import { countUnroutable } from '../unroutable.ts'
 import { Alarm } from './alarm.ts'
-import type { ClusterStore } from './cluster-store.ts'
-import { type DeadLetter, deadLetterOf, type Reason } from './dead-letters.ts'
-import { DELAY_QUEUE, dueLetterOf, NO_DELAY_QUEUE } from './delays.ts'
+import type { DeadLetter, Reason } from './dead-letters.ts'
+import { NO_DELAY_QUEUE } from './delays.ts'
 import { isInOtherQueues } from './memory-store.ts'
+import type { Role } from './role.ts'
 import { isAtLeastOnce, type QueueSettings } from './settings.ts'
-import { type Entry, isJob, type Store } from './store.ts'
+import { type Entry, isJob, type Letters, type Store } from './store.ts'
 
 /** With so many bytes of copies under way, further messages wait. That also bounds the work of one tick. */
 const SENDING_BYTES = 2 << 20
@@ -34,6 +33,7 @@ const FULL_OR_DELETED = 'its queue is full or deleted'
 export type Target = {
   readonly store: Store
   readonly name: string
+  readonly role: Role
   /** While it finds out whether it may be deleted, nothing may enter it. This resolves afterwards. */
   readonly deletion: Promise<unknown> | null
   readonly isGone: boolean
@@ -44,6 +44,7 @@ export type Target = {
 
 export type Source = Owned & {
   readonly name: string
+  readonly role: Role
   readonly settings: QueueSettings
   readonly store: Store
   noteCredit(): void
@@ -151,8 +152,8 @@ export class Forwarder {
   }
 
   #letterOf(message: Message, reason: Reason): DeadLetter {
-    if (reason === 'due') return dueLetterOf(message)
-    return deadLetterOf(message, this.#source.name, this.#source.settings.arguments, reason)
+    const { role, name, settings } = this.#source
+    return role.letterOf(message, name, settings.arguments, reason)
   }
 
   #sendWaiting(): void {
@@ -234,7 +235,7 @@ export class Forwarder {
   }
 
   #whyUnrouted({ entry, reason, reached }: Dead, letter: DeadLetter, routed: readonly Target[]): string | null {
-    if (letter.message.delayedBy && ![...routed, ...(reached ?? [])].some(({ name }) => name === DELAY_QUEUE))
+    if (letter.message.delayedBy && ![...routed, ...(reached ?? [])].some(({ role }) => role.forwardsAll))
       return NO_DELAY_QUEUE
     const needsRoute = reason === 'due' ? this.#host.mayLackRoutes(entry) : this.#isAtLeastOnce
     if (needsRoute && routed.length === 0 && !reached?.length) return this.#whyNoRoute(letter)
@@ -265,17 +266,23 @@ export class Forwarder {
     while (routed.some(({ deletion }) => deletion !== null)) await Promise.all(routed.map(({ deletion }) => deletion))
     const targets = routed.filter((target) => !target.isFull() && !target.isGone)
     if (this.#isAtLeastOnce && targets.length < routed.length) return false
-    const hasLeft = await (isJob(dead.entry)
-      ? this.#sendJob(dead, letter, targets)
+    const { store } = this.#source
+    const hasLeft = await (store.isShared && isJob(dead.entry)
+      ? this.#sendJob(store.letters, dead, letter, targets)
       : this.#sendFromMemory(dead, letter, targets))
     if (hasLeft && routed.length === 0 && !dead.reached?.length) this.#noteNoRoute(letter)
     else if (hasLeft) this.#noteDropped(routed.length - targets.length, FULL_OR_DELETED)
     return hasLeft
   }
 
-  async #sendJob({ entry, reason }: Dead, letter: DeadLetter, targets: readonly Target[]): Promise<boolean> {
+  async #sendJob(
+    letters: Letters,
+    { entry, reason }: Dead,
+    letter: DeadLetter,
+    targets: readonly Target[],
+  ): Promise<boolean> {
     const inMemory = targets.filter(({ store }) => !store.isShared)
-    const replicated = targets.flatMap(({ store }) => (store.isShared ? (store as ClusterStore) : []))
+    const replicated = targets.flatMap(({ store }) => (store.isShared ? store : []))
     const size = sizeOf(letter.message) + (entry.large?.bytes ?? 0)
     const reserve = (sign: number): void => {
       for (const target of inMemory) target.incoming += sign
@@ -286,7 +293,6 @@ export class Forwarder {
       message = { ...message, body }
     }
     reserve(1)
-    const { letters } = this.#source.store as ClusterStore
     const fate = await letters.drop(entry, reason, message, replicated, inMemory.length > 0 ? keepBody : undefined)
     reserve(-1)
     // A job that is lost may have been erased, or may be with somebody else.
@@ -304,19 +310,18 @@ export class Forwarder {
   }
 
   #noteNoRoute(letter: DeadLetter): void {
-    if (this.#source.name === DELAY_QUEUE) countUnroutable(this.#host.vhost, letter.message, 'dropped')
+    this.#source.role.onNoRoute?.(this.#host.vhost, letter.message)
     this.#noteDropped(1, this.#whyNoRoute(letter))
   }
 
   #noteDropped(count: number, why: string): void {
-    counts.dropped[this.#source.name === DELAY_QUEUE ? 'unroutable' : 'dead_letter'] += count
+    this.#source.role.countDropped(count)
     if (count > 0) this.#complain((what) => `dropped a ${what}`, why)
   }
 
   #complain(textOf: (what: string) => string, why: string): void {
-    const { name: queue } = this.#source
-    if (queue === DELAY_QUEUE) this.#host.complain(textOf('delayed message'), { why })
-    else this.#host.complain(textOf('dead letter'), { queue, why })
+    const { name, role } = this.#source
+    this.#host.complain(textOf(role.noun), { ...role.logFields(name), why })
   }
 
   #hold(dead: Dead): void {

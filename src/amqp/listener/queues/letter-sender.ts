@@ -9,26 +9,17 @@ import type { Message } from '../message.ts'
 import type { Term } from '../term.ts'
 import { type Finisher, type Outcome, REQUEST_BYTES } from './finisher.ts'
 import { bytesOfPayloadIn, LINE_BYTES, REFERENCE_BYTES } from './jobs.ts'
-import { isMissing, type NativeQueue } from './native-queue.ts'
+import { isMissing } from './native-queue.ts'
 import { isAtLeastOnce, type QueueSettings } from './settings.ts'
-import type { Entry } from './store.ts'
+import type { Entry, Fate, Letters, LetterTarget, Store } from './store.ts'
 
 /** The copies of a large dead letter in one request. The first upload must not go idle while the others are made. */
 const MOST_UPLOADS = 3
 
-/** `lost`: the job is no longer this listener's, as after an erasure. `refused`: a target has not taken its letter. */
-export type Fate = 'dropped' | 'lost' | 'refused'
-
 type Options = { term: Term; bodies: LargeBodies; settings: QueueSettings }
-/** The source and the targets are stores of cluster-store.ts. */
-type Source = { withBody(entry: Entry, work: (fetch: () => Promise<Entry | null>) => Promise<void>): Promise<void> }
-type Target = {
-  readonly native: NativeQueue
-  jobOf(message: Message): Data
-  expectLetter(): (stored: Message | null, isInDoubt: boolean) => void
-}
+type Source = Pick<Store, 'withBody'>
 
-export class LetterSender {
+export class LetterSender implements Letters {
   readonly #options: Options
   readonly #finisher: Finisher
   readonly #source: Source
@@ -52,7 +43,7 @@ export class LetterSender {
     entry: Entry,
     result: string,
     letter: Message,
-    targets: readonly Target[],
+    targets: readonly LetterTarget[],
     onBody?: (body: Buffer) => void,
   ): Promise<Fate> {
     const { n, attempt } = entry

@@ -8,8 +8,8 @@ import {
   type Ending,
   type Entry,
   type Head,
+  type LocalStore,
   priorityOf,
-  type Store,
   type Stored,
   type StoreEvents,
   type TakeOptions,
@@ -28,7 +28,7 @@ let last: { given: Message; shared: Shared } | null = null
 /** Whether the bytes of a message that is taken from memory stay for other queues. */
 export const isInOtherQueues = (entry: Entry): boolean => (entry as Kept).shared.queues > 1
 
-export class MemoryStore implements Store {
+export class MemoryStore implements LocalStore {
   readonly isShared = false
   readonly settled = null
   readonly returned = null
@@ -94,6 +94,11 @@ export class MemoryStore implements Store {
       entries.push(next)
     }
     return entries
+  }
+
+  /** Its entries always have their bodies. */
+  withBody<Result>(entry: Entry, work: (fetch: () => Promise<Entry>) => Promise<Result>): Promise<Result> {
+    return work(async () => entry)
   }
 
   async finish({ n }: Entry, ending: Ending): Promise<void> {

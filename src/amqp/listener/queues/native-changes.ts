@@ -16,12 +16,14 @@ const PAUSE_MS = { least: 1000, forEach: 5, forEachInOverview: 0.3 }
 /** A check of a head reads the servers' files, so a round begins only so many. */
 const MOST_HEADS = 50
 
+type Watched = { queue: Queue; store: ClusterStore }
 type Counts = Pick<NativeView, 'ready' | 'leased' | 'head' | 'lease'>
 const EMPTY: Counts = { ready: 0, leased: 0, head: 0, lease: 0 }
 
 /** Runs until the term ends. */
 export async function watchForNativeChanges(term: Term, listQueues: () => readonly Queue[]): Promise<void> {
-  const listReplicated = (): Queue[] => listQueues().filter(({ store }) => store instanceof ClusterStore)
+  const listReplicated = (): Watched[] =>
+    listQueues().flatMap((queue) => (queue.store instanceof ClusterStore ? { queue, store: queue.store } : []))
   let watched = listReplicated()
   let earlier = new Map<number, Counts>()
   while (!term.ended.aborted) {
@@ -33,8 +35,7 @@ export async function watchForNativeChanges(term: Term, listQueues: () => readon
     const views = watched.length === 0 ? null : await readCounts(term).catch(() => null)
     if (views === null) continue
     let heads = 0
-    for (const queue of watched) {
-      const store = queue.store as ClusterStore
+    for (const { queue, store } of watched) {
       const view = views.get(store.native.made)
       const before = earlier.get(store.native.made)
       // The count decides what becomes of a queue that is gone or new, and of the jobs that it finds.
