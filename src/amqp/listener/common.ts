@@ -23,6 +23,8 @@ export type TermOptions = {
   /** Missing if clients need no keys. */
   owners?: Owners
   defined?: ReadonlyMap<string, VhostDefinition>
+  /** The version of RabbitMQ that the definitions have chosen. */
+  version?: string | undefined
   /** Whether ACCESS is `passwords`. */
   hasOutsiders?: boolean
   /** The default time limit for acks; 0 is none. */

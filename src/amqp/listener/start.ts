@@ -40,7 +40,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     fatal(
       `with ACCESS=keys and BIND_HOST=${host}, set LISTENER_CERT_FILE, or passwords would travel in the clear; AMQP_WITHOUT_TLS=1 accepts that for defined users`,
     )
-  const { users, vhosts: defined, digest } = loadDefinitions(context)
+  const { users, vhosts: defined, digest, version } = loadDefinitions(context)
   if (lacksTls && users.size === 0)
     fatal('AMQP_WITHOUT_TLS=1 admits only defined users; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS')
   const isUnprotected = users.size > 0 && config.access === 'open' && !isLoopback(host)
@@ -97,6 +97,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     hasPeers: config.peers.length > 1,
     secret,
     defined,
+    version,
     hasOutsiders: config.access === 'passwords',
     consumerTimeoutMs: config.consumerTimeoutMs,
     open,

@@ -11,6 +11,7 @@ import { quote } from '../../protocol/errors.ts'
 import { isFallbackHours } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { PORTS } from '../../protocol/ports.ts'
+import { readRabbitVersion } from '../../protocol/rabbitmq-version.ts'
 import { fitMemory } from '../base/memory.ts'
 import { readKeyFile } from '../keys/key-file.ts'
 import { TextError } from '../text/decode.ts'
@@ -126,7 +127,7 @@ export type Config = {
 }
 
 /** The listener's first user and virtual host, from RabbitMQ's variables. */
-export type AmqpDefaults = { [Name in 'user' | 'password' | 'vhost']?: string | undefined }
+export type AmqpDefaults = { [Name in 'user' | 'password' | 'vhost' | 'version']?: string | undefined }
 
 /** An invalid value. The message is one line: the variable, what is allowed, and its value. */
 export class ConfigError extends Error {}
@@ -248,6 +249,12 @@ const urls = variable(
 const listOf = (form: RegExp, takes: string): Variable<string[]> =>
   variable((text) => itemsOf(text).map(matching(form, `${takes}, or several separated by commas`)), [])
 
+const rabbitVersion = variable((text) => {
+  const version = readRabbitVersion(text)
+  demand(/^[34]/.test(version ?? ''), 'a version of RabbitMQ 3 or 4, such as 3, 4, 4.2 or 4.3.2')
+  return version
+}, undefined)
+
 const amqpName = variable((text) => {
   demand(Buffer.byteLength(text) <= 255 && !/[\r\n]/.test(text), 'one line of at most 255 bytes')
   return text
@@ -357,6 +364,7 @@ const VARIABLES = {
   RABBITMQ_DEFAULT_PASS: (text?: string): string | undefined => text,
   RABBITMQ_DEFAULT_VHOST: amqpName,
   AMQP_DEFINITIONS: path,
+  AMQP_RABBITMQ_VERSION: rabbitVersion,
   AMQP_CONSUMER_TIMEOUT_MS: whole(0, 999_999_999, 0),
   BROKER_URL: urls,
   BROKER_BACK_URL: urls,
@@ -469,6 +477,7 @@ function assemble(given: Given): Config {
       user: given.RABBITMQ_DEFAULT_USER,
       password: given.RABBITMQ_DEFAULT_PASS,
       vhost: given.RABBITMQ_DEFAULT_VHOST,
+      version: given.AMQP_RABBITMQ_VERSION,
     },
     amqpDefinitions: given.AMQP_DEFINITIONS === undefined ? null : resolve(given.AMQP_DEFINITIONS),
     consumerTimeoutMs: given.AMQP_CONSUMER_TIMEOUT_MS,

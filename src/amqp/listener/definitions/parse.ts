@@ -6,6 +6,7 @@ import { closest } from '../../../protocol/closest.ts'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
+import { readRabbitVersion } from '../../../protocol/rabbitmq-version.ts'
 import { EVERYTHING } from '../access/patterns.ts'
 import { hashOf, Permissions, type User } from '../access/users.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
@@ -25,6 +26,7 @@ const MOST_PROBLEMS = 1000
 
 export function parseDefinitions(file: Data, defaults: AmqpDefaults = {}): Definitions {
   const [all, refused] = [fromVariables(defaults), new Set<string>()]
+  all.version = defaults.version ?? readVersion(all, file)
   for (const name of Object.keys(file))
     if (!ABOUT_THE_EXPORT.test(name)) reportUnknown(all, 'the file', name, file[name], SECTIONS)
   for (const section of SECTIONS) {
@@ -56,6 +58,14 @@ function fromVariables({ user, password, vhost = ROOT }: AmqpDefaults): Definiti
     isUnlimited: false,
   })
   return all
+}
+
+function readVersion({ notes }: Definitions, file: Data): string | undefined {
+  const given = file.rabbitmq_version || file.rabbit_version
+  if (!given) return undefined
+  const version = typeof given === 'object' ? undefined : readRabbitVersion(String(given))
+  if (version === undefined) notes.push('the version of RabbitMQ cannot be read; set AMQP_RABBITMQ_VERSION')
+  return version
 }
 
 function readSection(

@@ -19,7 +19,17 @@ export type QueueArguments = {
   'x-consumer-timeout'?: number
 }
 
-export type QueueSettings = { durable: boolean; exclusive: boolean; auto_delete: boolean; arguments: QueueArguments }
+export type QueueSettings = {
+  durable: boolean
+  exclusive: boolean
+  auto_delete: boolean
+  arguments: QueueArguments
+  /** Only a quorum queue that follows RabbitMQ 4 has this (versions.ts). */
+  rules?: '4.0' | '4.3'
+}
+
+/** This `x-delivery-limit` turns the default one off. */
+export const NO_LIMIT = -1
 
 export const CONSUMER_RULES = { 'x-consumer-timeout': between(1, Number.MAX_SAFE_INTEGER) }
 

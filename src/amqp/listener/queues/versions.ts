@@ -1,0 +1,44 @@
+/**
+ * The *rules* of a quorum queue name the versions of RabbitMQ that it follows. A queue gets them when it is created,
+ * and they never change, because a new delivery limit would delete messages (D28).
+ */
+import { isQuorum, NO_LIMIT, type QueueSettings } from './settings.ts'
+
+/** Each is named after the first version that has it. */
+export type QuorumRules = '3' | NonNullable<QueueSettings['rules']>
+
+const DEFAULT_DELIVERY_LIMIT = 20
+const NEWEST_MINORS: Record<string, string> = { 3: '13', 4: '3' }
+const DESCRIPTIONS = { 3: 'RabbitMQ 3', '4.0': 'RabbitMQ 4.0 to 4.2', '4.3': 'RabbitMQ 4.3' }
+
+/** Gives all three numbers. As in the tag of an image, a major version alone means its newest minor one. */
+export function fullVersionOf(version = '3.10'): string {
+  const [major, minor = NEWEST_MINORS[major!] ?? '0', patch = '0'] = version.split('.')
+  return `${major}.${minor}.${patch}`
+}
+
+export function rulesOfVersion(version: string | undefined): QuorumRules {
+  const [major = 0, minor = 0] = fullVersionOf(version).split('.').map(Number)
+  if (major < 4) return '3'
+  return major === 4 && minor < 3 ? '4.0' : '4.3'
+}
+
+export const describeRules = (rules: QuorumRules): string => DESCRIPTIONS[rules]
+
+export const rulesOf = ({ rules }: QueueSettings): QuorumRules => rules ?? '3'
+
+/** What a declaration means under some rules. Without a default delivery limit, there is none to turn off. */
+export function withRules(declared: QueueSettings, rules: QuorumRules): QueueSettings {
+  if (isQuorum(declared) && rules !== '3') return { ...declared, rules }
+  const { 'x-delivery-limit': limit, ...others } = declared.arguments
+  return limit === NO_LIMIT ? { ...declared, arguments: others } : declared
+}
+
+/** Of an argument and a policy, the lower limit applies. */
+export const lowerLimit = (a: number, b: number): number => (a < 0 || b < 0 ? Math.max(a, b) : Math.min(a, b))
+
+/** @returns infinity if the queue has none */
+export function deliveryLimitOf({ rules, arguments: given }: QueueSettings): number {
+  const limit = given['x-delivery-limit'] ?? (rules === undefined ? NO_LIMIT : DEFAULT_DELIVERY_LIMIT)
+  return limit === NO_LIMIT ? Number.POSITIVE_INFINITY : limit
+}
