@@ -11,7 +11,10 @@ import { costOfAll, listedIn, readTable, shardsOf, type Table } from './shards.t
 
 type Flags = { shard?: string; changed?: true; all?: true; resume?: true; list?: true; docker: boolean }
 /** Files that run side by side. */
-type Stage = { title: string; names: string[]; note?: string }
+type Stage = { title: string; names: string[]; extras?: string[]; note?: string }
+
+/** On a slow machine, the tests of a change must not take .ci/run beyond 30 minutes, of which `npm test` has five. */
+const EXTRAS_SECONDS = 22 * 60
 
 function readShard(table: Table, text: string, where: string): number {
   const shards = shardsOf(table)
@@ -33,7 +36,8 @@ function stagesOf(table: Table, flags: Flags): Stage[] {
   const { names, left } = chooseRun(table, shard, paths)
   const title = `the core, shard ${shard} (for ${commits} of at most ${MOST_COMMITS} commits), and what has changed`
   const note = `The change concerns ${left.length} more files than fit. They run with their shards, or with .ci/run --changed.`
-  return [{ title, names, ...(left.length > 0 && { note }) }]
+  const extras = names.filter((name) => !['core', shard].includes(table.get(name)!.part))
+  return [{ title, names, extras, ...(left.length > 0 && { note }) }]
 }
 
 async function main(flags: Flags): Promise<void> {
@@ -42,12 +46,15 @@ async function main(flags: Flags): Promise<void> {
   if (progress?.passed.size)
     console.log(`${progress.passed.size} files have passed in the unfinished run, and are left out.`)
   const results: Result[] = []
-  for (const { title, names, note } of stagesOf(table, flags)) {
+  for (const { title, names, extras = [], note } of stagesOf(table, flags)) {
     const open = names.filter((name) => !progress?.passed.has(name) && (flags.docker || suiteOf(name) !== 'docker'))
     console.log(`\n-- ${title}: ${open.length} files, listed at ${costOfAll(table, open)} CPU seconds`)
     if (flags.list) console.log(open.join('\n'))
     else {
-      const ran = await runTests(open, { onPassed: (name) => progress?.add(name) })
+      const ran = await runTests(open, {
+        onPassed: (name) => progress?.add(name),
+        extras: { names: extras, seconds: EXTRAS_SECONDS },
+      })
       console.log(`-- these cost ${ran.reduce((sum, result) => sum + costOf(result), 0)} CPU seconds`)
       results.push(...ran)
     }

@@ -13,16 +13,23 @@ import { alone, share } from './sharing.ts'
 
 /** With this many e2e files, bundling the programs saves more time than it takes. */
 const WORTH_BUNDLING = 5
+/** Beside other files on a slow machine, a file takes about this multiple of its cost. */
+const SLOWDOWN = 4
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 export type RunOptions = {
   /** Options for Node's test runner. */
   options?: readonly string[]
   onPassed?(name: string): void
+  /** These of the files begin after the others, and only if they should end within so many seconds of this process. */
+  extras?: { names: readonly string[]; seconds: number }
 }
 
 /** Goes on after a failure. @throws if it is interrupted */
-export async function runTests(names: readonly string[], { options = [], onPassed }: RunOptions): Promise<Result[]> {
+export async function runTests(
+  names: readonly string[],
+  { options = [], onPassed, extras }: RunOptions,
+): Promise<Result[]> {
   if (names.filter((name) => suiteOf(name) === 'e2e').length >= WORTH_BUNDLING && !hasBundles()) bundle()
   const table = readTable()
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'compasso-tests-')))
@@ -31,6 +38,7 @@ export async function runTests(names: readonly string[], { options = [], onPasse
   setMaxListeners(0, stop.signal)
   for (const signal of SIGNALS) process.on(signal, interrupt)
   const results: Result[] = []
+  const isExtra = ({ name }: { name: string }): boolean => extras?.names.includes(name) === true
   try {
     // An option such as --test-name-pattern would have to match the suites of a shared process too.
     const small = options.length === 0 ? names.filter((name) => partOf(table, name) === 'quick') : []
@@ -38,10 +46,13 @@ export async function runTests(names: readonly string[], { options = [], onPasse
       .map((job) => ({ ...job, needs: needsOf(job.name), cost: costOfAll(table, [job.name]) }))
       // The largest, and then the longest, begin first, so that none is left to run alone at the end.
       .sort((a, b) => (b.needs.processor ?? 0) - (a.needs.processor ?? 0) || b.cost - a.cost)
+      .sort((a, b) => Number(isExtra(a)) - Number(isExtra(b)))
     const isShown = jobs.length === 1
     const hasForeground = jobs.some(({ needs }) => needs.processor !== undefined)
     await schedule(jobs, async (job) => {
       if (stop.signal.aborted) return
+      if (isExtra(job) && process.uptime() + SLOWDOWN * job.cost > extras!.seconds)
+        return console.log(`- ${job.name}: no time is left for it; it runs with its shard`)
       const isBackground = hasForeground && job.needs.idleTime !== undefined
       const result = await runJob(job, { options, isBackground, isShown, signal: stop.signal })
       if (stop.signal.aborted) return
