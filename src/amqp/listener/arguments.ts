@@ -1,8 +1,7 @@
 /**
- * The arguments of queues, exchanges and consumers. One that begins with `x-` is honoured, is a hint, or is refused by
- * name. Other names belong to the application.
+ * The arguments of queues, exchanges and consumers. One that RabbitMQ knows is honoured, is a hint, or is refused by
+ * name. All others are ignored (unknown-arguments.ts).
  */
-import { closest } from '../../protocol/closest.ts'
 import { quote } from '../../protocol/errors.ts'
 import type { Arguments } from './wire/methods.ts'
 import { refuse } from './wire/refusal.ts'
@@ -28,6 +27,7 @@ const STORAGE: Record<string, Rule> = {
   'x-initial-cluster-size': ANY,
   'x-max-in-memory-bytes': ANY,
   'x-max-in-memory-length': ANY,
+  'x-member-placement-tag': ANY,
   'x-queue-leader-locator': ANY,
   'x-queue-master-locator': ANY,
   'x-queue-mode': oneOf('default', 'lazy'),
@@ -36,13 +36,14 @@ const STORAGE: Record<string, Rule> = {
   'x-quorum-target-group-size': ANY,
 }
 
-type Subject = 'queue' | 'exchange' | 'consumer'
+export type Subject = 'queue' | 'exchange' | 'binding' | 'consumer'
 
 /** With these values, an argument asks for nothing that a client could miss. */
 const HINTS: Record<Subject, Record<string, Rule>> = {
   queue: { ...STORAGE, 'x-delivery-limit': oneOf(-1) },
   // Some frameworks repeat a queue's arguments for its exchange, where RabbitMQ ignores them.
-  exchange: { ...STORAGE, 'x-expires': ANY, 'x-queue-type': ANY },
+  exchange: Object.fromEntries([...Object.keys(STORAGE), 'x-expires', 'x-queue-type'].map((name) => [name, ANY])),
+  binding: {},
   // A takeover closes all connections, so no consumer outlives one.
   consumer: {
     'x-priority': ['0, because it has no priorities for consumers', (value) => value === 0],
@@ -50,10 +51,28 @@ const HINTS: Record<Subject, Record<string, Rule>> = {
   },
 }
 
-function whyUnknown(name: string, honoured: readonly string[]): string {
-  if (name === 'x-max-length-bytes') return 'Compasso limits only the number; use x-max-length'
-  const meant = closest(name, honoured)
-  return `Compasso does not support this argument; ${meant === undefined ? 'leave it out' : `did you mean ${meant}?`}`
+export const isHint = (subject: Subject, name: string): boolean => Object.hasOwn(HINTS[subject], name)
+
+const NO_STREAMS = 'Compasso has no streams'
+const NO_DELAYED_RETRY = 'Compasso does not delay a requeued message; use a dead-letter queue with x-message-ttl'
+
+/** RabbitMQ or a common plug-in would act on these. Each has the reason for its refusal. */
+const REFUSED: Partial<Record<Subject, Record<string, string>>> = {
+  queue: {
+    'x-max-length-bytes': 'Compasso limits only the number; use x-max-length',
+    'x-max-age': NO_STREAMS,
+    'x-stream-max-segment-size-bytes': NO_STREAMS,
+    'x-delayed-retry-type': NO_DELAYED_RETRY,
+    'x-delayed-retry-min': NO_DELAYED_RETRY,
+    'x-delayed-retry-max': NO_DELAYED_RETRY,
+    'x-message-deduplication': 'Compasso does not have the plug-in for deduplication',
+  },
+  consumer: {
+    'x-credit': 'Compasso has no credit for consumers; use basic.qos',
+    'x-stream-offset': NO_STREAMS,
+    'x-stream-filter': NO_STREAMS,
+    'x-stream-match-unfiltered': NO_STREAMS,
+  },
 }
 
 /** @param honoured the rules of those that the caller acts on  @returns only these  @throws {Refusal} */
@@ -63,8 +82,11 @@ export function checkArguments(subject: Subject, given: Arguments, honoured: Rec
     if (!name.startsWith('x-')) continue
     const hint = HINTS[subject][name]
     if (hint?.[1](value)) continue
-    const [what, fits] =
-      honoured[name] ?? hint ?? refuse('PRECONDITION_FAILED', `${name}: ${whyUnknown(name, Object.keys(honoured))}`)
+    const why = REFUSED[subject]?.[name]
+    if (why !== undefined) refuse('PRECONDITION_FAILED', `${name}: ${why}`)
+    const rule = honoured[name] ?? hint
+    if (rule === undefined) continue
+    const [what, fits] = rule
     const got = typeof value === 'string' ? `, and got the text ${quote(value)}` : ''
     if (!fits(value)) refuse('PRECONDITION_FAILED', `${name}: Compasso needs ${what}${got}`)
     known[name] = value

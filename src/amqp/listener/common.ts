@@ -13,12 +13,14 @@ import type { Answers } from './own/requests.ts'
 import { ReplicatedQueues } from './queues/replicated.ts'
 import { SavedRoutes } from './saved.ts'
 import type { Term } from './term.ts'
+import type { LogUnknown } from './unknown-arguments.ts'
 import { Unread } from './unread.ts'
 
 export type TermOptions = {
   /** The listener takes jobs under this name. */
   name: string
   complain: Complain
+  logUnknown?: LogUnknown
   answers: Answers
   /** Missing if clients need no keys. */
   owners?: Owners

@@ -26,6 +26,7 @@ import { createTls, openPort } from './port.ts'
 import { readJobPayload } from './queues/jobs.ts'
 import { createReport } from './report.ts'
 import { greetingOf, httpPrefixOf } from './standby.ts'
+import { createUnknownLog } from './unknown-arguments.ts'
 
 /** Whoever moves from RabbitMQ reads the log to learn all that is refused. */
 const MOST_REASONS = 20
@@ -105,6 +106,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     ...(keys && { owners: new Owners(keys) }),
     answers: createAnswers(forUsers, createMethods(app.services), clusterKey.secretFor('amqp ids'), complain),
     complain,
+    logUnknown: createUnknownLog((text, fields = {}) => logger.warn(fields, text)),
     onChange: (standing) => report(standing),
   })
   addInspectionRoutes(context, listener)

@@ -6,9 +6,9 @@ import { test } from 'node:test'
 import { warnOfGuest } from '../../../src/amqp/listener/access/logins.ts'
 import { readPattern } from '../../../src/amqp/listener/access/patterns.ts'
 import { hasPassword } from '../../../src/amqp/listener/access/users.ts'
+import { noteDefaultUser } from '../../../src/amqp/listener/definitions/default-user.ts'
 import { readDefinitionsFile } from '../../../src/amqp/listener/definitions/file.ts'
 import { parseDefinitions } from '../../../src/amqp/listener/definitions/parse.ts'
-import { withPolicy } from '../../../src/amqp/listener/definitions/policies.ts'
 import { judgeListeners } from '../../../src/cli/commands/doctor/listeners.ts'
 import { compasso } from '../../support/clients/command.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
@@ -53,6 +53,7 @@ test('whatever would not be honoured is a problem that names it', () => {
     [policy({ 'max-length-bytes': 1, 'federation-upstream-set': 'all' }), /max-length-bytes.*federation/],
     [policy({ 'message-ttl': '5' }), /message-ttl.*whole number/],
     [{ parameters: [{ vhost, component: 'shovel', name: 's', value: 'secret' }] }, /support "shovel"/],
+    [{ parameters: [{ vhost, component: 'operator_policy', name: 'o', value: {} }] }, /value: pattern: /],
     [{ exchanges: [{ name: 'x', type: 'x-random' }] }, /x-random/],
     [binding('amq.rabbitmq.trace'), /does not have that exchange/],
     [binding('amq.match', { arguments: { 'x-match': 'some' } }), /x-match must be/],
@@ -77,6 +78,11 @@ test('whatever has no effect is a note', () => {
     [policy({ 'ha-mode': 'all' }), /"ha-mode" has no effect/],
     [queue({ arguments: { 'x-queue-mode': 'lazy', owner: 1 }, comment: 'c' }), /comment.*x-queue-mode.*owner/],
     [queue({ vhost: undefined, arguments: [] }), /without "vhost" belong to "\/"/],
+    [
+      policy({ 'max-age': '1D', 'max-length-bytes': 1 }),
+      /classic queues skip.*quorum queues skip.*bytes" has no effect/,
+    ],
+    [queue({ arguments: { 'x-mesage-ttl': 1 } }), /did you mean x-message-ttl/],
     [queue({ name: 'amq.gen-1' }), /reserved/],
     [user({ password_hash: '', tags: 'management, boss' }), /no password.*"boss".*no virtual host/],
     [{ exchanges: [{ name: 'x', type: 'headers', arguments: { 'x-match': 'all' } }] }, /"x-match" has no effect/],
@@ -122,18 +128,13 @@ test('a pattern matches bytes, and syntax that JavaScript reads differently is r
     assert.throws(() => readPattern(source), /Compasso/)
 })
 
-test("a policy's delivery limit is only for quorum queues, whose overflow it also decides", () => {
-  const { policies } = parseDefinitions(policy({ 'delivery-limit': 2, overflow: 'reject-publish' })).vhosts.get(vhost)!
-  const merged = ['classic', 'quorum'].map((type) => {
-    const given = { 'x-queue-type': type, 'x-overflow': 'drop-head' }
-    return Object.values(
-      withPolicy(policies, 'q', { durable: true, exclusive: false, auto_delete: false, arguments: given }).arguments,
-    )
-  })
-  assert.deepEqual(merged, [
-    ['classic', 'drop-head'],
-    ['quorum', 'reject-publish', 2],
-  ])
+test('a default user that the file does not name gets a note', () => {
+  const noted = (file: object, amqpDefaults: object, access: 'open' | 'keys' = 'open') =>
+    noteDefaultUser({ ...file }, { amqpDefaults, access }).join()
+  assert.match(noted(user({}), { user: 'ana' }), /"ana" is an administrator, although RabbitMQ makes no default user/)
+  assert.match(noted(user({}), { password: 'secret' }), /"guest" is an administrator(?!.*secret)/)
+  assert.match(noted({}, {}), /"guest" can log in/)
+  assert.deepEqual([noted(user({}), { user: 'u' }), noted(user({}), {}), noted({}, {}, 'keys')], ['', '', ''])
 })
 
 test('a file is read as Windows saves it, and a wrong one is refused with its cause', (t) => {
@@ -160,12 +161,16 @@ test('a file is read as Windows saves it, and a wrong one is refused with its ca
   assert.throws(() => readDefinitionsFile(path), /limit of 32 MiB/)
 })
 
-test('amqp check needs no cluster, and fails on a problem', async (t) => {
+test('amqp check needs no cluster, prints the policy of each queue, and fails on a problem', async (t) => {
   const path = join(temporaryFolder(t), 'definitions.json')
-  writeFileSync(path, JSON.stringify(policy({ 'ha-mode': 'all', '\u001b[2J': 1 })))
+  writeFileSync(
+    path,
+    JSON.stringify({ ...queue({}), ...policy({ 'ha-mode': 'all', 'max-length': 3, '\u001b[2J': 1 }) }),
+  )
   const { code, out: output } = await compasso(['amqp', 'check', path])
   assert.deepEqual([code, output.includes('\u001b')], [1, false])
-  assert.match(output, /^note .*ha-mode.*\nproblem .*does not support this key\n$/)
+  assert.match(output, /^rules .*RabbitMQ 3\nqueue +"q" in "\/" \(classic\): policy "p"; x-max-length=3\nnote +"guest"/)
+  assert.match(output, /\nnote .*ha-mode.*\nproblem .*does not support this key\n$/)
 })
 
 test('the log warns of a defined user only if its password is guest', async () => {

@@ -6,6 +6,7 @@ import type { Admit } from '../../../src/amqp/listener/access/logins.ts'
 import { Connection } from '../../../src/amqp/listener/connection.ts'
 import { DiskWait } from '../../../src/amqp/listener/disk-wait.ts'
 import type { Term } from '../../../src/amqp/listener/term.ts'
+import { createUnknownLog } from '../../../src/amqp/listener/unknown-arguments.ts'
 import { Vhosts } from '../../../src/amqp/listener/vhosts.ts'
 import { contentFrames, FRAME, FrameReader, PROTOCOL_HEADER } from '../../../src/amqp/listener/wire/frames.ts'
 import { methodFrame, readMethod } from '../../../src/amqp/listener/wire/methods.ts'
@@ -20,7 +21,9 @@ const admitAll: Admit = async (user) => ({ user, guard: null, client: null! })
 export async function connectInMemory(t: TestContext, { admit = admitAll, channelMax, product }: Options = {}) {
   const term = { ended: new AbortController().signal, disk: new DiskWait() } as Term
   const answers = { client: null!, idSecret: Buffer.of(0), handlerOf: () => async () => ({ text: '' }) }
-  const vhosts = new Vhosts(term, { name: 'test', complain() {}, answers })
+  const unknown: string[] = []
+  const logUnknown = createUnknownLog((text, fields) => unknown.push(`${text}: ${fields?.why}`))
+  const vhosts = new Vhosts(term, { name: 'test', complain() {}, logUnknown, answers })
   const [frames, got] = [new FrameReader(), [] as string[]]
   const socket = new Duplex({
     read() {},
@@ -64,5 +67,5 @@ export async function connectInMemory(t: TestContext, { admit = admitAll, channe
     methodFrame(0, 'ConnectionOpen'),
     methodFrame(1, 'ChannelOpen'),
   )
-  return { socket, vhost: vhosts.root, write, call, publish, subscribe }
+  return { socket, vhost: vhosts.root, write, call, publish, subscribe, unknown }
 }

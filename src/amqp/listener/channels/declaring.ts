@@ -59,6 +59,11 @@ export async function declareExchange(channel: ChannelContext, fields: Methods['
     comparableExchange(exchange.settings),
     comparableExchange(settings),
   )
+  vhost.common.options.logUnknown?.('exchange', fields.arguments, {
+    vhost: vhost.name,
+    exchange: name,
+    type: fields.type,
+  })
   if (exchange.owners !== undefined) await vhost.shareExchange(exchange, owner)
 }
 
@@ -121,6 +126,7 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
       vhost.complain('x-consumer-timeout has no effect on a queue that exists; give it to the consumer', {
         queue: name,
       })
+    vhost.common.options.logUnknown?.('queue', fields.arguments, { vhost: vhost.name, queue: name })
     if (queue.owners !== undefined) await vhost.shareQueue(queue, link.login.owner)
   }
   channel.lastQueue = queue.name
@@ -169,6 +175,12 @@ function demandBinding(channel: ChannelContext, { source, to, destination, key }
 export async function bind(channel: ChannelContext, fields: BindFields): Promise<void> {
   const binding = bindingOf(channel, fields)
   checkBinding(channel, binding)
+  const source = {
+    vhost: channel.vhost.name,
+    exchange: binding.source,
+    type: channel.exchange(binding.source).settings.type,
+  }
+  channel.vhost.common.options.logUnknown?.('binding', fields.arguments, source)
   const queue = binding.to === 'queue' ? channel.vhost.queues.get(binding.destination) : undefined
   if (!queue?.store.isShared) return channel.vhost.bind(binding, channel.link.login.owner)
   // The client cannot use the queue while it waits for the cluster.

@@ -1,24 +1,26 @@
 /** What each entry of a definitions file means. A reader throws a `Refusal` for what would not be honoured. */
 
-import { isMap } from '../../../protocol/envelope.ts'
+import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { EVENTS_EXCHANGE } from '../../../protocol/forwarding.ts'
 import { RPC_QUEUE } from '../../services/rpc-handler.ts'
 import { type Pattern, readPattern } from '../access/patterns.ts'
 import { HASH_BYTES, hashOf, type PasswordHash, Permissions, type User } from '../access/users.ts'
+import type { Subject } from '../arguments.ts'
 import { isQuorum, readSettings } from '../queues/settings.ts'
 import type { Binding } from '../routing/exchange.ts'
 import { BUILT_IN_TYPES } from '../routing/exchanges.ts'
 import { conditionOf, readBindingArguments } from '../routing/headers.ts'
 import { checkExchangeType, readExchange } from '../routing/settings.ts'
 import { ROOT } from '../saved.ts'
+import { describeIgnored, ignoredIn } from '../unknown-arguments.ts'
 import { refuse } from '../wire/refusal.ts'
 import { fieldOf } from '../wire/tables.ts'
 import { type Definitions, emptyVhost, type VhostDefinition } from './definitions.ts'
-import { addToPolicy, type Policy } from './policies.ts'
-import { type Entry, isEmpty, type Section } from './schemas.ts'
+import { readPolicy } from './policy-keys.ts'
+import { type Entry, isEmpty, OPERATOR_POLICY, type Section } from './schemas.ts'
 
-export type Context = Pick<Definitions, 'users' | 'vhosts'> & {
+export type Context = Pick<Definitions, 'users' | 'vhosts' | 'version'> & {
   /** The entry's virtual host. */
   vhost: string
   /** Whether the file has this entry for that virtual host, but with a problem. */
@@ -42,6 +44,15 @@ const readPermission = (source: string): Pattern => readPattern(source || '^$')
 
 function noteUnused({ note }: Context, what: string, names: readonly string[], used: readonly string[] = []): void {
   for (const name of names) if (!used.includes(name)) note(`the ${what} ${quote(name)} has no effect`)
+}
+
+function noteIgnored({ note }: Context, subject: Subject, given: Data, type?: string): void {
+  for (const name of ignoredIn(subject, given, type)) note(describeIgnored(subject, name, type))
+}
+
+function addPolicy(entry: Entry<'policies'>, context: Context, isOperators = false): void {
+  if (entry['apply-to'] === 'streams') context.note('it has no effect, because Compasso has no streams')
+  else hostOf(context).policies.push(readPolicy(entry, isOperators, context))
 }
 
 /** A negative number means that there is no limit. */
@@ -106,24 +117,15 @@ export const READERS: { [Name in Section]: (entry: Entry<Name>, context: Context
     else permissions.topics.set(exchange, { write: expanded(write), read: expanded(read) })
   },
 
-  policies({ name, pattern, 'apply-to': target, priority, definition }, context) {
-    if (target === 'streams') return context.note('it has no effect, because Compasso has no streams')
-    const policy: Policy = { name, matches: readPattern(pattern), target, priority, arguments: {}, alternate: null }
-    hostOf(context).policies.push(policy)
-    for (const [key, value] of Object.entries(definition))
-      context.attempt(() => addToPolicy(policy, key, value) || noteUnused(context, 'key', [key]))
-  },
+  policies: addPolicy,
 
   exchanges(entry, context) {
     const { name } = entry
     if (name === '' || name.startsWith('amq.') || builtInType(context, name) !== undefined)
       return context.note('it has no effect, because its name is reserved')
     checkExchangeType(entry.type)
-    // RabbitMQ ignores all other arguments too.
-    const used = ['alternate-exchange', ...(entry.type === 'x-delayed-message' ? ['x-delayed-type'] : [])]
-    const given = Object.fromEntries(Object.entries(entry.arguments).filter(([key]) => used.includes(key)))
-    hostOf(context).exchanges.set(name, readExchange({ ...entry, autoDelete: entry.auto_delete, arguments: given }))
-    noteUnused(context, 'argument', Object.keys(entry.arguments), used)
+    hostOf(context).exchanges.set(name, readExchange({ ...entry, autoDelete: entry.auto_delete }))
+    noteIgnored(context, 'exchange', entry.arguments, entry.type)
   },
 
   queues({ name, type, durable, auto_delete: autoDelete, arguments: given }, context) {
@@ -139,7 +141,7 @@ export const READERS: { [Name in Section]: (entry: Entry<Name>, context: Context
     host.queues.set(name, settings)
     if (field === 'quorum' && !isQuorum(settings))
       context.note('the field "type" has no effect; a quorum queue needs the argument x-queue-type')
-    noteUnused(context, 'argument', Object.keys(given), Object.keys(settings.arguments))
+    noteIgnored(context, 'queue', given)
   },
 
   bindings({ source, destination, destination_type: to, routing_key: key, arguments: given }, context) {
@@ -151,6 +153,7 @@ export const READERS: { [Name in Section]: (entry: Entry<Name>, context: Context
     const binding: Binding = { source, to, destination, key, ...readBindingArguments(given, fieldOf(given).bytes) }
     if (typeOf(source) === 'headers') conditionOf(binding)
     host.bindings.push(binding)
+    if (typeOf(source) !== undefined) noteIgnored(context, 'binding', given, typeOf(source))
     const hasExchange = (name: string): boolean => typeOf(name) !== undefined || context.isRefused('exchanges', name)
     const hasQueue = (name: string): boolean => host.queues.has(name) || context.isRefused('queues', name)
     const hasDestination = (to === 'queue' ? hasQueue : hasExchange)(destination)
@@ -160,7 +163,12 @@ export const READERS: { [Name in Section]: (entry: Entry<Name>, context: Context
       )
   },
 
-  parameters: ({ component }) => reject(`Compasso does not support ${quote(component)}`),
+  parameters({ component, name, value }, context) {
+    if (component !== 'operator_policy') reject(`Compasso does not support ${quote(component)}`)
+    const { data, error } = OPERATOR_POLICY.safeParse(value)
+    for (const { path, message } of error?.issues ?? []) reject(['value', ...path, message].join(': '))
+    if (data !== undefined) addPolicy({ ...data, name }, context, true)
+  },
 
   global_parameters: (_, { note }) => note('it has no effect'),
 }

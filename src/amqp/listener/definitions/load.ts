@@ -3,6 +3,7 @@ import { createHmac } from 'node:crypto'
 import { commandName } from '../../../platform/base/installation.ts'
 import type { RoleContext } from '../../../platform/process/role.ts'
 import type { Data } from '../../../protocol/envelope.ts'
+import { noteDefaultUser } from './default-user.ts'
 import type { Definitions } from './definitions.ts'
 import { DefinitionsError, readDefinitionsFile } from './file.ts'
 import { parseDefinitions } from './parse.ts'
@@ -22,6 +23,7 @@ export function loadDefinitions(context: RoleContext): Definitions & { digest?: 
   }
   const definitions = parseDefinitions(file, amqpDefaults)
   const { problems, notes } = definitions
+  if (path !== null) notes.unshift(...noteDefaultUser(file, config))
   const more = (count: number): string => `${commandName()} amqp check ${path} lists ${count} more`
   if (problems.length > 0)
     fatal(`AMQP_DEFINITIONS: ${problems[0]}${problems.length > 1 ? `; ${more(problems.length - 1)}` : ''}`)

@@ -1,7 +1,6 @@
 /** The entries of a definitions file, as RabbitMQ 3 and 4 export them, and as people write them. */
 import { z } from 'zod'
 import { isMap } from '../../../protocol/envelope.ts'
-import { POLICY_TARGETS } from './policies.ts'
 
 const short = z.string().refine((text) => Buffer.byteLength(text) <= 255, 'must have at most 255 bytes')
 const name = short.refine((text) => !/[\r\n]/.test(text) && text.isWellFormed(), 'must be one line of Unicode')
@@ -38,7 +37,7 @@ export const SCHEMAS = {
     vhost,
     name,
     pattern: z.string(),
-    'apply-to': z.enum(POLICY_TARGETS).default('all'),
+    'apply-to': z.enum(['all', 'queues', 'classic_queues', 'quorum_queues', 'streams', 'exchanges']).default('all'),
     priority: z.int().default(0),
     definition: map,
   }),
@@ -55,6 +54,18 @@ export const SCHEMAS = {
   parameters: z.object({ vhost, component: z.string(), name: z.string(), value: z.unknown() }),
   global_parameters: z.object({ name: z.string(), value: z.unknown() }),
 }
+
+const pairs = z.array(z.tuple([z.string(), z.unknown()]))
+const fromPairs = (value: unknown): unknown => {
+  const { data } = pairs.safeParse(value)
+  return data === undefined ? value : Object.fromEntries(data)
+}
+
+/** The value of such a parameter. `rabbitmqctl` writes its definition as a list of pairs. */
+export const OPERATOR_POLICY = z.strictObject({
+  ...SCHEMAS.policies.omit({ vhost: true, name: true }).shape,
+  definition: z.preprocess(fromPairs, map),
+})
 
 export type Section = keyof typeof SCHEMAS
 export type Entry<Name extends Section> = z.output<(typeof SCHEMAS)[Name]>

@@ -1,6 +1,7 @@
 /** `compasso amqp check`: says what the listener would do with a definitions file. */
 import type { Command } from 'commander'
 import type { Definitions } from '../../../amqp/listener/definitions/definitions.ts'
+import type { QueuePreview } from '../../../amqp/listener/definitions/preview.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { Failure, misuse } from '../../failure.ts'
@@ -8,7 +9,8 @@ import { print, printJson } from '../../terminal/output.ts'
 
 const HELP = `
 It needs no cluster. A problem keeps the listener from starting, and makes the exit code 1. A note names a part that has
-no effect and does no harm, such as RabbitMQ's settings for mirroring.
+no effect and does no harm, such as RabbitMQ's settings for mirroring. Each queue of the file is listed with its
+policy, and with the arguments that result.
 
 Examples:
   rabbitmqctl export_definitions definitions.json
@@ -20,13 +22,17 @@ export function addCheck(amqp: Command): void {
     .command('check')
     .description('Say which parts of a definitions file would not be honoured.')
     .argument('<file>', 'the file for AMQP_DEFINITIONS')
-    .option('--json', 'print JSON: {"honoured", "problems", "notes"}')
+    .option('--json', 'print JSON: {"honoured", "problems", "notes", "rules", "queues"}')
     .addHelpText('after', HELP)
     .action(async (path: string, { json }: { json?: true }) => {
       const definitions = await read(path)
       const [{ problems, notes }, honoured] = [definitions, countsOf(definitions)]
-      if (json === true) printJson({ honoured, problems, notes })
+      const { preview } = await import('../../../amqp/listener/definitions/preview.ts')
+      const { rules, queues } = preview(definitions)
+      if (json === true) printJson({ honoured, problems, notes, rules, queues })
       else {
+        print(`rules    new quorum queues follow ${rules}`)
+        for (const queue of queues) print(`queue    ${escapeControls(describeQueue(queue))}`)
         for (const note of notes) print(`note     ${escapeControls(note)}`)
         for (const problem of problems) print(`problem  ${escapeControls(problem)}`)
         const counts = Object.entries(honoured).map((pair) => pair.join(' '))
@@ -42,10 +48,21 @@ async function read(path: string): Promise<Definitions> {
   try {
     const file = readDefinitionsFile(path)
     const { parseDefinitions } = await import('../../../amqp/listener/definitions/parse.ts')
-    return parseDefinitions(file, loadConfig().amqpDefaults)
+    const { noteDefaultUser } = await import('../../../amqp/listener/definitions/default-user.ts')
+    const config = loadConfig()
+    const definitions = parseDefinitions(file, config.amqpDefaults)
+    return { ...definitions, notes: [...noteDefaultUser(file, config), ...definitions.notes] }
   } catch (error) {
     throw error instanceof DefinitionsError ? misuse(error.message) : error
   }
+}
+
+function describeQueue({ vhost, name, type, policy, operator_policy, ties, arguments: all }: QueuePreview): string {
+  const parts = [policy === null ? 'no policy' : `policy "${policy}"`]
+  if (operator_policy !== null) parts.push(`operator policy "${operator_policy}"`)
+  for (const other of ties) parts.push(`tied with "${other}"`)
+  const values = Object.entries(all).map(([key, value]) => `${key}=${JSON.stringify(value)}`)
+  return `"${name}" in "${vhost}" (${type}): ${parts.join(', ')}${values.length === 0 ? '' : `; ${values.join(' ')}`}`
 }
 
 function countsOf({ users, vhosts }: Definitions): Record<string, number> {
