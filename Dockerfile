@@ -32,6 +32,11 @@ RUN install -d -o 1000 -g 1000 -m 1777 /data /backup
 # A Compose file for RabbitMQ may have `user: rabbitmq`, and a volume at one of these folders.
 RUN groupadd -o -g 999 rabbitmq && useradd -r -o -u 999 -g 999 rabbitmq \
   && install -d -o 999 -g 999 -m 1777 /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
+# Its command may write settings, and its health check runs RabbitMQ's tools.
+RUN install -d -o 999 -g 999 /etc/rabbitmq /etc/rabbitmq/conf.d && cd /usr/local/bin \
+  && for name in ctl admin -plugins -server; do ln -s /app/scripts/container/bin/rabbitmq$name; done \
+  && ln -s rabbitmqctl rabbitmq-diagnostics \
+  && for name in queues streams upgrade; do ln -s rabbitmqadmin rabbitmq-$name; done
 # As in RabbitMQ's image, for docker run -P and for GitLab's services.
 EXPOSE 5672 15672
 # Commands on the host recognise a node's container by this.

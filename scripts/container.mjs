@@ -23,7 +23,7 @@ import {
   openLoneNode,
   userOfNode,
 } from './container/node.mjs'
-import { openManagement, prepareVolume, rabbitVolume } from './container/rabbitmq.mjs'
+import { hasRabbitFiles, openManagement, prepareVolume, rabbitVolume } from './container/rabbitmq.mjs'
 
 /** A folder of the checkout. Only its owner matters. */
 const CHECKOUT = '/checkout'
@@ -31,8 +31,11 @@ const CHECKOUT = '/checkout'
 const words = process.argv.slice(2)
 if (words[0] === 'compasso' && words[1] === 'node') words.shift()
 if (words[0] === 'rabbitmq-server') words[0] = 'node'
-if (/^(\S*sh .*)?rabbitmq/s.test(words.join(' ')))
-  fail("Compasso does not have RabbitMQ's commands; remove the command, and see docs/reference/rabbitmq-image.md")
+// As in RabbitMQ's image, the command may be a shell, a script or one of RabbitMQ's tools.
+if (/^((ba)?sh$|rabbitmq)|\/|\.sh$/.test(words[0] ?? '') && !words[0].startsWith('-')) {
+  if (!process.execve) fail(`the command ${words[0]} needs an image with Node 22.15 or later`)
+  process.execve('/usr/bin/env', ['env', ...words], { ...process.env })
+}
 if (words[0]?.startsWith('-')) words.unshift('node')
 const role = words.shift() ?? (isSetUpForCluster() ? 'cluster' : 'node')
 const command = role === 'compasso' ? words[0] : undefined
@@ -46,7 +49,7 @@ if (!/^[a-z]+$/.test(role) || !existsSync(program))
 if (
   role === 'cluster' &&
   !process.env.AMQP_PORT &&
-  (rabbitVolume() || existsSync('/etc/rabbitmq') || process.env.RABBITMQ_DEFAULT_USER)
+  (rabbitVolume() || hasRabbitFiles() || process.env.RABBITMQ_DEFAULT_USER)
 )
   warn('this container has no AMQP listener; to replace RabbitMQ, leave its AMQP_URL, REPLICAS and BOTS empty')
 if (role === 'node' || (role === 'compasso' && command !== 'start' && isBesideNode())) await prepareNode()

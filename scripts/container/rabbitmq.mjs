@@ -2,6 +2,7 @@
 import { chownSync, existsSync, mkdirSync, statSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { mounts } from './data-folder.mjs'
+import { entriesOf } from './node.mjs'
 
 const MANAGEMENT_PORT = 15672
 const { env } = process
@@ -11,6 +12,10 @@ export const rabbitVolume = () =>
   mounts()
     .sort()
     .find((path) => /^\/var\/lib\/rabbitmq(\/|$)/.test(path) && existsSync(`${path}/.`))
+
+/** The image itself has only an empty `conf.d`. */
+export const hasRabbitFiles = () =>
+  ['/etc/rabbitmq', '/etc/rabbitmq/conf.d'].flatMap(entriesOf).some((name) => name !== 'conf.d')
 
 /** The new folder gets the volume's owner, who may be the only one who can reach it. @returns {string[]} notes */
 export function prepareVolume() {

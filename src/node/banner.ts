@@ -7,6 +7,8 @@ import { listenerRow, managementUrl } from '../platform/process/banner.ts'
 export function logReady(config: Config, logger: Logger): void {
   const { advertiseHost: host, amqpPort, access, portOffset } = config
   const compasso = `${portOffset === 0 ? '' : `PORT_OFFSET=${portOffset} `}${commandName()}`
+  // Testcontainers waits for these words of RabbitMQ, and then logs in.
+  if (amqpPort !== null) logger.tell('info', 'Server startup complete', {})
   logger.tell('info', 'node ready', {
     http: `http://${host}:${config.httpPort}`,
     broker: `tcp://${host}:${config.brokerPort}`,

@@ -4,6 +4,7 @@
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { DefinitionsError, readDefinitionsFile } from '../amqp/listener/definitions/file.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { decodeText } from '../platform/text/decode.ts'
 
@@ -38,6 +39,7 @@ const PORT = /^(listeners\.|management\.\w+\.port$|RABBITMQ_NODE_PORT$)/
 /** Erlang terms and shell scripts are not read, only searched for this. */
 const ABOUT_ACCESS =
   /auth_(backends|mechanisms)|(ssl|tcp)_(listeners|options|config)|\blistener\b|default_(user|pass|permissions)|definitions|loopback_users(?![\s,"']*\[\s*\])|node_ip_address|config_file/i
+/** scripts/container/bin/rabbitmq-plugins has the same list. */
 const BUILT_IN_PLUGINS = /^rabbitmq_(management(_agent)?|web_dispatch|delayed_message_exchange)$/
 
 /** Adds to `env`, whose own values win. @returns notes for the log  @throws an error with one line */
@@ -132,13 +134,28 @@ function ignore(name: string, { value, where }: Setting, env: Variables): string
   if (name.endsWith('_ARGS')) requireNothingAboutAccess(name, value)
   if (TLS_ONLY.test(name) && value !== 'false' && !env.LISTENER_CERT_FILE)
     throw new StartError(`${where}: ${name} allows only TLS; set LISTENER_CERT_FILE and LISTENER_KEY_FILE`)
-  const isMoot =
-    name === 'loopback_users.guest' && !env.AMQP_DEFINITIONS && (env.RABBITMQ_DEFAULT_USER || 'guest') !== 'guest'
+  const isMoot = name === 'loopback_users.guest' && !mayAdmitGuest(env)
   if (!isMoot && RESTRICTING.some(([names, harmless]) => names.test(name) && !harmless.test(value)))
     throw new StartError(
       `${where}: Compasso does not have ${name}, and ignoring it would open access; remove it to accept that`,
     )
+  if (name.startsWith('cluster_formation.') && !env.PEERS)
+    return `${where}: ${name} has no effect, so this container shares no queue with others; PEERS forms a cluster`
   return `${where}: ${name} has no effect${PORT.test(name) ? '; AMQP_PORT and AMQP_MANAGEMENT_PORT set the ports' : ''}`
+}
+
+/** Without any defined user, every name can log in. */
+function mayAdmitGuest(env: Variables): boolean {
+  const hasDefaultUser = env.RABBITMQ_DEFAULT_USER || env.RABBITMQ_DEFAULT_PASS
+  const names: unknown[] = hasDefaultUser ? [env.RABBITMQ_DEFAULT_USER || 'guest'] : []
+  try {
+    const { users } = env.AMQP_DEFINITIONS ? readDefinitionsFile(env.AMQP_DEFINITIONS) : { users: [] }
+    for (const user of Array.isArray(users) ? users : []) names.push(user?.name)
+  } catch (error) {
+    if (error instanceof DefinitionsError) return true
+    throw error
+  }
+  return names.length === 0 || names.includes('guest')
 }
 
 function requireNothingAboutAccess(where: string, text: string): void {

@@ -8,6 +8,8 @@ export type ListenerHealth = {
   why?: string | undefined
   /** Only while it is active. */
   term?: number | undefined
+  /** Whether it blocks publishers for lack of memory. */
+  lowOnMemory?: true | undefined
   /** A digest of its users and definitions; missing if it has none. */
   definitions?: string | undefined
   /** Whether it has defined users, although other machines reach its queues without a password. */

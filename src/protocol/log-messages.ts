@@ -29,6 +29,7 @@ export type LogFields = {
   // The launcher, the Lab and every role
   starting: { servers: number; bots: number }
   'waiting for processes that are not ready': { missing: string }
+  'Server startup complete': None
   'node ready': {
     http: string
     broker: string

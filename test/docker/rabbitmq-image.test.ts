@@ -47,6 +47,8 @@ describe('in place of RabbitMQ', () => {
     await flowerShows('7 2 5 1')
     assert.match(await team('logs', 'rabbitmq'), /COOKIE has no effect.*are not read.*:15672/s)
     assert.match(await team('exec', '-T', 'rabbitmq', 'compasso', 'queues'), /myvhost\/celery/)
+    const list = ['rabbitmqctl', '-s', 'list_queues', '-p', 'myvhost']
+    assert.match(await team('exec', '-T', '--user=4567', 'rabbitmq', ...list), /^celery\t7$/m)
     await team('down')
     await team('up', '--detach', 'flower')
     await flowerShows('7 0 7 0')
@@ -88,6 +90,37 @@ describe('in place of RabbitMQ', () => {
     await docker('run', '--detach', `--name=${name}`, ...options, name)
     t.after(() => docker('rm', '--force', name))
     await assert.rejects(docker('exec', name, 'scripts/container/health'), { code: 1, stderr: '' })
+  })
+
+  test('a shell may prepare the node, whose checks work with keys and notice a full disk', async (t) => {
+    const script = `until [ -e /go ]; do sleep 0.1; done; echo 'default_user = app' >/etc/rabbitmq/conf.d/1.conf
+      rabbitmq-plugins enable --offline rabbitmq_management && exec docker-entrypoint.sh rabbitmq-server`
+    const options = ['--env=ACCESS=keys', '--env=AMQP_WITHOUT_TLS=1', '--tmpfs=/data:size=64m', '--network=none']
+    const run = (line: string, user = 'root'): Promise<string> => docker('exec', '-u', user, name, 'sh', '-c', line)
+    await docker('run', '--detach', `--name=${name}`, ...options, name, 'sh', '-c', script)
+    t.after(() => docker('rm', '--force', name))
+    await run('until grep -qz ^sh /proc/1/cmdline; do sleep 0.1; done')
+    await assert.rejects(run('scripts/container/health'), { code: 1 })
+    await run('touch /go; rabbitmqctl await_startup && scripts/container/health && rabbitmqctl list_queues')
+    for (const user of ['root', 'rabbitmq', '4567']) await run('rabbitmq-diagnostics -q check_local_alarms', user)
+    await assert.rejects(run('rabbitmqctl list_queues', '4567'), { code: 77 })
+    await assert.rejects(run('rabbitmq-plugins enable rabbitmq_mqtt'), { stderr: /not have the plug-in rabbitmq_mqtt/ })
+    await assert.rejects(run('rabbitmqadmin list queues'), { stderr: /compasso queues/ })
+
+    await run('fallocate -l $(($(df --output=avail /data | tail -1) - 2500))K /data/filler')
+    await waitFor(async () => (await docker('logs', name)).includes('the disk is full'), 'a full disk', MINUTE_MS, 500)
+    for (const check of ['check_local_alarms', 'check_alarms', 'node_health_check'])
+      await assert.rejects(run(`rabbitmq-diagnostics ${check}`), { code: 69, stderr: /disk space alarm/ })
+    await run('rabbitmq-diagnostics ping')
+  })
+
+  test('a script that would add users starts no node without them', async () => {
+    const script = '(sleep 60; rabbitmqctl -q add_user app secret) & exec rabbitmq-server'
+    writeFileSync(join(dataDir, 'init.sh'), `#!/bin/bash\n${script}`, { mode: 0o755 })
+    for (const command of [['sh', '-c', script], ['/team/init.sh']]) {
+      const started = docker('run', '--rm', `--volume=${dataDir}:/team`, name, ...command)
+      await assert.rejects(started, { code: 1, stderr: /runs add_user.*AMQP_DEFINITIONS/ })
+    }
   })
 
   test('a listener reads definitions that only their owner may read', async () => {

@@ -13,3 +13,8 @@ for (const [file, start] of [
     for (const [name, value] of Object.entries(MALLOC_ENV))
       assert.match(text, new RegExp(` ${name}=${value}( |$)`, 'm'))
   })
+
+test("the image's rabbitmq-server has those flags too", () => {
+  const text = readFileSync(new URL('../../../scripts/container/bin/rabbitmq-server', import.meta.url), 'utf8')
+  assert.deepEqual(/^start=.*container\.mjs/ms.exec(text)?.[0].match(/--[\w=-]+/g), V8_FLAGS)
+})

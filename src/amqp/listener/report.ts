@@ -27,7 +27,11 @@ export function createReport(
   lasting: Pick<ListenerHealth, 'definitions' | 'unprotected'> = {},
 ): (standing: Standing) => void {
   const logStanding = createStandingLog(context.logger, listener.standing)
+  let wasCutOff = false
+  let wasLowOnMemory = false
   const showHealth = (): void => {
+    wasCutOff = isCutOff(listener.standing)
+    wasLowOnMemory = isLowOnMemory(listener.standing)
     const health = { ...healthOf(context, listener.standing), ...lasting }
     context.setHealth(health.standing !== undefined, health)
   }
@@ -42,11 +46,9 @@ export function createReport(
     context.logger,
   )
   const logActivity = createActivityLog(context.logger, listener)
-  let wasCutOff = false
   everySecond(() => {
     logActivity()
-    if (isCutOff(listener.standing) !== wasCutOff) showHealth()
-    wasCutOff = isCutOff(listener.standing)
+    if (isCutOff(listener.standing) !== wasCutOff || isLowOnMemory(listener.standing) !== wasLowOnMemory) showHealth()
   })
   context.onStop(logActivity)
   return (standing) => {
@@ -87,6 +89,9 @@ function createActivityLog(logger: Logger, { connections, relays }: Listener): (
 
 const isCutOff = (standing: Standing): boolean => standing.is === 'active' && standing.term.isCutOff
 
+const isLowOnMemory = (standing: Standing): boolean =>
+  standing.is === 'active' && (standing.vhosts.common.memory.isFull || standing.vhosts.common.buffers.isFull)
+
 /** An active listener that is cut off is not ready, so that a load balancer prefers another. */
 function healthOf({ config }: RoleContext, given: Standing): ListenerHealth & { name?: string } {
   const standing: Standing = isCutOff(given) ? { is: 'waiting', why: CUT_OFF } : given
@@ -97,6 +102,7 @@ function healthOf({ config }: RoleContext, given: Standing): ListenerHealth & { 
     address: `${config.advertiseHost}:${config.amqpPort}`,
     ...(standing.is === 'waiting' ? { why: standing.why } : { standing: standing.is }),
     term: standing.is === 'active' ? standing.term.n : undefined,
+    lowOnMemory: isLowOnMemory(standing) || undefined,
     certificate: config.listenerTls && inspectCertificate(config.listenerTls),
   }
 }

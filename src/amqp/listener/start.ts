@@ -20,6 +20,7 @@ import { Owners } from './access/owners.ts'
 import { loadDefinitions } from './definitions/load.ts'
 import { addInspectionRoutes } from './inspection/routes.ts'
 import { Listener } from './listener.ts'
+import { listQueueRows } from './management/queue-list.ts'
 import { Management } from './management/server.ts'
 import { createAnswers } from './own/requests.ts'
 import { createTls, openPort } from './port.ts'
@@ -110,6 +111,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     onChange: (standing) => report(standing),
   })
   addInspectionRoutes(context, listener)
+  context.addRoute('GET', '/amqp/queues', ({ query }) => listQueueRows(listener, query))
   const ports = new Map([
     [listenerTls ? 'amqp/ssl' : 'amqp', port],
     [listenerTls ? 'https' : 'http', managementPort],

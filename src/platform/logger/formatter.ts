@@ -122,6 +122,7 @@ export class LogFormatter {
   readonly #formatKnown = byMessage<Line>({
     starting: (plan) => `starting ${count(plan.servers, 'server')}, ${count(plan.bots, 'bot')}, and what connects them`,
     'waiting for processes that are not ready': ({ missing }) => `still waiting for ${listed(missing.split(' '))}`,
+    'Server startup complete': () => 'Server startup complete',
     'node ready': ({ http, broker, proxy, listener, management, data, next }) => [
       `ready, with its data in ${data}`,
       `the console is at ${http}`,

@@ -66,6 +66,23 @@ export async function readAmqp(
   return (await find(urls, query, token)).report
 }
 
+/** @returns a row for each queue of the virtual host  @throws {ListenerError} */
+export async function readQueueList(
+  urls: readonly string[],
+  vhost: string,
+  columns: readonly string[],
+  token?: string,
+): Promise<unknown[][]> {
+  const { url, report } = await find(urls, { lists: '' }, token)
+  if (report.state !== 'active') throw new ListenerError(503, WHY_ABSENT[report.state])
+  const path = `/amqp/queues?${new URLSearchParams({ vhost, columns: columns.join() })}`
+  const { status, body } = await ask(httpGet, url, path, token)
+  if (status === 0) throw new ListenerError(503, WHY_ABSENT.inactive)
+  if (status === 404) throw new ListenerError(503, 'the active listener is of an older release — use compasso queues')
+  if (status !== 200) throw new ListenerError(status, String(body.error))
+  return body.rows as unknown[][]
+}
+
 /** @param by who asks, for the log  @throws {ListenerError} */
 export async function closeAmqp(
   urls: readonly string[],

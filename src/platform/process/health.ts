@@ -3,7 +3,7 @@
  * its state. It also shows the process's Lamport clock, like a log line does: the check is not a message of the system,
  * so it does not advance the clock. The same port serves `GET /trace` (trace.ts), `/logs` (recent-log.ts), and the
  * metrics: `/metrics` for Prometheus, `/metrics.json` for the console. A server also has `/peer`, where tools learn
- * its peer port while ref is away. A listener has `/amqp` and `/amqp/close`.
+ * its peer port while ref is away. A listener has `/amqp` and paths below it, and a node `/rabbitmqctl`.
  */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
@@ -19,7 +19,7 @@ import { type Instruments, MAIN_INSTRUMENTS } from './instruments.ts'
 import { isLoopback } from './open-ports.ts'
 
 /** These paths are for operators. Web pages must not read them by DNS rebinding, so they need an address as Host. */
-const PRIVATE = ['/trace', '/logs', '/peer', '/amqp']
+const PRIVATE = ['/trace', '/logs', '/peer', '/amqp', '/amqp/queues']
 /** Readers of the trace stay connected, and must leave connections for the health check. */
 const MAX_TRACE_READERS = 16
 
@@ -47,6 +47,9 @@ export type JsonRoute = (request: {
   isAbandoned(): boolean
 }) => JsonAnswer | Promise<JsonAnswer>
 
+/** @param isOperator whether the request could read the private paths */
+export type TextRoute = (query: URLSearchParams, isOperator: boolean) => Promise<string>
+
 export type HealthServer = Health & {
   /** The port that it listens on. */
   port: number
@@ -54,6 +57,8 @@ export type HealthServer = Health & {
   setWhereabouts(whereabouts: Whereabouts): void
   /** Adds a route that only programs on this host may ask. */
   tellThisHost(path: string, answer: object): void
+  /** The same for a text that depends on the request. */
+  answerThisHost(path: string, route: TextRoute): void
   /** A route for POST must check the token itself. */
   addRoute(method: 'GET' | 'POST', path: string, route: JsonRoute): void
   /** Replaces the role's own metrics. */
@@ -81,6 +86,8 @@ export async function startHealth(
   const isLocal = ({ socket }: IncomingMessage): boolean => isLoopback(socket.remoteAddress ?? '')
   const hasToken = ({ headers }: IncomingMessage): boolean =>
     access === undefined || isSameSecret(headers.authorization ?? '', `Bearer ${access.token}`)
+  const isOperator = (request: IncomingMessage): boolean =>
+    hasToken(request) || (access?.trustsLoopback === true && isLocal(request))
   const hidesAmqp = (request: IncomingMessage): boolean =>
     request.url === scrapePath(true) || (!isLocal(request) && !hasToken(request) && access?.hidesAmqp?.() === true)
   const readings = (isScrape: boolean, request: IncomingMessage): Readings => ({
@@ -102,6 +109,13 @@ export async function startHealth(
       (response) => sendJson(response, 200, readings(/\?(scrape|native)$/.test(response.req.url!), response.req)),
     ],
   ])
+  const addForThisHost = (path: string, route: (response: ServerResponse) => Promise<void> | void): void =>
+    void routes.set(path, (response) => {
+      const { remoteAddress = '', localAddress } = response.req.socket
+      const isHere = isLoopback(remoteAddress) || remoteAddress === localAddress
+      if (isHere && isOwnHost(response.req.headers.host ?? host, [])) return route(response)
+      return sendJson(response, 403, { error: `ask for ${path} on this host, with an IP address or localhost` })
+    })
   const posts: typeof routes = new Map()
   const server = createServer(async (request, response) => {
     response.setHeader('cache-control', 'no-store').setHeader('x-content-type-options', 'nosniff')
@@ -115,7 +129,7 @@ export async function startHealth(
     if (refusal !== null) return sendJson(response, 421, { error: refusal })
     if (PRIVATE.includes(path) && !isOwnHost(request.headers.host ?? host, []))
       return sendJson(response, 403, { error: `ask for ${path} with an IP address or localhost` })
-    if (PRIVATE.includes(path) && !hasToken(request) && !(access?.trustsLoopback && isLocal(request)))
+    if (PRIVATE.includes(path) && !isOperator(request))
       return sendJson(response, 401, { error: `${path} needs the bearer token that compasso monitoring-token prints` })
     try {
       await route(response)
@@ -141,14 +155,12 @@ export async function startHealth(
       void routes.set('/metrics', async (response) => sendMetrics(response, await scrape(hidesAmqp(response.req)))),
     addRoute: (method, path, route) =>
       void (method === 'POST' ? posts : routes).set(path, (response) => sendAnswer(response, route)),
-    tellThisHost(path, answer) {
-      routes.set(path, (response) => {
-        const { remoteAddress = '', localAddress } = response.req.socket
-        const isHere = isLoopback(remoteAddress) || remoteAddress === localAddress
-        if (isHere && isOwnHost(response.req.headers.host ?? host, [])) sendJson(response, 200, answer)
-        else sendJson(response, 403, { error: `ask for ${path} on this host, with an IP address or localhost` })
-      })
-    },
+    tellThisHost: (path, answer) => addForThisHost(path, (response) => sendJson(response, 200, answer)),
+    answerThisHost: (path, route) =>
+      addForThisHost(path, async (response) => {
+        const text = await route(new URL(response.req.url!, 'http://localhost').searchParams, isOperator(response.req))
+        response.writeHead(200, { 'content-type': 'text/plain; charset=utf-8' }).end(text)
+      }),
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve())

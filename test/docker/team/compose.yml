@@ -1,4 +1,4 @@
-# A team's file for rabbitmq:3-management. Only the image and the health check of the first service have changed.
+# A team's file for rabbitmq:3-management. Only the image of the first service has changed.
 services:
   rabbitmq:
     image: ${IMAGE}
@@ -11,7 +11,7 @@ services:
       RABBITMQ_ERLANG_COOKIE: cookie
     volumes: ['rabbitmq:/var/lib/rabbitmq']
     healthcheck:
-      test: [CMD, /app/scripts/container/health]
+      test: rabbitmq-diagnostics -q ping
       interval: 1s
       retries: 120
 

@@ -160,7 +160,10 @@ const CONSOLE: Readonly<Record<number, string>> = {
   401: '/events /line /logs /amqp /amqp/close /past /storage',
   404: '/page/* /lab /lab/faults /lab/heal /lab/lesson /lab/prediction /lab/challenge /lab/verdict',
 }
-const HEALTH: typeof CONSOLE = { 200: '/healthz /metrics /metrics.json /variables', 401: '/trace /logs /peer /amqp' }
+const HEALTH: typeof CONSOLE = {
+  200: '/healthz /metrics /metrics.json /variables /rabbitmqctl',
+  401: '/trace /logs /peer /amqp /amqp/queues',
+}
 
 const statusOf = (table: typeof CONSOLE, path: string): number =>
   Number(

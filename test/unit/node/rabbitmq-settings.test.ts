@@ -58,3 +58,19 @@ test('a setting that restricts access, or cannot be read, stops the start', (t) 
   assert.throws(() => take(t, { pass: '\n' }, { RABBITMQ_DEFAULT_PASS_FILE: '~/pass' }), /is empty/)
   take(t, { 'rabbitmq.conf': 'listeners.tcp = none' }, { LISTENER_CERT_FILE: 'cert.pem' })
 })
+
+test('a guest who is kept to loopback stops the start only if that user could log in', (t) => {
+  const start = (names: string[], given = {}): unknown => {
+    const users = JSON.stringify({ users: names.map((name) => ({ name })) })
+    return take(t, { 'rabbitmq.conf': 'loopback_users.guest = true', users }, { AMQP_DEFINITIONS: '~/users', ...given })
+  }
+  start(['app'])
+  assert.throws(() => start([]), /open access/)
+  assert.throws(() => start(['app', 'guest']), /open access/)
+  assert.throws(() => start(['app'], { RABBITMQ_DEFAULT_PASS: 'hush' }), /open access/)
+})
+
+test("a member of RabbitMQ's cluster is told that it is alone", (t) => {
+  const files = { 'rabbitmq.conf': 'cluster_formation.classic_config.nodes.1 = rabbit@a' }
+  assert.match(take(t, files).notes, /shares no queue with others; PEERS/)
+})

@@ -1,0 +1,44 @@
+/** The queues of a virtual host for `rabbitmqctl list_queues`, on the listener's health port. */
+import type { JsonAnswer } from '../../../platform/process/health.ts'
+import { quote } from '../../../protocol/errors.ts'
+import { REPLY_TO } from '../channels/context.ts'
+import { paced } from '../inspection/pace.ts'
+import type { Listener } from '../listener.ts'
+import { DELAY_QUEUE } from '../queues/delays.ts'
+import type { Queue } from '../queues/queue.ts'
+import type { Depth } from '../queues/store.ts'
+import { readDepths } from './depths.ts'
+
+const COLUMNS: Readonly<Record<string, (queue: Queue, depth: Depth) => unknown>> = {
+  name: ({ name }) => name,
+  type: ({ declared }) => declared.arguments['x-queue-type'] ?? 'classic',
+  durable: ({ declared }) => declared.durable,
+  auto_delete: ({ declared }) => declared.auto_delete,
+  exclusive: ({ declared }) => declared.exclusive,
+  arguments: ({ declared }) => declared.arguments,
+  state: () => 'running',
+  consumers: ({ consumers }) => consumers.size,
+  messages: (_, { ready, unacked }) => ready + unacked,
+  messages_ready: (_, { ready }) => ready,
+  messages_unacknowledged: (_, { unacked }) => unacked,
+}
+
+/** @param query has `vhost`, and `columns` with commas */
+export async function listQueueRows({ standing }: Listener, query: Record<string, string>): Promise<JsonAnswer> {
+  const { vhost: name = '/', columns: wanted = 'name' } = query
+  const columns = [...new Set(wanted.split(','))]
+  const unknown = columns.find((column) => !Object.hasOwn(COLUMNS, column))
+  if (unknown !== undefined)
+    return [400, { error: `Compasso has no column ${quote(unknown)}, only ${Object.keys(COLUMNS).join(', ')}` }]
+  if (standing.is !== 'active' || standing.term.isCutOff) return [503, { error: 'this listener is not active' }]
+  const vhost = standing.vhosts.byName.get(name)
+  if (vhost === undefined) return [400, { error: `there is no virtual host ${quote(name)}` }]
+  const depthOf = await readDepths(standing.term)
+  const rows = await paced(() =>
+    [...vhost.queues.values()]
+      .filter((queue) => queue.name !== DELAY_QUEUE && !queue.name.startsWith(REPLY_TO))
+      .sort((a, b) => (a.name < b.name ? -1 : 1))
+      .map((queue) => columns.map((column) => COLUMNS[column]!(queue, depthOf(queue)))),
+  )
+  return [200, { rows }]
+}
