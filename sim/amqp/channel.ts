@@ -130,6 +130,13 @@ export class Channel {
     else this.amqp.reject(message, verdict === 'requeue')
   }
 
+  /** Requeues with `basic.nack`, where `settle` uses `basic.reject`. */
+  nack({ message, copy }: Delivery): void {
+    if (!this.isOpen) return
+    if (copy !== null) this.#ledger.settled(copy, 'requeue', this)
+    this.amqp.nack(message)
+  }
+
   /** A consumer that handles one message at a time, each in this time. */
   work(
     queue: QueueRecord,

@@ -1,7 +1,7 @@
 /** How a planned queue gets its arguments: from its declaration, or from a policy. */
 import type { Options } from 'amqplib'
 import type { Data } from '../../src/protocol/envelope.ts'
-import { amqpNameOf, type QueuePlan } from './ledger/records.ts'
+import { amqpNameOf, NEVER, type QueuePlan } from './ledger/records.ts'
 
 const IN_POLICIES = ['message-ttl', 'max-length', 'overflow', 'dead-letter-exchange', 'dead-letter-routing-key']
 
@@ -11,7 +11,8 @@ const argumentsOf = (plan: QueuePlan): Data => ({
   'x-expires': plan.expires,
   'x-max-length': plan.maxLength,
   'x-overflow': plan.overflow,
-  'x-delivery-limit': plan.deliveryLimit,
+  'x-delivery-limit': plan.deliveryLimit === NEVER ? -1 : plan.deliveryLimit,
+  ...(plan.version && { 'x-queue-type': 'quorum' }),
   'x-consumer-timeout': plan.consumerTimeout,
   'x-max-priority': plan.maxPriority,
   'x-single-active-consumer': plan.singleActive,

@@ -12,6 +12,7 @@ const STORE = `${QUEUES}/cluster-store.js`
 const LETTERS = `${QUEUES}/letter-sender.js`
 const STOCK = `${QUEUES}/prefetch-buffer.js`
 const AHEAD = 'client/queues/lease/prefetch.js'
+const LINEUP = 'services/queues/listeners/lineup.js'
 const FENCES = 'services/queues/listeners/fences.js'
 
 const ROWS: readonly Row[] = [
@@ -29,6 +30,30 @@ const ROWS: readonly Row[] = [
     'new Utf8Text(body)',
     'new Utf8Text(body.subarray(0, -1))',
   ],
+  [
+    'D29: the limit allows one delivery less',
+    'rabbit4',
+    `${QUEUES}/deaths.js`,
+    'failures >= limit',
+    'failures + 1 >= limit',
+  ],
+  [
+    'D29: a nack counts in version 4.3',
+    'rabbit4',
+    `${QUEUES}/deaths.js`,
+    'isUncounted: !hasFailed',
+    'isUncounted: false',
+  ],
+  [
+    'D29: a takeover counts as a failure',
+    'rabbit4',
+    'services/queues/listeners/leases.js',
+    'returned.map((job) => job.n)',
+    '[]',
+  ],
+  ['D30: a high priority starves the normal one', 'rabbit4', LINEUP, 'this.#turn === TURNS - 1', 'false'],
+  ['D30: returned messages leave by age', 'rabbit4', LINEUP, 'position + index / jobs.length', 'job.n'],
+  ['D30: no priority overtakes a stock', 'rabbit4', STOCK, 'rank > this.#rank', 'false'],
   ['a queue expires before its messages', 'delays', `${QUEUES}/disuse.js`, 'this.#isDueFirst(head, period)', 'false'],
   [
     'properties must fit the meta of a native job',
@@ -116,7 +141,7 @@ const ROWS: readonly Row[] = [
   ['a new term looks for no spent messages', 'poison', `${QUEUES}/queue.js`, 'await this.#deaths.dropSpent()', ''],
   ['a stock overtakes a requeue', 'soleGetter', STORE, 'this.#prefetched.noteReturn(answered)', ''],
   ['a stock is not counted', 'soleGetter', STORE, 'return this.#prefetched.release()', 'return null'],
-  ['a stock overtakes a priority', 'soleGetter', STORE, '!forbidsStock(settings)', 'true'],
+  ['a stock overtakes a priority', 'soleGetter', STORE, '!forbidsStock(settings, term.hasLineups)', 'true'],
   ['a stock that is released is redelivered', 'soleGetter', STORE, "{ how: 'released' }", "{ how: 'requeued' }"],
   ['a stock hides new messages from a count', 'soleGetter', STORE, 'this.#prefetched.noteAdded(numbers)', ''],
   ['a stock is overtaken on its way back', 'soleGetter', STOCK, 'await this.#releases.settled', ''],

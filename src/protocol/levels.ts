@@ -61,6 +61,8 @@ export const LEVELS = {
   backupMarks: 17,
   /** Sleeps, signals and parked jobs. */
   waits: 17,
+  /** The order and the counts of RabbitMQ 4's quorum queues. */
+  lineups: 17,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

@@ -97,7 +97,10 @@ export class LineJudge {
     for (const n of [...released, ...failed.map(({ n }) => n as number)]) {
       const copy = queue.jobs.get(n)
       if (copy?.lease?.isPurged && released.includes(n)) this.#ledger.close(copy)
-      if (copy !== undefined) copy.lease = null
+      if (copy === undefined) continue
+      copy.lease = null
+      const isCounted = !released.includes(n) && !(line.uncounted as number[] | undefined)?.includes(n)
+      if (isCounted) copy.countedReturns++
     }
     for (const { n, result } of done) {
       const copy = queue.jobs.get(n as number) ?? fail('doubled', `job ${n} leaves ${queue.plan.name} twice`)

@@ -29,6 +29,8 @@ export type QueuePlan = {
   maxLength?: number | undefined
   overflow?: string | undefined
   deliveryLimit?: number | undefined
+  /** Only for a quorum queue of RabbitMQ 4. Its `deliveryLimit` is 20 by default, and may be infinite. */
+  version?: '4.2' | '4.3'
   maxPriority?: number | undefined
   consumerTimeout?: number
   singleActive?: boolean
@@ -38,6 +40,9 @@ export type QueuePlan = {
   /** Arguments that change nothing for the ledger. */
   hints?: Record<string, unknown>
 }
+
+export const deliveryLimitOf = ({ deliveryLimit, version }: QueuePlan): number =>
+  deliveryLimit ?? (version === undefined ? NEVER : 20)
 
 export const vhostOf = ({ name }: QueuePlan): string => name.split('/').at(-2) ?? '/'
 export const amqpNameOf = ({ name }: QueuePlan): string => name.split('/').at(-1)!
@@ -83,6 +88,8 @@ export class Copy {
   /** The takes that may have led to a delivery, and the deliveries that clients have seen. */
   attempts = 0
   deliveries = 0
+  /** How often a line has returned it as failed. */
+  countedReturns = 0
   holder: Receiver | null = null
   heldSince = 0
   readonly verdicts = new Set<'ack' | 'reject'>()
@@ -124,7 +131,12 @@ export class Copy {
 
   /** Whether clients have seen the last delivery that its queue allows. */
   get isSpent(): boolean {
-    return this.deliveries > (this.queue.plan.deliveryLimit ?? NEVER)
+    return this.queue.plan.version === undefined && this.deliveries > (this.queue.plan.deliveryLimit ?? NEVER)
+  }
+
+  /** The most deliveries that may count for its queue's limit. */
+  get failures(): number {
+    return this.queue.plan.version === undefined ? this.attempts : this.countedReturns + 1
   }
 
   get mayHaveMetFullQueue(): boolean {
@@ -190,7 +202,7 @@ export const ROUNDING_MS = 2
 export const REASONS: Record<string, (copy: Copy, now: number) => boolean> = {
   rejected: ({ verdicts }) => verdicts.has('reject'),
   expired: ({ since, delayMs, ttl }, now) => now + ROUNDING_MS >= since + delayMs + ttl,
-  delivery_limit: ({ attempts, queue }) => attempts > (queue.plan.deliveryLimit ?? NEVER),
+  delivery_limit: ({ failures, queue }) => failures > deliveryLimitOf(queue.plan),
   maxlen: (copy) => (copy.n > 0 ? copy.wasExcess : copy.mayHaveMetFullQueue),
 }
 

@@ -9,6 +9,7 @@ import { monitoring } from './monitoring.ts'
 import * as native from './native.ts'
 import { operator } from './operator.ts'
 import * as overload from './overload.ts'
+import { rabbit4 } from './rabbit4.ts'
 import * as results from './results.ts'
 import * as schedules from './schedules.ts'
 import { tenants } from './tenants.ts'
@@ -31,7 +32,8 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
   monitoring,
   operator,
   tenants,
+  rabbit4,
 }
 
 /** These restart the listeners, so they begin before the others. */
-export const FIRST_PROGRAMS: readonly string[] = Object.keys(definitions)
+export const FIRST_PROGRAMS: readonly string[] = ['rabbit4', ...Object.keys(definitions)]

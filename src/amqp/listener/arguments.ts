@@ -40,7 +40,7 @@ export type Subject = 'queue' | 'exchange' | 'binding' | 'consumer'
 
 /** With these values, an argument asks for nothing that a client could miss. */
 const HINTS: Record<Subject, Record<string, Rule>> = {
-  queue: { ...STORAGE, 'x-delivery-limit': oneOf(-1) },
+  queue: STORAGE,
   // Some frameworks repeat a queue's arguments for its exchange, where RabbitMQ ignores them.
   exchange: Object.fromEntries([...Object.keys(STORAGE), 'x-expires', 'x-queue-type'].map((name) => [name, ANY])),
   binding: {},

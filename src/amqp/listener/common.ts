@@ -1,4 +1,5 @@
 /** What all virtual hosts of a term have in common: the budgets, the counts for limits, and the stored routes. */
+
 import { fitMemory } from '../../platform/base/memory.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import type { Owners } from './access/owners.ts'
@@ -11,6 +12,7 @@ import { LISTENER_LIMITS } from './limits.ts'
 import { MessageMemory } from './message-memory.ts'
 import type { Answers } from './own/requests.ts'
 import { ReplicatedQueues } from './queues/replicated.ts'
+import { type QuorumRules, rulesOfVersion } from './queues/versions.ts'
 import { SavedRoutes } from './saved.ts'
 import type { Term } from './term.ts'
 import type { LogUnknown } from './unknown-arguments.ts'
@@ -45,6 +47,8 @@ export class Common {
   readonly totals = { exchanges: 0, bindings: 0, memoryQueues: 0, dropping: 0 }
   readonly term: Term
   readonly options: TermOptions
+  /** Those of new quorum queues. */
+  readonly rules: QuorumRules
   readonly bodies: LargeBodies
   readonly saved: SavedRoutes
   readonly replicated: ReplicatedQueues
@@ -53,6 +57,7 @@ export class Common {
   constructor(term: Term, options: TermOptions) {
     this.term = term
     this.options = options
+    this.rules = rulesOfVersion(options.version)
     this.bodies = new LargeBodies(term, this.memory, this.buffers)
     this.saved = new SavedRoutes(term)
     this.replicated = new ReplicatedQueues(term, this.saved, options.complain, options.hasOutsiders)

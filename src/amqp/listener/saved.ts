@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import type { Data } from '../../protocol/envelope.ts'
 import type { Owned } from '../../protocol/forwarding.ts'
-import type { QueueSettings } from './queues/settings.ts'
+import { NO_LIMIT, type QueueSettings } from './queues/settings.ts'
 import { type Binding, type ExchangeSettings, idOf } from './routing/exchange.ts'
 import type { Term } from './term.ts'
 
@@ -34,10 +34,26 @@ export type VhostField = { vhost?: string }
 export type Saved = Route & VhostField
 
 /** Older listeners know only `/`, and ignore a kind that they do not know. So other hosts' routes are wrapped. */
-type Stored = Route | { kind: 'vhost'; vhost: string; route: Route }
+type Stored = StoredRoute | { kind: 'vhost'; vhost: string; route: StoredRoute }
+/** `unlimited` stands for the delivery limit -1, by which an older listener would drop every message (D31). */
+type StoredRoute = Route & { unlimited?: true }
 
-const wrap = ({ vhost, ...route }: Saved): Stored => (vhost === undefined ? route : { kind: 'vhost', vhost, route })
-const unwrap = (stored: Stored): Saved => (stored.kind === 'vhost' ? { ...stored.route, vhost: stored.vhost } : stored)
+function storeRoute(route: Route): StoredRoute {
+  if (route.kind !== 'queue') return route
+  const { 'x-delivery-limit': limit, ...others } = route.settings.arguments
+  return limit === NO_LIMIT ? { ...route, settings: { ...route.settings, arguments: others }, unlimited: true } : route
+}
+
+function restoreRoute(stored: StoredRoute): Route {
+  if (stored.kind !== 'queue' || !stored.unlimited) return stored
+  const { unlimited: _, settings, ...route } = stored
+  return { ...route, settings: { ...settings, arguments: { ...settings.arguments, 'x-delivery-limit': NO_LIMIT } } }
+}
+
+const wrap = ({ vhost, ...route }: Saved): Stored =>
+  vhost === undefined ? storeRoute(route) : { kind: 'vhost', vhost, route: storeRoute(route) }
+const unwrap = (stored: Stored): Saved =>
+  stored.kind === 'vhost' ? { ...restoreRoute(stored.route), vhost: stored.vhost } : restoreRoute(stored)
 
 /** Unique among all virtual hosts, because no name has a line feed. */
 export const fullName = ({ vhost, name }: VhostField & { name: string }): string =>

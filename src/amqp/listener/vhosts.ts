@@ -1,15 +1,21 @@
 /** The virtual hosts of one term: `/`, those of the definitions, and those that have routes from an earlier term. */
+
 import { type Login, mayOpen } from './access/logins.ts'
 import { Common, type TermOptions } from './common.ts'
 import { saveMissing } from './definitions/apply.ts'
 import { expireInheritedMessages } from './queues/inherited.ts'
 import { watchForNativeChanges } from './queues/native-changes.ts'
 import type { Queue } from './queues/queue.ts'
+import { isQuorum } from './queues/settings.ts'
+import { describeRules, rulesOf } from './queues/versions.ts'
 import { BINDINGS_PER_TICK } from './routing/exchanges.ts'
 import { ROOT, type Saved } from './saved.ts'
 import type { Term } from './term.ts'
 import { Vhost } from './vhost.ts'
 import { refuse } from './wire/refusal.ts'
+
+/** A line of the log names at most so many queues. */
+const MOST_NAMED = 20
 
 function byVhost<Route extends Saved>(routes: readonly Route[]): Map<string, Route[]> {
   const groups = new Map<string, Route[]>(routes.map(({ vhost = ROOT }) => [vhost, []]))
@@ -61,6 +67,7 @@ export class Vhosts {
       return true
     }
     for (const { vhost, routes, queues } of hosts) dangling.push(await vhost.load(routes, queues, endsTick))
+    this.#logOtherRules()
     void watchForNativeChanges(term, () => this.queues)
     void expireInheritedMessages(this.queues, term.ended)
     await saved.remove(dangling.flat())
@@ -89,6 +96,20 @@ export class Vhosts {
   /** For the end of the term. */
   close(): void {
     for (const queue of this.queues) queue.close()
+  }
+
+  #logOtherRules(): void {
+    const { rules, options } = this.common
+    const others = this.queues.filter(({ declared }) => isQuorum(declared) && rulesOf(declared) !== rules)
+    if (others.length === 0) return
+    const names = others
+      .slice(0, MOST_NAMED)
+      .map(({ name, vhost, declared }) => `'${name}' in vhost '${vhost}' (${describeRules(rulesOf(declared))})`)
+    options.complain('quorum queues keep the rules of another version until they are deleted', {
+      chosen: describeRules(rules),
+      queues: others.length,
+      first: names.join(', '),
+    })
   }
 
   #add(name: string): Vhost {

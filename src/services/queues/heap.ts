@@ -1,3 +1,24 @@
+/** Items of which the first is known. */
+export type Ranking<Item> = {
+  readonly size: number
+  readonly first: Item | undefined
+  add(item: Item): void
+  remove(item: Item): void
+  visitAll(visit: (item: Item) => void): void
+}
+
+/** The first item that passes a test, unless more than `most` are before it. */
+export function findFirst<Item>(items: Ranking<Item>, test: (item: Item) => boolean, most: number): Item | undefined {
+  const passed: Item[] = []
+  for (let item = items.first; item !== undefined && passed.length <= most && !test(item); item = items.first) {
+    passed.push(item)
+    items.remove(item)
+  }
+  const found = passed.length <= most ? items.first : undefined
+  for (const item of passed) items.add(item)
+  return found
+}
+
 /** A binary heap from which any item can be removed. An item is in one heap at most. */
 export class Heap<Item extends { n: number; heapIndex: number }> {
   readonly #items: Item[] = []
@@ -25,16 +46,9 @@ export class Heap<Item extends { n: number; heapIndex: number }> {
     if (last !== item) this.#settle(last, item.heapIndex)
   }
 
-  /** The first item that passes a test, unless more than `most` are before it. */
-  find(test: (item: Item) => boolean, most: number): Item | undefined {
-    const passed: Item[] = []
-    for (let item = this.first; item !== undefined && passed.length <= most && !test(item); item = this.first) {
-      passed.push(item)
-      this.remove(item)
-    }
-    const found = passed.length <= most ? this.first : undefined
-    for (const item of passed) this.add(item)
-    return found
+  /** In no particular order. */
+  visitAll(visit: (item: Item) => void): void {
+    for (const item of this.#items) visit(item)
   }
 
   /** Calls `visit` for all items up to a key, in no particular order. */

@@ -5,6 +5,7 @@ import { Heap } from './heap.ts'
 import { isKeyHeld } from './key-holds.ts'
 import { firstOfKey, firstPackedBlocked, isBehindKey, linkToKey, unlinkFromKey, wakeKey } from './key-order.ts'
 import { KeySlots } from './key-slots.ts'
+import { Lineup, type StoredLineup } from './listeners/lineup.ts'
 import type { Message } from './message.ts'
 import { OpenJobs } from './open-jobs.ts'
 import { isPacked, PackedJobs } from './packing/packed-jobs.ts'
@@ -47,6 +48,7 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
     settings,
     jobs: new OpenJobs(),
     ready: new Heap(byPriority),
+    lineup: undefined,
     timers: new Heap(byDue),
     urgentTimers: 0,
     recentTakes: [],
@@ -111,6 +113,7 @@ function enterMemory(all: Queues, queue: Queue, job: Job): Job {
 function leaveMemory(all: Queues, queue: Queue, job: Job): void {
   unlinkFromKey(queue, job)
   queue.jobs.delete(job)
+  queue.lineup?.forget(job)
   all.entries--
 }
 
@@ -196,9 +199,17 @@ export function rearrange(queue: Queue, now: number): void {
   const waiting = jobs.filter(isWaiting)
   for (const job of waiting) transition(queue, job, DETACHED)
   queue.keySlots = most === undefined ? undefined : new KeySlots(most)
-  queue.ready = new Heap(most === undefined ? byPriority : byPriorityAndReadyOrder)
+  queue.ready = most === undefined ? (queue.lineup ?? new Heap(byPriority)) : new Heap(byPriorityAndReadyOrder)
   for (const job of jobs) if (needsKeySlot(job)) queue.keySlots?.add(job, true)
   for (const job of waiting) letWait(queue, job, job.due, now)
+}
+
+export function addLineup(queue: Queue, stored: StoredLineup): void {
+  const lineup = new Lineup(stored)
+  queue.lineup = lineup
+  if (queue.keySlots !== undefined) return
+  queue.ready.visitAll((job) => lineup.add(job))
+  queue.ready = lineup
 }
 
 /** Takes back a job that nobody has begun. Q43: a purge would have dropped it, had the listener not taken it. */
@@ -207,7 +218,10 @@ export function releaseJob(all: Queues, queue: Queue, job: Job, now: number): vo
   if (queue.leases.get(job.lease)?.isPurged) {
     closeJob(all, queue, job, now)
     queue.dropped++
-  } else letWait(queue, job, 0, now)
+  } else {
+    queue.lineup?.noteReleased(job)
+    letWait(queue, job, 0, now)
+  }
 }
 
 /** A packed job stays packed while its queue has no room for it. */

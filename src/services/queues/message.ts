@@ -19,6 +19,9 @@ import { name, oneOf, optional, optionalText, payloadField, shown } from '../sch
 import { checkKeyPriority, type KeyPriorityState } from './key-priority.ts'
 import { metaField, metaInLine } from './meta.ts'
 
+/** Only a listener's jobs have this. The queue knows it as a negative priority, which is not urgent. @internal */
+export const yieldsField = optional(1, LIMITS.priority, 'how far the job ranks below one without a priority')
+
 export const delayField = (description: string) => optional(0, LIMITS.delayMs, description)
 
 const dueField = z
@@ -72,6 +75,7 @@ export type LineFields = {
   dedupe: string | undefined
   dedupe_until: string | undefined
   priority: number | undefined
+  yields: number | undefined
   meta: Payload | undefined
 }
 
@@ -81,7 +85,7 @@ export type LineFields = {
  * @internal
  */
 export function lineFieldsOf(
-  sent: SentJob,
+  sent: SentJob & { yields?: number | null },
   channel: string,
   state: KeyPriorityState,
   now: number,
@@ -107,6 +111,7 @@ export function lineFieldsOf(
     dedupe: dedupe ?? undefined,
     dedupe_until: until ?? undefined,
     priority: priority || undefined,
+    yields: (state.level >= LEVELS.lineups && sent.yields) || undefined,
     meta: meta == null ? undefined : metaInLine(meta),
   }
 }
@@ -127,6 +132,13 @@ export const keyOf = (key: unknown): number => (typeof key === 'string' ? hashOf
 export const priorityOf = ({ priority }: Data): number =>
   isCount(priority) && priority <= FROZEN.priority ? priority : 0
 
+/** The priority by which a queue orders the job of a line. */
+function rankOf(fields: Data): number {
+  const { key, yields } = fields
+  const isYielding = key === undefined && isCount(yields) && yields <= FROZEN.priority
+  return priorityOf(fields) || (isYielding ? 0 - yields : 0)
+}
+
 /** An *urgent* job overtakes a backlog in the files. One with a key must not pass its key's earlier jobs there. */
 export const isUrgent = ({ key, priority = 0 }: Message): boolean => priority > 0 && key === 0
 
@@ -135,29 +147,31 @@ export const isUrgentLine = (fields: Data): boolean => fields.key === undefined 
 /** Earlier levels ignore the priority of a job with a key. */
 const countsPriority = (hasKey: boolean, level: number): boolean => !hasKey || level >= LEVELS.postponing
 
-const withPriority = (message: Message, priority: number): Message =>
-  priority > 0 ? { ...message, priority } : message
+function withPriority(message: Message, priority: number, level: number): Message {
+  const isYielding = priority < 0 && priority >= -FROZEN.priority && message.key === 0 && level >= LEVELS.lineups
+  return priority > 0 || isYielding ? { ...message, priority } : message
+}
 
 /** Takes the fields of its line, which may be anything, because a faulty server may have made it. */
 export function messageOfLine(n: number, lineBytes: number, time: number, fields: Data, level: number): Message {
   const { key, due } = fields
   const bytes = fields.large === undefined ? lineBytes : LARGE_BYTES
-  const priority = countsPriority(key !== undefined, level) ? priorityOf(fields) : 0
-  return withPriority({ n, bytes, time, key: keyOf(key), due: isCount(due) ? due : 0 }, priority)
+  const priority = countsPriority(key !== undefined, level) ? rankOf(fields) : 0
+  return withPriority({ n, bytes, time, key: keyOf(key), due: isCount(due) ? due : 0 }, priority, level)
 }
 
 /** The numbers that follow position, size and time in a row of a `load`. Most messages need none. */
 export function rowTailOf(fields: Data): number[] {
   const { key, due } = fields
-  const priority = priorityOf(fields)
+  const priority = rankOf(fields)
   if (key === undefined && due === undefined && priority === 0) return []
-  return [keyOf(key), isCount(due) ? due : 0, ...(priority > 0 ? [priority] : [])]
+  return [keyOf(key), isCount(due) ? due : 0, ...(priority !== 0 ? [priority] : [])]
 }
 
 export function messageOfRow(n: number, time: number, row: readonly number[], level: number): Message {
   const [, bytes, , key = 0, due = 0, priority = 0] = row
   const counted = countsPriority(key !== 0, level) ? Math.min(priority, FROZEN.priority) : 0
-  return withPriority({ n, bytes: bytes!, time, key, due }, counted)
+  return withPriority({ n, bytes: bytes!, time, key, due }, counted, level)
 }
 
 /** How many numbers a message has in a state file. snapshot.ts puts a job's priority beside its state. */

@@ -65,6 +65,7 @@ export function applyPurge({ n, now, body }: QueueEvent, queue: Queue, all: Queu
   for (const job of jobs) closeJob(all, queue, job, now)
   queue.dropped += jobs.length + backlogSize(queue)
   queue.waits?.forgetWhere((job) => !queue.jobs.has(job))
+  queue.lineup?.notePurge()
   queue.unloaded = 0
   setLoaded(queue, n)
   return null

@@ -7,8 +7,9 @@ import { FROZEN } from '../../protocol/frozen.ts'
 import { createActivity } from './activity.ts'
 import { createMarks } from './backlog.ts'
 import { Dedupe } from './dedupe.ts'
-import { addJob, addLease, addQueue } from './jobs.ts'
+import { addJob, addLease, addLineup, addQueue } from './jobs.ts'
 import { KeyHolds } from './key-holds.ts'
+import type { StoredLineup } from './listeners/lineup.ts'
 import { MESSAGE_NUMBERS, putMessage, readMessage } from './message.ts'
 import { createUptime } from './outages.ts'
 import { PackedJobs } from './packing/packed-jobs.ts'
@@ -63,6 +64,7 @@ type Head = {
     isMarked?: true | undefined
     /** Set if the queue has tables of waits. */
     shelved?: Target[] | undefined
+    lineup?: StoredLineup | undefined
     overtakers?: [key: number, jobs: number[]][] | undefined
   }[]
   schedules?: StoredSchedules | undefined
@@ -135,6 +137,7 @@ function headOf(
       isMarked: queue.marks && true,
       shelved: queue.waits?.shelf.targets,
       overtakers: queue.overtakers && [...queue.overtakers],
+      lineup: queue.lineup?.store(),
     })),
     schedules: storeSchedules(schedules),
     workflows,
@@ -252,6 +255,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     queue.lastTake = stored.lastTake
     queue.watch = stored.watch
     queue.deaths = stored.deaths
+    if (stored.lineup !== undefined) addLineup(queue, stored.lineup)
     for (const lease of leases) addLease(queue, ...lease)
     for (const n of ofTerm) queue.leases.get(n)!.isOfTerm = true
     for (const n of stored.purged ?? []) queue.leases.get(n)!.isPurged = true
@@ -283,8 +287,8 @@ function readTables(all: Queues, reader: Reader): void {
 function readJob(all: Queues, queue: Queue, next: () => number, readyOrders: number[]): void {
   const message = readMessage(next)
   const both = next()
-  const state = (both % STORED_STATES) as JobState
-  message.priority = (both - state) / STORED_STATES
+  message.priority = Math.floor(both / STORED_STATES)
+  const state = (both - STORED_STATES * message.priority) as JobState
   const job: Job = addJob(all, queue, message)
   Object.assign(job, { attempt: next(), lease: next(), failedAt: next(), lastLine: next() })
   if (queue.keySlots !== undefined && state === READY) queue.keySlots.lastReadyOrder = readyOrders.pop()! - 1

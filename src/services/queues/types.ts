@@ -6,10 +6,11 @@ import type { StorageState } from '../../protocol/storage.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import type { Ages } from './ages.ts'
 import type { Dedupe } from './dedupe.ts'
-import type { Heap } from './heap.ts'
+import type { Heap, Ranking } from './heap.ts'
 import type { Job } from './job.ts'
 import type { KeyHolds } from './key-holds.ts'
 import type { KeySlots } from './key-slots.ts'
+import type { Lineup } from './listeners/lineup.ts'
 import type { Message } from './message.ts'
 import type { OpenJobs } from './open-jobs.ts'
 import type { Table } from './packing/table.ts'
@@ -98,7 +99,9 @@ export type Queue = Counts & {
   /** @internal The open jobs up to `loaded`, and the later ones with a priority. */
   jobs: OpenJobs
   /** @internal */
-  ready: Heap<Job>
+  ready: Ranking<Job>
+  /** @internal It is also `ready`, unless the queue has `per_key`. */
+  lineup: Lineup | undefined
   /** @internal */
   timers: Heap<Job>
   /** How many of the timers' jobs are urgent. */

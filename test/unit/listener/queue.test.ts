@@ -52,7 +52,7 @@ test('a message that comes back during the look at the head does not expire in p
   const head = queue.store.head.bind(queue.store)
   const requeueMeanwhile = async () => {
     const seen = await head()
-    await queue.requeue(entry)
+    await queue.requeue(entry, 'nacked')
     return seen
   }
   t.mock.method(queue.store, 'head', requeueMeanwhile, { times: 1 })
@@ -70,7 +70,7 @@ test('an unacked message of a deleted queue takes memory until its channel lets 
   queue.close()
   await queue.store.destroy()
   assert.equal(budget.isFull, true)
-  await queue.requeue(entry)
+  await queue.requeue(entry, 'nacked')
   assert.equal(budget.isFull, false)
 })
 

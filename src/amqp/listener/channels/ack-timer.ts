@@ -10,6 +10,8 @@ const CHECK_MS = 1000
 export type AckLimit = { queue: string; ms: number; endsAt: number }
 
 export class AckTimer {
+  /** Whether it has closed the channel. */
+  hasFired = false
   readonly #channel: ChannelContext
   readonly #unacked: () => Iterable<{ limit: AckLimit | null }>
   readonly #alarm = new Alarm(() => this.#check())
@@ -51,6 +53,7 @@ export class AckTimer {
     const isStalled = vhost.common.unread.isBehindSince(link, now - CHECK_MS)
     if (first !== undefined && first.endsAt <= this.#overdueAt && !isStalled) {
       const why = `delivery acknowledgement on channel ${id} timed out. Timeout value used: ${first.ms} ms`
+      this.hasFired = true
       return fail(new Refusal('PRECONDITION_FAILED', `${why}, for queue '${first.queue}'`))
     }
     this.#overdueAt = isStalled ? 0 : now

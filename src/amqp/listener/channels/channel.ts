@@ -101,7 +101,8 @@ export class Channel {
     const { name, fields } = method
     if (name === 'BasicPublish') this.#content = new Content(fields)
     else if (name === 'BasicAck') this.#end(fields, 'ack')
-    else if (name === 'BasicNack' || name === 'BasicReject') this.#end(fields, fields.requeue ? 'requeue' : 'reject')
+    else if (name === 'BasicNack') this.#end(fields, fields.requeue ? 'nacked' : 'discard')
+    else if (name === 'BasicReject') this.#end(fields, fields.requeue ? 'rejected' : 'discard')
     else if (name === 'BasicRecoverAsync') this.#recover(fields)
     else if (name !== 'BasicCancelOk') return this.#answer(method)
     return null
@@ -189,7 +190,7 @@ export class Channel {
 
   #recover({ requeue }: Methods['BasicRecover']): void {
     if (!requeue) refuse('NOT_IMPLEMENTED', 'requeue=false')
-    this.#consuming.settle(this.#consuming.collect(0, true), 'requeue')
+    this.#consuming.settle(this.#consuming.collect(0, true), 'nacked')
   }
 
   /** The acks count only if all messages are stored, so a commit that fails has lost nothing. */

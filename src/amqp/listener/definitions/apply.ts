@@ -7,6 +7,7 @@ import { LISTENER_LIMITS } from '../limits.ts'
 import { DELAY_QUEUE, DELAY_SETTINGS } from '../queues/delays.ts'
 import type { Loaded } from '../queues/replicated.ts'
 import { comparable, isReplicated, type QueueSettings } from '../queues/settings.ts'
+import { rulesOf, withRules } from '../queues/versions.ts'
 import { idOf } from '../routing/exchange.ts'
 import { conditionOf } from '../routing/headers.ts'
 import type { Saved } from '../saved.ts'
@@ -71,16 +72,18 @@ function exchangeSteps({ vhost, routes }: Host, { saved }: Common, reserve: Rese
 
 const allOf = (settings: QueueSettings): object => ({ ...settings.arguments, ...comparable(settings) })
 
-function queueSteps({ vhost, routes, queues }: Host, { replicated }: Common): Step[] {
-  const known = new Map(queues.map(({ name, settings }) => [name, allOf(settings)]))
+function queueSteps({ vhost, routes, queues }: Host, { replicated, rules }: Common): Step[] {
+  const known = new Map(queues.map(({ name, settings }) => [name, settings]))
   const wanted = new Map(vhost.defined.queues)
   if (routes.some((route) => route.kind === 'exchange' && route.settings.delayed))
     wanted.set(DELAY_QUEUE, DELAY_SETTINGS)
-  return [...wanted].map(([name, settings]) => [
+  return [...wanted].map(([name, defined]) => [
     name === DELAY_QUEUE ? 'the queue for delayed messages' : `queue '${name}'`,
     async () => {
-      if (isDeepStrictEqual(known.get(name), allOf(settings))) return
-      if (known.has(name)) throw new Error(DIFFERS)
+      const existing = known.get(name)
+      const settings = withRules(defined, existing === undefined ? rules : rulesOf(existing))
+      if (existing !== undefined && isDeepStrictEqual(allOf(existing), allOf(settings))) return
+      if (existing !== undefined) throw new Error(DIFFERS)
       if (isReplicated(settings)) queues.push(await replicated.create({ name, ...vhost.field }, settings, {}))
     },
   ])

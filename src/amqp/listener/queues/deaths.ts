@@ -4,10 +4,20 @@ import type { Reason } from './dead-letters.ts'
 import type { Demand } from './demand.ts'
 import type { Expiry } from './expiry.ts'
 import type { Role } from './role.ts'
-import type { QueueSettings } from './settings.ts'
-import type { Dated, Entry, Store, TakeOptions } from './store.ts'
+import { limitOfTakes, type QueueSettings } from './settings.ts'
+import type { Dated, Ending, Entry, Store, TakeOptions } from './store.ts'
+import { deliveryLimitOf } from './versions.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
+
+/** Why a message comes back. `nacked` includes `basic.recover`. With `blameless`, no consumer has failed at it. */
+export type ReturnCause = 'nacked' | 'rejected' | 'closed' | 'timed out' | 'blameless'
+
+/** D29: under the rules of RabbitMQ 4, only these count for the delivery limit. */
+const FAILURES: Record<NonNullable<QueueSettings['rules']>, readonly ReturnCause[]> = {
+  '4.0': ['nacked', 'rejected', 'closed', 'timed out'],
+  '4.3': ['rejected', 'closed'],
+}
 
 export type MortalQueue = {
   readonly settings: QueueSettings
@@ -19,19 +29,32 @@ export type MortalQueue = {
   mayDrop(): boolean
   take(max: number, options: TakeOptions): Promise<Entry[]>
   drop(entry: Entry, reason: Reason): Promise<void>
-  requeue(entry: Entry): Promise<void>
+  requeue(entry: Entry, ending: Ending): Promise<void>
+}
+
+/** @returns null if the message has passed the delivery limit */
+function endingOf(settings: QueueSettings, { attempt, failures }: Entry, cause: ReturnCause): Ending | null {
+  const { rules } = settings
+  const hasFailed = rules === undefined || FAILURES[rules].includes(cause)
+  const countsTakes = rules === undefined || failures === undefined
+  if (countsTakes) return hasFailed && attempt > limitOfTakes(settings) ? null : { how: 'requeued' }
+  const limit = deliveryLimitOf(settings)
+  if (hasFailed && failures >= limit) return null
+  const goesToBack = rules === '4.0' && limit === NEVER && (cause === 'nacked' || cause === 'rejected')
+  return { how: 'requeued', isUncounted: !hasFailed, goesToBack }
 }
 
 export class Deaths {
   /** Whether a message may be *spent*: the last delivery that the queue allows has ended with an earlier listener. */
   mayHaveSpent: boolean
   readonly #queue: MortalQueue
-  readonly #deliveryLimit: number
+  /** Under the rules of RabbitMQ 4 no message is spent, because a listener's death is no failure. */
+  readonly #spentAfter: number
 
   constructor(queue: MortalQueue) {
     this.#queue = queue
-    this.#deliveryLimit = queue.settings.arguments['x-delivery-limit'] ?? NEVER
-    this.mayHaveSpent = queue.store.length > 0 && this.#deliveryLimit !== NEVER
+    this.#spentAfter = queue.settings.rules === undefined ? limitOfTakes(queue.settings) : NEVER
+    this.mayHaveSpent = queue.store.length > 0 && this.#spentAfter !== NEVER
   }
 
   /** When its TTL is over. */
@@ -51,15 +74,16 @@ export class Deaths {
     if (this.#queue.role.forwardsAll) return 'due'
     if (entry.attempt > 1 ? this.endOf(entry) <= performance.now() : this.hasExpired(entry)) return 'expired'
     // The attempts of a listener that has died count too.
-    return entry.attempt - 1 > this.#deliveryLimit ? 'delivery_limit' : null
+    return entry.attempt - 1 > this.#spentAfter ? 'delivery_limit' : null
   }
 
   /** For a message that comes back from a consumer. */
-  requeueOrDrop(entry: Entry): Promise<void> {
+  requeueOrDrop(entry: Entry, cause: ReturnCause): Promise<void> {
     const queue = this.#queue
-    if (entry.attempt > this.#deliveryLimit) return queue.drop(entry, 'delivery_limit')
+    const ending = endingOf(queue.settings, entry, cause)
+    if (ending === null) return queue.drop(entry, 'delivery_limit')
     if (this.endOf(entry) !== NEVER) queue.expiry.noteChange()
-    return queue.requeue(entry)
+    return queue.requeue(entry, ending)
   }
 
   /** Spent messages would otherwise wait for a consumer, and would go with a purge or with their queue. */
@@ -67,7 +91,7 @@ export class Deaths {
     const queue = this.#queue
     this.mayHaveSpent = queue.store.length > 0
     while (this.mayHaveSpent && queue.mayDrop() && (await queue.store.canTakeTried())) {
-      const entries = await queue.take(LIMITS.leaseJobs, { peek: true, tried: this.#deliveryLimit })
+      const entries = await queue.take(LIMITS.leaseJobs, { peek: true, tried: this.#spentAfter })
       await Promise.all(entries.map((entry) => queue.drop(entry, this.whyDead(entry)!)))
       if (entries.length > 0) queue.expiry.noteTake()
       else this.mayHaveSpent = !queue.mayDrop()

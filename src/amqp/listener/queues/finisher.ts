@@ -34,6 +34,8 @@ export class Finisher {
   #wait: { timer: NodeJS.Timeout; end(): void } | null = null
   /** The last request with follow-ups. The next one waits for it, so that dead letters keep their order. */
   #lastLetters: Promise<void> = Promise.resolve()
+  /** The same for returns to a lineup. They do not wait for dead letters, which a full disk may hold up. */
+  #lastReturns: Promise<void> = Promise.resolve()
 
   constructor(finish: Finish, onAnswered: (outcomes: readonly Outcome[]) => void) {
     this.#finish = finish
@@ -67,12 +69,19 @@ export class Finisher {
     const all = this.#gathered.splice(0)
     this.#sent = null
     const sends = partsOf(all).map((part) => {
-      if (!part.some(({ followUps }) => followUps?.length)) return this.#send(part)
+      if (!part.some(({ followUps }) => followUps?.length)) return this.#sendAfterReturns(part)
       this.#lastLetters = this.#lastLetters.then(() => this.#send(part))
       return this.#lastLetters
     })
     await Promise.all(sends)
     this.#onAnswered(all)
+  }
+
+  #sendAfterReturns(outcomes: readonly Outcome[]): Promise<void> {
+    const returnsToLineup = outcomes.some(({ ending }) => 'goesToBack' in ending)
+    if (!returnsToLineup) return this.#send(outcomes)
+    this.#lastReturns = this.#lastReturns.then(() => this.#send(outcomes))
+    return this.#lastReturns
   }
 
   /** A request is all or nothing. So after a refusal it is halved, until only the outcomes that cause it are left. */
@@ -114,12 +123,20 @@ function partsOf(outcomes: readonly Outcome[]): Outcome[][] {
 
 function fieldsOf(outcomes: readonly Outcome[]): Data {
   const [done, failed, send, released, held]: [Data[], Data[], Data[], number[], number[]] = [[], [], [], [], []]
+  const uncounted: number[] = []
+  const toBack: number[] = []
   for (const { n, ending, followUps } of outcomes) {
     if (ending.how === 'done') done.push(ending.result === undefined ? { n } : { n, result: ending.result })
     else if (ending.how === 'requeued') failed.push({ n, error: 'requeued', delay_ms: 0 })
     else if (ending.how === 'dead') failed.push({ n, error: ending.error, final: true })
     else (ending.how === 'held' ? held : released).push(n)
+    if (ending.how === 'requeued' && ending.isUncounted) uncounted.push(n)
+    if (ending.how === 'requeued' && ending.goesToBack) toBack.push(n)
     if (followUps !== undefined) send.push(...followUps)
   }
-  return held.length === 0 ? { done, failed, released, send } : { done, failed, released, send, held }
+  const fields: Data = { done, failed, released, send }
+  if (held.length > 0) fields.held = held
+  if (uncounted.length > 0) fields.uncounted = uncounted
+  if (toBack.length > 0) fields.to_back = toBack
+  return fields
 }

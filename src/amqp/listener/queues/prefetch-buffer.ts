@@ -17,8 +17,8 @@ const SIZES = [0, 0, 4, 16, 100]
 /** A long poll on a paused queue may see any number of additions. */
 const MOST_NOTED = 100
 
-/** `mayWait` is false if one of the messages must not stay in a stock. */
-export type Fetched = { entries: Entry[]; backlog: Taken['backlog']; mayWait: boolean }
+/** `mayWait` is false if one of the messages must not stay in a stock. All that are taken ahead have the `rank`. */
+export type Fetched = { entries: Entry[]; backlog: Taken['backlog']; mayWait: boolean; rank: number }
 
 export type PrefetchSource = {
   fetch(max: number, ahead: number, options: TakeOptions): Promise<Fetched>
@@ -31,6 +31,7 @@ export class PrefetchBuffer {
   readonly #alarm = new Alarm(() => void this.release())
   readonly #releases = new Pending()
   #entries: Entry[] = []
+  #rank = 0
   #validUntil = 0
   /** When the last take was answered, and with how many messages; null unless the next one may take ahead. */
   #last: { at: number; count: number } | null = null
@@ -40,7 +41,7 @@ export class PrefetchBuffer {
   /** The ready messages, with the stock. Jobs up to `position` were counted by the servers. Null if it is unknown. */
   #count: { ready: number; position: number } | null = null
   /** What has happened during the take that is under way. */
-  #meanwhile: { isOutdated: boolean; added: (readonly number[] | null)[] } | null = null
+  #meanwhile: { isOutdated: boolean; rank: number; added: (readonly number[] | null)[] } | null = null
 
   constructor(source: PrefetchSource) {
     this.#source = source
@@ -99,19 +100,28 @@ export class PrefetchBuffer {
     else for (const n of numbers) if (n > this.#count.position) this.#count.ready++
   }
 
+  /** A message of this rank has been stored. It must overtake a stock of a lower one. */
+  noteRank(rank: number): void {
+    if (this.#meanwhile !== null) this.#meanwhile.rank = Math.max(this.#meanwhile.rank, rank)
+    else if (rank > this.#rank && !this.isEmpty) void this.release()
+  }
+
   async #fetch(max: number, options: TakeOptions): Promise<Entry[]> {
     await this.#releases.settled
     if (options.endPoll?.aborted) return []
-    const meanwhile = { isOutdated: this.#returning > 0, added: [] }
+    const meanwhile = { isOutdated: this.#returning > 0, rank: Number.NEGATIVE_INFINITY, added: [] }
     this.#meanwhile = meanwhile
     this.#validUntil = performance.now() + STOCK_VALID_MS
-    const { entries, backlog, mayWait } = await this.#source.fetch(max, this.#planAhead(max), options).finally(() => {
+    const fetched = this.#source.fetch(max, this.#planAhead(max), options)
+    const { entries, backlog, mayWait, rank } = await fetched.finally(() => {
       this.#meanwhile = null
     })
     this.#last = mayWait && backlog?.ready ? { at: performance.now(), count: entries.length } : null
     this.#entries = entries.splice(max)
     this.#count = backlog ? { ready: backlog.ready + this.#entries.length, position: backlog.changed } : null
     for (const numbers of meanwhile.added) this.noteAdded(numbers)
+    this.#rank = rank
+    this.noteRank(meanwhile.rank)
     if (meanwhile.isOutdated || (!this.isEmpty && !(mayWait && backlog))) void this.release()
     if (!this.isEmpty) this.#alarm.set(KEEP_MS)
     return entries

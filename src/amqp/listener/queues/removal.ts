@@ -7,6 +7,7 @@ import type { Deaths } from './deaths.ts'
 import type { Expiry } from './expiry.ts'
 import type { Forwarder } from './forwarder.ts'
 import { AGAIN_MS } from './passes.ts'
+import type { QueueSettings } from './settings.ts'
 import type { Conditions, Store } from './store.ts'
 import type { Trimmer } from './trimmer.ts'
 
@@ -19,6 +20,7 @@ export type RemovalHost = {
 }
 
 export type RemovableQueue = {
+  readonly settings: QueueSettings
   readonly name: string
   readonly store: Store
   readonly consumers: Consumers
@@ -52,7 +54,8 @@ export class Removal {
     return afterPass(async () => {
       await deferPuts(() => this.#forwardExpired())
       const count = await store.count()
-      if (count > 0) await store.purge()
+      // A purge also lets the turns of two priorities begin anew.
+      if (count > 0 || this.#queue.settings.rules === '4.0') await store.purge()
       trimmer.noteDepartures(count)
       const purged = count + ((await forwarder?.purge()) ?? 0)
       counts.dropped.purged += purged

@@ -41,7 +41,7 @@ export const QUEUE_RULES: Record<keyof QueueArguments, Rule> = {
   'x-dead-letter-strategy': oneOf('at-most-once', 'at-least-once'),
   'x-max-length': between(0, Number.MAX_SAFE_INTEGER),
   'x-overflow': oneOf('drop-head', 'reject-publish', 'reject-publish-dlx'),
-  'x-delivery-limit': between(0, Number.MAX_SAFE_INTEGER),
+  'x-delivery-limit': between(NO_LIMIT, Number.MAX_SAFE_INTEGER),
   'x-single-active-consumer': oneOf(true, false),
   'x-max-priority': between(0, 255),
   'x-queue-type': oneOf('classic', 'quorum'),
@@ -59,6 +59,7 @@ export function readSettings(
 ): QueueSettings {
   const known = checkArguments('queue', given, QUEUE_RULES)
   if (prefersQuorum && durable && !exclusive && !autoDelete) known['x-queue-type'] ??= 'quorum'
+  if (known['x-queue-type'] !== 'quorum' && known['x-delivery-limit'] === NO_LIMIT) delete known['x-delivery-limit']
   if ('x-dead-letter-routing-key' in known && !('x-dead-letter-exchange' in known))
     refuse('PRECONDITION_FAILED', 'x-dead-letter-routing-key: needs x-dead-letter-exchange')
   if (known['x-queue-type'] === 'quorum' && (!durable || exclusive || autoDelete))
@@ -79,8 +80,16 @@ export const hasTtlOrLength = ({ arguments: given }: QueueSettings): boolean =>
   (given['x-message-ttl'] ?? given['x-max-length']) !== undefined
 
 /** These arguments depend on which messages are ready, or on how often a message was taken. */
-export const forbidsStock = (settings: QueueSettings): boolean =>
-  hasTtlOrLength(settings) || 'x-max-priority' in settings.arguments || 'x-delivery-limit' in settings.arguments
+export function forbidsStock(settings: QueueSettings, hasLineups: boolean): boolean {
+  const limitsTakes = limitOfTakes(settings) < Number.POSITIVE_INFINITY && !(hasLineups && settings.rules !== undefined)
+  return hasTtlOrLength(settings) || 'x-max-priority' in settings.arguments || limitsTakes
+}
+
+/** Where takes stand in for deliveries, only a limit that somebody has asked for applies. */
+export function limitOfTakes({ arguments: given }: QueueSettings): number {
+  const limit = given['x-delivery-limit'] ?? NO_LIMIT
+  return limit === NO_LIMIT ? Number.POSITIVE_INFINITY : limit
+}
 
 /** Whether the queue refuses messages beyond its `x-max-length`, instead of dropping its oldest. */
 export const rejectsOverflow = ({ arguments: given }: QueueSettings): boolean =>

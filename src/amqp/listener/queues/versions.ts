@@ -2,7 +2,7 @@
  * The *rules* of a quorum queue name the versions of RabbitMQ that it follows. A queue gets them when it is created,
  * and they never change, because a new delivery limit would delete messages (D28).
  */
-import { isQuorum, NO_LIMIT, type QueueSettings } from './settings.ts'
+import { isQuorum, limitOfTakes, NO_LIMIT, type QueueSettings } from './settings.ts'
 
 /** Each is named after the first version that has it. */
 export type QuorumRules = '3' | NonNullable<QueueSettings['rules']>
@@ -38,7 +38,7 @@ export function withRules(declared: QueueSettings, rules: QuorumRules): QueueSet
 export const lowerLimit = (a: number, b: number): number => (a < 0 || b < 0 ? Math.max(a, b) : Math.min(a, b))
 
 /** @returns infinity if the queue has none */
-export function deliveryLimitOf({ rules, arguments: given }: QueueSettings): number {
-  const limit = given['x-delivery-limit'] ?? (rules === undefined ? NO_LIMIT : DEFAULT_DELIVERY_LIMIT)
-  return limit === NO_LIMIT ? Number.POSITIVE_INFINITY : limit
+export function deliveryLimitOf(settings: QueueSettings): number {
+  const hasDefault = settings.rules !== undefined && !('x-delivery-limit' in settings.arguments)
+  return hasDefault ? DEFAULT_DELIVERY_LIMIT : limitOfTakes(settings)
 }

@@ -3,12 +3,13 @@
  * decision rests on, and the event checks that (Q22 to Q25).
  */
 
+import { z } from 'zod'
 import type { Data } from '../../../protocol/envelope.ts'
 import { refuse } from '../../../protocol/errors.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import type { Occasion, Prepared, WriteService } from '../../../protocol/service.ts'
 import { untilLevel } from '../../levels.ts'
-import { optional } from '../../schema.ts'
+import { omissible, optional } from '../../schema.ts'
 import { withTerm } from '../../terms.ts'
 import { backlogSize } from '../backlog.ts'
 import { prolong } from '../extend.ts'
@@ -18,11 +19,16 @@ import { isKeyHeld, keyHeldUntil } from '../key-holds.ts'
 import { hasRunOut } from '../outages.ts'
 import type { Job, Lease, Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 import type { ListenerView } from '../view.ts'
+import { LINEUP_KINDS } from './lineup.ts'
 
 const count = (description: string) => optional(0, Number.MAX_SAFE_INTEGER, `with term: ${description}`)
 
 export const madeField = count("the queue's `n`; a later queue with its name counts as missing")
 const knownField = count("the newest of the queue's leases that the listener has received")
+
+export const lineupField = omissible(
+  z.enum(LINEUP_KINDS, 'must be fair or strict').describe('with term: whether priorities are `fair` or `strict`'),
+)
 
 export const TAKE_FENCES = {
   made: madeField,
@@ -107,7 +113,7 @@ export function triedJobs(queue: Queue, attempts: number, now: number): Job[] {
   const { ready, timers, keySlots } = queue
   const jobs: Job[] = []
   const visit = (job: Job): unknown => job.attempt > attempts && job.due <= now && jobs.push(job)
-  ready.upTo(Number.POSITIVE_INFINITY, visit)
+  ready.visitAll(visit)
   // Q47: a delayed job has no slot of its key.
   timers.upTo(now, (job) => (keySlots === undefined || job.key === 0) && !isKeyHeld(queue, job.key) && visit(job))
   return jobs.sort((a, b) => a.n - b.n)

@@ -4,7 +4,7 @@ import { failAttempt } from '../attempts.ts'
 import { prolong } from '../extend.ts'
 import { refill } from '../feed.ts'
 import { heldBy } from '../jobs.ts'
-import { EXPIRED, type QueueEvent, type QueueState } from '../types.ts'
+import { EXPIRED, type Job, type QueueEvent, type QueueState } from '../types.ts'
 import { peeksOf } from './fences.ts'
 
 export function extendLeasesOfTerm({ queues }: QueueState, now: number): void {
@@ -19,9 +19,16 @@ export function endLeasesOfTerm(state: QueueState, { n, rank, now }: QueueEvent)
     queue.lastTake = undefined
     const jobs = [...queue.leases.values()].flatMap((lease) => (lease.isOfTerm ? heldBy(lease) : []))
     if (jobs.length === 0) continue
+    // A job that was `held` keeps its attempt, so that the next listener knows that follow-ups may exist.
+    const isUntouched = (job: Job): boolean => peeks.has(job.lease) && job.lastLine < job.lease
+    // Nobody knows which jobs have reached a consumer, so none has failed.
+    const returned = jobs.filter((job) => !isUntouched(job))
+    queue.lineup?.noteReturns(returned, n, { uncounted: returned.map((job) => job.n) })
     for (const job of jobs) {
-      // A job that was `held` keeps its attempt, so that the next listener knows that follow-ups may exist.
-      if (peeks.has(job.lease) && job.lastLine < job.lease) job.attempt--
+      if (isUntouched(job)) {
+        job.attempt--
+        queue.lineup?.noteReleased(job)
+      }
       failAttempt(queue, job, { failedAt: EXPIRED, retryAt: 0 }, now, state.level)
       job.lease = 0
     }

@@ -1,0 +1,151 @@
+/**
+ * A *lineup* orders the ready jobs of a queue as a quorum queue of RabbitMQ 4 does, and counts their failed deliveries.
+ * A queue has one from the first take that asks for it.
+ *
+ * Jobs that have come back from a listener's consumers are first, in the order of their return. The others follow by
+ * priority. If the lineup is `fair`, every third of those is the oldest, whatever its priority (Q91).
+ */
+import type { Data } from '../../../protocol/envelope.ts'
+import { Heap, type Ranking } from '../heap.ts'
+import type { Job } from '../job.ts'
+
+export const LINEUP_KINDS = ['fair', 'strict'] as const
+export type LineupKind = (typeof LINEUP_KINDS)[number]
+
+/** Events depend on this. */
+const TURNS = 3
+
+/**
+ * Of a job that has come back. `place` is the position of that event, plus a fraction for the job's rank in it.
+ * `refunded` is how many of its deliveries its `attempt` does not count.
+ */
+type Return = { place: number; isAtBack: boolean; failures: number; refunded: number }
+
+/** The fields of a take's reply. `order` is missing if the lease has chosen its jobs by number. */
+export type LineupReply = { order?: number[]; returns?: [n: number, failures: number, refunded: number][] }
+
+export type StoredLineup = {
+  kind: LineupKind
+  turn?: number
+  returns?: [n: number, Return][]
+  lastLease?: { n: number; order: number[] } | undefined
+}
+
+const byPriority = (job: Job): number => 0 - job.priority
+
+export class Lineup implements Ranking<Job> {
+  readonly #kind: LineupKind
+  /** An entry changes only while its job is not ready, because it decides the job's heap and key. */
+  readonly #returns: Map<number, Return>
+  readonly #placeOf = (job: Job): number => this.#returns.get(job.n)?.place ?? job.n
+  readonly #returned = new Heap(this.#placeOf)
+  readonly #prioritised = new Heap(byPriority)
+  /** Empty unless the lineup is fair. */
+  readonly #ordinary = new Heap(this.#placeOf)
+  #turn: number
+  /** A listener makes one take at a time, so it asks for no earlier lease again. */
+  #lastLease: StoredLineup['lastLease']
+
+  constructor({ kind, turn = 0, returns, lastLease }: StoredLineup) {
+    this.#kind = kind
+    this.#turn = turn
+    this.#returns = new Map(returns)
+    this.#lastLease = lastLease
+  }
+
+  store(): StoredLineup {
+    return { kind: this.#kind, turn: this.#turn, returns: [...this.#returns], lastLease: this.#lastLease }
+  }
+
+  get size(): number {
+    return this.#returned.size + this.#prioritised.size + this.#ordinary.size
+  }
+
+  get first(): Job | undefined {
+    if (this.#returned.size > 0) return this.#returned.first
+    const prioritised = this.#prioritised.first
+    const ordinary = this.#ordinary.first
+    if (prioritised === undefined || ordinary === undefined) return prioritised ?? ordinary
+    const isTurnOfOldest = this.#turn === TURNS - 1
+    return isTurnOfOldest && this.#placeOf(ordinary) < prioritised.n ? ordinary : prioritised
+  }
+
+  add(job: Job): void {
+    this.#heapOf(job).add(job)
+  }
+
+  remove(job: Job): void {
+    this.#heapOf(job).remove(job)
+  }
+
+  visitAll(visit: (job: Job) => void): void {
+    for (const heap of [this.#returned, this.#prioritised, this.#ordinary]) heap.visitAll(visit)
+  }
+
+  noteTaken(job: Job): void {
+    if (!this.#isAtFront(job)) this.#turn = (this.#turn + 1) % TURNS
+  }
+
+  /** A job that has reached no consumer gives its turn back. */
+  noteReleased(job: Job): void {
+    if (!this.#isAtFront(job)) this.#turn = (this.#turn + TURNS - 1) % TURNS
+  }
+
+  notePurge(): void {
+    this.#turn = 0
+  }
+
+  /** @param jobs those of a listener's new lease, in the order in which it has chosen them */
+  noteLease(n: number, jobs: readonly Job[]): void {
+    const isByNumber = jobs.every((job, index) => index === 0 || jobs[index - 1]!.n < job.n)
+    this.#lastLease = isByNumber ? undefined : { n, order: jobs.map((job) => job.n) }
+  }
+
+  /**
+   * Call this while the jobs are still leased. Afterwards they have used one attempt for each failure, and one if they
+   * have none. So a limit on attempts counts only failures, and any reader sees that they may have been delivered (Q92).
+   * @param lists `uncounted` and `to_back`, as a `finish` has them
+   */
+  noteReturns(jobs: readonly Job[], position: number, lists: Data): void {
+    const uncounted = setOf(lists.uncounted)
+    const toBack = setOf(lists.to_back)
+    for (const [index, job] of jobs.entries()) {
+      const { failures = 0, refunded = 0 } = this.#returns.get(job.n) ?? {}
+      const hasFailed = !uncounted.has(job.n)
+      const isRefunded = this.#returns.has(job.n) && job.attempt > 1 && (!hasFailed || failures === 0)
+      if (isRefunded) job.attempt--
+      this.#returns.set(job.n, {
+        place: position + index / jobs.length,
+        isAtBack: this.#kind === 'fair' && toBack.has(job.n),
+        failures: failures + Number(hasFailed),
+        refunded: refunded + Number(isRefunded),
+      })
+    }
+  }
+
+  /** For a job that is not ready. */
+  forget({ n }: Job): void {
+    this.#returns.delete(n)
+  }
+
+  replyFor(lease: number, held: readonly Job[]): LineupReply {
+    const returns: LineupReply['returns'] = []
+    for (const { n } of held) {
+      const known = this.#returns.get(n)
+      if (known !== undefined) returns.push([n, known.failures, known.refunded])
+    }
+    return this.#lastLease?.n === lease ? { returns, order: this.#lastLease.order } : { returns }
+  }
+
+  #isAtFront({ n }: Job): boolean {
+    return this.#returns.get(n)?.isAtBack === false
+  }
+
+  #heapOf(job: Job): Heap<Job> {
+    const known = this.#returns.get(job.n)
+    if (known !== undefined) return known.isAtBack ? this.#ordinary : this.#returned
+    return this.#kind === 'strict' || job.priority > 0 ? this.#prioritised : this.#ordinary
+  }
+}
+
+const setOf = (list: unknown): Set<unknown> => new Set(Array.isArray(list) ? list : [])
