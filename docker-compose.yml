@@ -279,6 +279,7 @@ services:
       AMQP_PORT: 5672
       # It is not published, because a RabbitMQ on the host may have that port.
       AMQP_MANAGEMENT_PORT: 15672
+      CONSOLE_HOST: console
       AMQP_RABBITMQ_VERSION: ${AMQP_RABBITMQ_VERSION:-}
       AMQP_CONSUMER_TIMEOUT_MS: ${AMQP_CONSUMER_TIMEOUT_MS:-}
       AMQP_WITHOUT_TLS: ${AMQP_WITHOUT_TLS:-}

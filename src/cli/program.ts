@@ -4,6 +4,7 @@ import { Command } from 'commander'
 import { adaptHelp } from '../platform/base/installation.ts'
 import { version } from '../platform/base/version.ts'
 import { terminalWidth } from '../platform/text/wrap.ts'
+import { addVhostOptions } from './cluster/vhost-option.ts'
 import { fitHelp, fitTable } from './terminal/fit.ts'
 
 const DESCRIPTION = 'A replicated broker for jobs, messages and RPC.'
@@ -159,6 +160,7 @@ export async function createProgram(typed?: string): Promise<Command> {
     program.commandsGroup(title)
     for (const entry of entries) if (wanted === undefined || entry === wanted) (await entry.load())(program)
   }
+  addVhostOptions(program)
   program.helpCommand('help [command]', 'Show the help of a command; help all lists all commands.')
   return program
 }

@@ -16,6 +16,7 @@ import { EXIT, Failure, fileError, hintFor, misuse } from './failure.ts'
 import { explainGuess } from './guesses.ts'
 import { createProgram, fullHelp } from './program.ts'
 import { say } from './terminal/output.ts'
+import { withAmqpNames } from './terminal/queue-names.ts'
 
 /** These commands show the warnings about `.env` in their own way, or run whenever a shell starts. */
 const UNWARNED: ReadonlySet<string> = new Set(['start', 'node', 'doctor', 'completion', 'version'])
@@ -67,7 +68,8 @@ function explain(error: unknown, command: readonly string[]): { line: string; ex
 }
 
 function explainCall(error: CallError): { line: string; exitCode: number } {
-  const { message, retriable } = error
+  const { retriable } = error
+  const message = withAmqpNames(error.message)
   const hint = hintFor(error)
   const line = escapeControls(hint === undefined ? message : `${message} — ${hint}`)
   return { line, exitCode: retriable ? EXIT.unreachable : EXIT.failed }

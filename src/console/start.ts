@@ -14,9 +14,10 @@ import { servedAt } from '../gateway/openrpc-server.ts'
 import { isDoneWithin } from '../platform/base/done-within.ts'
 import { everySecond } from '../platform/base/every-second.ts'
 import { version } from '../platform/base/version.ts'
-import { checksLogins, mayDefineUsers } from '../platform/config/access.ts'
+import { mayDefineUsers } from '../platform/config/access.ts'
 import { readCompose } from '../platform/config/compose.ts'
 import type { Credentials } from '../platform/keys/pair.ts'
+import { createPassSeal } from '../platform/keys/pass.ts'
 import { monitoringToken } from '../platform/keys/tokens.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { ownClock } from '../platform/net/ask.ts'
@@ -67,7 +68,7 @@ export async function startConsole(context: RoleContext): Promise<void> {
     config.access === 'passwords'
       ? connect({ ...options, key: clusterKey.outsiderCredentials, log: logger, exactPayloads: true })
       : undefined
-  const hasUsers = checksLogins(config) && mayDefineUsers(config)
+  const hasUsers = mayDefineUsers(config)
   const users = hasUsers ? (await import('./users/users.ts')).loadUsers(context, client, outsider) : undefined
   setClock(() => client.clock)
   const methods = createMethods(app.services)
@@ -109,6 +110,7 @@ export async function startConsole(context: RoleContext): Promise<void> {
       (app) => addLabRoutes(app, { config, logger, clusterKey, client, watched }),
     ],
     guard: { corsOrigin: config.httpCorsOrigin, ownNames: [config.advertiseHost, ...config.httpHosts] },
+    passSeal: createPassSeal(clusterKey),
     trustedProxy: config.httpTrustedProxy,
     health: () => ({ ready, ...(why !== undefined && { why }), clock: client.clock }),
   })

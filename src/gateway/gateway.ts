@@ -6,10 +6,13 @@ import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import Fastify, { type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Client } from '../client/client.ts'
+import { PASS_HEADER, type Pass } from '../platform/keys/pass.ts'
+import type { Seal } from '../platform/keys/seal.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { type GuardOptions, refusalOf } from '../platform/process/http-guard.ts'
 import type { Reason } from '../protocol/errors.ts'
 import { Room } from '../rpc/large/room.ts'
+import { passes } from './access/caller.ts'
 import { shareConnections } from './access/shares.ts'
 import { addEventsRoute, askToReconnect, isEventSource, STOPPING } from './events/events-route.ts'
 import { addFrontPage, type PageFiles } from './front-page.ts'
@@ -28,6 +31,8 @@ export type GatewayOptions = {
   openRpc(): object | Promise<object>
   logger: Logger
   guard: GuardOptions
+  /** Without it, all requests from a management port are refused. */
+  passSeal?: Seal<Pass>
   /** The address of the reverse proxy whose X-Forwarded-For is believed. */
   trustedProxy?: string
   /** The answer to `/healthz`. `ready`: whether the cluster answers requests. */
@@ -54,7 +59,7 @@ export function createGateway(options: GatewayOptions): Gateway {
   const app = createApp(logger, options.trustedProxy)
   let calls = 0
   let isStopping = false
-  addGuard(app, guard)
+  addGuard(app, guard, options.passSeal)
   app.addHook('onRequest', async () => {
     if (isStopping) throw new HttpError(503, STOPPING)
   })
@@ -169,7 +174,7 @@ function createApp(logger: Logger, trustedProxy: string | undefined): FastifyIns
 }
 
 /** Checks whether a request is allowed (see http-guard.ts), before anything else in it is processed. */
-function addGuard(app: FastifyInstance, guard: GuardOptions): void {
+function addGuard(app: FastifyInstance, guard: GuardOptions, passSeal: Seal<Pass> | undefined): void {
   app.addHook('onRequest', async (request, reply) => {
     reply.headers({
       'cache-control': 'no-store',
@@ -179,6 +184,13 @@ function addGuard(app: FastifyInstance, guard: GuardOptions): void {
     // A pipelined response has no socket yet, and may never emit the `close` on which routes give back their resources.
     if (reply.raw.socket === null)
       throw new HttpError(429, 'pipelining is not supported; wait for each response, or send a batch')
+    const sealed = text(request.headers[PASS_HEADER])
+    if (sealed !== undefined) {
+      const pass = passSeal?.open(sealed)
+      if (pass == null) throw new HttpError(403, "the listener's pass has expired, or is of another cluster")
+      // The listener has refused the pages of other sites.
+      return void passes.set(request, pass)
+    }
     const { host, origin, 'sec-fetch-site': site, 'sec-fetch-mode': mode } = request.headers
     const asked = { host, origin, site: text(site), mode: text(mode) }
     const refusal = refusalOf(asked, guard)

@@ -8,7 +8,7 @@ import type { StorageState } from '../protocol/storage.ts'
 import { isPlain, lookOf, spellingOf } from './look-alikes.ts'
 import type { QueueState } from './queues/types.ts'
 
-/** The form of the names that the listener makes (amqp/listener/queues/native.ts). */
+/** The form of the names that the listener makes (platform/text/amqp-names.ts). */
 const HASHED = /^amqp\..*~[0-9a-f]{16}$/
 
 export function isDeclaredChannel({ storage: { policies } }: StorageState, channel: string): boolean {

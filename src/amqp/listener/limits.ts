@@ -105,6 +105,10 @@ export const LISTENER_LIMITS = {
     connectionMs: 30_000,
     /** Connections, consumers, exchanges and bindings in unread management answers. Further lists get 503. */
     unreadRows: 400_000,
+    /** The console's requests and streams on the management port. Further ones get 503. */
+    consoleRequests: 128,
+    /** Time for which a login to the console on the management port lasts. */
+    sessionMs: 28_800_000,
   },
   /** Time after a takeover in which an earlier delayed message waits for a missing route. */
   reconnectMs: 60_000,

@@ -20,6 +20,7 @@ import { Owners } from './access/owners.ts'
 import { loadDefinitions } from './definitions/load.ts'
 import { addInspectionRoutes } from './inspection/routes.ts'
 import { Listener } from './listener.ts'
+import { ConsoleRelay } from './management/console-relay.ts'
 import { listQueueRows } from './management/queue-list.ts'
 import { Management } from './management/server.ts'
 import { createAnswers } from './own/requests.ts'
@@ -121,6 +122,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     prefix: httpPrefix,
     ports,
     consolePort,
+    consoleRelay: new ConsoleRelay({ host: config.consoleHost, port: consolePort, clusterKey, audit, admit, complain }),
     open,
     admit,
     complain,

@@ -4,10 +4,12 @@ import type { Command } from 'commander'
 import type { NameKind } from '../../client/subscriptions/spelling.ts'
 import { commandName } from '../../platform/base/installation.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
+import { learnAmqpNames } from '../cluster/amqp-names.ts'
 import { whyEmpty } from '../cluster/rights.ts'
 import { request, withClient } from '../cluster/session.ts'
 import { namesAfter } from '../names.ts'
 import { JSON_OPTION, print, printJson, say } from '../terminal/output.ts'
+import { shownName } from '../terminal/queue-names.ts'
 import { addMessage, addPublish } from './publish.ts'
 import { NOBODY_ONLINE, readOnline } from './who.ts'
 
@@ -24,6 +26,7 @@ export function addChat(program: Command): void {
     .action(async (options: Options) => {
       const none = `there are no channels yet — ${commandName()} channel NAME creates one`
       const list = await allNames('channels')
+      if (process.stdout.isTTY) await learnAmqpNames(list.names)
       const why = list.names.length > 0 ? none : await withClient((client) => whyEmpty(client, 'channels', none))
       printNames('channels', list, why, options)
     })
@@ -65,5 +68,6 @@ const allNames = (kind: NameKind): Promise<Names> => withClient((client) => name
 function printNames(kind: NameKind, { names, stale }: Names, none: string, { json }: Options): void {
   if (json === true) printJson({ [kind]: names, stale })
   else if (names.length === 0) say(none)
-  else for (const one of names) print(escapeControls(one))
+  // Scripts pass these lines on to other commands.
+  else for (const one of names) print(escapeControls(process.stdout.isTTY ? shownName(one) : one))
 }

@@ -6,6 +6,7 @@ import { escapeControls } from '../../platform/text/controls.ts'
 import { showPayload } from '../../protocol/payload/shown.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { readTimestamp } from '../../protocol/time.ts'
+import { shownName } from './queue-names.ts'
 
 const GRAY = 90
 
@@ -21,7 +22,8 @@ export function describeEvent(event: Data, colours: boolean = isColorSupported):
   const text = escapeControls(showPayload(event) ?? String(event.message))
   const sender = event.user === '' ? '' : `${who(event.user)}: `
   const key = typeof event.key === 'string' ? `${paint(`[${escapeControls(event.key)}]`, GRAY)} ` : ''
-  if (event.channel !== undefined) parts.push(paint(escapeControls(String(event.channel)), GRAY), sender + key + text)
+  if (event.channel !== undefined)
+    parts.push(paint(escapeControls(shownName(String(event.channel))), GRAY), sender + key + text)
   else parts.push(`${who(event.src)} → ${who(event.dst)}: ${text}`)
   if (event.meta !== undefined) parts.push(paint(`meta ${escapeControls(stringify(event.meta))}`, GRAY))
   return parts.join('  ')

@@ -1,7 +1,7 @@
 /** `GET /amqp` and `POST /amqp/close`, which the active listener answers. */
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
-import { isFromThisMachine, tokenOf } from '../../gateway/access/caller.ts'
+import { addressOf, isFromThisMachine, passes, tokenOf } from '../../gateway/access/caller.ts'
 import { busy, HttpError } from '../../gateway/http-error.ts'
 import { readQuery } from '../../gateway/query.ts'
 import { readToken } from '../../platform/keys/tokens.ts'
@@ -33,7 +33,7 @@ export function addAmqpRoutes(app: FastifyInstance, processes: Processes, { conf
     const { id } = readQuery(CLOSING, request.body)
     // An open console checks no token, so the name in one could be a lie.
     const isChecked = config.access === 'keys' || (config.access === 'passwords' && !isFromThisMachine(request))
-    const user = isChecked ? readToken(tokenOf(request))?.user : undefined
-    return withListeners((urls) => closeAmqp(urls, clusterKey, id, `${user ?? 'console'} at ${request.ip}`))
+    const user = passes.get(request)?.user?.name ?? (isChecked ? readToken(tokenOf(request))?.user : undefined)
+    return withListeners((urls) => closeAmqp(urls, clusterKey, id, `${user ?? 'console'} at ${addressOf(request)}`))
   })
 }

@@ -9,7 +9,7 @@ import { later } from './later.tsx'
 import { startLive } from './live.ts'
 import { Now } from './now/now.tsx'
 import { linkTo, route } from './route.ts'
-import { Login, SessionButton, showsLogin, watchSession } from './session.tsx'
+import { isOnManagementPort, Login, SessionButton, showsLogin, watchSession } from './session.tsx'
 import { language, switchTheme, theme } from './settings.ts'
 import { DiskNotice } from './storage/disk-notice.tsx'
 import { Differences, Verdict } from './verdict.tsx'
@@ -36,7 +36,8 @@ const PAGES = [
   { name: 'lab', title: () => t('Lab', 'Lab'), Page: Lab },
 ]
 
-const currentPage = () => PAGES.find(({ name }) => name === route.value[0]) ?? PAGES[0]!
+const pageNamed = (wanted: string | undefined) => PAGES.find(({ name }) => name === wanted)
+const currentPage = () => pageNamed(route.value[0]) ?? pageNamed(isOnManagementPort() ? 'queues' : 'now')!
 
 function Console() {
   const current = currentPage()

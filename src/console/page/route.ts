@@ -1,6 +1,13 @@
 /** The part of the address after `#`, such as `#queues/emails?state=dead`. So every screen can be linked to. */
 import { batch, signal } from '@preact/signals'
 
+/** A bookmark of RabbitMQ's page, such as `#/queues/shop/mail`, leads to that queue, or else to all queues. */
+function followBookmark(): void {
+  if (!location.hash.startsWith('#/')) return
+  const [, vhost, name] = /^#\/queues\/([^/]+)\/([^/?]+)/.exec(location.hash) ?? []
+  history.replaceState(null, '', name === undefined ? '#queues' : `#queues/${name}?vhost=${vhost}`)
+}
+
 function readRoute(): string[] {
   try {
     return location.hash.slice(1).split('?')[0]!.split('/').map(decodeURIComponent)
@@ -11,11 +18,13 @@ function readRoute(): string[] {
 
 const readQuery = (): string => location.hash.replace(/^[^?]*/, '')
 
+followBookmark()
 /** The name of the page, and then whatever the page wants. */
 export const route = signal(readRoute())
 const query = signal(readQuery())
 addEventListener('hashchange', () =>
   batch(() => {
+    followBookmark()
     route.value = readRoute()
     query.value = readQuery()
   }),

@@ -6,7 +6,8 @@ import { linkTo, route } from './route.ts'
 import { user } from './settings.ts'
 import { t } from './words.ts'
 
-type Session = { user: string | null; required: boolean }
+/** With `amqp`, the page comes from a listener's management port. */
+type Session = { user: string | null; required: boolean; amqp?: true }
 
 /** A token may end while the page is open. */
 const CHECK_MS = 15_000
@@ -14,6 +15,8 @@ const CHECK_MS = 15_000
 const session = signal<Session>({ user: null, required: false })
 
 export const needsLogin = (): boolean => session.value.user === null && session.value.required
+
+export const isOnManagementPort = (): boolean => session.value.amqp === true
 
 export const showsLogin = (): boolean => needsLogin() || (session.value.user === null && route.value[0] === 'login')
 
@@ -54,9 +57,23 @@ export function SessionButton() {
   )
 }
 
+function reasonToLogIn({ amqp, required }: Session): string {
+  if (amqp)
+    return t('Use the name and the password from your AMQP address.', 'Use o nome e a senha do seu endereço AMQP.')
+  if (required)
+    return t(
+      'This cluster is closed. Log in as for AMQP, or ask its operator for a password.',
+      'Este cluster é fechado. Entre como no AMQP, ou peça uma senha a quem o administra.',
+    )
+  return t(
+    'With a password, only you can write under your name and read your direct messages.',
+    'Com uma senha, só você escreve em seu nome e lê suas mensagens diretas.',
+  )
+}
+
 export function Login() {
   const [problem, setProblem] = useState<ApiError | null>(null)
-  const { required } = session.value
+  const { required, amqp } = session.value
   const logIn = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault()
     const form = new FormData(event.target as HTMLFormElement)
@@ -65,8 +82,8 @@ export function Login() {
     try {
       await request('/session', { user: name, password: form.get('password'), claim: form.has('claim') })
       user.value = name
-      if (route.value[0] === 'login') location.replace(linkTo('messages'))
-      session.value = { user: name, required }
+      if (route.value[0] === 'login') location.replace(linkTo(amqp ? 'queues' : 'messages'))
+      session.value = { ...session.value, user: name }
     } catch (error) {
       setProblem(error as ApiError)
     }
@@ -74,19 +91,9 @@ export function Login() {
   return (
     <form class="login" method="post" onSubmit={logIn}>
       <h1>{t('Log in', 'Entrar')}</h1>
-      <p class="faint">
-        {required
-          ? t(
-              'This cluster is closed. Log in as for AMQP, or ask its operator for a password.',
-              'Este cluster é fechado. Entre como no AMQP, ou peça uma senha a quem o administra.',
-            )
-          : t(
-              'With a password, only you can write under your name and read your direct messages.',
-              'Com uma senha, só você escreve em seu nome e lê suas mensagens diretas.',
-            )}
-      </p>
+      <p class="faint">{reasonToLogIn(session.value)}</p>
       <label for="login-user">{t('Name', 'Nome')}</label>
-      <input id="login-user" name="user" required maxLength={64} autocomplete="username" />
+      <input id="login-user" name="user" required maxLength={amqp ? 255 : 64} autocomplete="username" />
       <label for="login-password">{t('Password', 'Senha')}</label>
       <input
         id="login-password"

@@ -10,12 +10,14 @@ import { HttpError } from '../../gateway/http-error.ts'
 import { readQuery } from '../../gateway/query.ts'
 import { pause } from '../../platform/base/waiting.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
+import { findAmqpNames, nativeNameOf } from '../../platform/text/amqp-names.ts'
 import { OPEN_STATES, type QueueView } from '../../services/queues/view.ts'
+import { type Declarations, followDeclarations } from '../users/declarations.ts'
 import { DAY_MS } from './history.ts'
 import { openHistoryFile } from './history-file.ts'
 import { createRecorder, periodFor, type Recorder } from './recorder.ts'
 import { createSurvey, type Reading, type Survey } from './survey.ts'
-import type { QueueOverview, Totals } from './types.ts'
+import type { NamedQueue, QueueOverview, Totals } from './types.ts'
 
 const MOST_LISTED = 100
 const MOST_NAMED = 3
@@ -23,6 +25,7 @@ const FAILING_MS = 120_000
 
 const QUERY = z.strictObject({
   queue: z.string().optional(),
+  vhost: z.string().min(1).optional(),
   filter: z.string().default(''),
   limit: z.coerce.number().int().min(0).max(MOST_LISTED).default(MOST_LISTED),
   range_ms: z.coerce.number().min(0).max(DAY_MS).default(0),
@@ -43,11 +46,21 @@ export function addQueueRoutes(http: FastifyInstance, { config, logger, client, 
       throw error instanceof CallError ? new HttpError(error.retriable ? 503 : 400, error.description) : error
     })
   }
+  const declarations = followDeclarations(client)
+  /** Browsers share a reading, and so its names. */
+  const named = new WeakMap<Reading, Promise<NamedQueue[]>>()
   http.get('/queues', async (request) => {
     const query = readQuery(QUERY, request.query)
     // The history of the totals has all queues.
     if (visitors.has(request) && query.queue === undefined) query.range_ms = 0
-    return overviewOf(await read(request, query.queue), await recorder, query)
+    if (query.vhost !== undefined) {
+      if (query.queue === undefined) throw new HttpError(400, 'vhost needs queue')
+      const exists = async (native: string): Promise<boolean> => (await read(request, native)).queues.length > 0
+      query.queue = await nativeNameOf({ vhost: query.vhost, name: query.queue }, exists)
+    }
+    const reading = await read(request, query.queue)
+    if (!named.has(reading)) named.set(reading, withAmqpNames(reading, declarations))
+    return overviewOf({ ...reading, queues: await named.get(reading)! }, await recorder, query)
   })
   // The schedules link to a queue of their channel, by preference to that of the same name.
   http.get('/queues/of', async (request) => {
@@ -68,10 +81,21 @@ async function keepRecording(survey: Survey, recorder: Recorder, signal: AbortSi
   }
 }
 
+async function withAmqpNames({ queues }: Reading, declarations: Declarations): Promise<NamedQueue[]> {
+  const names = await findAmqpNames(
+    queues.map(({ queue }) => queue),
+    declarations,
+  )
+  return queues.map((view) => (names.has(view.queue) ? { ...view, amqp: names.get(view.queue)! } : view))
+}
+
+const searchedText = ({ queue, amqp }: NamedQueue): string =>
+  (amqp === undefined ? queue : `${queue}\n${amqp.name} (${amqp.vhost})`.normalize()).toLowerCase()
+
 function overviewOf(reading: Reading, recorder: Recorder, query: z.output<typeof QUERY>): QueueOverview {
   const { at, stale, queues } = reading
   const filter = query.filter.normalize().toLowerCase()
-  const matching = filter === '' ? queues : queues.filter(({ queue }) => queue.toLowerCase().includes(filter))
+  const matching = filter === '' ? queues : queues.filter((view) => searchedText(view).includes(filter))
   const troubled = queues.filter(({ troubles }) => troubles.length > 0)
   const isFailing = (view: QueueView): boolean => {
     const points = view.failed === 0 ? [] : recorder.pointsUpTo({ at, stale, queues: [view] }, FAILING_MS, view.queue)

@@ -1,10 +1,15 @@
 /** The answer of `GET /queues`. */
+
+import type { AmqpName } from '../../protocol/console/amqp.ts'
 import type { JudgedQueue } from '../../services/queues/troubles/list.ts'
 import type { OpenState } from '../../services/queues/view.ts'
 import type { Point } from './history.ts'
 
+/** A queue with a hashed name has `amqp`. */
+export type NamedQueue = JudgedQueue & { amqp?: AmqpName }
+
 /** `failing` means that attempts have failed in the last two minutes, and that none has succeeded. */
-export type SeenQueue = JudgedQueue & { failing: boolean }
+export type SeenQueue = NamedQueue & { failing: boolean }
 
 export type Totals = Record<OpenState | 'done' | 'failed' | 'dropped', number> & { counted: boolean }
 
@@ -14,7 +19,7 @@ export type QueueOverview = {
   stale: boolean
   /** The first of those that match the filter, by need; and the first in trouble, whatever the filter. */
   queues: SeenQueue[]
-  worst: JudgedQueue[]
+  worst: NamedQueue[]
   counts: Record<'all' | 'matching' | 'troubled', number>
   totals: Totals
   points: Point[]

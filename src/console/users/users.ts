@@ -29,7 +29,14 @@ export function loadUsers(context: RoleContext, own: Client, outsider: Client | 
   const version = clusterKey.secretFor(`users ${JSON.stringify([file.users, config.amqpDefaults])}`).toString('hex')
   const tokens = createTokens(clusterKey)
   const declarations = followDeclarations(own)
+  const named: DefinedUsers['named'] = (name) => {
+    const user = users.get(name)
+    if (user === undefined) return undefined
+    const calls = createUserCalls(user, { own, outsider, declarations })
+    return { name, isUnlimited: user.isUnlimited, isAdministrator: user.tags.includes('administrator'), ...calls }
+  }
   return {
+    named,
     has: (name) => users.has(name),
     logIn(name, password) {
       const user = users.get(name)
@@ -41,9 +48,7 @@ export function loadUsers(context: RoleContext, own: Client, outsider: Client | 
     ofToken(token) {
       const user = users.get(readToken(token)?.user ?? '')
       if (user === undefined || !tokens.isValid(token, user.name, `${config.access} ${version}`)) return undefined
-      const { name, isUnlimited, tags } = user
-      const calls = createUserCalls(user, { own, outsider, declarations })
-      return { name, isUnlimited, isAdministrator: tags.includes('administrator'), ...calls }
+      return named(user.name)
     },
   }
 }

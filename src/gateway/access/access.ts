@@ -2,11 +2,12 @@
  * Decides who may use the gateway. With ACCESS=keys the gateway holds a key on behalf of its callers. So it serves only
  * users with a password, and lets nobody set a first password: that takes a key. A key's own token has the
  * rights of that key (key-tokens.ts). With ACCESS=passwords it also serves outsiders, who like defined users have only
- * some routes (visitor.ts).
+ * some routes (visitor.ts). Under every ACCESS, a request from a management port has the rights of its pass.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CallError, type Client, type Data } from '../../client/client.ts'
 import { checksLogins } from '../../platform/config/access.ts'
+import type { Pass } from '../../platform/keys/pass.ts'
 import { isSameSecret, monitoringToken } from '../../platform/keys/tokens.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
 import { quote } from '../../protocol/errors.ts'
@@ -14,15 +15,16 @@ import type { Application } from '../../protocol/service.ts'
 import { isPasswordLogin } from '../../rpc/calls.ts'
 import type { PartOptions } from '../../rpc/large/replies.ts'
 import { HttpError } from '../http-error.ts'
-import { isFromThisMachine, keyTokenOf, tokenOf } from './caller.ts'
+import { isFromThisMachine, keyTokenOf, passes, tokenOf } from './caller.ts'
 import { createIdentify, type Identify, RECHECK_MS } from './identify.ts'
 import type { KeyTokens } from './key-tokens.ts'
 import { addSessionRoutes, type Credentials, throwAsHttp } from './session.ts'
 import { createThrottle, TOO_FAST } from './throttle.ts'
 import { type DefinedUser, type DefinedUsers, mayVisit, visitors } from './visitor.ts'
 
+const FILE_ROUTES = ['/', '/page/*']
 /** Every other route needs a token, also one that is added later. */
-const OPEN_ROUTES = ['/', '/page/*', '/healthz', '/openrpc.json', '/session']
+const OPEN_ROUTES = [...FILE_ROUTES, '/healthz', '/openrpc.json', '/session']
 const MONITORING_ROUTES = ['/metrics', '/summary', '/audit', '/logs', '/amqp']
 const NO_TOKEN =
   'this cluster has ACCESS=keys: send a valid token as "Authorization: Bearer"; POST /session returns one, and so does keys add --http'
@@ -32,7 +34,7 @@ const NO_LOGIN =
   'this cluster has ACCESS=passwords: send a token from POST /session, or for monitoring that of compasso monitoring-token, as "Authorization: Bearer"'
 const RATE_LIMITED = new CallError('unavailable', TOO_FAST, true, 'rate_limited')
 
-/** Each is undefined unless ACCESS has it. `outsider` makes the calls of outsiders. */
+/** Each is undefined unless the cluster has such callers. `outsider` makes the calls of outsiders. */
 type Callers = { keyTokens: KeyTokens | undefined; outsider: Client | undefined; users: DefinedUsers | undefined }
 
 export type Access = {
@@ -42,19 +44,28 @@ export type Access = {
   clientFor(request: FastifyRequest): Pick<Client, 'call'>
 }
 
+/** The routes give back their resources on `close`, which they would have missed. */
+function requireOpen({ socket }: FastifyRequest): void {
+  if (socket.destroyed) throw new HttpError(400, 'the connection is closed')
+}
+
 export function createAccess(
   { config, clusterKey, audit }: Pick<RoleContext, 'config' | 'clusterKey' | 'audit'>,
   { services }: Pick<Application<never>, 'services'>,
   client: Client,
-  { keyTokens, outsider, users }: Callers,
+  { keyTokens, outsider, users: allDefined }: Callers,
 ): Access {
+  // On its own port, an open console knows only accounts.
+  const users = checksLogins(config) ? allDefined : undefined
   const isClosed = config.access === 'keys'
   const monitoring = monitoringToken(clusterKey)
   const identifyAccount = createIdentify(client, !checksLogins(config))
   const identify: Identify = async (token) => users?.ofToken(token)?.name ?? identifyAccount(token)
   // By default, nginx adds no header, but speaks HTTP/1.0.
   const isRequired = (request: FastifyRequest): boolean =>
-    isClosed || (outsider !== undefined && (!isFromThisMachine(request) || request.raw.httpVersion === '1.0'))
+    isClosed ||
+    passes.has(request) ||
+    (outsider !== undefined && (!isFromThisMachine(request) || request.raw.httpVersion === '1.0'))
   const throttle = createThrottle(config.httpRate, audit)
   const keyClients = new WeakMap<FastifyRequest, Client>()
 
@@ -65,7 +76,8 @@ export function createAccess(
       `the permissions of user ${quote(user.name)} do not cover this request to ${route}`,
       'no_right',
     )
-    if (!mayVisit(user, route, isClosed)) throw refusal
+    const hidesNativeQueues = outsider === undefined
+    if (!mayVisit(user, route, hidesNativeQueues)) throw refusal
     visitors.set(request, user)
     if (route !== '/events' || (await user.mayRead((request.query as Data).channel).catch(throwAsHttp))) return
     if (outsider === undefined) throw refusal
@@ -77,6 +89,21 @@ export function createAccess(
     if (visitor !== undefined && mayVisit(visitor, route, false)) return void visitors.set(request, visitor)
     if (tokenOf(request) !== undefined) audit('token_refused', 'refused a token over HTTP', { address: request.ip })
     throw new HttpError(401, !isClosed ? NO_LOGIN : MONITORING_ROUTES.includes(route) ? NO_MONITORING_TOKEN : NO_TOKEN)
+  }
+
+  const admitPass = async (request: FastifyRequest, { user }: Pass): Promise<void> => {
+    const route = request.routeOptions.url
+    if (route === undefined || FILE_ROUTES.includes(route)) return
+    if (user === null || route === '/session') throw new HttpError(401, 'log in with POST /session')
+    if (user.isUnlimited) return
+    const defined = allDefined?.named(user.name)
+    if (defined === undefined)
+      throw new HttpError(
+        403,
+        `the console lacks the user ${quote(user.name)}; give it the listener's AMQP_DEFINITIONS`,
+      )
+    await admitDefined(request, route, { ...defined, isUnlimited: false })
+    requireOpen(request)
   }
 
   const requireToken = async (request: FastifyRequest, { raw: response }: FastifyReply): Promise<void> => {
@@ -91,8 +118,7 @@ export function createAccess(
     if (keyToken !== undefined) keyClients.set(request, await keyTokens!.admit(keyToken, request, response))
     else if (defined !== undefined) await admitDefined(request, route, defined)
     else if (!isUser) admitOutsider(request, route)
-    // The routes give back their resources on `close`, which they would have missed.
-    if (request.socket.destroyed) throw new HttpError(400, 'the connection is closed')
+    requireOpen(request)
     if (!isUser) return
     // A stream ends with its token. Other responses do not: the call may itself have changed the password.
     const timer = setInterval(async () => {
@@ -145,7 +171,11 @@ export function createAccess(
     clientFor,
     addTo(http) {
       http.addHook('onRequest', async (request, reply) => throttle.admit(request, reply))
-      if (checksLogins(config)) http.addHook('onRequest', requireToken)
+      http.addHook('onRequest', async (request, reply) => {
+        const pass = passes.get(request)
+        if (pass !== undefined) await admitPass(request, pass)
+        else if (checksLogins(config)) await requireToken(request, reply)
+      })
       addSessionRoutes(http, { isRequired, identify, logIn })
     },
   }

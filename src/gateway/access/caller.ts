@@ -1,10 +1,16 @@
 /** Who has sent an HTTP request. */
 import type { FastifyRequest } from 'fastify'
+import type { Pass } from '../../platform/keys/pass.ts'
 import { isKeyToken } from '../../platform/keys/tokens.ts'
 
 export const COOKIE = 'compasso_token'
 const COOKIE_VALUE = new RegExp(`(?:^|;\\s*)${COOKIE}=([^;]+)`)
 const PROXY_HEADERS = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto', 'x-real-ip']
+
+/** The requests that a listener has relayed from its management port. The gateway's first hook fills this. */
+export const passes = new WeakMap<FastifyRequest, Pass>()
+
+export const addressOf = (request: FastifyRequest): string => passes.get(request)?.address ?? request.ip ?? ''
 
 type Headed = Pick<FastifyRequest, 'headers'>
 
@@ -31,4 +37,4 @@ export const isFromThisMachine = (request: FastifyRequest): boolean =>
 
 /** Whose share a request uses. The programs of this machine have one address, so their names tell them apart. */
 export const callerOf = (request: FastifyRequest): string =>
-  isFromThisMachine(request) ? `${request.ip} ${request.headers['user-agent']}` : request.ip
+  isFromThisMachine(request) ? `${request.ip} ${request.headers['user-agent']}` : addressOf(request)

@@ -4,7 +4,7 @@ import { createRate } from '../../platform/base/rate.ts'
 import type { Audit } from '../../platform/logger/audit.ts'
 import { HttpError } from '../http-error.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { isFromThisMachine } from './caller.ts'
+import { addressOf, isFromThisMachine } from './caller.ts'
 
 export const TOO_FAST = 'too many requests from this address; slow down'
 
@@ -34,7 +34,7 @@ export function createThrottle(perSecond: number, audit: Audit): Throttle {
     take,
     admit(request, reply) {
       if (perSecond === 0 || isFromThisMachine(request)) return
-      const address = request.ip ?? ''
+      const address = addressOf(request)
       const open = posts.get(address) ?? 0
       addresses.set(request, address)
       if (!take(request, 'requests', open < HTTP_LIMITS.postsOfAddress))

@@ -18,6 +18,7 @@ export type DefinedUsers = {
   has(name: string): boolean
   /** @returns null unless the password is right */
   logIn(name: string, password: string): { token: string; expires: number } | null
+  named(name: string): DefinedUser | undefined
   ofToken(token: string | undefined): DefinedUser | undefined
 }
 
@@ -29,11 +30,11 @@ export const seesAllNames = (request: FastifyRequest): boolean => visitors.get(r
 /** These routes mind `visitors`, or show no names. Any other is closed to visitors, also one that is added later. */
 const FOR_ALL = ['/rpc', '/events', '/queues', '/queues/of', '/live', '/summary', '/audit']
 const FOR_ADMINISTRATORS = ['/amqp', '/amqp/close']
-/** These also show native queues and channels, which ACCESS=keys keeps from defined users. */
+/** These also show native queues and channels, which only ACCESS=passwords opens to visitors. */
 const WITHOUT_KEYS = { all: ['/metrics'], administrators: ['/logs', '/storage'] }
 
-export function mayVisit({ isAdministrator }: Visitor, route: string, hasKeys: boolean): boolean {
+export function mayVisit({ isAdministrator }: Visitor, route: string, hidesNativeQueues: boolean): boolean {
   if (FOR_ALL.includes(route) || (isAdministrator && FOR_ADMINISTRATORS.includes(route))) return true
-  if (hasKeys) return false
+  if (hidesNativeQueues) return false
   return WITHOUT_KEYS.all.includes(route) || (isAdministrator && WITHOUT_KEYS.administrators.includes(route))
 }

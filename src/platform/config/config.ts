@@ -68,6 +68,8 @@ export type Config = {
   amqpPort: number | null
   /** Null also without a listener. */
   managementPort: number | null
+  /** Where a listener finds the console that it shows on that port. */
+  consoleHost: string
   /** The listener's own certificate; undefined if its clients connect without TLS. */
   listenerTls: TlsFiles | undefined
   /** Whether defined users may log in without TLS, although ACCESS=keys would require it. */
@@ -357,6 +359,7 @@ const VARIABLES = {
   AMQP_KEY_FILE: path,
   AMQP_PORT: portOrOff,
   AMQP_MANAGEMENT_PORT: portOrOff,
+  CONSOLE_HOST: text(/^[A-Za-z0-9._-]+$/, 'a host name or IPv4 address'),
   LISTENER_CERT_FILE: path,
   LISTENER_KEY_FILE: path,
   AMQP_WITHOUT_TLS: flag('0'),
@@ -471,6 +474,7 @@ function assemble(given: Given): Config {
       given.AMQP_PORT === null || given.AMQP_MANAGEMENT_PORT === null
         ? null
         : shifted('AMQP_MANAGEMENT_PORT', given.AMQP_MANAGEMENT_PORT, given.PORT_OFFSET),
+    consoleHost: given.CONSOLE_HOST ?? (given.BIND_HOST === '0.0.0.0' ? '127.0.0.1' : given.BIND_HOST),
     listenerTls: listenerTls(given),
     amqpWithoutTls: given.AMQP_WITHOUT_TLS === '1',
     amqpDefaults: {

@@ -4,6 +4,9 @@
  */
 import type { CapUse } from '../caps.ts'
 
+/** A queue as AMQP clients name it. */
+export type AmqpName = { vhost: string; name: string }
+
 /** No other connection ever has this `id`. `name` and `product` are what the client says, or empty. */
 export type AmqpClient = { id: string; name: string; product: string; user: string; address: string }
 

@@ -19,12 +19,25 @@ export function showPayload({ payload, large, meta }: Data): string | undefined 
   return payload === undefined ? undefined : show(stringify(payload))
 }
 
+/** An escaped backslash, which begins no escape; a pair of surrogates; or one unit. */
+const ESCAPE = /\\\\|\\u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|\\u[\da-fA-F]{4}/g
+const STAYS_ESCAPED = /[\p{ASCII}\p{C}\p{Z}\p{Default_Ignorable_Code_Point}]/u
+
+/** Python and PHP escape every accent. The result is the same JSON value, and hides no character. */
+const withAccents = (json: string): string =>
+  json.replace(ESCAPE, (escaped) => {
+    const character: string = JSON.parse(`"${escaped}"`)
+    return STAYS_ESCAPED.test(character) ? escaped : character
+  })
+
 function unquoted(json: string, isWhole: boolean): string {
   try {
     const body: unknown = JSON.parse(isWhole ? json : `${BEGUN_TEXT.exec(json)}"`)
     if (typeof body !== 'string' || !/^\s*[[{]/.test(body)) return json
     if (isWhole) JSON.parse(body)
-    return body.trim().replace(/[\t\n\r]\s*/g, ' ')
+    return withAccents(body)
+      .trim()
+      .replace(/[\t\n\r]\s*/g, ' ')
   } catch {
     return json
   }

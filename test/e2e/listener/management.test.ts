@@ -48,7 +48,19 @@ const UNORDERED = Object.entries({
 }).flatMap(([list, columns]) =>
   (list === 'connections' ? [''] : ['', '/%2F', '/shop', '/none']).map((vhost) => `${list}${vhost}?columns=${columns}`),
 )
+const BINDINGS = [
+  ...['%2F/celery', 'shop/celery'].map((queue) => `queues/${queue}/bindings`),
+  ...['amq.topic', 'none'].map((name) => `exchanges/%2F/${name}/bindings/source`),
+  'exchanges/shop/inner/bindings/destination',
+  ...['inner/q/celery', 'amq.topic/e/inner', 'amq.default/q/celery'].map((ends) => `bindings/%2F/e/${ends}`),
+]
 const PATHS = [
+  ...BINDINGS.map((path) => `${path}?columns=source,destination,destination_type,routing_key`),
+  ...['%2F/inner', 'shop/amq.default', '%2F/none'].map((path) => `exchanges/${path}?columns=name,type,internal`),
+  ...['%2F', 'shop', 'none'].map((vhost) => `vhosts/${vhost}?columns=name,messages`),
+  'whoami?columns=name,tags',
+  'nodes?columns=running,type',
+  'queues?columns=name,nonsense&lengths_age=60&lengths_incr=5&nonsense=1',
   ...UNORDERED,
   ...['', '/', '/%2F', '/shop', '/none', '/shop/celery', '/%2F/none', '/%2f/Mail%2F%C3%A9%20+x'].map(
     (path) => `queues${path}?${COLUMNS}`,

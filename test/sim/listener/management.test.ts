@@ -30,7 +30,7 @@ virtualTest(
       { name: 'b', messages: 3, messages_ready: 2 },
     ])
     assert.deepEqual(await ask(scene, '/api/aliveness-test/%2f'), { status: 'ok' })
-    assert.equal((await ask(scene, '/api/overview')).rabbitmq_version, undefined)
+    assert.equal((await ask(scene, '/api/overview')).rabbitmq_version, '3.10.0')
     assert.equal(scene.cluster.log.position, position)
   },
 )
@@ -60,18 +60,31 @@ virtualTest('a long list comes whole, and what is missing is refused by name', O
   await scene.declare(Object.fromEntries([...range(400), 'a'.repeat(60)].map((name) => [name, IN_MEMORY])))
   assert.equal((await ask(scene, '/api/queues/')).length, 401)
   for (const [path, answer] of Object.entries({
-    nodes: /501.*Compasso does not have the route.*nodes/,
+    users: /501.*Compasso does not have the route.*users/,
     'health/checks/node-is-quorum-critical': /501.*node-is-quorum-critical/,
-    'queues?lengths_age=60': /400.*parameter.*lengths_age/,
-    'queues?columns=name,memory': /400.*field.*memory/,
     'queues?sort=message_stats.redeliver': /400.*field.*redeliver/,
-    'queues?columns=__proto__.x': /400.*field/,
+    'queues?sort=__proto__.x': /400.*field/,
     'queues/%': /400.*escape/,
     'queues?page=1&use_regex=true&name=(a*)*(?=b)c': /400.*takes too long/,
   }))
     assert.match(await ask(scene, `/api/${path}`), answer)
   assert.match(await ask(scene, '/api/queues/%2F/1', undefined, 'DELETE'), /501.*DELETE/)
   assert.match((await ask(scene, '/', '')).message, /console, on port 8080/)
+})
+
+virtualTest('monitors get what they ask for, without a figure that the listener lacks', ON, async (scene) => {
+  await scene.declare({ q: {} })
+  await scene.send('q', 1, 2)
+  const columns = 'columns=messages,memory,message_stats.redeliver,__proto__.x'
+  assert.deepEqual(await ask(scene, `/api/queues?sort=&lengths_age=60&${columns}`), [{ messages: 2 }])
+  const [{ name, uptime: _, mem_used: used, ...rest }] = await ask(scene, '/api/nodes?sort=')
+  assert.ok(used > 0)
+  assert.deepEqual(rest, { type: 'disc', running: true, mem_alarm: false, disk_free_alarm: false })
+  assert.ok((await ask(scene, `/api/nodes/${name}/memory`)).memory.total.rss > 0)
+  assert.equal((await ask(scene, `/api/healthchecks/node/${name}`)).status, 'ok')
+  assert.deepEqual(await ask(scene, '/api/federation-links'), [])
+  const { listeners } = await ask(scene, '/api/overview')
+  assert.deepEqual(listeners[0], { node: name, protocol: 'amqp', port: scene.cluster.listeners[0]!.port })
 })
 
 const limits = { management: { ...LISTENER_LIMITS.management, unreadRows: 400 } }

@@ -200,6 +200,17 @@ export async function checkHealth(port: number): Promise<void> {
 
 async function checkManagement(port: number): Promise<void> {
   for (const { pattern } of MANAGEMENT_ROUTES) assert.equal((await http(port, pattern.join('/'))).status, 401)
+  // Without a session, the console's other routes do not exist here.
+  const open: Record<string, number> = { '/': 200, '/session': 200, '/page/*': 404 }
+  for (const route of (await readHttp(ROOT)).routes) {
+    const [, method, path] = /^HTTP port: (\w+) (.*)$/.exec(route) ?? []
+    if (path === undefined) continue
+    const body = method === 'POST' ? { user: 'bia', password: 'her-password', claim: true } : undefined
+    const { status, text } = await http(port, path, undefined, body, method)
+    const isSignUp = method === 'POST' && path === '/session'
+    assert.equal(status, isSignUp ? 401 : (open[path] ?? 501), `${route}: ${text}`)
+    assertHidden(text, route)
+  }
 }
 
 async function checkInternal(port: number): Promise<void> {

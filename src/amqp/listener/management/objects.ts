@@ -12,7 +12,8 @@ import { bindingRows, type Clients, connectionRows, consumerRows, exchangeRows }
 import type { Queue } from '../queues/queue.ts'
 import { BUILT_IN } from '../routing/exchanges.ts'
 import type { Vhost } from '../vhost.ts'
-import { type Body, type Fields, showList } from './query.ts'
+import { notFound } from './errors.ts'
+import { type Body, type Fields, showList, showOne } from './query.ts'
 import type { Viewer } from './viewer.ts'
 
 type Request = { viewer: Viewer; query: URLSearchParams; clients: Clients; hold(rows: number): void }
@@ -45,14 +46,8 @@ const CONSUMER: Fields<AmqpConsumer> = {
   }),
 }
 
-const EXCHANGE = asTheyAre<Omit<AmqpExchange, 'bindings'>>(
-  'name',
-  'vhost',
-  'type',
-  'durable',
-  'auto_delete',
-  'internal',
-)
+type ExchangeRow = Omit<AmqpExchange, 'bindings'>
+const EXCHANGE = asTheyAre<ExchangeRow>('name', 'vhost', 'type', 'durable', 'auto_delete', 'internal')
 
 type Bound = Omit<AmqpBinding, 'native' | 'stopped'>
 const BINDING: Fields<Bound> = {
@@ -83,17 +78,34 @@ export function listConsumers(request: Request, name?: string): Promise<Body> {
   return list(request, CONSUMER, () => [...consumerRows(clients)].filter(isShown))
 }
 
+const exchangesOf = (viewer: Viewer, vhost: Vhost): ExchangeRow[] => [
+  { vhost: vhost.name, name: '', type: 'direct', ...BUILT_IN },
+  ...[...exchangeRows([vhost])].filter((row) => !vhost.isEvents(row.name) && viewer.sees(row)),
+]
+
 export function listExchanges(request: Request, name?: string): Promise<Body> {
   const { viewer } = request
-  const rowsOf = (vhost: Vhost): Omit<AmqpExchange, 'bindings'>[] => [
-    { vhost: vhost.name, name: '', type: 'direct', ...BUILT_IN },
-    ...[...exchangeRows([vhost])].filter((row) => !vhost.isEvents(row.name) && viewer.sees(row)),
-  ]
-  return list(request, EXCHANGE, () => viewer.vhostsNamed(name).flatMap(rowsOf))
+  return list(request, EXCHANGE, () => viewer.vhostsNamed(name).flatMap((vhost) => exchangesOf(viewer, vhost)))
 }
 
+/** A path cannot have the default exchange's empty name. */
+const exchangeNamed = (inPath: string): string => (inPath === 'amq.default' ? '' : inPath)
+
+export const showExchange = ({ viewer, query }: Request, vhost: string, name: string): Promise<Body> =>
+  paced(() => {
+    const row = exchangesOf(viewer, viewer.vhost(vhost)).find((one) => one.name === exchangeNamed(name))
+    if (row === undefined) throw notFound()
+    return showOne(row, EXCHANGE, query)
+  })
+
+type Ends = Partial<Pick<Bound, 'source' | 'to' | 'destination'>>
+
+const hasEnds = (row: Bound, { source, to, destination }: Ends): boolean =>
+  (source === undefined || row.source === exchangeNamed(source)) &&
+  (to === undefined || (row.to === to && row.destination === destination))
+
 /** As in RabbitMQ, each queue is bound to the default exchange. */
-export function listBindings(request: Request, name?: string): Promise<Body> {
+export function listBindings(request: Request, name?: string, ends: Ends = {}): Promise<Body> {
   const { viewer } = request
   const vhosts = viewer.vhostsNamed(name)
   const byDefault = ({ vhost, name: key }: Queue): Bound => ({
@@ -109,6 +121,7 @@ export function listBindings(request: Request, name?: string): Promise<Body> {
     viewer
       .queuesOf(vhosts)
       .map(byDefault)
-      .concat([...bindingRows(vhosts)].filter(isShown)),
+      .concat([...bindingRows(vhosts)].filter(isShown))
+      .filter((row) => hasEnds(row, ends)),
   )
 }

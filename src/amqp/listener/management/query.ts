@@ -1,4 +1,4 @@
-/** RabbitMQ's parameters for columns, order, pages and names. */
+/** RabbitMQ's parameters for columns, order, pages and names. Any other parameter changes nothing. */
 import { createContext, runInContext } from 'node:vm'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
@@ -11,9 +11,6 @@ import { badRequest } from './errors.ts'
 export type Body = Iterable<string> | AsyncIterable<string>
 export type Fields<Item> = Readonly<Record<string, (item: Item) => unknown>>
 
-/** RabbitMQ does not read `pagination`. The last two only allow it to leave fields out. */
-const PARAMETERS =
-  /^(columns|sort|sort_reverse|page|page_size|name|use_regex|pagination|disable_stats|enable_queue_totals)$/
 const PAGE_SIZE = { usual: 100, most: 500 }
 const MOST_COLUMNS = 100
 const ITEMS_PER_PIECE = 200
@@ -22,23 +19,19 @@ const MATCHING_MS = 250
 
 let sandbox: object | undefined
 
-/** @throws {HttpError} */
-export function readQuery(text: string): URLSearchParams {
-  const query = new URLSearchParams(text)
-  for (const name of query.keys())
-    if (!PARAMETERS.test(name)) throw badRequest(`Compasso does not have the parameter ${quote(name)}`)
-  return query
+/** @param path as in `message_stats.publish_details.rate`  @param missing stands in for a field that does not exist */
+function readerOf<Item>(fields: Fields<Item>, path: string, missing = refuseField): (item: Item) => unknown {
+  const [first = '', ...rest] = path.split('.')
+  const step = (value: unknown, name: string): unknown =>
+    isMap(value) && Object.hasOwn(value, name) ? value[name] : first === 'arguments' ? undefined : missing(path)
+  if (Object.hasOwn(fields, first)) return (item) => rest.reduce(step, fields[first]!(item))
+  const absent = missing(path)
+  return () => absent
 }
 
-/** @param path as in `message_stats.publish_details.rate` */
-function readerOf<Item>(fields: Fields<Item>, path: string): (item: Item) => unknown {
-  const [first = '', ...rest] = path.split('.')
-  const missing = (): never => {
-    throw badRequest(`Compasso does not have the field ${quote(path)}`)
-  }
-  const step = (value: unknown, name: string): unknown =>
-    isMap(value) && Object.hasOwn(value, name) ? value[name] : first === 'arguments' ? undefined : missing()
-  return Object.hasOwn(fields, first) ? (item) => rest.reduce(step, fields[first]!(item)) : missing()
+/** A column can be left out, but an order or a filter by a missing field would be a wrong answer. */
+function refuseField(path: string): undefined {
+  throw badRequest(`Compasso does not have the field ${quote(path)}`)
 }
 
 function writerOf<Item>(fields: Fields<Item>, query: URLSearchParams): (item: Item) => string {
@@ -46,7 +39,7 @@ function writerOf<Item>(fields: Fields<Item>, query: URLSearchParams): (item: It
   if (paths.length > MOST_COLUMNS) throw badRequest(`columns may name at most ${MOST_COLUMNS} fields`)
   const columns = paths
     .filter((path) => !paths.some((other) => path.startsWith(`${other}.`)))
-    .map((path) => ({ names: path.split('.'), read: readerOf(fields, path) }))
+    .map((path) => ({ names: path.split('.'), read: readerOf(fields, path, () => undefined) }))
   return (item) => {
     const row: Data = {}
     for (const { names, read } of columns) {
@@ -70,7 +63,6 @@ export const showOne = <Item>(item: Item, fields: Fields<Item>, query: URLSearch
 /** As in RabbitMQ, `name` and `page_size` count only with `page`. @throws {HttpError} before the first piece */
 export function showList<Item>(all: Item[], fields: Fields<Item>, query: URLSearchParams): Body {
   const write = writerOf(fields, query)
-  if (all.length > 0) write(all[0]!)
   if (!query.has('page')) return inPieces('[', sorted(all, fields, query), write, ']')
   const [page, size] = [Number(query.get('page')), Number(query.get('page_size') ?? PAGE_SIZE.usual)]
   if (![page, size].every((number) => Number.isInteger(number) && number > 0) || size > PAGE_SIZE.most)

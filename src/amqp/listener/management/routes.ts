@@ -1,18 +1,22 @@
 /** The routes under `/api`, and the fields of their answers. */
 import { version } from '../../../platform/base/version.ts'
+import { ownCluster } from '../../../platform/net/own-cluster.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { mayOpen } from '../access/logins.ts'
 import type { Common } from '../common.ts'
 import { paced } from '../inspection/pace.ts'
 import { type Clients, connectionRows } from '../inspection/rows.ts'
 import type { Queue } from '../queues/queue.ts'
+import { isQuorum } from '../queues/settings.ts'
+import { deliveryLimitOf, fullVersionOf, rulesOf } from '../queues/versions.ts'
 import { TRAFFIC_KINDS, type Traffic } from '../traffic.ts'
 import type { Vhost } from '../vhost.ts'
 import { type DepthOf, readDepth, readDepths } from './depths.ts'
-import { notAuthorised, notFound, notImplemented, unavailable } from './errors.ts'
-import { listBindings, listConnections, listConsumers, listExchanges } from './objects.ts'
+import { notAuthorised, notImplemented, unavailable } from './errors.ts'
+import { findNode, isLowOnMemory, listNodes, nodeNameOf, showMemory, showNode } from './nodes.ts'
+import { listBindings, listConnections, listConsumers, listExchanges, showExchange } from './objects.ts'
 import { type Body, type Fields, showList, showOne } from './query.ts'
-import type { Viewer } from './viewer.ts'
+import { tagsOf, type Viewer } from './viewer.ts'
 
 export type Request = {
   viewer: Viewer
@@ -24,23 +28,42 @@ export type Request = {
   /** The active listener's ports, by RabbitMQ's names for their protocols. */
   ports: ReadonlyMap<string, number | null>
 }
-type Route = (request: Request, ...names: string[]) => Promise<Body>
+type Route = (request: Request, ...names: string[]) => Body | Promise<Body>
 
 export const ROUTES = Object.entries<Route>({
   queues: listQueues,
   'queues/*': listQueues,
   'queues/*/*': showQueue,
+  'queues/*/*/bindings': (request, vhost, destination) => listBindings(request, vhost, { to: 'queue', destination }),
   connections: listConnections,
   consumers: listConsumers,
   'consumers/*': listConsumers,
   exchanges: listExchanges,
   'exchanges/*': listExchanges,
-  bindings: listBindings,
-  'bindings/*': listBindings,
+  'exchanges/*/*': showExchange,
+  'exchanges/*/*/bindings/source': (request, vhost, source) => listBindings(request, vhost, { source }),
+  'exchanges/*/*/bindings/destination': (request, vhost, destination) =>
+    listBindings(request, vhost, { to: 'exchange', destination }),
+  bindings: (request) => listBindings(request),
+  'bindings/*': (request, vhost) => listBindings(request, vhost),
+  'bindings/*/e/*/q/*': (request, vhost, source, destination) =>
+    listBindings(request, vhost, { source, to: 'queue', destination }),
+  'bindings/*/e/*/e/*': (request, vhost, source, destination) =>
+    listBindings(request, vhost, { source, to: 'exchange', destination }),
   vhosts: listVhosts,
+  'vhosts/*': showVhost,
+  nodes: listNodes,
+  'nodes/*': showNode,
+  'nodes/*/memory': showMemory,
+  whoami: ({ viewer, query }) => showOne(viewer.login, { name: ({ user }) => user, tags: tagsOf }, query),
+  'cluster-name': () => [JSON.stringify({ name: ownCluster() })],
+  // Monitors ask for these, and there are never any.
+  'federation-links': () => ['[]'],
+  shovels: () => ['[]'],
   overview: showOverview,
   'aliveness-test/*': checkVhost,
   'healthchecks/node': checkAlarms,
+  'healthchecks/node/*': (request, name) => checkAlarms({ ...request, common: findNode(request, name) }),
   'health/checks/alarms': checkAlarms,
   'health/checks/local-alarms': checkAlarms,
   'health/checks/virtual-hosts': (request) => checkCluster(request),
@@ -52,7 +75,7 @@ export const ROUTES = Object.entries<Route>({
 export function findRoute(parts: readonly string[]): (request: Request) => Promise<Body> {
   for (const { pattern, route } of ROUTES)
     if (pattern.length === parts.length && pattern.every((part, at) => part === '*' || part === parts[at]))
-      return (request) => route(request, ...parts.filter((_, at) => pattern[at] === '*'))
+      return async (request) => route(request, ...parts.filter((_, at) => pattern[at] === '*'))
   throw notImplemented(`the route ${parts.map(encodeURIComponent).join('/').slice(0, 200)}`)
 }
 
@@ -74,7 +97,9 @@ const depthFields = <Item>(depthOf: DepthOf, queuesOf: (item: Item) => Queue[]):
   messages_unacknowledged: (item) => sum(queuesOf(item), (queue) => depthOf(queue).unacked),
 })
 
-const queueFields = (depthOf: DepthOf): Fields<Queue> => ({
+const shownLimit = (limit: number): number | string => (Number.isFinite(limit) ? limit : 'unlimited')
+
+const queueFields = (common: Common, depthOf: DepthOf): Fields<Queue> => ({
   name: ({ name }) => name,
   vhost: ({ vhost }) => vhost,
   type: ({ declared }) => declared.arguments['x-queue-type'] ?? 'classic',
@@ -82,6 +107,9 @@ const queueFields = (depthOf: DepthOf): Fields<Queue> => ({
   exclusive: ({ declared }) => declared.exclusive,
   auto_delete: ({ declared }) => declared.auto_delete,
   arguments: ({ declared }) => declared.arguments,
+  node: () => nodeNameOf(common),
+  compasso_rules: ({ settings }) => (isQuorum(settings) ? rulesOf(settings) : undefined),
+  delivery_limit: ({ settings }) => (isQuorum(settings) ? shownLimit(deliveryLimitOf(settings)) : undefined),
   state: () => 'running',
   consumers: ({ consumers }) => consumers.size,
   ...depthFields(depthOf, (queue: Queue) => [queue]),
@@ -90,31 +118,47 @@ const queueFields = (depthOf: DepthOf): Fields<Queue> => ({
 
 async function listQueues({ viewer, query, common }: Request, name?: string): Promise<Body> {
   const vhosts = viewer.vhostsNamed(name)
-  const fields = queueFields(await readDepths(common.term))
+  const fields = queueFields(common, await readDepths(common.term))
   return paced(() => showList(viewer.queuesOf(vhosts), fields, query))
 }
 
 async function showQueue({ viewer, query, common }: Request, vhost: string, name: string): Promise<Body> {
-  const queue = viewer.vhost(vhost).queues.get(name)
-  if (queue === undefined || !viewer.sees(queue)) throw notFound()
-  return showOne(queue, queueFields(await readDepth(common.term, queue)), query)
+  const queue = viewer.queue(vhost, name)
+  return showOne(queue, queueFields(common, await readDepth(common.term, queue)), query)
 }
 
-async function listVhosts({ viewer, query, common }: Request): Promise<Body> {
-  const depths = depthFields(await readDepths(common.term), (vhost: Vhost) => viewer.queuesOf([vhost]))
-  return paced(() => showList(viewer.listedVhosts, { name: ({ name }) => name, ...depths }, query))
+const readVhostFields = async ({ viewer, common }: Request): Promise<Fields<Vhost>> => ({
+  name: ({ name }) => name,
+  ...depthFields(await readDepths(common.term), (vhost: Vhost) => viewer.queuesOf([vhost])),
+})
+
+async function listVhosts(request: Request): Promise<Body> {
+  const fields = await readVhostFields(request)
+  return paced(() => showList(request.viewer.listedVhosts, fields, request.query))
 }
 
-/** It has no `rabbitmq_version`, from which clients would conclude what they can use. */
-async function showOverview({ viewer, query, common, clients }: Request): Promise<Body> {
+async function showVhost(request: Request, name: string): Promise<Body> {
+  if (!request.viewer.isAdministrator) throw notAuthorised('Not administrator user')
+  const vhost = request.viewer.vhost(name)
+  const fields = await readVhostFields(request)
+  return paced(() => showOne(vhost, fields, request.query))
+}
+
+async function showOverview({ viewer, query, common, clients, ports }: Request): Promise<Body> {
   const depths = Object.entries(depthFields(await readDepths(common.term), (queues: Queue[]) => queues))
   const { listedVhosts: vhosts, login } = viewer
   const open = [...connectionRows(clients)].filter(({ user }) => viewer.seesUser(user))
   const exchangesOf = (vhost: Vhost): number =>
     sum([...vhost.exchanges.all], ({ name }) => Number(!vhost.isEvents(name) && login.guard?.allowsAny(name) !== false))
+  const node = nodeNameOf(common)
+  const listeners = [...ports].flatMap(([protocol, port]) => (port === null ? [] : { node, protocol, port }))
   const fields: Fields<Queue[]> = {
     product_name: () => 'Compasso',
     product_version: () => version(),
+    rabbitmq_version: () => fullVersionOf(common.options.version),
+    management_version: () => fullVersionOf(common.options.version),
+    cluster_name: () => ownCluster(),
+    ...(viewer.isMonitor && { node: () => node, listeners: () => listeners }),
     object_totals: (queues) => ({
       connections: open.length,
       channels: sum(open, ({ channels }) => channels),
@@ -141,9 +185,8 @@ function checkVhost(request: Request, name: string): Promise<Body> {
 }
 
 function checkAlarms(request: Request): Promise<Body> {
-  const { memory, buffers, term } = request.common
-  if (term.disk.isFull) throw unavailable('publishers are blocked: a disk is full')
-  if (memory.isFull || buffers.isFull) throw unavailable('publishers are blocked: the listener is low on memory')
+  if (request.common.term.disk.isFull) throw unavailable('publishers are blocked: a disk is full')
+  if (isLowOnMemory(request.common)) throw unavailable('publishers are blocked: the listener is low on memory')
   return checkCluster(request)
 }
 

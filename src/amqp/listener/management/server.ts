@@ -1,4 +1,7 @@
-/** The read-only part of RabbitMQ's management API. A connection has one request, so none outlives its term. */
+/**
+ * The management port: the read-only part of RabbitMQ's API, and the console for browsers. A connection has one
+ * request, so no answer of the API outlives its term.
+ */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Duplex, Readable } from 'node:stream'
@@ -8,8 +11,9 @@ import type { Complain } from '../../../platform/logger/complaints.ts'
 import type { Admit, Login } from '../access/logins.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Listener } from '../listener.ts'
+import type { ConsoleRelay } from './console-relay.ts'
 import { badRequest, HttpError, notImplemented, unavailable } from './errors.ts'
-import { type Body, readQuery } from './query.ts'
+import type { Body } from './query.ts'
 import { findRoute, type Request } from './routes.ts'
 import { Viewer } from './viewer.ts'
 
@@ -18,6 +22,7 @@ export type ManagementOptions = Pick<Request, 'ports'> & {
   /** What a standby sends before the bytes of a client. */
   prefix: Buffer
   consolePort: number
+  consoleRelay: ConsoleRelay
   open(socket: Socket): Duplex
   admit: Admit
   complain: Complain
@@ -32,6 +37,7 @@ export class Management {
   /** An answer may still wait for the cluster when its socket has closed. */
   #answers = 0
   readonly #unread = new Set<Unread>()
+  readonly #timeLimits = new WeakMap<Duplex, NodeJS.Timeout>()
 
   constructor(options: ManagementOptions) {
     this.#options = options
@@ -46,21 +52,35 @@ export class Management {
       complain(`refused a connection: the management API takes at most ${connections}`)
       return void socket.destroy()
     }
-    const timer = setTimeout(() => socket.destroy(), connectionMs)
+    const { standing, relays } = listener
+    const isRelayed = standing.is === 'standby' && !isPassedOn
+    let written = 0
+    const timer = setTimeout(() => {
+      // A standby cannot tell the console's streams from other answers. The active listener ends those in time.
+      const isFlowing = isRelayed && socket.bytesWritten > written
+      written = socket.bytesWritten
+      if (isFlowing) timer.refresh()
+      else socket.destroy()
+    }, connectionMs)
     this.#sockets++
     socket.once('close', () => {
       this.#sockets--
       clearTimeout(timer)
     })
-    const { standing, relays } = listener
-    if (standing.is === 'standby' && !isPassedOn) return relays.add(socket, standing.active, prefix)
+    if (isRelayed) return relays.add(socket, standing.active, prefix)
     const stream = open(socket)
+    this.#timeLimits.set(stream, timer)
     this.#http.emit('connection', stream)
     stream.resume()
   }
 
   async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { consoleRelay } = this.#options
     this.#answers++
+    if (consoleRelay.takes(request)) {
+      const timeLimit = this.#timeLimits.get(request.socket)
+      return consoleRelay.respond(request, response, () => timeLimit?.refresh()).finally(() => this.#answers--)
+    }
     const unread = { rows: 0 }
     this.#unread.add(unread)
     const answer = this.#answer(request, unread).finally(() => this.#answers--)
@@ -103,7 +123,8 @@ export class Management {
     }
     const route = findRoute(partsOf(path))
     const viewer = new Viewer(await this.#logIn(headers.authorization), standing.vhosts)
-    const [query, { common }] = [readQuery(rest.join('?')), standing.vhosts]
+    const query = new URLSearchParams(rest.join('?'))
+    const { common } = standing.vhosts
     return route({ viewer, query, common, clients: listener, ports, hold: (rows) => this.#hold(unread, rows) })
   }
 

@@ -9,20 +9,25 @@ import { notAuthorised, notFound } from './errors.ts'
 
 const TAGS = ['management', 'policymaker', 'monitoring', 'administrator']
 
+export const tagsOf = ({ defined, owner }: Login): readonly string[] =>
+  defined?.tags ?? [owner === undefined ? 'administrator' : 'management']
+
+export const isManagementUser = (login: Login): boolean => tagsOf(login).some((tag) => TAGS.includes(tag))
+
 export class Viewer {
   readonly login: Login
   /** Whether it sees the names, totals, connections and consumers of all virtual hosts. */
   readonly isMonitor: boolean
-  readonly #isAdministrator: boolean
+  readonly isAdministrator: boolean
   readonly #vhosts: Vhosts
 
   /** @throws {HttpError} */
   constructor(login: Login, vhosts: Vhosts) {
-    const tags = login.defined?.tags ?? [login.owner === undefined ? 'administrator' : 'management']
-    if (!TAGS.some((tag) => tags.includes(tag))) throw notAuthorised('Not management user')
+    const tags = tagsOf(login)
+    if (!isManagementUser(login)) throw notAuthorised('Not management user')
     this.login = login
-    this.#isAdministrator = tags.includes('administrator')
-    this.isMonitor = this.#isAdministrator || tags.includes('monitoring')
+    this.isAdministrator = tags.includes('administrator')
+    this.isMonitor = this.isAdministrator || tags.includes('monitoring')
     this.#vhosts = vhosts
   }
 
@@ -31,7 +36,7 @@ export class Viewer {
   }
 
   mayLookInto({ name }: Vhost): boolean {
-    return this.#isAdministrator || mayOpen(this.login, name)
+    return this.isAdministrator || mayOpen(this.login, name)
   }
 
   /** @throws {HttpError} */
@@ -40,6 +45,13 @@ export class Viewer {
     if (vhost === undefined) throw notFound()
     if (!this.mayLookInto(vhost)) throw notAuthorised('User not authorised to access virtual host')
     return vhost
+  }
+
+  /** @throws {HttpError} */
+  queue(vhost: string, name: string): Queue {
+    const queue = this.vhost(vhost).queues.get(name)
+    if (queue === undefined || !this.sees(queue)) throw notFound()
+    return queue
   }
 
   /** Without a name, all that it may look into. @throws {HttpError} */

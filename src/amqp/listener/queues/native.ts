@@ -1,9 +1,8 @@
 /** Finds or makes the native queue of a replicated one. */
-import { createHash } from 'node:crypto'
 import type { Complain } from '../../../platform/logger/complaints.ts'
+import { hashed, keepsName } from '../../../platform/text/amqp-names.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { checkName } from '../../../protocol/names.ts'
 import { type Keeps, LISTENER_POLICY } from '../../../protocol/storage.ts'
 import type { ListenerView, QueueView } from '../../../services/queues/view.ts'
 import { isRefused, type Term } from '../term.ts'
@@ -15,23 +14,6 @@ export type NativeView = QueueView & Partial<ListenerView> & { n: number; ready:
 type Opened = { view: NativeView; isNew: boolean }
 
 const SETTINGS = { from: 'last', attempts: 0, backoff_ms: 0 }
-const PREFIX = 'amqp.'
-
-/** Two such names are never two spellings of one. */
-const isPlain = (name: string): boolean =>
-  name === name.normalize() && /^[\p{Script=Latin}!-~]+( [\p{Script=Latin}!-~]+)*$/u.test(name)
-
-const keepsName = (name: string): boolean =>
-  checkName(name, 'name') === null && isPlain(name) && !name.startsWith(PREFIX)
-
-/** @param name the full name. That of a queue outside `/` is never plain, and shows as `vhost/queue`. */
-function hashed(name: string): string {
-  const hash = createHash('sha256').update(name).digest('hex').slice(0, 16)
-  return `${PREFIX}${name
-    .replace('\n', '/')
-    .replace(/[^!-~]/g, '_')
-    .slice(0, 42)}~${hash}`
-}
 
 const NO_POLICY =
   'an AMQP queue has no retention policy of its own, because the cluster has too many; compasso keep --fallback covers it'

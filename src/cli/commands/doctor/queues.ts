@@ -1,9 +1,9 @@
 /** The check of `doctor` that names the queues in trouble, and the dead or large jobs for which others wait. */
 import type { Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { shellWord } from '../../../platform/text/shell.ts'
 import { byNeed } from '../../../services/queues/troubles/list.ts'
 import type { Trouble } from '../../../services/queues/view.ts'
+import { shownName, typedName } from '../../terminal/queue-names.ts'
 import { describeTrouble, readTroubles } from '../queues/list.ts'
 import { type Finding, firstOf, warning } from './finding.ts'
 
@@ -12,19 +12,19 @@ export async function checkQueues(client: Client): Promise<Finding[]> {
   const list = await readTroubles(client).catch(() => null)
   const held = (list?.queues ?? []).flatMap(({ queue, serial, held_by: n }) => {
     if (n === undefined) return []
-    const found = `dead job ${n} holds back ${serial ? 'the serial' : 'the jobs with its key in'} queue ${queue}`
-    return warning('queues', found, `${commandName()} queue retry ${shellWord(queue)} ${n}, or the same with drop`)
+    const found = `dead job ${n} holds back ${serial ? 'the serial' : 'the jobs with its key in'} queue ${shownName(queue)}`
+    return warning('queues', found, `${commandName()} queue retry ${typedName(queue)} ${n}, or the same with drop`)
   })
   const untaken = (list?.queues ?? []).flatMap(({ queue, untaken_large: n }) => {
     if (n === undefined) return []
-    const found = `no worker takes large job ${n} of queue ${queue}; older workers and listeners cannot pass it`
-    return warning('queues', found, `start an up-to-date one, or ${commandName()} queue drop ${shellWord(queue)} ${n}`)
+    const found = `no worker takes large job ${n} of queue ${shownName(queue)}; older workers and listeners cannot pass it`
+    return warning('queues', found, `start an up-to-date one, or ${commandName()} queue drop ${typedName(queue)} ${n}`)
   })
   const troubled = (list?.queues ?? []).sort(byNeed).flatMap(({ queue, troubles, waiting, leased, dead }) => {
     if (troubles.length === 0) return []
     const counts = `${waiting} waiting, ${leased} leased, ${dead} dead`
-    const found = `queue ${queue}: ${troubles.map(describeTrouble).join(', ')} (${counts})`
-    return warning('queues', found, troubles.map((one) => remedyFor(one, shellWord(queue))).join('; '))
+    const found = `queue ${shownName(queue)}: ${troubles.map(describeTrouble).join(', ')} (${counts})`
+    return warning('queues', found, troubles.map((one) => remedyFor(one, typedName(queue))).join('; '))
   })
   return firstOf([...held, ...untaken, ...troubled], 'queues')
 }

@@ -4,11 +4,12 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
 import type { ScheduleView } from '../../../services/queues/schedules/list.ts'
 import type { Problem } from '../../../services/queues/schedules/problems.ts'
+import { typedName } from '../../terminal/queue-names.ts'
 import { labelsAmong, readSchedules } from '../queues/schedule.ts'
 import { type Finding, firstOf, warning } from './finding.ts'
 
 function adviceFor({ schedule, channel }: ScheduleView): Record<Problem['reason'], string> {
-  const [compasso, name] = [commandName(), `${shellWord(schedule)} --channel ${shellWord(channel)}`]
+  const [compasso, name] = [commandName(), `${shellWord(schedule)} --channel ${typedName(channel)}`]
   return {
     no_right: `${compasso} schedule delete ${name}, or the same with resume to take it over`,
     unreadable: 'upgrade Node.js on that server, whose log names the schedule, or set other times',

@@ -2,10 +2,10 @@
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
-import { shellWord } from '../../../platform/text/shell.ts'
 import { describeForecast } from '../../../protocol/disk.ts'
 import { describeJump, type StorageReport } from '../../../protocol/storage-tools.ts'
 import { peerPortsOf, readStatus } from '../../cluster/status.ts'
+import { shownName, typedName } from '../../terminal/queue-names.ts'
 import { showProgress } from '../storage/receipt.ts'
 import { type Finding, firstOf, MAKE_ROOM, warning, wrong } from './finding.ts'
 
@@ -41,8 +41,12 @@ export function storageFindings(reports: readonly StorageReport[], now: number):
   const command = commandName()
   const held = channels.flatMap(({ channel, heldBy }) => {
     if (heldBy === null) return []
-    const next = `run a worker for it, or delete it: ${command} queue delete ${shellWord(heldBy)}`
-    return warning('storage', `queue ${heldBy} holds back channel ${channel} beyond its rule`, next)
+    const next = `run a worker for it, or delete it: ${command} queue delete ${typedName(heldBy)}`
+    return warning(
+      'storage',
+      `queue ${shownName(heldBy)} holds back channel ${shownName(channel)} beyond its rule`,
+      next,
+    )
   })
   const open = erasures
     .filter(({ state }) => state !== 'complete')

@@ -2,13 +2,13 @@
 import type { Command } from 'commander'
 import type { CallError, Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { shellWord } from '../../../platform/text/shell.ts'
 import { quote } from '../../../protocol/errors.ts'
 import type { DeadGroup, DeadPage } from '../../../services/queues/view.ts'
 import { withClient } from '../../cluster/session.ts'
 import { Failure } from '../../failure.ts'
 import { printJson, printTable, say } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
+import { quotedName, typedName } from '../../terminal/queue-names.ts'
 import { explainOlderServer } from './search.ts'
 
 /** The jobs of one `queue.retry` or `queue.drop`. */
@@ -34,7 +34,7 @@ export function addDead(queue: Command): void {
     .action(async (name: string, { json }: { json?: true }) => {
       const groups = await withClient((client) => readGroups(client, name))
       if (json === true) return printJson({ groups: groups.map(({ parts: _, ...group }) => group) })
-      if (groups.length === 0) return say(`queue ${quote(name)} has no dead jobs`)
+      if (groups.length === 0) return say(`queue ${quotedName(name)} has no dead jobs`)
       printTable(
         ['group', 'jobs', 'error', 'example'],
         groups.map(({ group, jobs, pattern, error }) => [
@@ -44,7 +44,7 @@ export function addDead(queue: Command): void {
           `job ${jobs[0]}${error === pattern ? '' : `: ${error}`}`,
         ]),
       )
-      say(`to run a group again — ${commandName()} queue retry ${shellWord(name)} --group ${groups[0]!.group}`)
+      say(`to run a group again — ${commandName()} queue retry ${typedName(name)} --group ${groups[0]!.group}`)
     })
 }
 
@@ -89,8 +89,9 @@ export async function confirmGroup(
   yes = false,
 ): Promise<Part[]> {
   const group = (await readGroups(client, queue)).find((one) => one.group === id)
-  const hint = `${commandName()} queue dead ${shellWord(queue)} lists the groups`
-  if (group === undefined) throw new Failure(`queue ${quote(queue)} has no dead jobs in a group ${quote(id)} — ${hint}`)
+  const hint = `${commandName()} queue dead ${typedName(queue)} lists the groups`
+  if (group === undefined)
+    throw new Failure(`queue ${quotedName(queue)} has no dead jobs in a group ${quote(id)} — ${hint}`)
   if (yes) return group.parts
   const count = `${group.jobs.length} dead job${group.jobs.length === 1 ? '' : 's'}`
   say(`the group has ${count}, with the error: ${group.pattern}`)

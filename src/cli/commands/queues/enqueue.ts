@@ -4,7 +4,6 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
 import { type Data, isMap, parseJson } from '../../../protocol/envelope.ts'
-import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Payload } from '../../../protocol/payload/payload.ts'
 import { readTime } from '../../../protocol/time.ts'
@@ -14,6 +13,7 @@ import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
 import { print, printJsonLine, say } from '../../terminal/output.ts'
 import { payloadsOfInput, readPayload } from '../../terminal/payloads.ts'
+import { quotedName } from '../../terminal/queue-names.ts'
 import { readQueues, requireRightToRead } from './list.ts'
 import { asMs } from './set.ts'
 
@@ -145,7 +145,7 @@ async function queueOf(client: Client, channel: string): Promise<string> {
   if (names.length === 0) await requireRightToRead(client, channel)
   if (names.length === 0 || names.includes(channel.normalize())) return channel
   if (names.length === 1) return names[0]!
-  const why = `channel ${quote(channel)} has ${names.length} queues, so there is no single result; nothing was sent`
+  const why = `channel ${quotedName(channel)} has ${names.length} queues, so there is no single result; nothing was sent`
   throw misuse(`${why} — leave out --wait`)
 }
 

@@ -11,6 +11,7 @@ import { mayRead, ownRights } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, printTable } from '../../terminal/output.ts'
+import { shownName } from '../../terminal/queue-names.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { readQueue } from './list.ts'
 import { describeEvent, describeWait } from './waits.ts'
@@ -80,14 +81,19 @@ function printHistory(job: JobHistory, item: Data | undefined, isSerial: boolean
   if (item !== undefined) print(`payload: ${escapeControls(showPayload(item) ?? stringify(item.message))}`)
   else print('payload: it has left the history by a rule; a worker still gets it while the job is open')
   if (item?.key !== undefined) print(`key: ${escapeControls(item.key as string)}`)
-  if (item?.parent !== undefined) print(`parent: job ${item.parent} of ${escapeControls(item.parent_queue as string)}`)
+  if (item?.parent !== undefined)
+    print(`parent: job ${item.parent} of ${escapeControls(shownName(item.parent_queue as string))}`)
   if (item?.priority !== undefined) print(`priority: ${item.priority}`)
   if (item?.meta !== undefined) print(`meta: ${stringify(item.meta)}`)
   if (progress !== undefined) print(`progress: ${stringify(progress)}`)
   if (result !== undefined) print(`result: ${stringify(result)}`)
   if (large !== undefined) print(`result: ${escapeControls(showLarge(large))}`)
   for (const step of steps?.found.slice(0, MOST_STEPS) ?? [])
-    print(escapeControls(`step: job ${step.n} of ${step.queue}${step.name === undefined ? '' : `, ${step.name}`}`))
+    print(
+      escapeControls(
+        `step: job ${step.n} of ${shownName(step.queue)}${step.name === undefined ? '' : `, ${step.name}`}`,
+      ),
+    )
   if (steps?.found.length && (steps.more || steps.found.length > MOST_STEPS))
     print('the console lists any further steps')
   if (history.length === 0) return

@@ -6,9 +6,11 @@ import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import type { JudgedQueue } from '../../../services/queues/troubles/list.ts'
 import type { QueueView, Trouble } from '../../../services/queues/view.ts'
+import { learnAmqpNames } from '../../cluster/amqp-names.ts'
 import { whyEmpty } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { printJson, printTable, say } from '../../terminal/output.ts'
+import { amqpNames, shownName } from '../../terminal/queue-names.ts'
 import { showAge } from '../storage/amounts.ts'
 
 const HELP = `
@@ -17,6 +19,7 @@ retry or drop them, or for the time of "queue set --dead-keep".
 Jobs that sleep or await a signal are "parked"; they count as delayed, and "queue jobs --state parked" lists them.
 "oldest" is how long the next job has waited for a worker, or behind a dead job.
 Queues in trouble come first, and their notes say why and for how long.
+"mail (shop)" is the AMQP queue mail in the virtual host shop; other commands take it as "mail --vhost shop".
 
 Examples:
   ./compasso queues
@@ -31,7 +34,8 @@ export function addList(program: Command): void {
     .addHelpText('after', HELP)
     .action(async ({ json }: { json?: true }) => {
       const list = await withClient(readTroubles)
-      if (json === true) return printJson(list)
+      if (json === true)
+        return printJson({ ...list, queues: list.queues.map((view) => ({ ...view, amqp: amqpNames.get(view.queue) })) })
       const none = `there are no queues — ${commandName()} queue set NAME makes one`
       if (list.queues.length === 0) return say(await withClient((client) => whyEmpty(client, 'queues', none)))
       const { byNeed } = await import('../../../services/queues/troubles/list.ts')
@@ -58,6 +62,7 @@ export async function readQueues(client: Client, details?: true): Promise<{ queu
 export async function readTroubles(client: Client): Promise<{ queues: JudgedQueue[]; stale?: true }> {
   const { withTroubles } = await import('../../../services/queues/troubles/list.ts')
   const list = await readQueues(client, true)
+  await learnAmqpNames(list.queues.flatMap(({ queue, channel }) => [queue, channel]))
   return { ...list, queues: list.queues.map((view) => withTroubles(view, list.stale === true, Date.now())) }
 }
 
@@ -84,18 +89,18 @@ function rowOf(view: JudgedQueue): (string | number)[] {
     view.held_keys !== undefined && `${view.held_keys} held key${view.held_keys === 1 ? '' : 's'}`,
     view.held_by !== undefined && `held back by dead job ${view.held_by}`,
     view.untaken_large !== undefined && `large job ${view.untaken_large} needs an up-to-date worker`,
-    channel !== queue && `channel ${channel}`,
+    channel !== queue && `channel ${shownName(channel)}`,
     view.limit > 0 && `limit ${view.limit}`,
     view.rate !== undefined && `rate ${view.rate.max}/${view.rate.per_ms / 1000}s`,
     view.concurrency !== undefined && `concurrency ${view.concurrency}`,
     view.per_key !== undefined && `${view.per_key} per key`,
-    view.dead_to !== undefined && `dead to ${view.dead_to}`,
+    view.dead_to !== undefined && `dead to ${shownName(view.dead_to)}`,
     view.dead_keep_ms !== undefined && `keeps dead jobs for ${showAge(view.dead_keep_ms)}`,
     view.timeout_ms !== undefined && `timeout ${view.timeout_ms / 1000}s`,
     !view.counted && 'more may wait',
   ]
   const age = oldest === 0 ? '' : spanOf(oldest)
-  return [queue, waiting, delayed, leased, dead, done, age, workers.length, notes.filter(Boolean).join(', ')]
+  return [shownName(queue), waiting, delayed, leased, dead, done, age, workers.length, notes.filter(Boolean).join(', ')]
 }
 
 export function spanOf(ms: number): string {

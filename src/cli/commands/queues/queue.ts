@@ -4,7 +4,6 @@ import type { Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
-import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { OpenJob, OpenState } from '../../../services/queues/view.ts'
 import { wholeBetween } from '../../arguments/numbers.ts'
@@ -12,6 +11,7 @@ import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, printTable, say } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
+import { amqpNames, quotedName, shownName } from '../../terminal/queue-names.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { addDead, confirmGroup, type Part, stillDead } from './dead.ts'
 import { countOpen, dropAll } from './empty.ts'
@@ -95,7 +95,7 @@ function addJobs(queue: Command): void {
     .action(async (name: string, { json, ...options }: Omit<Wanted, 'queue'> & { json?: true }) => {
       const found = await withClient((client) => readJobs(client, { queue: name, ...options }))
       if (json === true) return printJson(found)
-      if (found.jobs.length === 0) return say(`queue ${quote(name)} has no ${options.state ?? 'open'} jobs`)
+      if (found.jobs.length === 0) return say(`queue ${quotedName(name)} has no ${options.state ?? 'open'} jobs`)
       printJobs(found.jobs)
       if (found.next !== null) say(`there may be more — add --after ${found.next}`)
     })
@@ -159,7 +159,7 @@ function addForJobs(queue: Command, verb: 'retry' | 'drop', description: string,
         }
         const again = leased.length > 0 ? ' again' : ''
         if (json === true) printJson({ jobs, ...(leased.length > 0 && { leased }) })
-        else if (jobs.length === 0) say(`queue ${quote(name)} has no dead jobs`)
+        else if (jobs.length === 0) say(`queue ${quotedName(name)} has no dead jobs`)
         else print(`${jobs.length === 1 ? `job ${jobs[0]}` : `${jobs.length} jobs`} ${outcome}${again}`)
       })
     })
@@ -196,7 +196,7 @@ function addPurge(queue: Command): void {
         if (yes !== true) await confirmIfOpen(client, name, 'Drop those that are not running?', 'dropped')
         const reply = await client.call('queue.purge', { queue: name })
         if (json === true) printJson(reply)
-        else print(`queue ${escapeControls(name)} has been purged`)
+        else print(`queue ${escapeControls(shownName(name))} has been purged`)
       }),
     )
 }
@@ -216,10 +216,11 @@ function addDelete(queue: Command): void {
     .action((name: string, { yes }: { yes?: true }) =>
       withClient(async (client) => {
         const view = await readQueue(client, name)
-        if (view !== undefined) warnOfReplay(view.queue, view.channel)
+        // The listener makes its queues again without their old jobs.
+        if (view !== undefined && !amqpNames.has(name)) warnOfReplay(view.queue, view.channel)
         if (yes !== true) await confirmIfOpen(client, name, 'Delete it?', 'deleted')
         await client.call('queue.delete', { queue: name })
-        print(`queue ${escapeControls(name)} has been deleted`)
+        print(`queue ${escapeControls(shownName(name))} has been deleted`)
       }),
     )
 }
@@ -239,7 +240,7 @@ async function confirmIfOpen(
 ): Promise<void> {
   const { open, isCounted } = await countOpen(client, name)
   if (open === 0 && (isCounted || verb === 'deleted')) return
-  const fact = `queue ${quote(name)} has ${isCounted ? '' : 'at least '}${open} open job${open === 1 ? '' : 's'}`
+  const fact = `queue ${quotedName(name)} has ${isCounted ? '' : 'at least '}${open} open job${open === 1 ? '' : 's'}`
   if (!process.stdin.isTTY) throw misuse(`${fact}, so nothing was ${verb} — add --yes`)
   await confirm(`The ${fact}. ${question}`, `nothing was ${verb}`)
 }

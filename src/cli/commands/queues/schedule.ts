@@ -8,11 +8,13 @@ import { describeNamesakes, quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { ScheduleView } from '../../../services/queues/schedules/list.ts'
 import { secondsBetween, wholeBetween } from '../../arguments/numbers.ts'
+import { learnAmqpNames } from '../../cluster/amqp-names.ts'
 import { whyEmpty } from '../../cluster/rights.ts'
 import { request, withClient } from '../../cluster/session.ts'
 import { Failure, misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, printTable, say } from '../../terminal/output.ts'
 import { readPayload } from '../../terminal/payloads.ts'
+import { shownName } from '../../terminal/queue-names.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { asMs } from './set.ts'
 
@@ -187,12 +189,13 @@ export async function readSchedules(client: Client, channel?: string): Promise<S
 export function labelsAmong(all: readonly ScheduleView[]): (one: ScheduleView) => string {
   const counts = new Map<string, number>()
   for (const { schedule } of all) counts.set(schedule, (counts.get(schedule) ?? 0) + 1)
-  return ({ schedule, channel }) => (counts.get(schedule) === 1 ? schedule : `${schedule} (${channel})`)
+  return ({ schedule, channel }) => (counts.get(schedule) === 1 ? schedule : `${schedule} (${shownName(channel)})`)
 }
 
 async function list(client: Client, { json }: Options): Promise<void> {
   const schedules = await readSchedules(client)
   if (json === true) return printJson({ schedules })
+  await learnAmqpNames(schedules.map(({ channel }) => channel))
   const none = `there are no schedules — ${commandName()} schedule set makes one`
   if (schedules.length === 0) return say(await whyEmpty(client, 'schedules', none))
   const hasOwners = schedules.some(({ owner }) => owner !== undefined)
@@ -219,7 +222,7 @@ function rowOf({
   const times = everyMs === undefined ? `${cron} (${timezone})` : `every ${everyMs / 1000} s`
   return [
     schedule,
-    channel,
+    shownName(channel),
     times,
     paused ? 'paused' : timeOf(next ?? undefined),
     timeOf(last ?? undefined),

@@ -9,6 +9,7 @@ import { withClient } from '../../cluster/session.ts'
 import { Failure } from '../../failure.ts'
 import { print, printJsonLine, say, untilPrinted } from '../../terminal/output.ts'
 import { createProgress } from '../../terminal/progress.ts'
+import { quotedName } from '../../terminal/queue-names.ts'
 import { timeOf } from '../../terminal/reply.ts'
 
 const LARGE = 'of a payload above 256 KiB, only the first 200 characters are searched'
@@ -65,7 +66,7 @@ async function run(client: Client, queue: string, text: string, { limit, json }:
     progress.end()
   }
   if (isCut || page.next !== null) say('there may be more — raise --limit')
-  else if (printed.size === 0) say(`no job of queue ${quote(queue)} has ${quote(text)} — ${LARGE}`)
+  else if (printed.size === 0) say(`no job of queue ${quotedName(queue)} has ${quote(text)} — ${LARGE}`)
 }
 
 function printJob({ n, state, timestamp, preview, error }: FoundJob): void {

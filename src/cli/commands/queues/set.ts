@@ -6,6 +6,7 @@ import { LIMITS } from '../../../protocol/limits.ts'
 import { secondsBetween, wholeBetween } from '../../arguments/numbers.ts'
 import { request } from '../../cluster/session.ts'
 import { JSON_OPTION, print, printJson } from '../../terminal/output.ts'
+import { shownName } from '../../terminal/queue-names.ts'
 import { readAge } from '../storage/amounts.ts'
 
 type Rate = { max: number; per_ms?: number }
@@ -98,7 +99,7 @@ export function addSet(queue: Command): void {
     .action(async (name: string, options: Options) => {
       const reply = await request('queue.set', readSet(name, options))
       if (options.json === true) printJson(reply)
-      else print(`queue ${escapeControls(name)} is set`)
+      else print(`queue ${escapeControls(shownName(name))} is set`)
     })
 }
 

@@ -1,11 +1,12 @@
 /** The words for parked jobs and held keys. They have users' text, which the caller must escape. */
 import type { JobEvent } from '../../../services/queues/reads/job-history.ts'
 import type { OpenJob, WaitedFor } from '../../../services/queues/view.ts'
+import { shownName } from '../../terminal/queue-names.ts'
 import { timeOf } from '../../terminal/reply.ts'
 
 function nameOfWait({ kind, name, queue, n }: WaitedFor): string {
   const named = name === undefined ? `a ${kind}` : `${kind} ${JSON.stringify(name)}`
-  return queue === undefined ? named : `${named}, job ${n} of ${queue}`
+  return queue === undefined ? named : `${named}, job ${n} of ${shownName(queue)}`
 }
 
 export function describeWait(wait: WaitedFor): string {

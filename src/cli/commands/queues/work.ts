@@ -4,7 +4,6 @@ import type { Command } from 'commander'
 import { CallError, type Client, type Job, JobError } from '../../../client/client.ts'
 import { prepareValue } from '../../../client/large/value.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { quote } from '../../../protocol/errors.ts'
 import { parsePayload } from '../../../protocol/msgpack/json-input.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
@@ -15,6 +14,7 @@ import { Runner } from '../../child/runner.ts'
 import { mayRead, ownRights } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { say } from '../../terminal/output.ts'
+import { quotedName } from '../../terminal/queue-names.ts'
 import { environmentOf, FINAL } from './in-job.ts'
 
 type Options = { concurrency: number; name?: string; send?: string; waitForQueue?: true; strictSteps?: true }
@@ -90,7 +90,7 @@ async function work(
   await withClient(
     async (client) => {
       const worker = client.work(queue, { concurrency, name, onError, waitForQueue, withoutWaits: true }, handle)
-      say(`waiting for jobs of queue ${quote(queue)}; ${commandName()} enqueue adds one`)
+      say(`waiting for jobs of queue ${quotedName(queue)}; ${commandName()} enqueue adds one`)
       await runner.attend(worker)
     },
     { quiet: true, anonymous: true },

@@ -10,6 +10,7 @@ import { streamKeeps } from '../../../protocol/storage-tools.ts'
 import { secondsBetween, wholeBetween } from '../../arguments/numbers.ts'
 import { Failure, misuse } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
+import { shownName } from '../../terminal/queue-names.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { showAmount } from './amounts.ts'
 import { ifUnknown, Refused, reachServers, type Servers } from './asking.ts'
@@ -117,10 +118,11 @@ function nameTheFlag(error: unknown): never {
 
 function nameOf(subject: Subject): string {
   if (subject.kind === 'message') return `message #${subject.message}`
-  if (subject.kind === 'key') return `the messages with the key ${subject.key} in channel ${subject.channel}`
-  if (subject.kind === 'channel') return `channel ${subject.channel}, with all its messages`
+  if (subject.kind === 'key') return `the messages with the key ${subject.key} in channel ${shownName(subject.channel)}`
+  if (subject.kind === 'channel') return `channel ${shownName(subject.channel)}, with all its messages`
   if (subject.kind === 'schedule') {
-    const where = subject.channel === undefined ? 'every channel that has had it' : `channel ${subject.channel}`
+    const where =
+      subject.channel === undefined ? 'every channel that has had it' : `channel ${shownName(subject.channel)}`
     return `schedule ${subject.schedule}, with its payloads and all its jobs, in ${where}`
   }
   return `user ${subject.user}, with password, profile, playlists and all messages from or to that user`

@@ -5,8 +5,10 @@ import { count } from '../../../platform/logger/phrases.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
 import { ageOf, isLimit, POLICY_FILES, type PolicyFile, type RetentionPolicy } from '../../../protocol/storage.ts'
 import type { AskedLimits, KeepPreview, KeepRequest, KeepTarget } from '../../../protocol/storage-tools.ts'
+import { learnAmqpNames } from '../../cluster/amqp-names.ts'
 import { misuse } from '../../failure.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
+import { shownName } from '../../terminal/queue-names.ts'
 import { readAge, readSize, showAmount, showPolicy } from './amounts.ts'
 import { ifUnknown, reachServers } from './asking.ts'
 import { type Consent, describeRoom, once, requireConsent, YES_OPTION } from './consent.ts'
@@ -126,7 +128,7 @@ async function keep(request: KeepRequest, options: Consent): Promise<void> {
 }
 
 function nameOf(target: KeepTarget): string {
-  if ('channel' in target) return `Channel ${target.channel}`
+  if ('channel' in target) return `Channel ${shownName(target.channel)}`
   if ('fallback' in target) return 'Each channel and file for which nobody has chosen a rule'
   return 'file' in target ? `The file ${target.file}.jsonl` : 'Each channel without a rule of its own'
 }
@@ -147,7 +149,8 @@ function describe(preview: KeepPreview): string[] {
     lines === 0 ? `Nothing would go${later}.` : `${showAmount(preview)} would go now, for good.`,
     ...(openJobs > 0 ? [`${count(openJobs, 'open job')} would leave the history, but stay for the workers.`] : []),
     ...heldBy.map(
-      ({ channel, queue }) => `Queue ${queue} holds back more of ${channel}, until it has done those jobs.`,
+      ({ channel, queue }) =>
+        `Queue ${shownName(queue)} holds back more of ${shownName(channel)}, until it has done those jobs.`,
     ),
     ...describeRoom(preview),
   ]
@@ -156,7 +159,7 @@ function describe(preview: KeepPreview): string[] {
 function describeResumed({ count: all, channels }: AskedLimits): string[] {
   const named = channels.map(
     ({ channel, ms, bytes = 0 }) =>
-      `Channel ${channel} will keep ${showPolicy({ ms, bytes })}, as a program has asked with keep_ms.`,
+      `Channel ${shownName(channel)} will keep ${showPolicy({ ms, bytes })}, as a program has asked with keep_ms.`,
   )
   const more = all - channels.length
   return more === 0 ? named : [...named, `The keep_ms of ${count(more, 'more channel')} will apply too.`]
@@ -169,7 +172,7 @@ function describeOverridden({ count: all, channels }: AskedLimits, policy: Reten
   const named = channels.map(({ channel, ms, bytes = 0 }) => {
     const applied = policy && { ...policy, leastMs: ms }
     const what = outlastsDefault(applied) ? `keep ${showPolicy(applied)}` : 'follow the default'
-    return `Channel ${channel} will ${what}, although a program has asked for ${showPolicy({ ms, bytes })}.`
+    return `Channel ${shownName(channel)} will ${what}, although a program has asked for ${showPolicy({ ms, bytes })}.`
   })
   const more = all - channels.length
   return [
@@ -198,9 +201,11 @@ async function list({ json }: Consent): Promise<void> {
   ]
   if (json === true) return printJson({ rules, more: report.moreChannels })
   if (rules.length === 0) return print(`There are no rules, so everything is kept; see ${commandName()} keep --help.`)
+  await learnAmqpNames(report.channels.map(({ channel }) => channel))
   const label = (rule: KeepTarget): string => {
     if ('fallback' in rule) return 'all else (fallback)'
-    return 'channel' in rule ? `channel ${rule.channel}` : 'file' in rule ? `file ${rule.file}` : 'other channels'
+    if ('channel' in rule) return `channel ${shownName(rule.channel)}`
+    return 'file' in rule ? `file ${rule.file}` : 'other channels'
   }
   printTable(
     ['rule for', 'keeps'],

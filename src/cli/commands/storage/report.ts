@@ -4,7 +4,9 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
 import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
+import { learnAmqpNames } from '../../cluster/amqp-names.ts'
 import { print, printJson, tableOf } from '../../terminal/output.ts'
+import { shownName } from '../../terminal/queue-names.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { showBytes, showPolicy } from './amounts.ts'
 import { reachServers } from './asking.ts'
@@ -42,6 +44,7 @@ export function addStorageReport(program: Command): void {
       const servers = await reachServers()
       const report = await servers.ask((to, asking) => askStorage(to, 'storage', { fresh: true }, asking))
       if (json === true) return printJson(report)
+      await learnAmqpNames(report.channels.map(({ channel }) => channel))
       const parts = [summary(report), files(report), channels(report, all === true), erasures(report, all === true)]
       print(parts.flatMap((lines) => (lines.length === 0 ? [] : lines.join('\n'))).join('\n\n'))
     })
@@ -86,11 +89,11 @@ function channels({ channels: all, moreChannels, defaultRule, fallbackRule }: St
     isFallback,
     heldBy,
   }: ChannelReport): (string | number)[] => [
-    channel,
+    shownName(channel),
     showBytes(bytes),
     lines,
     showOldest(oldest),
-    `${showPolicy(policy)}${isDefault && policy !== null ? ' (default)' : isFallback ? ' (fallback)' : ''}${heldBy === null ? '' : `; queue ${heldBy} holds it back`}`,
+    `${showPolicy(policy)}${isDefault && policy !== null ? ' (default)' : isFallback ? ' (fallback)' : ''}${heldBy === null ? '' : `; queue ${shownName(heldBy)} holds it back`}`,
   ]
   const shown = all.filter(({ heldBy }, index) => isAll || index < SHOWN_CHANNELS || heldBy !== null)
   const more = all.length - shown.length + moreChannels

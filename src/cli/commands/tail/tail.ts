@@ -7,6 +7,7 @@ import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
 import { describeEvent } from '../../terminal/events.ts'
 import { print, printJsonLine, say, untilPrinted } from '../../terminal/output.ts'
+import { shownName } from '../../terminal/queue-names.ts'
 import { readPosition } from '../history.ts'
 import type { Follow, From } from './follow.ts'
 
@@ -52,7 +53,7 @@ export function addTail(program: Command): void {
 function tail(channel: string | undefined, user: string | undefined, from: From, json: boolean): Promise<void> {
   const ended = new AbortController()
   const { signal } = ended
-  const what = user !== undefined ? `messages to ${user}` : (channel ?? 'all channels')
+  const what = user !== undefined ? `messages to ${user}` : shownName(channel ?? 'all channels')
   return withClient(
     async (client) => {
       const { followAll, followChannel, followUser, watchProxy } = await import('./follow.ts')

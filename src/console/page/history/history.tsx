@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Listing, Past, PastName } from '../../../protocol/console/past.ts'
 import { request } from '../api.ts'
 import { status } from '../live.ts'
+import { shownName } from '../queue-names.ts'
 import { linkTo, route } from '../route.ts'
 import { capitalised, locale, number, processNamed, t } from '../words.ts'
 import { Lines } from './lines.tsx'
@@ -111,7 +112,7 @@ function State({ past: { users, channels, playlists, position } }: { past: Past 
             title={`${t('since position', 'desde a posição')} ${number(n)}`}
           >
             {sign}
-            {name}
+            {shownName(name)}
           </a>
         </li>
       ))}

@@ -1,6 +1,7 @@
 /** The last lines of the public files up to a position, as sentences, newest first. */
 import type { PastLine } from '../../../protocol/console/past.ts'
 import { Meta } from '../parts.tsx'
+import { shownName } from '../queue-names.ts'
 import { linkTo } from '../route.ts'
 import { number, t } from '../words.ts'
 
@@ -105,7 +106,10 @@ function sentenceOfUpload({ op, channel }: PastLine): string {
   return t('an upload is committed', 'um upload é confirmado')
 }
 
-function sentenceOf(line: PastLine): string {
+function sentenceOf(stored: PastLine): string {
+  const line = { ...stored }
+  if (line.queue) line.queue = shownName(line.queue)
+  if (line.channel) line.channel = shownName(line.channel)
   const { log, user, channel, src, dst, operation, name, title, skipped } = line
   const ofPlugin = t('an event of a plug-in', 'um evento de um plug-in')
   switch (log === 'playlists' ? `playlist ${operation}` : log) {

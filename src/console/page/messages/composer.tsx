@@ -2,6 +2,7 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Large } from '../../../protocol/large.ts'
 import { ApiError, call, isUncertain, mayHaveArrived, newId } from '../api.ts'
+import { shownName } from '../queue-names.ts'
 import { lastChannel, user } from '../settings.ts'
 import { duration, t } from '../words.ts'
 
@@ -88,7 +89,7 @@ export function Composer({ place, onSent, onPlaced }: ComposerProps) {
   const prompt =
     'with' in place
       ? t(`Write to ${place.with}`, `Escreva para ${place.with}`)
-      : t(`Say something in #${place.channel}`, `Diga algo em #${place.channel}`)
+      : t(`Say something in #${shownName(place.channel)}`, `Diga algo em #${shownName(place.channel)}`)
   return (
     <form class="composer row" onSubmit={send}>
       <input

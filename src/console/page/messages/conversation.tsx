@@ -5,6 +5,7 @@ import { connection } from '../live.ts'
 import { Meta, Search } from '../parts.tsx'
 import { shownPayload } from '../payloads.ts'
 import { usePoll } from '../poll.ts'
+import { shownName } from '../queue-names.ts'
 import { linkTo } from '../route.ts'
 import { number, t, timeOf } from '../words.ts'
 import { Composer, type Message, type MessagePage, type MessageTarget } from './composer.tsx'
@@ -111,7 +112,7 @@ export function Conversation({ place }: { place: MessageTarget }) {
   return (
     <div class="conversation">
       <div class="row">
-        <h2>{isDirect ? `${place.user} ${t('and', 'e')} ${place.with}` : `#${place.channel}`}</h2>
+        <h2>{isDirect ? `${place.user} ${t('and', 'e')} ${place.with}` : `#${shownName(place.channel)}`}</h2>
         {isLive && warning === '' && connection.value !== 'lost' && (
           <span class="faint">
             <i class="dot good" /> {t('live', 'ao vivo')}

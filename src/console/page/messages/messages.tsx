@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks'
 import { type ApiError, call } from '../api.ts'
 import { Search } from '../parts.tsx'
 import { usePoll } from '../poll.ts'
+import { shownName } from '../queue-names.ts'
 import { linkTo, route } from '../route.ts'
 import { lastChannel, user } from '../settings.ts'
 import { number, t } from '../words.ts'
@@ -113,7 +114,7 @@ function NameList({ kind, names, filter, current }: NameListProps) {
       {matching.slice(0, MAX_SHOWN).map((name) => (
         <li key={name}>
           <a href={linkTo('messages', kind, name)} aria-current={name === current ? 'page' : undefined}>
-            {kind === 'channel' ? `#${name}` : name}
+            {kind === 'channel' ? `#${shownName(name)}` : name}
           </a>
         </li>
       ))}

@@ -1,6 +1,7 @@
 /** The form that adds a job. It keeps what was typed, and sends the payload as that text, so no digit is lost. */
 import { useRef, useState } from 'preact/hooks'
 import { ApiError } from '../api.ts'
+import { shownName } from '../queue-names.ts'
 import { linkTo } from '../route.ts'
 import { t } from '../words.ts'
 import { problemOf, useWriting } from './writing.ts'
@@ -61,7 +62,10 @@ export function AddJob({ queue, channel }: { queue: string; channel: string }) {
       <dialog ref={dialog} aria-labelledby="add-title">
         <h2 id="add-title">{title}</h2>
         <p class="lead">
-          {t(`Every queue of the channel #${channel} gets it.`, `Todas as filas do canal #${channel} a recebem.`)}
+          {t(
+            `Every queue of the channel #${shownName(channel)} gets it.`,
+            `Todas as filas do canal #${shownName(channel)} a recebem.`,
+          )}
         </p>
         <form class="queue-add" onSubmit={add} onInput={() => outcome === 'sending' || setOutcome(null)}>
           <label>

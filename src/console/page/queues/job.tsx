@@ -5,6 +5,7 @@ import type { QueueView } from '../../../services/queues/view.ts'
 import { ApiError, call } from '../api.ts'
 import type { Message } from '../messages/composer.tsx'
 import { shownPayload, shownValue } from '../payloads.ts'
+import { shownName } from '../queue-names.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
 import { number, t, timeOf } from '../words.ts'
@@ -143,7 +144,7 @@ function Parent({ dedupe }: { dedupe: string }) {
     <p class="faint">
       {t(`Step “${name}” of`, `Etapa “${name}” de`)}{' '}
       <a href={linkTo('queues', queue, n)}>
-        {queue} {n}
+        {shownName(queue)} {n}
       </a>
     </p>
   )

@@ -1,6 +1,7 @@
 /** One queue: what holds it up, its settings, its jobs by state, and the job that the address names. */
 
 import { type Fact, Facts } from '../parts.tsx'
+import { shownName } from '../queue-names.ts'
 import { linkTo, linkWithin, param, setParams } from '../route.ts'
 import { list, number, t } from '../words.ts'
 import { type Action, Actions } from './actions.tsx'
@@ -76,7 +77,7 @@ function purgeOf(queue: SeenQueue): Action {
     params: { queue: queue.queue },
     success: t('Purged.', 'Esvaziada.'),
     question: {
-      title: t(`Purge ${queue.queue}?`, `Esvaziar ${queue.queue}?`),
+      title: t(`Purge ${shownName(queue.queue)}?`, `Esvaziar ${shownName(queue.queue)}?`),
       text: t(
         `This drops all jobs that no worker has, now ${counts}. It cannot be undone.`,
         `Isto descarta todas as tarefas que não estão com um worker, agora ${counts}. Não há como desfazer.`,
@@ -142,7 +143,7 @@ function factsOf(queue: SeenQueue): Fact[] {
     ],
     ['workers', workers.length === 0 ? '–' : list(workers)],
     [t('dropped', 'descartadas'), number(queue.dropped)],
-    [t('channel', 'canal'), <a href={linkTo('messages', 'channel', channel)}>#{channel}</a>],
+    [t('channel', 'canal'), <a href={linkTo('messages', 'channel', channel)}>#{shownName(channel)}</a>],
     [t('lease', 'reserva'), periodOf(queue.lease_ms)],
     [t('attempts', 'tentativas'), queue.attempts === 0 ? t('no limit', 'sem limite') : number(queue.attempts)],
     [t('time limit', 'tempo máximo'), timeoutMs === undefined ? null : periodOf(timeoutMs)],
@@ -151,7 +152,7 @@ function factsOf(queue: SeenQueue): Fact[] {
     [t('per key', 'por chave'), perKey === undefined ? null : number(perKey)],
     [
       t('reports dead jobs to', 'informa tarefas mortas em'),
-      deadTo === undefined ? null : <a href={linkTo('messages', 'channel', deadTo)}>#{deadTo}</a>,
+      deadTo === undefined ? null : <a href={linkTo('messages', 'channel', deadTo)}>#{shownName(deadTo)}</a>,
     ],
     [t('keeps dead jobs for', 'guarda tarefas mortas por'), deadKeepMs === undefined ? null : periodOf(deadKeepMs)],
     [t('limit', 'limite'), limit > 0 ? number(limit) : null],

@@ -1,7 +1,9 @@
 /** The page Queues. `#queues` lists them, `#queues/emails` shows one, and `#queues/emails/12` a job of it. */
 import { FirstSteps, Search } from '../parts.tsx'
+import { linkToQueue, shownName } from '../queue-names.ts'
 import { Status, useReading } from '../reading.tsx'
 import { linkTo, param, route, setParams } from '../route.ts'
+import { isOnManagementPort } from '../session.tsx'
 import { Table } from '../table.tsx'
 import { list, number, t } from '../words.ts'
 import { type QueueOverview, readQueues, type SeenQueue } from './list.ts'
@@ -17,23 +19,41 @@ const SEARCHED_FROM = 10
 
 export function Queues() {
   const [, name = '', job = ''] = route.value
-  const query = { range_ms: String(rangeMs()), ...(name === '' ? { filter: param('filter') } : { queue: name }) }
-  const reading = useReading(() => readQueues(query), [name], undefined, Object.values(query))
+  const vhost = param('vhost')
+  const query = {
+    range_ms: String(rangeMs()),
+    ...(name === '' ? { filter: param('filter') } : { queue: name, ...(vhost && { vhost }) }),
+  }
+  const reading = useReading(() => readQueues(query), [name, vhost], undefined, Object.values(query))
   const overview = reading.value
-  const chosen = overview?.queues.find(({ queue }) => queue === name)
+  const chosen = overview?.queues.find(({ queue, amqp }) => queue === name || amqp?.name === name)
   return (
     <div class="queues">
       {name !== '' && <a href={linkTo('queues')}>‹ {t('All queues', 'Todas as filas')}</a>}
-      <h1>{name || headlineOf(overview)}</h1>
+      <h1>{shownName(chosen?.queue ?? name) || headlineOf(overview)}</h1>
       <Status of={reading} />
       {overview === null ? null : chosen !== undefined ? (
-        <Queue key={name} queue={chosen} overview={overview} job={/^\d{1,15}$/.test(job) ? Number(job) : null} />
+        <Queue
+          key={chosen.queue}
+          queue={chosen}
+          overview={overview}
+          job={/^\d{1,15}$/.test(job) ? Number(job) : null}
+        />
       ) : name !== '' ? (
         <p class="lead">{t('There is no queue of this name.', 'Não há fila com este nome.')}</p>
       ) : overview.counts.all === 0 ? (
-        <Beginning />
+        !isOnManagementPort() && <Beginning />
       ) : (
         <Overview overview={overview} />
+      )}
+      {name === '' && isOnManagementPort() && (
+        <p class="lead">
+          {t(
+            'A queue appears here when a program declares it. Temporary queues, exchanges and connections are on the page',
+            'Uma fila aparece aqui quando um programa a declara. Filas temporárias, exchanges e conexões estão na página',
+          )}{' '}
+          <a href={linkTo('amqp')}>AMQP</a>.
+        </p>
       )}
     </div>
   )
@@ -110,7 +130,7 @@ function Name({ queue, now }: { queue: SeenQueue; now: number }) {
   const [tone, remark] = remarkOn(queue) ?? []
   return (
     <>
-      <a href={linkTo('queues', queue.queue)}>{queue.queue}</a>
+      <a href={linkToQueue(queue.queue)}>{shownName(queue.queue)}</a>
       {queue.troubles.length > 0 && (
         <small class="bad"> {queue.troubles.map((one) => troubleNamed(one) + lastedFor(one, now)).join(', ')}</small>
       )}

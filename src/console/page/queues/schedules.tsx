@@ -4,6 +4,7 @@ import type { ScheduleView } from '../../../services/queues/schedules/list.ts'
 import type { Problem } from '../../../services/queues/schedules/problems.ts'
 import { call } from '../api.ts'
 import { Search } from '../parts.tsx'
+import { linkToQueue, shownName } from '../queue-names.ts'
 import { type Answer, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
 import { Table } from '../table.tsx'
@@ -51,8 +52,8 @@ export function Schedules({ queue: only }: { queue?: SeenQueue }) {
   const queueOf = (one: Schedule): string | undefined => only?.queue ?? reading.value?.queues.get(one.channel)
   const targetOf = (one: Schedule) => {
     const queue = queueOf(one)
-    if (queue !== undefined) return <a href={linkTo('queues', queue)}>{queue}</a>
-    return <span class="warn">{t(`#${one.channel} has none`, `#${one.channel} não tem`)}</span>
+    if (queue !== undefined) return <a href={linkToQueue(queue)}>{shownName(queue)}</a>
+    return <span class="warn">{t(`#${shownName(one.channel)} has none`, `#${shownName(one.channel)} não tem`)}</span>
   }
   const lastOf = (one: Schedule) => {
     const [queue, time] = [queueOf(one), one.last === null ? '–' : timeOf(one.last)]
@@ -60,7 +61,7 @@ export function Schedules({ queue: only }: { queue?: SeenQueue }) {
   }
   const labelOf = (one: Schedule): string =>
     schedules.some((other) => other !== one && other.schedule === one.schedule)
-      ? `${one.schedule} (${queueOf(one) ?? one.channel})`
+      ? `${one.schedule} (${shownName(queueOf(one) ?? one.channel)})`
       : one.schedule
   const title = t('Schedules', 'Agendamentos')
   return (

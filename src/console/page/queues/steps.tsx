@@ -2,6 +2,7 @@
 import { useState } from 'preact/hooks'
 import type { FoundStep, JobHistory } from '../../../services/queues/reads/job-history.ts'
 import { call } from '../api.ts'
+import { shownName } from '../queue-names.ts'
 import { type Answer, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
 import { Table } from '../table.tsx'
@@ -35,7 +36,7 @@ export function Steps({ found, more }: { found: FoundStep[]; more: boolean }) {
             name={{ title: t('step', 'etapa'), show: linkOf }}
             numbers={[]}
             texts={[
-              { title: t('queue', 'fila'), show: ({ queue }) => queue },
+              { title: t('queue', 'fila'), show: ({ queue }) => shownName(queue) },
               { title: t('state', 'estado'), show: (step) => <StepState {...step} /> },
             ]}
           />

@@ -1,5 +1,6 @@
 /** Says which queues are in trouble, why, and since when. */
 import type { Trouble } from '../../../services/queues/view.ts'
+import { linkToQueue, shownName } from '../queue-names.ts'
 import { linkTo, linkWithin } from '../route.ts'
 import { ageOf, list, number, t, timeOf } from '../words.ts'
 import type { QueueOverview, SeenQueue } from './list.ts'
@@ -26,7 +27,7 @@ const restOf = ({ worst, counts: { troubled } }: QueueOverview): string[] =>
     : []
 
 export function troubleHeadline(overview: QueueOverview): string {
-  const names = list([...overview.worst.map(({ queue }) => queue), ...restOf(overview)])
+  const names = list([...overview.worst.map(({ queue }) => shownName(queue)), ...restOf(overview)])
   return t(`Trouble in ${names}`, `Problemas em ${names}`)
 }
 
@@ -38,7 +39,7 @@ export function WorstQueues({ overview }: { overview: QueueOverview }) {
       <b>{t('Queues in trouble:', 'Filas com problemas:')}</b>
       {overview.worst.map(({ queue, troubles }) => (
         <span key={queue}>
-          <a href={linkTo('queues', queue)}>{queue}</a> ({troubles.map(troubleNamed).join(', ')})
+          <a href={linkToQueue(queue)}>{shownName(queue)}</a> ({troubles.map(troubleNamed).join(', ')})
         </span>
       ))}
       {restOf(overview).map((rest) => (

@@ -5,6 +5,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks'
 import type { PublicLine } from '../../../protocol/console/live.ts'
 import { request } from '../api.ts'
 import { bars, isServing, notes, now, status } from '../live.ts'
+import { shownName } from '../queue-names.ts'
 import { useWidth } from '../width.ts'
 import { capitalised, duration, number, processNamed, t } from '../words.ts'
 import { describeStep, isAtClient, labelOf } from './describe.ts'
@@ -257,7 +258,7 @@ function Title({ line, children }: { line: PublicLine; children: ComponentChildr
   const size = Math.max(TITLE_SIZES.least, Math.min(TITLE_SIZES.most, width / (title.length * TITLE_LETTER)))
   return (
     <div class="story-title" ref={box}>
-      <p class="faint byline">{isSaid ? `${sender}#${line.channel}` : `${line.log}.jsonl`}</p>
+      <p class="faint byline">{isSaid ? `${sender}#${shownName(line.channel ?? '')}` : `${line.log}.jsonl`}</p>
       <h2 class={size === TITLE_SIZES.least ? 'long' : ''} style={{ fontSize: `${size}px` }} title={title}>
         {title}
       </h2>

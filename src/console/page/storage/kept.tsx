@@ -2,6 +2,7 @@
 import { useState } from 'preact/hooks'
 import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
 import { Search } from '../parts.tsx'
+import { shownName } from '../queue-names.ts'
 import { linkTo } from '../route.ts'
 import { bytes, whole } from '../servers/words.ts'
 import { Table } from '../table.tsx'
@@ -33,7 +34,7 @@ export function Channels({ report: { channels, moreChannels, surveyed } }: { rep
           keyOf={({ channel }) => channel}
           name={{
             title: t('channel', 'canal'),
-            show: ({ channel }) => <a href={linkTo('messages', 'channel', channel)}>{channel}</a>,
+            show: ({ channel }) => <a href={linkTo('messages', 'channel', channel)}>{shownName(channel)}</a>,
           }}
           numbers={[
             { title: t('size', 'tamanho'), show: (one) => bytes(counted(one.bytes)) },
@@ -70,7 +71,7 @@ function Keeps({ rule: policy, isDefault, isFallback, heldBy }: ChannelReport) {
       {heldBy !== null && (
         <div class="warn">
           {t('and what is still unread in the queue', 'e o que ainda não foi lido na fila')}{' '}
-          <a href={linkTo('queues', heldBy)}>{heldBy}</a>
+          <a href={linkTo('queues', heldBy)}>{shownName(heldBy)}</a>
         </div>
       )}
     </>

@@ -2,6 +2,7 @@
 import { Fragment, type VNode } from 'preact'
 import type { AmqpAbsence, AmqpReport } from '../../../../protocol/console/amqp.ts'
 import { Facts, Search } from '../../parts.tsx'
+import { shownName } from '../../queue-names.ts'
 import { Status } from '../../reading.tsx'
 import { linkWithin, param, route, setParams } from '../../route.ts'
 import { ageOf, number, t } from '../../words.ts'
@@ -21,7 +22,7 @@ export function Amqp(): VNode {
   return (
     <div class="amqp">
       {only && <a href={linkWithin('amqp')}>‹ {t('All lists', 'Todas as listas')}</a>}
-      <h1>{native ? `AMQP: ${native}` : 'AMQP'}</h1>
+      <h1>{native ? `AMQP: ${shownName(native)}` : 'AMQP'}</h1>
       {value !== null && value.state !== 'active' ? (
         <p class="lead">{whyAbsent(value)}</p>
       ) : (

@@ -1,0 +1,35 @@
+/** Shows a queue or channel with a hashed name by its virtual host and its name in AMQP. */
+
+import { readBack } from '../../platform/text/amqp-names.ts'
+import { shellWord } from '../../platform/text/shell.ts'
+import type { AmqpName } from '../../protocol/console/amqp.ts'
+import { quote } from '../../protocol/errors.ts'
+
+/** By native name. cluster/amqp-names.ts fills it. A hash stands for one name, so no entry gets out of date. */
+export const amqpNames = new Map<string, AmqpName>()
+
+const amqpNameOf = (native: string): AmqpName | undefined => amqpNames.get(native) ?? readBack(native)
+
+/** Such as `mail (shop)`. The result needs escaping. */
+export function shownName(native: string): string {
+  const amqp = amqpNameOf(native)
+  return amqp === undefined ? native : `${amqp.name} (${amqp.vhost})`
+}
+
+export function quotedName(native: string): string {
+  const amqp = amqpNameOf(native)
+  return amqp === undefined ? quote(native) : `${quote(amqp.name)} in virtual host ${quote(amqp.vhost)}`
+}
+
+/** For a command that a person can paste. */
+export function typedName(native: string): string {
+  const amqp = amqpNameOf(native)
+  return amqp === undefined ? shellWord(native) : `${shellWord(amqp.name)} --vhost ${shellWord(amqp.vhost)}`
+}
+
+/** For the refusals of servers. They cut long names, and one that may then mean several queues stays as it is. */
+export const withAmqpNames = (description: string): string =>
+  description.replace(/"amqp\.(?:[^"\\]|\\.)*"/g, (quoted) => {
+    const meant = [...amqpNames.keys()].filter((native) => quote(native) === quoted)
+    return meant.length === 1 ? quotedName(meant[0]!) : quoted
+  })

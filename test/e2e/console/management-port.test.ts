@@ -1,0 +1,175 @@
+/** The console on the management port, and queues by their names in AMQP. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { type IncomingMessage, request } from 'node:http'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { type TestContext, test } from 'node:test'
+import { hashedNameOf } from '../../../src/platform/text/amqp-names.ts'
+import { hasNoBrowser, openConsole, shows, startBrowser } from '../../support/clients/browser.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { startListener } from '../../support/cluster/listener.ts'
+import { planNodes } from '../../support/cluster/nodes.ts'
+import { freePorts } from '../../support/cluster/ports.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
+import { waitFor } from '../../support/wait.ts'
+import { open } from '../listener/connecting.ts'
+
+const ALL = { configure: '.*', write: '.*', read: '.*' }
+const DEFINITIONS = {
+  vhosts: [{ name: '/' }, { name: 'shop' }],
+  users: Object.entries({ admin: 'administrator', reader: 'management', app: '' }).map(([name, tags]) => ({
+    name,
+    password: name,
+    tags,
+  })),
+  permissions: [
+    ...['/', 'shop'].map((vhost) => ({ user: 'admin', vhost, ...ALL })),
+    { user: 'app', vhost: 'shop', ...ALL },
+    { user: 'reader', vhost: 'shop', configure: '', write: '', read: '^mail$' },
+  ],
+}
+const BODY = String.raw`{"city": "S\u00e3o Paulo", "bad": "\u001b\u202e"}`
+const SHOWN_BODY = BODY.replace('\\u00e3', 'ã')
+const MAIL = hashedNameOf({ vhost: 'shop', name: 'mail' })
+const HIDDEN = hashedNameOf({ vhost: 'shop', name: 'cobrança' })
+
+/** A node, and a standby with the management port. */
+async function start(t: TestContext, env: Record<string, string>) {
+  const cluster = await planNodes(1, env)
+  t.after(() => cluster.remove())
+  await cluster.start()
+  const node = cluster.nodes[0]!
+  const [port] = (await freePorts(1)) as [number]
+  const ports = { AMQP_MANAGEMENT_PORT: String(port), HTTP_PORT: String(node.config.httpPort) }
+  const standby = await startListener(node, { ...env, ...ports })
+  t.after(() => standby.stop())
+  await standby.becomes('standby')
+  return { node, port }
+}
+
+/** It keeps its cookie, and knows the port by another name. */
+function visit(port: number) {
+  const headers: Record<string, string> = { host: 'rabbit.example:80', origin: 'http://rabbit.example:80' }
+  const begin = async (path: string, body?: object, method = body ? 'POST' : 'GET'): Promise<IncomingMessage> => {
+    const all = { ...headers, ...(body && { 'content-type': 'application/json' }) }
+    const sent = request({ host: '127.0.0.1', port, path, method, headers: all }).end(JSON.stringify(body))
+    return (await once(sent, 'response'))[0]
+  }
+  const ask = async (...what: Parameters<typeof begin>): Promise<string> => {
+    const response = await begin(...what)
+    for (const cookie of response.headers['set-cookie'] ?? []) headers.cookie = cookie.split(';')[0]!
+    return `${response.statusCode} ${await text(response)}`
+  }
+  const logIn = (user: string, password = user) => ask('/session', { user, password, claim: true })
+  const call = (method: string, params: object) => ask('/rpc', { jsonrpc: '2.0', id: 1, method, params })
+  return { headers, begin, ask, logIn, call }
+}
+
+async function checkLogin(port: number): Promise<void> {
+  const { headers, ask, logIn, call } = visit(port)
+  assert.match(await ask('/'), /^200 \{"message"/)
+  assert.match(await call('queues', {}), /^501/)
+  assert.match(await ask('/page/../queues'), /^40[14]/)
+  for (const user of ['guest', 'a-newcomer']) assert.match(await logIn(user), /^401/)
+  assert.match(await logIn('app'), /^403.*needs the tag/)
+  assert.match(await logIn('admin'), /^200/)
+  assert.match(await ask('/amqp'), /^200.*"active"/)
+  assert.match(await ask('/api/queues'), /^401/)
+  assert.match(await ask('/lab/heal', {}), /^40[34]/)
+  assert.match(await call('login', { user: 'newcomer', password: 'long-enough' }), /unauthorised/)
+  headers.cookie = headers.cookie!.replace('=', '=A')
+  for (const path of ['/queues', '/live', '/events?channel=mail']) assert.match(await ask(path), /^401/)
+  await logIn('admin')
+  headers.origin = 'http://rabbit.example:81'
+  assert.match(await call('queue.purge', { queue: MAIL }), /^403.*other sites/)
+  assert.match(await logIn('admin'), /^403/)
+}
+
+async function checkRights(port: number): Promise<void> {
+  const { ask, logIn, call } = visit(port)
+  await logIn('reader')
+  const { queues } = JSON.parse((await ask('/queues')).slice(4))
+  assert.equal(queues.length, 1)
+  assert.deepEqual(queues[0].amqp, { vhost: 'shop', name: 'mail' })
+  assert.match(await call('history', { channel: MAIL }), /Paulo/)
+  assert.match(await call('history', { channel: HIDDEN }), /no_right/)
+  assert.match(await call('queue.delete', { queue: MAIL }), /no_right/)
+  for (const path of ['/amqp', '/logs', '/storage', '/past', `/events?channel=${HIDDEN}`])
+    assert.match(await ask(path), /^40[13]/, path)
+  assert.doesNotMatch(await ask('/metrics'), /cobran/)
+  await ask('/session', undefined, 'DELETE')
+  assert.match(await ask('/queues'), /^401/)
+}
+
+async function checkCommands(env: Record<string, string>): Promise<void> {
+  const run = async (line: string): Promise<string> => {
+    const { out, errors } = await compasso(line.split(' '), env)
+    return out + errors
+  }
+  for (const line of ['doctor', 'storage', 'keep']) assert.doesNotMatch(await run(line), /~[0-9a-f]{16}/)
+  const list = await run('queues')
+  for (const name of [/^mail +1 /m, /^mail \(shop\) +1 /m, /^cobrança \(shop\) +1 /m]) assert.match(list, name)
+  assert.ok((await run('history cobrança --vhost shop')).includes(`cobrança (shop)  ${SHOWN_BODY}`))
+  assert.equal(await run('queue purge mail --vhost shop --yes'), 'queue mail (shop) has been purged\n')
+  assert.match(await run(`queue jobs ${MAIL}`), /has no open jobs/)
+  assert.match(await run('queue jobs mail --vhost /'), /waiting/)
+  assert.match(await run('queue jobs почта'), /waiting/)
+  assert.match(await run('queue set mail --vhost shpo'), /no replicated queue "mail" in virtual host "shpo"/)
+  assert.match(await run('job mail 999999 --vhost shop'), /"mail" in virtual host "shop" has no job/)
+  assert.match(await run('erase --channel cobrança --vhost shop'), /cobrança \(shop\)/)
+}
+
+for (const ACCESS of ['open', 'passwords', 'keys'])
+  test(`with ACCESS=${ACCESS}`, async (t) => {
+    const AMQP_DEFINITIONS = join(temporaryFolder(t), 'definitions.json')
+    writeFileSync(AMQP_DEFINITIONS, JSON.stringify(DEFINITIONS))
+    const { node, port } = await start(t, { ACCESS, AMQP_DEFINITIONS })
+    await t.test('a program fills some queues', async (t) => {
+      for (const [path, names] of Object.entries({ '': ['mail', 'почта'], '/shop': ['mail', 'cobrança'] })) {
+        const { channel, send } = await open(t, node.amqp.replace('//', '//admin:admin@') + path)
+        for (const name of names) await channel.assertQueue(name).then(() => send(name, BODY))
+      }
+    })
+    await t.test('the port grants nothing without a login', () => checkLogin(port))
+    await t.test('a user has only its permissions', () => checkRights(port))
+    if (ACCESS !== 'open') return
+    await t.test('a browser logs in, and lands on the queues', { skip: hasNoBrowser() }, async (t) => {
+      const browser = await startBrowser()
+      const page = await openConsole(t, browser, { config: { ...node.config, httpPort: port } }, '')
+      t.after(() => browser.close())
+      await page.fill('#login-user', 'admin')
+      await page.fill('#login-password', 'admin')
+      await page.keyboard.press('Enter')
+      await shows(page, 'h1', /^Trouble in.*cobrança \(shop\)/)
+      await page.locator('.queue-list a', { hasText: 'cobrança (shop)' }).click()
+      await shows(page, 'h1', 'cobrança (shop)')
+      await shows(page, 'main', SHOWN_BODY)
+      assert.doesNotMatch(page.url() + (await page.innerText('body')), /~[0-9a-f]{16}/)
+      await page.evaluate(`location.hash = '#/queues/shop/mail'`)
+      await shows(page, 'h1', 'mail (shop)')
+      for (const view of ['now', 'messages', 'storage', 'history']) {
+        await page.goto('about:blank')
+        await page.goto(`http://127.0.0.1:${port}/#${view}`)
+        await shows(page, 'main', 'cobrança (shop)')
+        assert.doesNotMatch(await page.innerText('body'), /~[0-9a-f]{16}/)
+      }
+    })
+    await t.test('commands take a virtual host and a name', () => checkCommands(node.env))
+  })
+
+test("guest's stream outlasts the port's time limit, and ends with guest's login", async (t) => {
+  const { node, port } = await start(t, {})
+  const { begin, ask, logIn } = visit(port)
+  assert.match(await ask('/session'), /"user":null,"required":true/)
+  assert.match(await logIn('guest'), /^200/)
+  const stream = (await begin('/live')).on('error', () => {}).resume()
+  assert.equal(stream.statusCode, 200)
+  const body = JSON.stringify({ user: 'guest', password: 'a-new-password', claim: true })
+  await fetch(`${node.http}/session`, { method: 'POST', headers: { 'content-type': 'application/json' }, body })
+  // The listener remembers a password for a minute. Had the time limit ended the stream, the session would still work.
+  await waitFor(() => stream.destroyed, 'the end of the stream', 120_000)
+  assert.match(await ask('/queues'), /^401/)
+  assert.match(await logIn('guest', 'a-new-password'), /^200/)
+})
