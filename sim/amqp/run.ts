@@ -100,6 +100,7 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs?: numbe
     },
     isDirect,
   }
+  ledger.isMixed = isMixed
   if (isOfJobs) adaptToJobs(options, stage.random)
   if (hasNodes) stage.favoured.push('broker is killed', 'link to a listener breaks')
   if (isDirect) stage.favoured.push('link to a server breaks')

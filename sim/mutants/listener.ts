@@ -10,6 +10,7 @@ const DEFINITIONS = 'amqp/listener/definitions'
 const DELAYS = `${QUEUES}/delays.js`
 const STORE = `${QUEUES}/cluster-store.js`
 const LETTERS = `${QUEUES}/letter-sender.js`
+const ROUTER = `${QUEUES}/letter-router.js`
 const STOCK = `${QUEUES}/prefetch-buffer.js`
 const AHEAD = 'client/queues/lease/prefetch.js'
 const LINEUP = 'services/queues/listeners/lineup.js'
@@ -229,6 +230,17 @@ const ROWS: readonly Row[] = [
   ['x-delay: it ends early', 'delayedExchange', DELAYS, 'delay_ms: delayOf(message)', 'delay_ms: 1'],
   ['x-delay: BCC is forgotten', 'delayedExchange', DELAYS, ', ...hiddenKeys]', ']'],
   ['x-delay: a full queue drops the message', 'delayedExchange', DELAYS, "'at-least-once'", "'at-most-once'"],
+  [
+    'x-delay: a lease leaves by number',
+    'delayedExchange',
+    `${QUEUES}/native-queue.js`,
+    '(a.due ?? 0) - (b.due ?? 0)',
+    '0',
+  ],
+  ['x-delay: a take goes by number', 'delayedExchange, pieces', `${QUEUES}/native-queue.js`, 'by_due: true,', ''],
+  ['waiting letters: all targets wait for one', 'delayedExchange', ROUTER, 'late.size === 0', 'true'],
+  ['waiting letters: a new one overtakes', 'fullTarget', ROUTER, 'isBehindOthers ||', ''],
+  ['waiting letters: all targets get them', 'fullTarget', ROUTER, 'return [own]', 'return routed'],
   ['x-consumer-timeout: it ends early', 'forgottenAcks', `${CHANNELS}/ack-timer.js`, 'now() + ms', 'now()'],
   ['x-consumer-timeout: it never ends', 'forgottenAcks', `${CHANNELS}/ack-timer.js`, 'isStalled ? 0 : now', '0'],
   ['an old id closes another connection', 'operator', 'amqp/listener/inspection/routes.js', 'one.id === id && ', ''],

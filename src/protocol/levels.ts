@@ -63,6 +63,8 @@ export const LEVELS = {
   waits: 17,
   /** The order and the counts of RabbitMQ 4's quorum queues. */
   lineups: 17,
+  /** A listener takes delayed messages in the order of their times. */
+  takesByDue: 17,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

@@ -2,6 +2,7 @@
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Line } from '../cluster/log.ts'
 import type { Ledger } from './ledger.ts'
+import { LetterOrder } from './letters.ts'
 import { bodyOf, Pieces } from './pieces.ts'
 import { type Copy, fail, idIn, inOrder, mayBeDead, NEVER, type QueueRecord, REASONS, ROUNDING_MS } from './records.ts'
 
@@ -14,10 +15,12 @@ export class LineJudge {
   /** The channels to which a user has published a text. */
   readonly #chats = new Set<string>()
   readonly #pieces = new Pieces()
+  readonly #letters: LetterOrder
   #active = { name: '', challengedAt: 0 }
 
   constructor(ledger: Ledger) {
     this.#ledger = ledger
+    this.#letters = new LetterOrder(ledger)
   }
 
   take(line: Line): void {
@@ -26,6 +29,7 @@ export class LineJudge {
     else if (line.log === 'routes') this.#followListeners(line)
     else if (line.op === 'piece') this.#pieces.add(line)
     else if (line.op === 'erase') this.#erase(line)
+    else if (line.op === 'take') this.#letters.noteTake(line)
     const name = String(line.queue).replace(/^amqp\.(.*)~.*/, '$1')
     const queue = line.log === 'queues' ? this.#ledger.queues.get(name) : undefined
     if (queue !== undefined) this.#change(queue, line)
@@ -58,13 +62,20 @@ export class LineJudge {
     const body = large === undefined ? bodyOf(payload) : this.#pieces.join(line)
     const id = idIn(body.toString('latin1'))
     if (large !== undefined) this.#ledger.count('message stored in pieces')
+    const isWaitingLetter = String(channel).includes('amq.rabbitmq.waiting')
+    if (isWaitingLetter) this.#ledger.count('letter waits for its target')
     for (const queue of this.#ledger.queues.values()) {
-      const delay = line.due === undefined ? undefined : queue.copies.get(id)?.message.delay
-      if (delay !== undefined) delay.isWaiting = true
+      const message = queue.copies.get(id)?.message
+      if (message !== undefined && isWaitingLetter) message.hasWaited = true
+      if (message?.delay !== undefined && line.due !== undefined) {
+        message.delay.isWaiting = true
+        this.#letters.noteDelayed(message, line)
+      }
       if (queue.channel !== channel) continue
       const copy = this.#ledger.explain(queue, id)
       if (copy.n > 0) fail('doubled', `${copy} is stored again as job ${n}`)
       queue.jobs.set(n, Object.assign(copy, { n, priority, isOwed: true, storedAt: performance.now() }))
+      this.#letters.check(copy)
       const [{ publisher }, number] = [copy.message, Number(id.slice(1))]
       if (publisher !== undefined && !body.equals(copy.message.body))
         fail('wrong', `${copy} is stored with other bytes`)

@@ -1,5 +1,6 @@
 /** Nothing is stuck: what must happen once the faults have ended. */
 import type { Ledger } from './ledger.ts'
+import { mayBeWithdrawn } from './letters.ts'
 import { type Copy, fail, mayBeDead, NEVER, type QueueRecord } from './records.ts'
 
 /** Something is stuck if it is overdue in so many seconds in a row. */
@@ -13,7 +14,8 @@ export function watchProgress(ledger: Ledger, mostUnacked: () => number): () => 
   let seconds = new Map<string, number>()
   return () => {
     const overdue = [...ledger.queues.values()].flatMap((queue) => [
-      ...overdueIn(queue, ledger.term.since, mostUnacked()),
+      ...overdueIn(queue, ledger, mostUnacked()),
+      ...overdueDelays(queue, ledger),
     ])
     seconds = new Map(overdue.map((what) => [what, (seconds.get(what) ?? 0) + 1]))
     for (const [what, count] of seconds) if (count >= STUCK_SECONDS) fail('stuck', what)
@@ -21,8 +23,18 @@ export function watchProgress(ledger: Ledger, mostUnacked: () => number): () => 
   }
 }
 
+/** A queue without a limit gets its delayed messages, whatever other queues they wait for. */
+function* overdueDelays({ plan, rejectsOverflow, copies }: QueueRecord, { cases }: Ledger): Generator<string> {
+  if (plan.inMemory || rejectsOverflow || cases.has('clock is wrong')) return
+  for (const copy of copies.values()) {
+    const { delay } = copy.message
+    const isDue = delay?.isWaiting && copy.parent === null && performance.now() > copy.since + delay.ms
+    if (isDue && copy.n === 0 && copy.hasRoute) yield `${copy} is due, and does not enter`
+  }
+}
+
 /** Each text changes with any progress on what it describes. */
-function* overdueIn(queue: QueueRecord, termSince: number, mostUnacked: number): Generator<string> {
+function* overdueIn(queue: QueueRecord, ledger: Ledger, mostUnacked: number): Generator<string> {
   const [{ plan, ready, drops }, now] = [queue, performance.now()]
   if ([...queue.jobs.values()].filter(({ holder }) => holder?.isOpen).length >= mostUnacked) return
   for (const copy of queue.jobs.values())
@@ -35,12 +47,13 @@ function* overdueIn(queue: QueueRecord, termSince: number, mostUnacked: number):
   if (isWanted && (plan.inMemory ? [...queue.copies.values()].some(waits) : ready.length > 0))
     yield `${plan.name} has messages and a consumer, and stays at ${queue.deliveries} deliveries and ${drops} drops`
   const unheld = [...queue.jobs.values()].filter(({ lease, holder }) => lease?.isOfListener && !holder?.isOpen)
-  // These wait for room in another queue, and so do those behind them.
-  if (plan.atLeastOnce && unheld.some((copy) => mayBeDead(copy, now))) return
+  // Only letters without a route wait in their own queue.
+  const hasTarget = plan.deadTo?.some((name) => ledger.queues.get(name)!.declaredAt !== NEVER)
+  if (plan.atLeastOnce && !hasTarget && unheld.some((copy) => mayBeDead(copy, now))) return
   for (const copy of unheld) yield `${copy} is in lease ${copy.lease!.n}, and no client has it after ${drops} drops`
   if (queue.channel !== queue.routedChannel || queue.declaredAt === NEVER) return
   // If the clocks disagree, a new term cannot know how old a message is.
-  if (ready[0] !== undefined && now > Math.max(ready[0].storedAt, termSince) + ready[0].ttl)
+  if (ready[0] !== undefined && now > Math.max(ready[0].storedAt, ledger.term.since) + ready[0].ttl)
     yield `the head of ${plan.name} has expired, and the queue stays at ${drops} drops`
   const spent = ready.find(({ isSpent }) => isSpent)
   if (spent !== undefined) yield `${spent} has had its last delivery, and the queue stays at ${drops} drops`
@@ -53,7 +66,7 @@ export function findOutstanding(ledger: Ledger): Copy | undefined {
   const isMissing = (copy: Copy, path: readonly QueueRecord[]): boolean => {
     const { queue, parent } = copy
     if (copy.n > 0) return true
-    if (!copy.hasRoute || (queue.plan.inMemory && queue.asked.has('purge'))) return false
+    if (!copy.hasRoute || mayBeWithdrawn(copy) || (queue.plan.inMemory && queue.asked.has('purge'))) return false
     if (parent !== null && queue.rejectsOverflow && copy.mayHaveMetFullQueue && !parent.queue.plan.atLeastOnce)
       return false
     if (!queue.plan.inMemory || !mayBeDead(copy, performance.now())) return true

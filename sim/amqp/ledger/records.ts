@@ -57,6 +57,8 @@ export type Sent = {
   priority?: number | undefined
   /** With this, it goes through the delayed exchange. `isWaiting` says that a line of the delay queue has it. */
   delay?: { ms: number; isWaiting?: true }
+  /** Whether a line of a waiting queue has had one of its letters. */
+  hasWaited?: true
   /** The AMQP channel that has published it. */
   publisher?: object
 }

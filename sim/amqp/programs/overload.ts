@@ -34,8 +34,9 @@ export const priorities: Program = async (stage) => {
 /** Dead letters that must wait for a slow target. */
 export const fullTarget: Program = async (stage) => {
   const [safe, narrow] = await stage.declare(
-    { name: 'safe', atLeastOnce: true, ttl: stage.maybe(0.5, 100), deadTo: ['narrow'] },
+    { name: 'safe', atLeastOnce: true, ttl: stage.maybe(0.5, 100), deadTo: ['narrow', 'wide'] },
     { name: 'narrow', maxLength: 2, overflow: 'reject-publish' },
+    { name: 'wide' },
   )
   stage.repeat({ pauseMs: 500 }, (channel) => channel.publish([safe]))
   if (safe.plan.ttl === undefined) stage.serve({}, (channel) => channel.work(safe, 0, () => 'reject'))

@@ -1,4 +1,5 @@
 /** Delayed exchanges (D17), and the time limit for acks (D18). */
+import { once } from 'node:events'
 import { fail, NEVER } from '../ledger/records.ts'
 import type { Program } from '../stage.ts'
 
@@ -14,16 +15,18 @@ export const delayedExchange: Program = async (stage) => {
   )
   const [reminders, , slots, screen] = targets
   await stage.own([screen], (channel) => channel.work(screen, 0))
+  const staysFull = random.chance(0.4)
   // The drain does not wait for unconfirmed messages, which may still need room in `slots`.
   stage.serve({ stays: true }, async (channel) => {
     await channel.amqp.prefetch(1)
     await channel.work(reminders, 0)
+    if (staysFull && !stage.draining.signal.aborted) await once(stage.draining.signal, 'abort')
     await channel.work(slots, random.pick([5, 100]))
   })
   stage.repeat({ pauseMs: 1000 }, (channel) => {
     const queues = targets.filter((queue) => queue === reminders || random.chance(0.4))
     for (let burst = random.pick([1, 1, 10]); burst > 0; burst--) {
-      const delay = { ms: random.pick([1, 200, 1500, 4000]) }
+      const delay = { ms: random.pick([1, 199, 200, 1500, 4000]) }
       channel.publish(
         queues,
         ledger.newMessage({ delay, ttl: queues.includes(screen) ? undefined : stage.maybe(0.2, 100) }),

@@ -79,10 +79,11 @@ export const LISTENER_LIMITS = {
    */
   memoryBytes: 256 * MIB,
   /**
-   * Messages in memory or on their way to the cluster, including new dead letters. Further dead letters wait in their
-   * queues. While 10,000 wait in a queue, it stops delivering and enforcing its TTL and length.
+   * Messages in memory or on their way to the cluster, including new dead letters. Further dead letters wait.
    */
   deadLetterBytes: 384 * MIB,
+  /** Letters of one replicated queue that wait for a route in memory. Further ones wait behind them, on disk. */
+  heldLetters: 10_000,
   /**
    * Unacked messages of replicated queues with a dead-letter exchange. One channel may hold half of what the others
    * leave free. Its further deliveries wait, which is logged.

@@ -18,8 +18,20 @@ export type Message = {
   oldDeaths?: number | undefined
   /** The exchanges at which its routing goes on after its delay. The routing sets this. */
   delayedBy?: readonly string[] | undefined
+  /** Only a letter that is in a waiting queue, or on its way there, needs this. */
+  waiting?: WaitingNote | undefined
   /** The payload of a native job whose body is beyond the limit. Its dead letter can be stored in the same form. */
   payload?: unknown
+}
+
+/** What a waiting queue stores with a letter. */
+export type WaitingNote = {
+  /** Hashes of the targets that have a copy, or for which one waits. */
+  served: readonly string[] | 'all'
+  /** For a delayed message: where its routing begins. */
+  exchanges?: readonly string[]
+  /** The name under which its target may have got it already. */
+  dedupe?: string
 }
 
 /** What a message takes in memory besides its bytes. */

@@ -111,6 +111,7 @@ function readingsOf({ standing, connections, relays }: Listener): Readings {
   const vhosts = standing.is === 'active' ? standing.vhosts : null
   const queues = vhosts?.queues ?? []
   const replicated = queues.filter(({ settings }) => isReplicated(settings)).length
+  const lettersOnDisk = queues.reduce((sum, { role, store }) => sum + (role.waits ? store.length : 0), 0)
   const { published, delivered, acked, returned } = counts.total
   return {
     listener_active: Number(vhosts !== null),
@@ -119,7 +120,7 @@ function readingsOf({ standing, connections, relays }: Listener): Readings {
     listener_queues: { replicated, memory: queues.length - replicated },
     listener_messages_total: { published, delivered, acked, returned, demoted: counts.demoted },
     listener_dropped_total: counts.dropped,
-    listener_held_dead_letters: counts.now.heldDeadLetters,
+    listener_held_dead_letters: counts.now.heldDeadLetters + lettersOnDisk,
     listener_blocked_publishers: counts.now.blocked,
     ...(vhosts !== null && {
       listener_routes: { exchanges: vhosts.common.totals.exchanges, bindings: vhosts.common.totals.bindings },

@@ -25,6 +25,8 @@ import type { Native, NativeView } from './queues/native.ts'
 import { Queue, type QueueHost } from './queues/queue.ts'
 import type { Loaded, ReplicatedQueues } from './queues/replicated.ts'
 import { isReplicated, type QueueSettings } from './queues/settings.ts'
+import { waitingRoleOf } from './queues/waiting.ts'
+import { WaitingQueues } from './queues/waiting-queues.ts'
 import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
 import { BINDINGS_PER_TICK, Exchanges, type Removed } from './routing/exchanges.ts'
 import { ROOT, type Saved, type SavedRoutes, type VhostField } from './saved.ts'
@@ -55,6 +57,7 @@ export class Vhost {
   readonly #replicated: ReplicatedQueues
   readonly #events: EventCopier | null
   readonly #host: QueueHost
+  readonly #waiting = new WaitingQueues(this)
   readonly #creating = new Map<string, Promise<Queue>>()
   /** The deleted queues that still have bindings. */
   readonly #unbinding = new Map<string, Promise<void>>()
@@ -94,6 +97,7 @@ export class Vhost {
       totals,
       complain: this.complain,
       keepsQueues: false,
+      waiting: this.#waiting,
       targetsOf: ({ message, keys, exchanges, mayEnter }, source) =>
         // A letter for a queue on the channel of its source enters the source too.
         this.route(message, keys, exchanges).filter((queue) =>
@@ -174,7 +178,9 @@ export class Vhost {
   route(message: Message, keys: readonly string[], from?: readonly string[]): Queue[] {
     const names = this.exchanges.route(message, keys, from)
     if (names.has(DELAY_QUEUE) && !this.queues.has(DELAY_QUEUE))
-      this.#declareDelayQueue().catch(({ message: why }: Error) => this.complain('cannot delay messages', { why }))
+      this.declareHidden(DELAY_QUEUE).catch(({ message: why }: Error) =>
+        this.complain('cannot delay messages', { why }),
+      )
     const queues = [...names].flatMap((name) => this.queues.get(name) ?? [])
     if (queues.length < 2) return queues
     const byChannel = new Map<unknown, Queue>()
@@ -234,6 +240,7 @@ export class Vhost {
     this.queues.delete(name)
     this.#queueChanges++
     queue.close()
+    this.#waiting.noteGone(queue)
     if (owner !== null) this.#owned.get(owner)?.delete(queue)
     if (!store.isShared) this.common.totals.memoryQueues--
     const readers = this.#readers.get(channelOf(queue))
@@ -243,11 +250,12 @@ export class Vhost {
     this.#unbinding.set(name, unbound)
     await Promise.all([route, unbound.finally(() => this.#unbinding.delete(name))])
     if (name === DELAY_QUEUE && [...this.exchanges.all].some(({ settings }) => settings.delayed))
-      await this.#declareDelayQueue()
+      await this.declareHidden(DELAY_QUEUE)
   }
 
-  #declareDelayQueue(): Promise<Queue> {
-    return this.declareQueue(DELAY_QUEUE, DELAY_SETTINGS, this)
+  /** For the delay queue and the waiting queues, which have the same settings. */
+  declareHidden(name: string): Promise<Queue> {
+    return this.declareQueue(name, DELAY_SETTINGS, this)
   }
 
   /** Deletes the exclusive queues of a connection that has closed. */
@@ -260,7 +268,8 @@ export class Vhost {
   /** @returns the exchange with this name, which may have other settings, or else a new one */
   async declareExchange(name: string, settings: ExchangeSettings, by?: Declarer): Promise<Exchange> {
     // An existing exchange could be deleted during this wait, and the rights for a new one have not been checked.
-    if (settings.delayed && !this.exchanges.get(name) && !this.queues.has(DELAY_QUEUE)) await this.#declareDelayQueue()
+    if (settings.delayed && !this.exchanges.get(name) && !this.queues.has(DELAY_QUEUE))
+      await this.declareHidden(DELAY_QUEUE)
     const known = this.exchanges.get(name)
     const exchange = known ?? this.#addExchange(name, settings, settings.alternate === null ? {} : ownedBy(by))
     if (!exchange.settings.durable) return exchange
@@ -397,7 +406,7 @@ export class Vhost {
           (one) => one.kind === 'queue' && one.name === name && one.vhost === this.field.vhost,
         ),
       settings,
-      role: roleOf(name),
+      role: waitingRoleOf(name) ?? roleOf(name),
       readers,
     }
     const queue = new Queue(
@@ -406,6 +415,7 @@ export class Vhost {
       (events) => new ClusterStore(options, events),
       options.role,
     )
+    this.#waiting.noteAdded(queue)
     this.queues.set(name, queue)
     this.#queueChanges++
     return queue

@@ -1,5 +1,5 @@
 /** Finds out from the listener's routes which AMQP queue each native queue is. */
-import { DELAY_QUEUE } from '../../amqp/listener/queues/delays.ts'
+import { isHidden } from '../../amqp/listener/queues/role.ts'
 import { ROOT, readRoutes } from '../../amqp/listener/saved.ts'
 import type { WaitOptions } from '../../client/calls/requests.ts'
 import type { Client } from '../../client/client.ts'
@@ -22,7 +22,7 @@ export function followDeclarations(client: Client): Declarations {
     known = new Map()
     // The queue of delays, and a channel with another name, hold messages that one queue's permissions do not cover.
     for (const route of routes)
-      if (route.kind === 'queue' && route.name !== DELAY_QUEUE && route.queue === route.channel)
+      if (route.kind === 'queue' && !isHidden(route.name) && route.queue === route.channel)
         known.set(route.queue, { vhost: route.vhost ?? ROOT, name: route.name })
     freshUntil = performance.now() + FRESH_MS_PER_ROUTE * routes.length
     return known

@@ -62,7 +62,9 @@ export async function findAmqpNames(
     const whole = readBack(native)
     if (whole === undefined) declared ??= await readDeclared().catch(() => new Map())
     const one = whole ?? declared?.get(native)
-    if (one !== undefined) found.set(native, one.name === DELAYS.own ? { ...one, name: DELAYS.shown } : one)
+    if (one?.name === DELAYS.own) found.set(native, { ...one, name: DELAYS.shown })
+    // Nobody can type the name of a queue for waiting letters either, so it keeps its native one.
+    else if (one?.name.includes('\r') === false) found.set(native, one)
   }
   return found
 }

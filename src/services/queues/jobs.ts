@@ -220,7 +220,7 @@ export function releaseJob(all: Queues, queue: Queue, job: Job, now: number): vo
     queue.dropped++
   } else {
     queue.lineup?.noteReleased(job)
-    letWait(queue, job, 0, now)
+    letWait(queue, job, queue.lastTake?.isByDue ? job.due : 0, now)
   }
 }
 

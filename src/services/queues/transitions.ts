@@ -37,7 +37,7 @@ const NEXT_STATES: Record<JobState, number> = {
   [DETACHED]: anyOf(READY, TIMED, BLOCKED, LEASED, DEAD, DETACHED),
   // It is TIMED again if a clock that was ahead has made it ready, and BLOCKED if it loses its key's slot.
   [READY]: anyOf(LEASED, TIMED, BLOCKED, DEAD, CLOSED, DETACHED),
-  // A take from a serial queue, or one with `tried`, leases a due job wherever it waits.
+  // A take from a serial queue, or one with `tried` or `by_due`, leases a due job wherever it waits.
   [TIMED]: anyOf(READY, BLOCKED, LEASED, DEAD, CLOSED, DETACHED),
   [BLOCKED]: anyOf(READY, LEASED, DEAD, CLOSED, DETACHED),
   [LEASED]: anyOf(DEAD, CLOSED, DETACHED),

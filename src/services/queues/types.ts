@@ -124,7 +124,7 @@ export type Queue = Counts & {
   /** When each of the last workers was heard. */
   workers: Map<string, number>
   /** The position and the fields of the term's last take that had a `turn` (listeners/fences.ts). */
-  lastTake: { n: number; turn: number; isPeek: boolean; earlierPeeks?: number[] } | undefined
+  lastTake: { n: number; turn: number; isPeek: boolean; isByDue?: true; earlierPeeks?: number[] } | undefined
   /** The position from which a listener watches the queue, and whether a native worker has used it since. */
   watch: { n: number; isUsed: boolean } | undefined
   /** The steps of each of its open jobs that has any, unless they are shelved (waits/shelving.ts). */

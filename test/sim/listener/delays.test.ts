@@ -172,3 +172,40 @@ virtualTest('a declaration that was checked for an existing exchange makes no ne
     sleep(2).then(() => scene.channel.deleteExchange('x')),
   ])
 })
+
+/** Publishes the delays at once. @returns the texts in the order of their times */
+async function delayAll({ channel }: Scene, delays: number[], bytesOf = (_: number) => 0) {
+  for (const [at, ms] of delays.entries())
+    channel.publish('later', 'q.1', Buffer.from(`${at}`.padEnd(bytesOf(at))), { headers: { 'x-delay': ms } })
+  await channel.waitForConfirms()
+  return [...delays.keys()].sort((a, b) => delays[a]! - delays[b]!)
+}
+
+const SMALL_SIZES = { ...LATER, sizes: { ready: 30, tail: 10, load: 15 } }
+
+for (const isTaken of [false, true])
+  virtualTest(`overdue messages leave by time (${isTaken ? 'taken before' : 'packed'})`, SMALL_SIZES, async (scene) => {
+    const delays = Array.from({ length: 1500 }, (_, at) => 9000 - 1000 * (at % 7))
+    const expected = await delayAll(scene, delays, (at) => (at % 700 === 0 ? 200_000 : 0))
+    // After a takeover, the listener holds messages without a route.
+    if (isTaken) await scene.channel.unbindQueue('q', 'later', 'q.*')
+    if (isTaken) scene.cluster.definitions = { ...LATER.definitions, bindings: [] }
+    let next = await scene.restart(() => sleep(12_000))
+    await sleep(2000)
+    scene.cluster.definitions = LATER.definitions
+    if (isTaken) next = await scene.restart()
+    const got = await next.collect('q')
+    await sleep(3000)
+    assert.deepEqual(textsOf(got).map(Number), expected)
+  })
+
+virtualTest('a slow commit swaps neither close times nor equal delays', LATER, async (scene) => {
+  const got = await scene.collect('q')
+  scene.cluster.log.stall(90)
+  for (const ms of ['2000', '1960', '2000.0']) {
+    void delay(scene, ms)
+    await sleep(5)
+  }
+  await sleep(3000)
+  assert.deepEqual(textsOf(got), ['1960', '2000', '2000.0'])
+})

@@ -63,14 +63,15 @@ virtualTest('the dead letters of a fan-out wait for memory, and all arrive', { l
 })
 
 virtualTest(
-  'a queue that has stopped at its limit of held letters goes on once they have a route',
+  'letters beyond the limit of held ones wait on disk, and all arrive once they have a route',
   {},
   async (scene) => {
     const { channel, send, depth, jobsIn } = scene
     await channel.assertQueue('q', { ...TO_DEAD, ...AT_LEAST_ONCE, messageTtl: 0 })
     await send('q', ...range(13_000))
     await sleep(1000)
-    assert.ok((await jobsIn('q'))!.waiting > 0)
+    assert.equal((await jobsIn('q'))!.waiting, 0)
+    assert.ok((await scene.counts()).now.heldDeadLetters <= 11_000)
     await channel.assertQueue('dead')
     await sleep(5000)
     assert.equal(await depth('dead'), 13_000)

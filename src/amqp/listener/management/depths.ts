@@ -1,7 +1,6 @@
 /** How many messages the queues have. It only reads, and goes past the queues' loops, so they notice nothing. */
 import { pause } from '../../../platform/base/waiting.ts'
 import { ClusterStore } from '../queues/cluster-store.ts'
-import type { MemoryStore } from '../queues/memory-store.ts'
 import { findNative } from '../queues/native.ts'
 import { readCounts } from '../queues/native-changes.ts'
 import type { Queue } from '../queues/queue.ts'
@@ -18,8 +17,13 @@ const reads = new WeakMap<Term, { next: Promise<DepthOf> | null; over: Promise<u
 
 const depthsFrom =
   (counts: ReadonlyMap<number, { ready: number; leased: number }>): DepthOf =>
-  ({ store }) =>
-    store instanceof ClusterStore ? store.depthBy(counts.get(store.native.made)) : (store as MemoryStore).depth
+  ({ store, waitingLetters }) => {
+    const { ready, unacked } =
+      store instanceof ClusterStore
+        ? store.depthBy(counts.get(store.native.made))
+        : { ready: store.length, unacked: store.unfinished - store.length }
+    return { ready, unacked: unacked + waitingLetters }
+  }
 
 export async function readDepth(term: Term, { store }: Queue): Promise<DepthOf> {
   const view = store instanceof ClusterStore ? await findNative(term, store.native.queue) : undefined

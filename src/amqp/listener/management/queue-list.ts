@@ -4,8 +4,8 @@ import { quote } from '../../../protocol/errors.ts'
 import { REPLY_TO } from '../channels/context.ts'
 import { paced } from '../inspection/pace.ts'
 import type { Listener } from '../listener.ts'
-import { DELAY_QUEUE } from '../queues/delays.ts'
 import type { Queue } from '../queues/queue.ts'
+import { isHidden } from '../queues/role.ts'
 import type { Depth } from '../queues/store.ts'
 import { readDepths } from './depths.ts'
 
@@ -36,7 +36,7 @@ export async function listQueueRows({ standing }: Listener, query: Record<string
   const depthOf = await readDepths(standing.term)
   const rows = await paced(() =>
     [...vhost.queues.values()]
-      .filter((queue) => queue.name !== DELAY_QUEUE && !queue.name.startsWith(REPLY_TO))
+      .filter((queue) => !isHidden(queue.name) && !queue.name.startsWith(REPLY_TO))
       .sort((a, b) => (a.name < b.name ? -1 : 1))
       .map((queue) => columns.map((column) => COLUMNS[column]!(queue, depthOf(queue)))),
   )

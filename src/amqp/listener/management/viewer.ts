@@ -1,8 +1,8 @@
 /** What a login may see. RabbitMQ's tags decide for a defined user. Others see what they could use over AMQP. */
 import { type Login, mayOpen } from '../access/logins.ts'
 import { REPLY_TO } from '../channels/context.ts'
-import { DELAY_QUEUE } from '../queues/delays.ts'
 import type { Queue } from '../queues/queue.ts'
+import { isHidden } from '../queues/role.ts'
 import type { Vhost } from '../vhost.ts'
 import type { Vhosts } from '../vhosts.ts'
 import { notAuthorised, notFound } from './errors.ts'
@@ -72,7 +72,7 @@ export class Viewer {
 
   /** In RabbitMQ, direct replies and delays pass through no queue. */
   sees({ name }: { name: string }): boolean {
-    return name !== DELAY_QUEUE && !name.startsWith(REPLY_TO) && this.login.guard?.allowsAny(name) !== false
+    return !isHidden(name) && !name.startsWith(REPLY_TO) && this.login.guard?.allowsAny(name) !== false
   }
 
   queuesOf(vhosts: readonly Vhost[]): Queue[] {

@@ -16,7 +16,7 @@ import {
 } from '../wire/tables.ts'
 import type { QueueArguments } from './settings.ts'
 
-/** `due` is only for the delay queue. */
+/** `due` is only for the hidden queues. */
 export type Reason = 'rejected' | 'expired' | 'maxlen' | 'delivery_limit' | 'due'
 
 export type DeadLetter = {
@@ -66,13 +66,23 @@ export function deadLetterOf(message: Message, queue: string, settings: QueueArg
       hiddenKeys,
       oldDeaths,
       delayedBy: undefined,
+      waiting: undefined,
     },
     keys: ownKey === undefined ? [...keys, ...(hiddenKeys ?? [])] : [ownKey],
-    mayEnter(target) {
-      const last = sincePublished.findIndex((one) => valueIn(one, 'queue') === target)
-      return last === -1 || all.slice(0, last + 1).some((one) => valueIn(one, 'reason') === 'rejected')
-    },
+    mayEnter: (target) => closesNoCycle(sincePublished, target),
   }
+}
+
+function closesNoCycle(sincePublished: readonly Table[], target: string): boolean {
+  const last = sincePublished.findIndex((one) => valueIn(one, 'queue') === target)
+  return last === -1 || sincePublished.slice(0, last + 1).some((one) => valueIn(one, 'reason') === 'rejected')
+}
+
+/** The `mayEnter` of a dead letter that has been stored. */
+export function cycleCheckOf(letter: Message): DeadLetter['mayEnter'] {
+  const deaths = deathsIn(headersOf(letter))
+  const sincePublished = deaths.slice(0, deaths.length - (letter.oldDeaths ?? 0))
+  return (target) => closesNoCycle(sincePublished, target)
 }
 
 /** The entries of `x-death`, the newest first. */

@@ -10,9 +10,8 @@ import { headersOf, type Message, withHeaders } from '../message.ts'
 import { countUnroutable } from '../unroutable.ts'
 import { refuse } from '../wire/refusal.ts'
 import { fieldIn, fieldOf, plainOf, without } from '../wire/tables.ts'
-import type { Consumer } from './consumers.ts'
 import { copiesOf, type DeadLetter } from './dead-letters.ts'
-import { CLIENT_ROLE, type Role } from './role.ts'
+import { CLIENT_ROLE, FORWARDING_CONSUMER, type Role } from './role.ts'
 import type { QueueSettings } from './settings.ts'
 
 /** Line breaks are removed from the names that clients give. */
@@ -26,16 +25,6 @@ export const DELAY_SETTINGS: QueueSettings = {
   exclusive: false,
   auto_delete: false,
   arguments: { 'x-dead-letter-exchange': 'amq.delayed', 'x-dead-letter-strategy': 'at-least-once' },
-}
-
-/** It only makes the delay queue take its due messages. The queue forwards those, and never delivers one. */
-const DELAY_CONSUMER: Consumer = {
-  isExclusive: true,
-  credit: () => LIMITS.leaseJobs,
-  hasRivals: () => true,
-  deliver() {},
-  onMissed() {},
-  onCancelled() {},
 }
 
 /** @returns the ms; 0 if there is no delay, and NaN if the header is no number */
@@ -68,7 +57,7 @@ const withDelay = ({ meta, payload }: Data, message: Message): Data => ({
 function dueLetterOf(message: Message): DeadLetter {
   const { routingKey, hiddenKeys = [], delayedBy = [] } = message
   return {
-    message: withHeaders({ ...message, delayedBy: undefined }, [
+    message: withHeaders({ ...message, delayedBy: undefined, waiting: undefined }, [
       ...without(headersOf(message), 'x-delay'),
       ['x-delay', fieldOf(-delayOf(message) || 0)],
     ]),
@@ -80,7 +69,8 @@ function dueLetterOf(message: Message): DeadLetter {
 
 const DELAY_ROLE: Role = {
   forwardsAll: true,
-  consumer: DELAY_CONSUMER,
+  ordersByDue: true,
+  consumer: FORWARDING_CONSUMER,
   noun: 'delayed message',
   logFields: () => ({}),
   completeJob: withDelay,

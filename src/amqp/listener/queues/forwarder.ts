@@ -1,74 +1,38 @@
 /**
- * Moves the dead messages of one queue to the queues of their dead letters. A message whose letter cannot be stored now
- * is *held*: it stays taken, and is tried again. A letter is dropped only where RabbitMQ drops it (D10).
+ * Moves the dead messages of one queue to the queues of their dead letters. A message whose letter cannot be stored
+ * now, not even in a waiting queue, is *held*: it stays taken, and is tried again. A letter is dropped only where
+ * RabbitMQ drops it (D10).
  */
 
 import { setImmediate as tick } from 'node:timers/promises'
-import { fitMemory } from '../../../platform/base/memory.ts'
 import type { Complain } from '../../../platform/logger/complaints.ts'
-import type { Owned } from '../../../protocol/forwarding.ts'
 import type { Budget } from '../budget.ts'
 import { counts } from '../counts.ts'
 import { isLargeBody, LISTENER_LIMITS } from '../limits.ts'
 import { type Message, sizeOf } from '../message.ts'
-import type { MessageMemory } from '../message-memory.ts'
 import { Pending } from '../pending.ts'
 import { Alarm } from './alarm.ts'
 import type { DeadLetter, Reason } from './dead-letters.ts'
-import { NO_DELAY_QUEUE } from './delays.ts'
-import { isInOtherQueues } from './memory-store.ts'
-import type { Role } from './role.ts'
-import { isAtLeastOnce, type QueueSettings } from './settings.ts'
-import { type Entry, isJob, type Letters, type Store } from './store.ts'
+import { type Leaving, LetterRouter, type Plan, type RouterHost, type Source, type Target } from './letter-router.ts'
+import { isAtLeastOnce } from './settings.ts'
+import { type Entry, isJob, type Letters } from './store.ts'
+import { UNROUTED } from './waiting.ts'
 
 /** With so many bytes of copies under way, further messages wait. That also bounds the work of one tick. */
 const SENDING_BYTES = 2 << 20
-const RETRY = { ms: 100, routes: 200, largeMs: 2000 }
-/** Held jobs take memory on the servers too. */
-const MOST_HELD = 10_000
-/** The route of the letters that only a change of queues, bindings or keys can help. */
-const UNROUTED = ''
+const RETRY = { ms: 100, routes: 200, largeMs: 2000, moveMs: 1000 }
+/** The letters for one target leave in their order, so their waiting queue holds only this share of the limit. */
+const SHARE_FOR_TARGET = 1 / 20
 const FULL_OR_DELETED = 'its queue is full or deleted'
 
-export type Target = {
-  readonly store: Store
-  readonly name: string
-  readonly role: Role
-  /** While it finds out whether it may be deleted, nothing may enter it. This resolves afterwards. */
-  readonly deletion: Promise<unknown> | null
-  readonly isGone: boolean
-  /** The dead letters that it gets when their jobs are closed. They count for its length. */
-  incoming: number
-  isFull(): boolean
-}
-
-export type Source = Owned & {
-  readonly name: string
-  readonly role: Role
-  readonly settings: QueueSettings
-  readonly store: Store
-  noteCredit(): void
-}
-
-export type ForwarderHost = {
+export type ForwarderHost = RouterHost & {
   readonly vhost: string
-  readonly memory: MessageMemory
   readonly unacked: Budget
   readonly complain: Complain
-  targetsOf(letter: DeadLetter, source: Source): Target[]
-  /** Why the queue may not pass this letter on now, or null. */
-  whyStopped(source: Source, letter: DeadLetter): string | null
-  /** Whether clients may be about to declare again the routes that a delayed message has lost with a term. */
-  mayLackRoutes(entry: Entry): boolean
-  /** It rises whenever one of these three, or what a target takes, may have changed. */
-  routingVersion(): number
 }
 
-/** `reached` has the targets that have its letter, while others are tried again. `route` is its key in `#held`. */
-type Dead = {
-  entry: Entry
-  reason: Reason
-  reached?: Target[]
+/** `route` is its key in `#held`. */
+type Dead = Leaving & {
   route: string
   loggedWhy?: string | null
   /** Each attempt with a large body writes all its pieces, so the next one waits until this time. */
@@ -79,17 +43,22 @@ type Dead = {
 export class Forwarder {
   readonly #source: Source
   readonly #host: ForwarderHost
+  readonly #router: LetterRouter
   readonly #work = new Pending()
   readonly #retry = new Alarm(() => this.#retryHeld())
   /** Those from `#next` on have not been tried yet. */
-  #waiting: (Dead | null)[] = []
+  #untried: (Dead | null)[] = []
   #next = 0
   #sendingBytes = 0
   /** Those that wait for the same queues keep their order. */
   readonly #held = new Map<string, Set<Dead>>()
-  /** The unrouted ones that are also in `#waiting`, and the version of the routing for which they were put there. */
+  /** The unrouted ones that are also in `#untried`, and the version of the routing for which they were put there. */
   readonly #rerouting = new Set<Dead>()
   #routedAt = 0
+  /** Before this time, the unrouted ones are not offered to their waiting queue again. */
+  #nextMoveAt = 0
+  /** Whether the next letter waits until its waiting queue is made. No later one may overtake it. */
+  #isPaused = false
   #heldCount = 0
   #heldBytes = 0
   #isClosed = false
@@ -97,6 +66,7 @@ export class Forwarder {
   constructor(source: Source, host: ForwarderHost) {
     this.#source = source
     this.#host = host
+    this.#router = new LetterRouter(source, host)
   }
 
   /** Resolves when each message so far has left or is held; null if that is so. */
@@ -108,9 +78,26 @@ export class Forwarder {
     return this.#heldCount
   }
 
-  /** Whether so much is held that the queue must take no further messages. */
+  /** The letters that have not reached their targets: those that are held, and those in the waiting queues. */
+  get owed(): number {
+    return this.#heldCount + this.#host.waiting.count(this.#source.name)
+  }
+
+  /** Whether so much is held that the queue must take no messages only to drop them. */
   get isFull(): boolean {
-    return this.#heldCount >= MOST_HELD || (this.#heldBytes > 0 && !this.#host.unacked.allows(this.#heldBytes))
+    return this.#holdsShare(1)
+  }
+
+  /** Whether it is full, and no waiting queue can relieve it. */
+  get stopsPublishers(): boolean {
+    return this.#source.store.isShared && this.#heldCount >= LISTENER_LIMITS.heldLetters && !this.#host.waiting.canGrow
+  }
+
+  /** A client's queue gets here only if its consumers go on rejecting a backlog while it can have no waiting queue. */
+  get stopsTakes(): boolean {
+    const { waits, forwardsAll } = this.#source.role
+    if (waits !== undefined && waits.target !== UNROUTED) return this.#holdsShare(SHARE_FOR_TARGET)
+    return this.#holdsShare(forwardsAll ? 1 : 4)
   }
 
   /** Resolves when the message has left or is held. It never rejects. */
@@ -119,20 +106,20 @@ export class Forwarder {
     if (isJob(entry)) this.#host.unacked.add(sizeOf(entry.message))
     return new Promise<void>((onEnd) => {
       this.#reroute()
-      this.#waiting.push({ entry, reason, route: UNROUTED, onEnd })
-      this.#sendWaiting()
+      this.#untried.push({ entry, reason, route: UNROUTED, onEnd })
+      this.#sendUntried()
     }).then(end)
   }
 
   /** For `reject-publish-dlx`. The publisher gets a nack, so nothing is held. */
   async addRefused(message: Message): Promise<void> {
-    const letter = this.#letterOf(message, 'maxlen')
+    const letter = this.#router.letterOf(message, 'maxlen')
     const routed = this.#host.targetsOf(letter, this.#source)
     const targets = routed.filter((target) => !target.isFull() && target.deletion === null)
     counts.dropped.maxlen++
     const whyStopped = this.#host.whyStopped(this.#source, letter)
     if (whyStopped !== null) return this.#noteDropped(1, whyStopped)
-    if (routed.length === 0) return this.#noteDropped(1, this.#whyNoRoute(letter))
+    if (routed.length === 0) return this.#noteDropped(1, this.#router.whyNoRoute(letter))
     this.#noteDropped(routed.length - targets.length + (await putAll(letter, targets)).length, FULL_OR_DELETED)
   }
 
@@ -151,37 +138,63 @@ export class Forwarder {
     void this.purge()
   }
 
-  #letterOf(message: Message, reason: Reason): DeadLetter {
-    const { role, name, settings } = this.#source
-    return role.letterOf(message, name, settings.arguments, reason)
+  /** Whether it holds so many times its limit. A queue in memory has none, because its bytes block publishers. */
+  #holdsShare(share: number): boolean {
+    const hasTooManyBytes = this.#heldBytes > 0 && !this.#host.unacked.allows(this.#heldBytes / share)
+    return this.#source.store.isShared && (this.#heldCount >= share * LISTENER_LIMITS.heldLetters || hasTooManyBytes)
   }
 
-  #sendWaiting(): void {
-    while (this.#next < this.#waiting.length && this.#sendingBytes < SENDING_BYTES) {
-      const dead = this.#waiting[this.#next]!
-      this.#waiting[this.#next++] = null
-      if (this.#rerouting.delete(dead)) {
-        // A purge may have removed it.
-        if (!this.#held.get(UNROUTED)?.has(dead)) continue
+  /** Whether the letters without a route belong in their waiting queue. They move well before the limit. */
+  get #movesUnrouted(): boolean {
+    const { name, role } = this.#source
+    return role.waits === undefined && (this.#holdsShare(1 / 2) || this.#host.waiting.hasLetters(name, UNROUTED))
+  }
+
+  #sendUntried(): void {
+    while (this.#next < this.#untried.length && this.#sendingBytes < SENDING_BYTES && !this.#isPaused) {
+      const dead = this.#untried[this.#next]!
+      const isRerouted = this.#rerouting.has(dead)
+      const isPurged = isRerouted && !this.#held.get(UNROUTED)?.has(dead)
+      const plan = this.#isClosed || isPurged ? null : this.#router.plan(dead, this.#movesUnrouted)
+      if (plan instanceof Promise) return void this.#pauseUntil(plan)
+      this.#untried[this.#next++] = null
+      this.#rerouting.delete(dead)
+      if (isPurged) continue
+      if (isRerouted) {
         dead.onEnd = this.#work.begin()
         this.#unhold(dead)
       }
-      if (this.#isClosed || !this.#trySend(dead, true)) this.#hold(dead)
+      const isBehindHeld = plan !== null && this.#held.has(plan.route) && !(isRerouted && plan.route === UNROUTED)
+      if (plan === null || !this.#trySend(dead, plan, isBehindHeld)) this.#hold(dead)
     }
-    if (2 * this.#next < this.#waiting.length) return
-    this.#waiting = this.#waiting.slice(this.#next)
+    if (2 * this.#next < this.#untried.length) return
+    this.#untried = this.#untried.slice(this.#next)
     this.#next = 0
   }
 
-  /** After a change of the routing, the unrouted letters are tried again, in their order and before later ones. */
+  async #pauseUntil(change: Promise<unknown>): Promise<void> {
+    this.#isPaused = true
+    await change
+    this.#isPaused = false
+    this.#sendUntried()
+  }
+
+  /**
+   * The unrouted letters are tried again after a change of the routing, or to move them to their waiting queue. They go
+   * in their order, and before later ones.
+   */
   #reroute(): void {
+    if (this.#rerouting.size > 0) return
     const version = this.#host.routingVersion()
-    if (this.#rerouting.size > 0 || version === this.#routedAt) return
+    const line = this.#held.get(UNROUTED)
+    const mayMove = line !== undefined && performance.now() >= this.#nextMoveAt && this.#host.waiting.canGrow
+    if (mayMove && this.#movesUnrouted) this.#nextMoveAt = performance.now() + RETRY.moveMs
+    else if (version === this.#routedAt) return
     this.#routedAt = version
-    for (const dead of this.#held.get(UNROUTED) ?? []) {
-      this.#rerouting.add(dead)
-      this.#waiting.push(dead)
-    }
+    if (line === undefined) return
+    for (const dead of line) this.#rerouting.add(dead)
+    this.#untried = [...line, ...this.#untried.slice(this.#next)]
+    this.#next = 0
   }
 
   #retryHeld(): void {
@@ -192,7 +205,9 @@ export class Forwarder {
       this.#held.set(route, line)
       for (const dead of line) {
         if (this.#sendingBytes >= SENDING_BYTES || performance.now() < (dead.retryAt ?? 0)) break
-        const isSent = this.#trySend(dead, false)
+        const plan = this.#router.plan(dead, false)
+        if (plan instanceof Promise) break
+        const isSent = this.#trySend(dead, plan, false)
         if (!isSent && dead.route === route) break
         this.#unhold(dead, route)
         if (isSent) dead.onEnd = this.#work.begin()
@@ -200,63 +215,30 @@ export class Forwarder {
       }
     }
     this.#reroute()
-    this.#sendWaiting()
+    this.#sendUntried()
     // Others may have made room in the budget.
-    if (!this.isFull) this.#source.noteCredit()
+    if (!this.stopsTakes) this.#source.noteCredit()
     if (this.#heldCount > 0) this.#retry.set(RETRY.ms)
   }
 
   /** @returns false if the message must be held, on the route that it has now */
-  #trySend(dead: Dead, isNew: boolean): boolean {
-    const letter = this.#letterOf(dead.entry.message, dead.reason)
-    const routed = this.#host.targetsOf(letter, this.#source).filter((target) => !dead.reached?.includes(target))
-    const whyUnrouted = this.#host.whyStopped(this.#source, letter) ?? this.#whyUnrouted(dead, letter, routed)
-    const why = whyUnrouted ?? this.#whyWaits(dead, routed)
+  #trySend(dead: Dead, { letter, targets, why, route }: Plan, isBehindHeld: boolean): boolean {
     if (why !== null && why !== dead.loggedWhy) this.#complain((what) => `${what}s wait in their queue`, why)
     dead.loggedWhy = why
-    dead.route = whyUnrouted === null ? `\n${routed.map(({ name }) => name).join('\n')}` : UNROUTED
-    const isSent = why === null && !(isNew && this.#held.has(dead.route))
+    dead.route = route
+    const isSent = why === null && !isBehindHeld
     // An attempt that fails has taken time too, so it counts until the next tick.
     const size = sizeOf(letter.message) + (dead.entry.large?.bytes ?? 0)
-    const bytes = size * Math.max(1, routed.length)
+    const bytes = size * Math.max(1, targets.length)
     this.#sendingBytes += bytes
-    void (isSent ? this.#send(dead, letter, routed) : tick()).then((hasLeft) => {
+    void (isSent ? this.#send(dead, letter, targets) : tick()).then((hasLeft) => {
       this.#sendingBytes -= bytes
       if (isSent && isLargeBody(size)) dead.retryAt = performance.now() + RETRY.largeMs
       if (hasLeft) this.#end(dead)
       else if (isSent) this.#hold(dead)
-      this.#sendWaiting()
+      this.#sendUntried()
     })
     return isSent
-  }
-
-  get #isAtLeastOnce(): boolean {
-    return isAtLeastOnce(this.#source.settings)
-  }
-
-  #whyUnrouted({ entry, reason, reached }: Dead, letter: DeadLetter, routed: readonly Target[]): string | null {
-    if (letter.message.delayedBy && ![...routed, ...(reached ?? [])].some(({ role }) => role.forwardsAll))
-      return NO_DELAY_QUEUE
-    const needsRoute = reason === 'due' ? this.#host.mayLackRoutes(entry) : this.#isAtLeastOnce
-    if (needsRoute && routed.length === 0 && !reached?.length) return this.#whyNoRoute(letter)
-    return isJob(entry) ? (routed.find(({ store }) => store.isShared)?.store.whyNot(letter.message) ?? null) : null
-  }
-
-  #whyWaits({ entry }: Dead, routed: readonly Target[]): string | null {
-    if (this.#isAtLeastOnce && routed.some((target) => target.isFull())) return 'a queue for them is full'
-    const needsMemory = isJob(entry)
-      ? routed.some(({ store }) => !store.isShared)
-      : routed.length > (isInOtherQueues(entry) ? 0 : 1)
-    const { memory } = this.#host
-    if (!needsMemory || memory.used <= fitMemory(LISTENER_LIMITS.deadLetterBytes)) return null
-    return memory.hasShare(routed, sizeOf(entry.message) + (entry.large?.bytes ?? 0)) ? null : 'the memory is full'
-  }
-
-  #whyNoRoute(letter: DeadLetter): string {
-    const [again] = this.#host.targetsOf({ ...letter, mayEnter: () => true }, this.#source)
-    return again === undefined
-      ? `exchange '${letter.message.exchange}' has no queue for the key '${letter.message.routingKey}'`
-      : `a letter that returned to queue '${again.name}' would close a cycle`
   }
 
   /** @returns whether the message has left its queue */
@@ -265,7 +247,7 @@ export class Forwarder {
     if (recounts.length > 0) await Promise.all(recounts)
     while (routed.some(({ deletion }) => deletion !== null)) await Promise.all(routed.map(({ deletion }) => deletion))
     const targets = routed.filter((target) => !target.isFull() && !target.isGone)
-    if (this.#isAtLeastOnce && targets.length < routed.length) return false
+    if (isAtLeastOnce(this.#source.settings) && targets.length < routed.length) return false
     const { store } = this.#source
     const hasLeft = await (store.isShared && isJob(dead.entry)
       ? this.#sendJob(store.letters, dead, letter, targets)
@@ -311,7 +293,7 @@ export class Forwarder {
 
   #noteNoRoute(letter: DeadLetter): void {
     this.#source.role.onNoRoute?.(this.#host.vhost, letter.message)
-    this.#noteDropped(1, this.#whyNoRoute(letter))
+    this.#noteDropped(1, this.#router.whyNoRoute(letter))
   }
 
   #noteDropped(count: number, why: string): void {

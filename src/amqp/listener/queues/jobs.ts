@@ -18,7 +18,7 @@ import { contentAt, isTextType } from '../../../protocol/msgpack/values.ts'
 import type { Payload } from '../../../protocol/payload/payload.ts'
 import { bytesOfJson, stringify } from '../../../protocol/payload/text.ts'
 import { isLargeBody, LISTENER_LIMITS } from '../limits.ts'
-import type { Message } from '../message.ts'
+import type { Message, WaitingNote } from '../message.ts'
 import { type Properties, plainProperties, propertiesOf, readProperties, writeProperties } from '../wire/properties.ts'
 import { Refusal } from '../wire/refusal.ts'
 
@@ -123,12 +123,17 @@ export function messageOf({ meta, payload, message, large }: Data, queue: string
   if (large !== undefined) return { ...headOf(meta, (large as Large).as === 'json', queue), body: Buffer.alloc(0) }
   const value = payload === undefined ? message : payload
   const isJson = typeof value !== 'string' && !(value instanceof Uint8Array || value instanceof Utf8Text)
-  const { exchange, routingKey, properties, raw, hiddenKeys, oldDeaths, delayedBy } = headOf(meta, isJson, queue)
+  const { exchange, routingKey, properties, raw, hiddenKeys, oldDeaths, delayedBy, waiting } = headOf(
+    meta,
+    isJson,
+    queue,
+  )
   const body = value instanceof Utf8Text ? value.bytes : Buffer.from(isJson ? jsonOf(value) : (value as string))
   const made: Message = { exchange, routingKey, properties, raw, body }
   if (hiddenKeys !== undefined) made.hiddenKeys = hiddenKeys
   if (oldDeaths !== undefined) made.oldDeaths = oldDeaths
   if (delayedBy !== undefined) made.delayedBy = delayedBy
+  if (waiting !== undefined) made.waiting = waiting
   if (isLargeBody(body.length)) made.payload = value
   return made
 }
@@ -154,6 +159,7 @@ function headOf(meta: unknown, isJson: boolean, queue: string): Head {
     raw: writeProperties(properties),
     hiddenKeys: hiddenKeysIn(meta),
     delayedBy: Array.isArray(meta.delayed_by) ? meta.delayed_by.filter(isShort) : undefined,
+    waiting: isMap(meta.waiting) ? waitingNoteOf(meta.waiting) : undefined,
     oldDeaths: typeof meta.old_deaths === 'number' && meta.old_deaths >= 1 ? meta.old_deaths : undefined,
   }
   if (!isJson) lastHead = { meta, head }
@@ -175,6 +181,12 @@ function hiddenKeysIn({ bcc }: Data): string[] | undefined {
   if (!Array.isArray(bcc) || bcc.length > LISTENER_LIMITS.furtherKeys) return undefined
   return bcc.flatMap((key) => (typeof key === 'string' ? Buffer.from(key, 'base64').toString() : [])).filter(isShort)
 }
+
+const waitingNoteOf = ({ served, exchanges, dedupe }: Data): WaitingNote => ({
+  served: Array.isArray(served) ? served.filter(isShort) : 'all',
+  ...(Array.isArray(exchanges) && { exchanges: exchanges.filter(isShort) }),
+  ...(isShort(dedupe) && { dedupe }),
+})
 
 function rawIn({ raw }: Data): Properties | null {
   try {

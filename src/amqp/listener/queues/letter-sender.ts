@@ -1,7 +1,7 @@
 /** Stores the dead letters of one replicated queue in other replicated queues, exactly once and in order. */
 import { CallError } from '../../../client/error.ts'
 import { LargeValue } from '../../../client/large/value.ts'
-import type { Data } from '../../../protocol/envelope.ts'
+import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { bytesOfJson } from '../../../protocol/payload/text.ts'
 import type { LargeBodies } from '../large/bodies.ts'
@@ -57,8 +57,9 @@ export class LetterSender implements Letters {
     const each = LINE_BYTES + Math.max(0, ...sizes) + (needsBody ? REFERENCE_BYTES : inLine)
     const fitting = Math.min(REQUEST_BYTES / (each + LINE_BYTES), needsBody ? MOST_UPLOADS : LIMITS.leaseJobs)
     const most = Math.max(1, Math.floor(fitting))
-    if (copies.length > most || (attempt > 1 && n < term.n) || this.#divided.has(entry))
-      for (const copy of copies) copy.dedupe = `dead letter ${made} ${n}`
+    const mayBeRepeated = copies.length > most || (attempt > 1 && n < term.n) || this.#divided.has(entry)
+    const name = mayBeRepeated ? `dead letter ${made} ${n}` : undefined
+    for (const copy of copies) nameCopy(copy, name, letter.waiting?.dedupe)
     if (copies.length > most) this.#divided.add(entry)
     const ends = targets.map((target) => target.expectLetter())
     let [sent, error]: [number, unknown] = [0, undefined]
@@ -127,6 +128,18 @@ export class LetterSender implements Letters {
     }
     return this.#options.bodies.upload([...outcome.followUps!], commit).catch((error) => error)
   }
+}
+
+/**
+ * One attempt may send a copy to its target, and another one to that target's waiting queue. So a waiting letter keeps
+ * its first name, and enters the target under it.
+ */
+function nameCopy(copy: Data, name: string | undefined, inherited: string | undefined): void {
+  const first = inherited ?? name
+  if (first === undefined) return
+  const meta = copy.meta as Data
+  if (isMap(meta.waiting)) copy.meta = { ...meta, waiting: { ...meta.waiting, dedupe: first } }
+  copy.dedupe = isMap(meta.waiting) ? name : first
 }
 
 /** Stands for any refusal of copies that is not the answer to an outcome. */

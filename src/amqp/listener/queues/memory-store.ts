@@ -51,6 +51,10 @@ export class MemoryStore implements LocalStore {
     return this.#ready.size
   }
 
+  get unfinished(): number {
+    return this.length + this.#taken.size
+  }
+
   get depth(): Depth {
     return { ready: this.length, unacked: this.#taken.size }
   }

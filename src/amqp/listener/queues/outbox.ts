@@ -8,9 +8,10 @@ import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { counts } from '../counts.ts'
 import { isRefused } from '../term.ts'
+import { type Delay, DelayClock } from './delay-clock.ts'
 
 /** `onAnswer` gets null once the job is stored. */
-export type Outgoing = { job: Data; bytes: number; onAnswer(error: Error | null): void }
+export type Outgoing = { job: Data; bytes: number; delay?: Delay; onAnswer(error: Error | null): void }
 
 /** The limit of the cluster is for the lines, which are longer than the messages. */
 const LIST_BYTES = 0.6 * LIMITS.chainBytes
@@ -21,6 +22,7 @@ type Enqueue = (jobs: Data[], bytes: number) => Promise<number>
 export class Outbox {
   readonly #enqueue: Enqueue
   readonly #complain: (text: string) => void
+  readonly #delays = new DelayClock()
   #gathered: Outgoing[] = []
   #sending: Promise<void> | null = null
   /**
@@ -40,6 +42,8 @@ export class Outbox {
   }
 
   add(outgoing: Outgoing): void {
+    const { delay_ms: ms } = outgoing.job
+    if (typeof ms === 'number' && ms > 0) outgoing.delay = { ms, since: performance.now() }
     this.#gathered.push(outgoing)
     this.#sending ??= this.#sendAll()
   }
@@ -80,11 +84,17 @@ export class Outbox {
 
   async #store(list: readonly Outgoing[]): Promise<void> {
     const isDemoted = ({ job }: Outgoing): boolean => (job.priority as number) <= this.#demoted.priority
-    const jobs = list.map((one) => (isDemoted(one) ? { ...one.job, priority: undefined } : one.job))
+    const sentAt = performance.now()
+    const jobs = list.map((one) => {
+      if (one.delay !== undefined) return { ...one.job, delay_ms: this.#delays.leftOf(one.delay, sentAt) }
+      return isDemoted(one) ? { ...one.job, priority: undefined } : one.job
+    })
     const last = await this.#enqueue(
       jobs,
       list.reduce((sum, { bytes }) => sum + bytes, 0),
     )
+    const delays = list.filter(({ delay }) => delay !== undefined).map(({ delay }) => delay!)
+    this.#delays.noteStored(delays, sentAt, performance.now())
     if (!list.some(isDemoted)) return
     this.#demoted.last = last
     counts.demoted += list.filter(isDemoted).length

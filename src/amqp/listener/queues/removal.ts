@@ -6,6 +6,7 @@ import type { Consumers } from './consumers.ts'
 import type { Deaths } from './deaths.ts'
 import type { Expiry } from './expiry.ts'
 import type { Forwarder } from './forwarder.ts'
+import type { Waiting } from './letter-router.ts'
 import { AGAIN_MS } from './passes.ts'
 import type { QueueSettings } from './settings.ts'
 import type { Conditions, Store } from './store.ts'
@@ -15,6 +16,7 @@ export type RemovalHost = {
   /** Aborted when the listener's term ends. */
   readonly ended: AbortSignal
   readonly complain: Complain
+  readonly waiting: Waiting
   /** Set before the listener closes its connections, so that no durable queue goes with its last consumer. */
   keepsQueues: boolean
 }
@@ -60,7 +62,7 @@ export class Removal {
       const purged = count + ((await forwarder?.purge()) ?? 0)
       counts.dropped.purged += purged
       expiry.noteTake()
-      return purged
+      return purged + (await this.#host.waiting.purge(this.#queue.name))
     })
   }
 
@@ -70,7 +72,7 @@ export class Removal {
     return this.#whileDeleting(async () => {
       for (;;) {
         const count = await store.count()
-        if (conditions.ifEmpty && count + (forwarder?.held ?? 0) > 0) return 'not empty'
+        if (conditions.ifEmpty && count + (forwarder?.owed ?? 0) > 0) return 'not empty'
         if (conditions.ifUnused && consumers.size > 0) return 'in use'
         if (await this.#destroy(conditions)) return count
         if (conditions.ifUnused || conditions.ifEmpty) return conditions.ifEmpty ? 'not empty' : 'in use'

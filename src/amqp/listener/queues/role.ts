@@ -1,5 +1,6 @@
-/** All that differs between a client's queue and the delay queue, whose role is in delays.ts. */
+/** All that differs between a client's queue and the hidden ones, whose roles are in delays.ts and waiting.ts. */
 import type { Data } from '../../../protocol/envelope.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
 import { counts } from '../counts.ts'
 import type { Message } from '../message.ts'
 import type { Consumer } from './consumers.ts'
@@ -8,6 +9,10 @@ import { deadLetterOf } from './dead-letters.ts'
 export type Role = {
   /** Whether each message leaves as a letter as soon as it is ready. No TTL applies then. */
   readonly forwardsAll: boolean
+  /** Whether its messages are delayed, and leave in the order of their times. */
+  readonly ordersByDue: boolean
+  /** For a waiting queue: whose letters it has, and for whom. */
+  readonly waits?: { source: string; target: string }
   /** The consumer that the queue has from its beginning. */
   readonly consumer?: Consumer
   /** What the log calls one of its letters. */
@@ -21,8 +26,22 @@ export type Role = {
   onNoRoute?(vhost: string, letter: Message): void
 }
 
+/** Whether a queue is the listener's own. Line breaks are removed from the names that clients give. */
+export const isHidden = (queue: string): boolean => queue.includes('\r')
+
+/** It only makes a hidden queue take its ready messages. The queue forwards those, and never delivers one. */
+export const FORWARDING_CONSUMER: Consumer = {
+  isExclusive: true,
+  credit: () => LIMITS.leaseJobs,
+  hasRivals: () => true,
+  deliver() {},
+  onMissed() {},
+  onCancelled() {},
+}
+
 export const CLIENT_ROLE: Role = {
   forwardsAll: false,
+  ordersByDue: false,
   noun: 'dead letter',
   logFields: (queue) => ({ queue }),
   letterOf: deadLetterOf,

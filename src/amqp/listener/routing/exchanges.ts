@@ -3,6 +3,7 @@
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
 import { askedDelayOf, DELAY_QUEUE } from '../queues/delays.ts'
+import { isHidden } from '../queues/role.ts'
 import { refuse } from '../wire/refusal.ts'
 import { Address, type Binding, EXCHANGE_TYPES, Exchange, type ExchangeSettings, idOf } from './exchange.ts'
 import { Orphans } from './orphans.ts'
@@ -188,7 +189,7 @@ export class Exchanges {
     const reached = new Set(from)
     let delayedBy: string[] | undefined
     for (const name of reached) {
-      if (name === '') for (const key of keys) if (key !== DELAY_QUEUE) queues.add(key)
+      if (name === '') for (const key of keys) if (!isHidden(key)) queues.add(key)
       const exchange = this.#byName.get(name)
       if (exchange === undefined) continue
       if (exchange.settings.delayed && (delayedBy !== undefined || askedDelayOf(message) !== 0)) {

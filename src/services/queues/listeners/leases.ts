@@ -16,6 +16,7 @@ export function extendLeasesOfTerm({ queues }: QueueState, now: number): void {
 export function endLeasesOfTerm(state: QueueState, { n, rank, now }: QueueEvent): void {
   for (const queue of state.queues.byName.values()) {
     const peeks = new Set(peeksOf(queue))
+    const keepsDue = queue.lastTake?.isByDue === true
     queue.lastTake = undefined
     const jobs = [...queue.leases.values()].flatMap((lease) => (lease.isOfTerm ? heldBy(lease) : []))
     if (jobs.length === 0) continue
@@ -29,7 +30,7 @@ export function endLeasesOfTerm(state: QueueState, { n, rank, now }: QueueEvent)
         job.attempt--
         queue.lineup?.noteReleased(job)
       }
-      failAttempt(queue, job, { failedAt: EXPIRED, retryAt: 0 }, now, state.level)
+      failAttempt(queue, job, { failedAt: EXPIRED, retryAt: keepsDue ? job.due : 0 }, now, state.level)
       job.lease = 0
     }
     queue.lastEventAt = n

@@ -22,15 +22,19 @@ function packIfCrowded(all: Queues, queue: Queue): void {
   for (const job of queue.jobs.inMemory()) if (isIdle(job)) pack(all, queue, job)
 }
 
+/** Whether a packed timer comes before all that are in memory. */
+export function hasEarlierPackedTimer({ jobs, timers: { first } }: Queue): boolean {
+  const packed = jobs.packed?.firstTimer
+  return packed !== undefined && (first === undefined || (first.due - packed.due || first.n - packed.n) > 0)
+}
+
 /** Unpacks the earliest packed timer, unless an earlier one is in memory. @returns whether it has */
-function unpackTimer(all: Queues, queue: Queue): boolean {
-  const packed = queue.jobs.packed?.firstTimer
-  const first = queue.timers.first
-  if (packed === undefined || (first !== undefined && (first.due - packed.due || first.n - packed.n) < 0)) return false
+export function unpackTimer(all: Queues, queue: Queue): boolean {
+  if (!hasEarlierPackedTimer(queue)) return false
   // Q10: or each take would lease one more. Such a queue has ready or leased jobs, so further events will come.
   if (roomFor({ queues: all, level: LEVELS.ageing }, queue) < 0) return false
   // Only a take makes a timer ready.
-  unpack(all, queue, packed.n, Number.NEGATIVE_INFINITY)
+  unpack(all, queue, queue.jobs.packed!.firstTimer!.n, Number.NEGATIVE_INFINITY)
   return true
 }
 

@@ -1,0 +1,140 @@
+/** A letter waits only for the targets that cannot take it, and never stops a consumer. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { AT_LEAST_ONCE, deadTo, IN_MEMORY, range, type Scene, textsOf, virtualTest } from '../../support/virtual.ts'
+
+const FEW_HELD = { limits: { heldLetters: 40 } }
+const SHORT = { maxLength: 5, overflow: 'reject-publish' }
+const EXPIRING = { ...AT_LEAST_ONCE, deadLetterExchange: 'out', messageTtl: 0 }
+const SOURCES = { delayed: null, replicated: EXPIRING, 'in memory': { ...EXPIRING, ...IN_MEMORY } }
+
+/** @returns a function that makes letters for `work` and the short `audit` */
+async function fanOut({ channel, declare }: Scene, source: object | null) {
+  await channel.assertExchange('out', 'x-delayed-message', { arguments: { 'x-delayed-type': 'fanout' } })
+  await declare({ work: {}, audit: SHORT, q: source ?? {} })
+  for (const queue of ['work', 'audit']) await channel.bindQueue(queue, 'out', '')
+  return async (texts: string[], through = channel) => {
+    for (const text of texts)
+      if (source === null) through.publish('out', '', Buffer.from(text), { headers: { 'x-delay': 100 } })
+      else through.sendToQueue('q', Buffer.from(text))
+    await through.waitForConfirms()
+    await sleep(1000)
+  }
+}
+
+const countWaitingQueues = async ({ client }: Scene) =>
+  (await client.call('queues', {})).queues.filter(({ queue }) => queue.includes('waiting')).length
+
+for (const [kind, source] of Object.entries(SOURCES)) {
+  virtualTest(`a full queue delays no other, and gets all after a takeover (${kind})`, FEW_HELD, async (scene) => {
+    const make = await fanOut(scene, source)
+    for (const from of [0, 100]) await make(range(100, from))
+    assert.deepEqual([await scene.depth('work'), await scene.depth('audit')], [200, 5])
+    assert.ok((await scene.counts()).now.heldDeadLetters <= 100)
+    const next = await scene.restart()
+    await next.declare({ q: source ?? {} })
+    await next.channel.prefetch(1)
+    const audit = await next.collect('audit')
+    await make(range(10, 200), next.channel)
+    const work = await next.collect('work')
+    await sleep(25_000)
+    assert.deepEqual([textsOf(work), textsOf(audit)], [range(210), range(210)])
+    assert.equal(await countWaitingQueues(scene), 0)
+  })
+
+  virtualTest(`letters go to the queue that replaces their target, and to no other (${kind})`, {}, async (scene) => {
+    const { channel, declare, drain } = scene
+    await (await fanOut(scene, source))(range(8))
+    await declare({ larger: {} })
+    await channel.bindQueue('larger', 'out', '')
+    await channel.deleteQueue('audit')
+    await sleep(1000)
+    assert.deepEqual([await drain('work'), await drain('larger')], [range(8), range(3, 5)])
+  })
+}
+
+virtualTest('large letters wait too, and have died once', {}, async (scene) => {
+  const texts = range(7).map((text) => text.repeat(200_000))
+  await (await fanOut(scene, EXPIRING))(texts)
+  assert.equal(await scene.depth('work'), 7)
+  const audit = await scene.collect('audit')
+  await sleep(5000)
+  assert.ok(textsOf(audit).join() === texts.join())
+  for (const { properties } of audit)
+    assert.deepEqual(
+      properties.headers!['x-death']!.map(({ queue, count }) => [queue, count]),
+      [['q', 1]],
+    )
+})
+
+virtualTest('waiting letters count for their source, and go with its purge or deletion', {}, async (scene) => {
+  const { channel, newChannel } = scene
+  const make = await fanOut(scene, { ...EXPIRING, ...SHORT })
+  for (const from of [0, 5]) await make(range(5, from))
+  await assert.rejects(make(['refused']), /nack/)
+  await assert.rejects((await newChannel()).deleteQueue('q', { ifEmpty: true }), /not empty/)
+  assert.equal((await channel.purgeQueue('q')).messageCount, 5)
+  await make(range(2))
+  await channel.deleteQueue('q')
+  await sleep(500)
+  assert.deepEqual([await countWaitingQueues(scene), await scene.drain('audit')], [0, range(5)])
+})
+
+for (const [kind, options] of Object.entries({ replicated: {}, 'in memory': IN_MEMORY }))
+  virtualTest(`letters without a route stop neither deliveries nor the length (${kind})`, FEW_HELD, async (scene) => {
+    await scene.declare({ q: { ...options, ...AT_LEAST_ONCE, ...deadTo('dead'), maxLength: 10 } })
+    for (let from = 0; from < 300; from += 30) await scene.send('q', ...range(30, from))
+    await sleep(2000)
+    assert.deepEqual(await scene.drain('q'), range(10, 290))
+    await scene.declare({ dead: {} })
+    const dead = await scene.collect('dead')
+    await sleep(2000)
+    assert.deepEqual(textsOf(dead), range(290))
+  })
+
+const LITTLE_MEMORY = { limits: { ...FEW_HELD.limits, memoryBytes: 100_000, deadLetterBytes: 100_000 } }
+
+virtualTest('a target without memory delays no replicated one', LITTLE_MEMORY, async (scene) => {
+  await scene.declare({ q: { deadLetterExchange: 'amq.fanout', messageTtl: 1000 }, work: {}, screen: IN_MEMORY })
+  for (const queue of ['work', 'screen']) await scene.channel.bindQueue(queue, 'amq.fanout', '')
+  await scene.send('q', ...range(300))
+  await sleep(3000)
+  assert.equal(await scene.depth('work'), 300)
+  assert.ok((await scene.depth('screen')) < 150)
+  const screen = await scene.collect('screen')
+  await sleep(3000)
+  assert.deepEqual(textsOf(screen), range(300))
+})
+
+virtualTest('without waiting queues, held letters stop publishers only', { ...FEW_HELD, level: 10 }, async (scene) => {
+  await scene.declare({ q: { ...AT_LEAST_ONCE, ...deadTo('dead'), maxLength: 10 } })
+  await scene.send('q', ...range(50))
+  await sleep(1000)
+  await assert.rejects(scene.send('q', 'refused'), /nack/)
+  assert.deepEqual(await scene.drain('q'), range(10, 40))
+})
+
+virtualTest('a stored waiting queue gives its letter to no queue that has had it', {}, async (scene) => {
+  const { client } = scene
+  const fixture = readFileSync(
+    new URL('../../../../test/vectors/listener-routes-waiting.jsonl', import.meta.url),
+    'utf8',
+  )
+  const [{ channel, ...route }, job] = fixture
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line))
+  await fanOut(scene, null)
+  await scene.declare({ larger: {} })
+  await scene.channel.bindQueue('larger', 'out', '')
+  await scene.channel.deleteQueue('audit')
+  const { term } = await client.call('listener', {})
+  const { drain } = await scene.restart(async () => {
+    await client.call('queue.set', { queue: channel })
+    await client.call('routes.set', { term, channel, routes: [route] })
+    await client.call('enqueue' as string, { term, channel, jobs: [job] })
+  })
+  await sleep(1000)
+  assert.deepEqual([await drain('work'), await drain('larger')], [[], ['stored']])
+})
