@@ -35,6 +35,7 @@ RUN groupadd -o -g 999 rabbitmq && useradd -r -o -u 999 -g 999 rabbitmq \
 # Its command may write settings, and its health check runs RabbitMQ's tools.
 RUN install -d -o 999 -g 999 /etc/rabbitmq /etc/rabbitmq/conf.d && cd /usr/local/bin \
   && for name in ctl admin -plugins -server; do ln -s /app/scripts/container/bin/rabbitmq$name; done \
+  && printf '#!/bin/sh\nexec "$@"\n' >docker-entrypoint.sh && chmod 755 docker-entrypoint.sh \
   && ln -s rabbitmqctl rabbitmq-diagnostics \
   && for name in queues streams upgrade; do ln -s rabbitmqadmin rabbitmq-$name; done
 # As in RabbitMQ's image, for docker run -P and for GitLab's services.

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, describe, test } from 'node:test'
 import { promisify } from 'node:util'
@@ -17,7 +18,12 @@ const CHECKS = [
 ]
 const LIMIT_MS = 60_000
 
-const { nodes, remove } = await planNodes(3, { ACCESS: 'open', RABBITMQ_DEFAULT_VHOST: 'são&' })
+const { nodes, folder, remove } = await planNodes(3, {
+  ACCESS: 'open',
+  RABBITMQ_DEFAULT_VHOST: 'são&',
+  AMQP_DEFINITIONS: 'definitions.json',
+})
+const policies = [{ name: 'short', vhost: 'são&', pattern: '^a', definition: { 'max-length': 9 } }]
 const [first, second, third] = nodes as [TestNode, TestNode, TestNode]
 
 const ctl = async (line: string, { env }: TestNode = first): Promise<string> =>
@@ -41,6 +47,7 @@ describe('rabbitmqctl', { skip: process.platform !== 'linux' && 'the script is f
   test('no check passes before the node serves, and all pass after await_startup', async () => {
     await assert.rejects(ctl('ping'), { code: 69, stderr: /no node answers/ })
     await assert.rejects(ctl('await_startup --timeout 1'), { code: 75 })
+    writeFileSync(join(folder, 'definitions.json'), JSON.stringify({ policies }))
     void first.start()
     await assertNotReady()
     assert.doesNotMatch(first.log(), /Server startup complete/)
@@ -67,6 +74,7 @@ describe('rabbitmqctl', { skip: process.platform !== 'linux' && 'the script is f
     assert.equal(await list('-s messages_ready,messages_unacknowledged durable'), '2\t1\ttrue\n0\t0\tfalse\n')
     assert.equal(await list('arguments --formatter csv'), '"arguments"\n"[{""x-max-length"",5}]"\n"[]"\n')
     assert.deepEqual(JSON.parse(await list('--formatter json'))[0], { name: 'a"ção', messages: 3 })
+    assert.equal(await list('-s policy operator_policy'), 'short\t\n\t\n')
     assert.match(await list('--formatter pretty_table'), /│ a"ção +│ 3 +│/)
     assert.equal(await ctl('-q list_queues'), '')
   })

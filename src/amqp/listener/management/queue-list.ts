@@ -2,6 +2,7 @@
 import type { JsonAnswer } from '../../../platform/process/health.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { REPLY_TO } from '../channels/context.ts'
+import { type Policy, rankPolicies, targetOf } from '../definitions/policies.ts'
 import { paced } from '../inspection/pace.ts'
 import type { Listener } from '../listener.ts'
 import type { Queue } from '../queues/queue.ts'
@@ -9,13 +10,22 @@ import { isHidden } from '../queues/role.ts'
 import type { Depth } from '../queues/store.ts'
 import { readDepths } from './depths.ts'
 
-const COLUMNS: Readonly<Record<string, (queue: Queue, depth: Depth) => unknown>> = {
+type Column = (queue: Queue, depth: Depth, policies: readonly Policy[]) => unknown
+
+const policyColumn =
+  (isOperators: boolean): Column =>
+  ({ name, declared }, _, policies) =>
+    rankPolicies(policies, name, targetOf(declared), isOperators)[0]?.name ?? ''
+
+const COLUMNS: Readonly<Record<string, Column>> = {
   name: ({ name }) => name,
   type: ({ declared }) => declared.arguments['x-queue-type'] ?? 'classic',
   durable: ({ declared }) => declared.durable,
   auto_delete: ({ declared }) => declared.auto_delete,
   exclusive: ({ declared }) => declared.exclusive,
   arguments: ({ declared }) => declared.arguments,
+  policy: policyColumn(false),
+  operator_policy: policyColumn(true),
   state: () => 'running',
   consumers: ({ consumers }) => consumers.size,
   messages: (_, { ready, unacked }) => ready + unacked,
@@ -38,7 +48,7 @@ export async function listQueueRows({ standing }: Listener, query: Record<string
     [...vhost.queues.values()]
       .filter((queue) => !isHidden(queue.name) && !queue.name.startsWith(REPLY_TO))
       .sort((a, b) => (a.name < b.name ? -1 : 1))
-      .map((queue) => columns.map((column) => COLUMNS[column]!(queue, depthOf(queue)))),
+      .map((queue) => columns.map((column) => COLUMNS[column]!(queue, depthOf(queue), vhost.defined.policies))),
   )
   return [200, { rows }]
 }
