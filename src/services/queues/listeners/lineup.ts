@@ -103,7 +103,7 @@ export class Lineup implements Ranking<Job> {
 
   /**
    * Call this while the jobs are still leased. Afterwards they have used one attempt for each failure, and one if they
-   * have none. So a limit on attempts counts only failures, and any reader sees that they may have been delivered (Q92).
+   * have none. So `attempt` counts only failures, and still shows a possible delivery (Q92).
    * @param lists `uncounted` and `to_back`, as a `finish` has them
    */
   noteReturns(jobs: readonly Job[], position: number, lists: Data): void {
