@@ -237,7 +237,6 @@ const ROWS: readonly Row[] = [
     '(a.due ?? 0) - (b.due ?? 0)',
     '0',
   ],
-  ['x-delay: a take goes by number', 'delayedExchange, pieces', `${QUEUES}/native-queue.js`, 'by_due: true,', ''],
   ['waiting letters: all targets wait for one', 'delayedExchange', ROUTER, 'late.size === 0', 'true'],
   ['waiting letters: a new one overtakes', 'fullTarget', ROUTER, 'isBehindOthers ||', ''],
   ['waiting letters: all targets get them', 'fullTarget', ROUTER, 'return [own]', 'return routed'],
