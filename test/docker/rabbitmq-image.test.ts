@@ -46,7 +46,7 @@ describe('in place of RabbitMQ', () => {
     )
     await flowerShows('7 2 5 1')
     assert.match(await team('logs', 'rabbitmq'), /COOKIE has no effect.*are not read.*:15672/s)
-    assert.match(await team('exec', '-T', 'rabbitmq', 'compasso', 'queues'), /myvhost\/celery/)
+    assert.match(await team('exec', '-T', 'rabbitmq', 'compasso', 'queues'), /celery \(myvhost\)/)
     const list = ['rabbitmqctl', '-s', 'list_queues', '-p', 'myvhost']
     assert.match(await team('exec', '-T', '--user=4567', 'rabbitmq', ...list), /^celery\t7$/m)
     await team('down')
