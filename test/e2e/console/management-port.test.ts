@@ -50,8 +50,8 @@ async function start(t: TestContext, env: Record<string, string>) {
 }
 
 /** It keeps its cookie, and knows the port by another name. */
-function visit(port: number) {
-  const headers: Record<string, string> = { host: 'rabbit.example:80', origin: 'http://rabbit.example:80' }
+function visit(port: number, name = 'rabbit.example') {
+  const headers: Record<string, string> = { host: `${name}:80`, origin: `http://${name}:80` }
   const begin = async (path: string, body?: object, method = body ? 'POST' : 'GET'): Promise<IncomingMessage> => {
     const all = { ...headers, ...(body && { 'content-type': 'application/json' }) }
     const sent = request({ host: '127.0.0.1', port, path, method, headers: all }).end(JSON.stringify(body))
@@ -72,7 +72,7 @@ async function checkLogin(port: number): Promise<void> {
   assert.match(await ask('/'), /^200 \{"message"/)
   assert.match(await call('queues', {}), /^501/)
   assert.match(await ask('/page/../queues'), /^40[14]/)
-  for (const user of ['guest', 'a-newcomer']) assert.match(await logIn(user), /^401/)
+  for (const user of ['guest', 'a-newcomer']) assert.match(await visit(port, 'localhost').logIn(user), /^401/)
   assert.match(await logIn('app'), /^403.*needs the tag/)
   assert.match(await logIn('admin'), /^200/)
   assert.match(await ask('/amqp'), /^200.*"active"/)
@@ -161,7 +161,8 @@ for (const ACCESS of ['open', 'passwords', 'keys'])
 
 test("guest's stream outlasts the port's time limit, and ends with guest's login", async (t) => {
   const { node, port } = await start(t, {})
-  const { begin, ask, logIn } = visit(port)
+  assert.match(await visit(port).logIn('guest'), /^403.*HTTP_HOSTS/)
+  const { begin, ask, logIn } = visit(port, 'localhost')
   assert.match(await ask('/session'), /"user":null,"required":true/)
   assert.match(await logIn('guest'), /^200/)
   const stream = (await begin('/live')).on('error', () => {}).resume()
