@@ -50,12 +50,14 @@ test("a policy decides a quorum queue's overflow, and in RabbitMQ 3 its expiry",
   assert.deepEqual(argumentsWith({ policies, rabbitmq_version: '4.2.5' }, given), [given, onQuorum(5)])
 })
 
-test("a quorum queue has reject-publish-dlx only as an argument under RabbitMQ 3's rules", () => {
+test("a quorum queue has reject-publish-dlx only under RabbitMQ 3's rules", () => {
   const kept = { 'x-overflow': 'reject-publish-dlx' }
   const replaced = { 'x-overflow': 'drop-head' }
   assert.deepEqual(argumentsWith({}, kept), [kept, kept])
   assert.deepEqual(argumentsWith({ rabbitmq_version: '4.2.5' }, kept), [kept, replaced])
-  assert.deepEqual(argumentsWith({ policies: [policy('p', { overflow: 'reject-publish-dlx' })] }, {}), [kept, replaced])
+  const policies = [policy('p', { overflow: 'reject-publish-dlx' })]
+  assert.deepEqual(argumentsWith({ policies }, {}), [kept, kept])
+  assert.deepEqual(argumentsWith({ policies, rabbitmq_version: '4.2.5' }, {}), [kept, replaced])
 })
 
 test('an operator policy lowers the numbers of the other policy, and replaces its overflow', () => {

@@ -1,4 +1,4 @@
-/** With a definitions file, RabbitMQ makes no default user. Compasso does, so a forgotten password may begin to work. */
+/** With a definitions file, RabbitMQ makes no default user. Compasso does, so a forgotten password may work. */
 
 import { checksLogins } from '../../../platform/config/access.ts'
 import type { Config } from '../../../platform/config/config.ts'

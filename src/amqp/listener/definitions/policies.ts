@@ -47,9 +47,10 @@ function quorumExceptions(declared: QueueSettings, byPolicy: QueueArguments): Qu
   const exceptions: QueueArguments = {}
   const followsVersion3 = rulesOf(declared) === '3'
   if (followsVersion3 && byPolicy['x-expires'] !== undefined) exceptions['x-expires'] = byPolicy['x-expires']
-  // They lack `reject-publish-dlx`. But stored queues honour that argument, and must not begin to drop messages.
-  const overflow = byPolicy['x-overflow'] ?? (followsVersion3 ? undefined : declared.arguments['x-overflow'])
-  if (overflow !== undefined) exceptions['x-overflow'] = overflow === 'reject-publish-dlx' ? 'drop-head' : overflow
+  const overflow = byPolicy['x-overflow'] ?? declared.arguments['x-overflow']
+  // They lack this value. But queues of earlier releases honour it, and must not begin to drop messages.
+  const isLacking = overflow === 'reject-publish-dlx' && !followsVersion3
+  if (overflow !== undefined) exceptions['x-overflow'] = isLacking ? 'drop-head' : overflow
   return exceptions
 }
 

@@ -89,6 +89,6 @@ export function readPolicy(
     else attempt(() => addKey(policy, key, value))
   }
   if (targets.includes('quorum') && definition.overflow === 'reject-publish-dlx')
-    note('as in RabbitMQ, quorum queues take "reject-publish-dlx" for "drop-head", and drop their oldest messages')
+    note('quorum queues that follow RabbitMQ 4 take "reject-publish-dlx" for "drop-head"')
   return policy
 }
