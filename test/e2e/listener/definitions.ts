@@ -1,6 +1,8 @@
 /** The definitions that RabbitMQ gets for a comparison, and what each of their users may do. */
 import { type ConfirmChannel, connect } from 'amqplib'
-import { createRandom } from '../../../sim/random.ts'
+import type { Major } from '../../support/cluster/rabbitmq.ts'
+import { POLICIES_FOR_ACKS } from './ack-limits.ts'
+import { drawOperatorPolicies, drawPolicies, policiesForKeys } from './policies.ts'
 
 const PASSWORD = 'sénha: 1'
 const ALL = { configure: '.*', write: '.*', read: '.*' }
@@ -15,29 +17,8 @@ const PERMISSIONS = {
   patterns: { configure: '^(new|amq\\.gen-)', write: 'ders|^amq\\.default$', read: '^events$|^new' },
 }
 
-function drawPolicies(seed: number): object[] {
-  const random = createRandom(seed + 1e6)
-  return [1, 2, 3].map((priority) => ({
-    vhost: `v${seed}`,
-    name: `${priority}`,
-    priority: priority * random.pick([1, -1]),
-    pattern: random.pick(['.*', '^[px]', 'q|y', '[^pz]$']),
-    'apply-to': random.pick(['all', 'all', 'queues', 'exchanges']),
-    definition: {
-      ...random.pick([{ 'message-ttl': 900_000 }, { 'max-length': 1 }, { 'max-length': 3 }]),
-      ...random.pick([{}, { overflow: 'reject-publish' }, { overflow: 'drop-head' }]),
-      ...random.pick([
-        {},
-        { 'dead-letter-exchange': 'x' },
-        { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'r' },
-      ]),
-      ...random.pick([{}, { 'alternate-exchange': 'z' }]),
-    },
-  }))
-}
-
 /** @param seeds each gets a virtual host with random policies */
-export function definitionsFor(seeds: readonly number[]): object {
+export function definitionsFor(seeds: readonly number[], major: Major): object {
   const vhosts = ['/', ...seeds.map((seed) => `v${seed}`)]
   const binding = { vhost: 'shop', routing_key: '#', arguments: {} }
   return {
@@ -56,9 +37,13 @@ export function definitionsFor(seeds: readonly number[]): object {
     ],
     topic_permissions: [{ user: 'joão', vhost: 'shop', exchange: 'events', write: '^{username}\\.', read: '^{vhost}' }],
     policies: [
-      ...seeds.flatMap(drawPolicies),
-      { vhost: 'shop', name: 'ha', pattern: '', definition: { 'ha-mode': 'all' } },
+      ...seeds.flatMap((seed) => drawPolicies(seed, major)),
+      ...policiesForKeys(major),
+      ...(major === 4
+        ? POLICIES_FOR_ACKS
+        : [{ vhost: 'shop', name: 'ha', pattern: '', definition: { 'ha-mode': 'all' } }]),
     ],
+    parameters: seeds.flatMap(drawOperatorPolicies),
     exchanges: [{ name: 'events', type: 'topic', ...FLAGS, arguments: {} }],
     queues: [
       { name: 'orders', ...FLAGS, arguments: { 'x-max-priority': 5 } },

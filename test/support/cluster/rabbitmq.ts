@@ -12,9 +12,14 @@ import { freePorts } from './ports.ts'
 
 /** Debian's scripts in /usr/sbin change to the user rabbitmq; these do not. Set RABBITMQ_BIN to test another version. */
 export const BIN = process.env.RABBITMQ_BIN ?? '/usr/lib/rabbitmq/bin'
+/** `.ci/rabbitmq-4` installs this one, with its own Erlang. */
+const BIN_4 = process.env.RABBITMQ_4_BIN ?? '/opt/compasso-rabbitmq-4.2.5/bin'
+const BINS = { 3: BIN, 4: BIN_4 }
 /** Idle Erlang schedulers spin by default, which takes the processor from everything else. */
 export const NO_BUSY_WAITING = '+sbwt none +sbwtdcpu none +sbwtdio none'
 const START_LIMIT_MS = 180_000
+
+export type Major = keyof typeof BINS
 
 export type RabbitNode = {
   /** The Erlang name, as `rabbitmqctl` prints it. */
@@ -41,6 +46,10 @@ export type Rabbit = {
 }
 
 export type RabbitOptions = {
+  /** By default 3, which is the system's package. */
+  major?: Major
+  /** For settings that rabbitmq.conf lacks. */
+  erlangFlags?: string
   /** More than one node form a cluster. */
   nodes?: number
   /** More lines for rabbitmq.conf. */
@@ -51,14 +60,16 @@ export type RabbitOptions = {
 }
 
 /** The reason to skip a test that needs RabbitMQ, or false. In CI it throws instead. */
-export function rabbitIsMissing(): string | false {
-  if (existsSync(join(BIN, 'rabbitmq-server'))) return false
-  const reason = 'rabbitmq-server is not installed'
+export function rabbitIsMissing(major: Major = 3): string | false {
+  if (existsSync(join(BINS[major], 'rabbitmq-server'))) return false
+  const reason = major === 3 ? 'rabbitmq-server is not installed' : 'RabbitMQ 4 is not installed; run .ci/rabbitmq-4'
   if (process.env.CI) throw new Error(reason)
   return reason
 }
 
 export async function startRabbit({
+  major = 3,
+  erlangFlags = '',
   nodes: count = 1,
   config = [],
   plugins = [],
@@ -76,7 +87,7 @@ export async function startRabbit({
   writeFileSync(join(folder, '.erlang.cookie'), randomUUID(), { mode: 0o400 })
   mkdirSync(join(folder, 'log'))
   const env = {
-    PATH: process.env.PATH,
+    PATH: `${BINS[major]}:${process.env.PATH}`,
     LANG: 'C.UTF-8',
     HOME: folder,
     ERL_EPMD_ADDRESS: '127.0.0.1',
@@ -89,7 +100,7 @@ export async function startRabbit({
     RABBITMQ_LOG_BASE: join(folder, 'log'),
     RABBITMQ_LOGS: '-',
     RABBITMQ_NODE_IP_ADDRESS: '127.0.0.1',
-    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: `${NO_BUSY_WAITING} -kernel inet_dist_use_interface {127,0,0,1}`,
+    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: `${NO_BUSY_WAITING} -kernel inet_dist_use_interface {127,0,0,1} ${erlangFlags}`,
     RABBITMQ_CTL_ERL_ARGS: NO_BUSY_WAITING,
     // With this the script becomes the Erlang process instead of its parent, so that signals reach the node.
     RUNNING_UNDER_SYSTEMD: 'true',
@@ -128,7 +139,7 @@ function createNode(name: string, port: number, erlangPort: number, shared: Node
     url,
     pid: () => child!.pid!,
     async start() {
-      const started = startProcess([join(BIN, 'rabbitmq-server')], env)
+      const started = startProcess(['rabbitmq-server'], env)
       child = started
       let output = ''
       for (const stream of [started.stdout!, started.stderr!])
@@ -143,7 +154,7 @@ function createNode(name: string, port: number, erlangPort: number, shared: Node
     },
     kill: (signal = 'SIGKILL') => endProcess(child, signal),
     signal: (signal) => void child?.kill(signal),
-    control: async (...args) => (await promisify(execFile)(join(BIN, 'rabbitmqctl'), ['-q', ...args], { env })).stdout,
+    control: async (...args) => (await promisify(execFile)('rabbitmqctl', ['-q', ...args], { env })).stdout,
   }
 }
 
