@@ -96,9 +96,10 @@ function filtered<Item>(all: Item[], fields: Fields<Item>, query: URLSearchParam
 function sorted<Item>(items: Item[], fields: Fields<Item>, query: URLSearchParams): Item[] {
   const paths = [query.get('sort'), 'vhost' in fields && 'vhost', 'name' in fields && 'name']
   const readers = paths.flatMap((path) => (path ? readerOf(fields, path) : []))
-  const rows = items.map((item) => ({ item, keys: readers.map((read) => (read(item) ?? 0) as string | number) }))
+  // A missing value counts as '', which is less than any name, and is 0 beside a number.
+  const rows = items.map((item) => ({ item, keys: readers.map((read) => (read(item) ?? '') as string | number) }))
   rows.sort(({ keys: a }, { keys: b }) => {
-    const at = a.findIndex((key, index) => key !== b[index])
+    const at = a.findIndex((key, index) => key < b[index]! || key > b[index]!)
     return at === -1 ? 0 : a[at]! < b[at]! ? -1 : 1
   })
   if (query.get('sort_reverse') === 'true') rows.reverse()

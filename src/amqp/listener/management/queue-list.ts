@@ -2,20 +2,16 @@
 import type { JsonAnswer } from '../../../platform/process/health.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { REPLY_TO } from '../channels/context.ts'
-import { type Policy, rankPolicies, targetOf } from '../definitions/policies.ts'
+import type { Policy } from '../definitions/policies.ts'
 import { paced } from '../inspection/pace.ts'
 import type { Listener } from '../listener.ts'
 import type { Queue } from '../queues/queue.ts'
 import { isHidden } from '../queues/role.ts'
 import type { Depth } from '../queues/store.ts'
 import { readDepths } from './depths.ts'
+import { policyNameOf } from './policies.ts'
 
 type Column = (queue: Queue, depth: Depth, policies: readonly Policy[]) => unknown
-
-const policyColumn =
-  (isOperators: boolean): Column =>
-  ({ name, declared }, _, policies) =>
-    rankPolicies(policies, name, targetOf(declared), isOperators)[0]?.name ?? ''
 
 const COLUMNS: Readonly<Record<string, Column>> = {
   name: ({ name }) => name,
@@ -24,8 +20,8 @@ const COLUMNS: Readonly<Record<string, Column>> = {
   auto_delete: ({ declared }) => declared.auto_delete,
   exclusive: ({ declared }) => declared.exclusive,
   arguments: ({ declared }) => declared.arguments,
-  policy: policyColumn(false),
-  operator_policy: policyColumn(true),
+  policy: (queue, _, policies) => policyNameOf(queue, policies) ?? '',
+  operator_policy: (queue, _, policies) => policyNameOf(queue, policies, true) ?? '',
   state: () => 'running',
   consumers: ({ consumers }) => consumers.size,
   messages: (_, { ready, unacked }) => ready + unacked,

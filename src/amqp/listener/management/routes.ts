@@ -4,8 +4,10 @@ import { ownCluster } from '../../../platform/net/own-cluster.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { mayOpen } from '../access/logins.ts'
 import type { Common } from '../common.ts'
+import type { Policy } from '../definitions/policies.ts'
 import { paced } from '../inspection/pace.ts'
 import { type Clients, connectionRows } from '../inspection/rows.ts'
+import { LISTENER_LIMITS } from '../limits.ts'
 import type { Queue } from '../queues/queue.ts'
 import { isQuorum } from '../queues/settings.ts'
 import { deliveryLimitOf, fullVersionOf, rulesOf } from '../queues/versions.ts'
@@ -15,6 +17,7 @@ import { type DepthOf, readDepth, readDepths } from './depths.ts'
 import { notAuthorised, notImplemented, unavailable } from './errors.ts'
 import { findNode, isLowOnMemory, listNodes, nodeNameOf, showMemory, showNode } from './nodes.ts'
 import { listBindings, listConnections, listConsumers, listExchanges, showExchange } from './objects.ts'
+import { policyDefinitionOf, policyNameOf } from './policies.ts'
 import { type Body, type Fields, showList, showOne } from './query.ts'
 import { tagsOf, type Viewer } from './viewer.ts'
 
@@ -67,8 +70,10 @@ export const ROUTES = Object.entries<Route>({
   'health/checks/alarms': checkAlarms,
   'health/checks/local-alarms': checkAlarms,
   'health/checks/virtual-hosts': (request) => checkCluster(request),
+  'health/checks/is-in-service': (request) => checkCluster(request),
+  'health/checks/ready-to-serve-clients': checkRoomForClients,
   'health/checks/port-listener/*': checkPort,
-  'health/checks/protocol-listener/*': checkProtocol,
+  'health/checks/protocol-listener/*': checkProtocols,
 }).map(([path, route]) => ({ pattern: ['', 'api', ...path.split('/')], route }))
 
 /** @param parts those of the path, decoded  @throws {HttpError} */
@@ -99,7 +104,9 @@ const depthFields = <Item>(depthOf: DepthOf, queuesOf: (item: Item) => Queue[]):
 
 const shownLimit = (limit: number): number | string => (Number.isFinite(limit) ? limit : 'unlimited')
 
-const queueFields = (common: Common, depthOf: DepthOf): Fields<Queue> => ({
+const policiesFor = (viewer: Viewer, { vhost }: Queue): readonly Policy[] => viewer.vhost(vhost).defined.policies
+
+const queueFields = (viewer: Viewer, common: Common, depthOf: DepthOf): Fields<Queue> => ({
   name: ({ name }) => name,
   vhost: ({ vhost }) => vhost,
   type: ({ declared }) => declared.arguments['x-queue-type'] ?? 'classic',
@@ -107,6 +114,9 @@ const queueFields = (common: Common, depthOf: DepthOf): Fields<Queue> => ({
   exclusive: ({ declared }) => declared.exclusive,
   auto_delete: ({ declared }) => declared.auto_delete,
   arguments: ({ declared }) => declared.arguments,
+  policy: (queue) => policyNameOf(queue, policiesFor(viewer, queue)),
+  operator_policy: (queue) => policyNameOf(queue, policiesFor(viewer, queue), true),
+  effective_policy_definition: (queue) => policyDefinitionOf(queue, policiesFor(viewer, queue)),
   node: () => nodeNameOf(common),
   compasso_rules: ({ settings }) => (isQuorum(settings) ? rulesOf(settings) : undefined),
   delivery_limit: ({ settings }) => (isQuorum(settings) ? shownLimit(deliveryLimitOf(settings)) : undefined),
@@ -118,13 +128,13 @@ const queueFields = (common: Common, depthOf: DepthOf): Fields<Queue> => ({
 
 async function listQueues({ viewer, query, common }: Request, name?: string): Promise<Body> {
   const vhosts = viewer.vhostsNamed(name)
-  const fields = queueFields(common, await readDepths(common.term))
+  const fields = queueFields(viewer, common, await readDepths(common.term))
   return paced(() => showList(viewer.queuesOf(vhosts), fields, query))
 }
 
 async function showQueue({ viewer, query, common }: Request, vhost: string, name: string): Promise<Body> {
   const queue = viewer.queue(vhost, name)
-  return showOne(queue, queueFields(common, await readDepth(common.term, queue)), query)
+  return showOne(queue, queueFields(viewer, common, await readDepth(common.term, queue)), query)
 }
 
 const readVhostFields = async ({ viewer, common }: Request): Promise<Fields<Vhost>> => ({
@@ -195,11 +205,21 @@ function checkPort(request: Request, port: string): Promise<Body> {
   return checkCluster(request, { port: Number(port) })
 }
 
-function checkProtocol(request: Request, name: string): Promise<Body> {
-  const protocol = name
+function checkRoomForClients(request: Request): Promise<Body> {
+  const isFull = request.clients.connections.size >= LISTENER_LIMITS.connections
+  if (isFull) throw unavailable(`the listener takes at most ${LISTENER_LIMITS.connections} connections`)
+  return checkCluster(request)
+}
+
+const protocolNamed = (name: string): string =>
+  name
     .toLowerCase()
-    .replace(/^amqp0-?9-?1$/, 'amqp')
+    .replace(/^amqp0[-._]?9[-._]?1$/, 'amqp')
     .replace(/^amqps$/, 'amqp/ssl')
-  if (!request.ports.has(protocol)) throw unavailable('No active listener')
-  return checkCluster(request, { protocol })
+
+/** @param names with commas between them */
+function checkProtocols(request: Request, names: string): Promise<Body> {
+  const wanted = names.split(',').map(protocolNamed)
+  if (!wanted.every((protocol) => request.ports.has(protocol))) throw unavailable('No active listener')
+  return checkCluster(request, { protocol: wanted.join() })
 }
