@@ -32,6 +32,8 @@ export type WaitingNote = {
   exchanges?: readonly string[]
   /** The name under which its target may have got it already. */
   dedupe?: string
+  /** The same in all copies of a letter that waits for several targets. */
+  id?: string
 }
 
 /** What a message takes in memory besides its bytes. */

@@ -12,7 +12,7 @@ import { removeGrants, storeEntry } from '../../../src/platform/keys/client-keys
 import { asRetired, retireKeys } from '../../../src/platform/keys/retired.ts'
 import { credentialsOfToken } from '../../../src/platform/keys/tokens.ts'
 import { NO_RIGHTS, type Rights } from '../../../src/protocol/rights.ts'
-import { deadTo, KINDS, range, type Scene, virtualTest } from '../../support/virtual.ts'
+import { AT_LEAST_ONCE, deadTo, IN_MEMORY, KINDS, range, type Scene, virtualTest } from '../../support/virtual.ts'
 
 const FIXTURE = join(import.meta.dirname, '../../../../test/vectors/listener-routes-5.jsonl')
 /** The listener reads its folder every second, and tries held letters again soon afterwards. */
@@ -244,6 +244,33 @@ for (const [kind, options] of KINDS)
     await sleep(NOTICE_MS)
     assert.deepEqual(await scene.drain('out'), ['work', 'send'])
   })
+
+const ONE_PLACE = { maxLength: 1, overflow: 'reject-publish' }
+const WAITING = { ...AT_LEAST_ONCE, ...deadTo('out'), messageTtl: 0 }
+
+keysTest('waiting letters gain no rights by the deletion of their queue', async (scene, keys) => {
+  await (await keys.set('app')).declare({ out: ONE_PLACE, q: WAITING })
+  await scene.send('q', ...range(3))
+  await sleep(NOTICE_MS)
+  await keys.remove('app')
+  const out = await scene.collect('out')
+  const deleted = scene.channel.deleteQueue('q')
+  scene.delayRequest('amq.rabbitmq.waiting', 300)
+  await deleted
+  await sleep(NOTICE_MS)
+  assert.equal(out.length, 1)
+})
+
+keysTest('waiting letters arrive although their queue has come back without dead letters', async (scene) => {
+  await scene.declare({ out: ONE_PLACE, q: { ...WAITING, ...IN_MEMORY } })
+  await scene.send('q', ...range(3))
+  await sleep(NOTICE_MS)
+  const next = await scene.restart()
+  await next.declare({ q: IN_MEMORY })
+  const out = await next.collect('out')
+  await sleep(NOTICE_MS)
+  assert.equal(out.length, 3)
+})
 
 keysTest('a refused message becomes no dead letter without the rights', async (scene, keys) => {
   const q = { maxLength: 0, overflow: 'reject-publish-dlx', ...deadTo('out') }

@@ -54,6 +54,76 @@ for (const [kind, source] of Object.entries(SOURCES)) {
   })
 }
 
+for (const [kind, source] of Object.entries(SOURCES))
+  virtualTest(`a queue that replaces two full ones gets each letter once (${kind})`, {}, async (scene) => {
+    const { channel, declare, drain } = scene
+    const make = await fanOut(scene, source)
+    await declare({ second: SHORT, larger: {} })
+    await channel.bindQueue('second', 'out', '')
+    await make(range(8))
+    await channel.bindQueue('larger', 'out', '')
+    for (const queue of ['audit', 'second']) await channel.deleteQueue(queue)
+    await sleep(1000)
+    assert.deepEqual(await drain('larger'), range(3, 5))
+  })
+
+for (const kind of ['replicated', 'in memory'] as const)
+  virtualTest(`letters wait for a binding that a takeover has taken (${kind})`, {}, async (scene) => {
+    const bind = async (channel: Scene['channel']) => {
+      await channel.assertExchange('out', 'fanout', { durable: false })
+      for (const queue of ['work', 'audit']) {
+        await channel.bindQueue(queue, 'out', '')
+        await sleep(1000)
+      }
+    }
+    await scene.declare({ work: {}, audit: SHORT, q: SOURCES[kind] })
+    await bind(scene.channel)
+    await scene.send('q', ...range(8))
+    await sleep(1000)
+    const next = await scene.restart()
+    await bind(next.channel)
+    const audit = await next.collect('audit')
+    await sleep(1000)
+    assert.deepEqual([await next.drain('work'), textsOf(audit)], [range(8), range(8)])
+  })
+
+virtualTest('letters that have lost their binding do not block the others for ever', FEW_HELD, async (scene) => {
+  const { channel } = scene
+  await scene.declare({ audit: SHORT, q: { ...EXPIRING, deadLetterExchange: 'amq.direct' } })
+  await channel.bindQueue('q', 'amq.fanout', '')
+  for (const key of ['old', 'q']) await channel.bindQueue('audit', 'amq.direct', key)
+  for (const text of range(15)) channel.publish('amq.fanout', 'old', Buffer.from(text))
+  await sleep(1000)
+  await channel.unbindQueue('audit', 'amq.direct', 'old')
+  const audit = await scene.collect('audit')
+  await scene.send('q', 'new')
+  await sleep(15_000)
+  assert.deepEqual(textsOf(audit), [...range(5), 'new'])
+  await channel.bindQueue('audit', 'amq.direct', 'old')
+  await sleep(2000)
+  assert.deepEqual(textsOf(audit).slice(6), range(10, 5))
+})
+
+const BY_POLICY = {
+  'dead-letter-exchange': 'amq.fanout',
+  'dead-letter-strategy': 'at-least-once',
+  overflow: 'reject-publish',
+}
+const WITH_POLICY = { ...FEW_HELD, definitions: { policies: [{ name: 'p', pattern: '^q$', definition: BY_POLICY }] } }
+
+virtualTest('waiting letters outlive the policy that has made them', WITH_POLICY, async (scene) => {
+  await scene.declare({ dead: {}, q: { messageTtl: 0, arguments: { 'x-queue-type': 'quorum' } } })
+  await scene.send('q', ...range(30))
+  await sleep(2000)
+  Object.assign(scene.cluster.definitions, { policies: [] })
+  const next = await scene.restart()
+  await sleep(65_000)
+  await assert.rejects((await next.newChannel()).deleteQueue('q', { ifEmpty: true }), /not empty/)
+  await next.channel.bindQueue('dead', 'amq.fanout', '')
+  await sleep(1000)
+  assert.deepEqual(await next.drain('dead'), range(30))
+})
+
 virtualTest('large letters wait too, and have died once', {}, async (scene) => {
   const texts = range(7).map((text) => text.repeat(200_000))
   await (await fanOut(scene, EXPIRING))(texts)

@@ -19,6 +19,8 @@ function inMemory(budget = new MessageMemory(1 << 20), given = {}, retire = asyn
     waiting: {
       canGrow: false,
       findSource: () => undefined,
+      isAbandoned: () => false,
+      hasTarget: () => false,
       hasLetters: () => false,
       count: () => 0,
       purge: async () => 0,

@@ -63,8 +63,9 @@ export class Forwardings {
 
   /** It is asked for each letter, because the needs depend on a queue that may be declared later. */
   whyNoDeadLetters(queue: Source): string | null {
-    const { needs } = deadLetterForwarding(queue.name, queue.settings, this.#host.sendNames)!
-    if (this.#owners.allow(queue, needs)) return null
+    // Waiting letters may be older than a queue's settings.
+    const forwarding = deadLetterForwarding(queue.name, queue.settings, this.#host.sendNames)
+    if (forwarding === null || this.#owners.allow(queue, forwarding.needs)) return null
     return this.#owners.hasLost(queue) ? LOST_KEY : NO_RIGHTS
   }
 

@@ -23,6 +23,8 @@ const SENDING_BYTES = 2 << 20
 const RETRY = { ms: 100, routes: 200, largeMs: 2000, moveMs: 1000 }
 /** The letters for one target leave in their order, so their waiting queue holds only this share of the limit. */
 const SHARE_FOR_TARGET = 1 / 20
+/** Letters without a route block a target's waiting queue for this long, so that a quick rebinding keeps the order. */
+const BLOCKED_MS = 10_000
 const FULL_OR_DELETED = 'its queue is full or deleted'
 
 export type ForwarderHost = RouterHost & {
@@ -59,6 +61,9 @@ export class Forwarder {
   #nextMoveAt = 0
   /** Whether the next letter waits until its waiting queue is made. No later one may overtake it. */
   #isPaused = false
+  /** For a target's waiting queue: since when unrouted letters block it, and whether they now leave it. */
+  #blockedSince: number | null = null
+  #evictsUnrouted = false
   #heldCount = 0
   #heldBytes = 0
   #isClosed = false
@@ -76,11 +81,6 @@ export class Forwarder {
 
   get held(): number {
     return this.#heldCount
-  }
-
-  /** The letters that have not reached their targets: those that are held, and those in the waiting queues. */
-  get owed(): number {
-    return this.#heldCount + this.#host.waiting.count(this.#source.name)
   }
 
   /** Whether so much is held that the queue must take no messages only to drop them. */
@@ -147,7 +147,20 @@ export class Forwarder {
   /** Whether the letters without a route belong in their waiting queue. They move well before the limit. */
   get #movesUnrouted(): boolean {
     const { name, role } = this.#source
-    return role.waits === undefined && (this.#holdsShare(1 / 2) || this.#host.waiting.hasLetters(name, UNROUTED))
+    if (role.waits !== undefined) return this.#evictsUnrouted
+    return this.#holdsShare(1 / 2) || this.#host.waiting.hasLetters(name, UNROUTED)
+  }
+
+  /** All later letters for a target pass through its waiting queue, so unrouted ones must not fill it. */
+  #checkBlockage(): void {
+    const target = this.#source.role.waits?.target ?? UNROUTED
+    const isBlocked = target !== UNROUTED && this.stopsTakes && this.#held.get(UNROUTED)?.size === this.#heldCount
+    const now = performance.now()
+    this.#blockedSince = isBlocked ? (this.#blockedSince ?? now) : null
+    if (now - (this.#blockedSince ?? now) < BLOCKED_MS) return
+    this.#blockedSince = null
+    const [oldest] = this.#held.get(UNROUTED)!
+    this.#evictsUnrouted = !this.#host.mayLackRoutes(oldest!.entry) && this.#host.waiting.hasTarget(target)
   }
 
   #sendUntried(): void {
@@ -214,6 +227,7 @@ export class Forwarder {
         else this.#hold(dead)
       }
     }
+    this.#checkBlockage()
     this.#reroute()
     this.#sendUntried()
     // Others may have made room in the budget.

@@ -182,10 +182,11 @@ function hiddenKeysIn({ bcc }: Data): string[] | undefined {
   return bcc.flatMap((key) => (typeof key === 'string' ? Buffer.from(key, 'base64').toString() : [])).filter(isShort)
 }
 
-const waitingNoteOf = ({ served, exchanges, dedupe }: Data): WaitingNote => ({
+const waitingNoteOf = ({ served, exchanges, dedupe, id }: Data): WaitingNote => ({
   served: Array.isArray(served) ? served.filter(isShort) : 'all',
   ...(Array.isArray(exchanges) && { exchanges: exchanges.filter(isShort) }),
   ...(isShort(dedupe) && { dedupe }),
+  ...(isShort(id) && { id }),
 })
 
 function rawIn({ raw }: Data): Properties | null {

@@ -1,4 +1,5 @@
 /** Decides where the letter of a message goes now: to its targets, to their waiting queues, or nowhere yet. */
+import { randomUUID } from 'node:crypto'
 import { fitMemory } from '../../../platform/base/memory.ts'
 import type { Owned } from '../../../protocol/forwarding.ts'
 import { hashOf } from '../../../protocol/hash.ts'
@@ -41,6 +42,9 @@ export type Waiting = {
   /** Whether a further one can probably be made. */
   readonly canGrow: boolean
   findSource(name: string): Source | undefined
+  /** Whether this waiting queue's letters go with their source, which is deleted. */
+  isAbandoned(queue: Source): boolean
+  hasTarget(target: string): boolean
   hasLetters(source: string, target: string): boolean
   count(source: string): number
   purge(source: string): Promise<number>
@@ -54,7 +58,7 @@ export type RouterHost = {
   targetsOf(letter: DeadLetter, source: Source): Target[]
   /** Why the queue may not pass this letter on now, or null. */
   whyStopped(source: Source, letter: DeadLetter): string | null
-  /** Whether clients may be about to declare again the routes that a delayed message has lost with a term. */
+  /** Whether clients may be about to declare again the routes that a letter has lost with a term. */
   mayLackRoutes(entry: Pick<Entry, 'n'>): boolean
   /** It rises whenever one of these three, or what a target takes, may have changed. */
   routingVersion(): number
@@ -74,10 +78,13 @@ export type Plan = {
 }
 
 /** Queues that read one channel are one target. */
-const keyOf = ({ store, name }: Target): string => (store.isShared ? store.native.channel : `${name} (in memory)`)
+export const keyOf = ({ store, name }: Target): string =>
+  store.isShared ? store.native.channel : `${name} (in memory)`
 
 /** Stands for a target in a stored letter. */
 const markOf = (key: string): string => hashOf(key).toString(36)
+
+const routeOf = (targets: readonly Target[]): string => `\n${targets.map(({ name }) => name).join('\n')}`
 
 export class LetterRouter {
   readonly #queue: Source
@@ -104,6 +111,8 @@ export class LetterRouter {
   plan(leaving: Leaving, movesUnrouted: boolean): Plan | Promise<unknown> {
     const { entry, reason, reached } = leaving
     const letter = this.letterOf(entry.message, reason)
+    // Nobody is left whose rights could be checked.
+    if (this.#host.waiting.isAbandoned(this.#queue)) return { letter, targets: [], why: null, route: routeOf([]) }
     const source = this.#source ?? this.#queue
     const routed = this.#host.targetsOf(letter, source)
     const isReached = (target: Target): boolean | undefined =>
@@ -112,9 +121,12 @@ export class LetterRouter {
     const whyUnrouted = this.#host.whyStopped(source, letter) ?? this.#whyUnrouted(leaving, letter, routed, owed)
     if (whyUnrouted !== null) {
       const held: Plan = { letter, targets: owed, why: whyUnrouted, route: UNROUTED }
-      return movesUnrouted ? this.#divert(entry, held, [], [UNROUTED]) : held
+      // Among the unrouted letters, it would lose its target, or count as abandoned.
+      const mustStay = letter.message.waiting?.served === 'all' || this.#source === undefined
+      return movesUnrouted && !mustStay ? this.#divert(entry, held, [], [UNROUTED]) : held
     }
-    const route = `\n${owed.map(({ name }) => name).join('\n')}`
+    this.#nameForSuccessors(letter, owed)
+    const route = routeOf(owed)
     const late = new Set(owed.filter((target) => this.#needsWaitingQueue(entry, target)))
     const why = this.#whyWaits(entry, owed) ?? (late.size > 0 ? 'earlier ones wait' : null)
     const plan: Plan = { letter, targets: owed, why, route }
@@ -124,6 +136,7 @@ export class LetterRouter {
   }
 
   whyNoRoute(letter: DeadLetter): string {
+    if (this.#host.waiting.isAbandoned(this.#queue)) return 'its original queue is deleted'
     if (this.#queue.role.waits?.target) return 'the queue for which it has waited is deleted or no longer bound'
     const [again] = this.#host.targetsOf({ ...letter, mayEnter: () => true }, this.#queue)
     return again === undefined
@@ -146,6 +159,14 @@ export class LetterRouter {
     return served === 'all' ? [] : routed.filter((target) => !served.includes(markOf(keyOf(target))))
   }
 
+  /** Each waiting copy of a letter may be passed on to the same new queue. Under one name, it stores only the first. */
+  #nameForSuccessors({ message }: DeadLetter, owed: readonly Target[]): void {
+    const { waiting } = message
+    if (waiting?.id === undefined) return
+    const isForOwnTarget = owed.some((target) => keyOf(target) === this.#queue.role.waits?.target)
+    if (!isForOwnTarget) message.waiting = { dedupe: waiting.id, ...waiting }
+  }
+
   #whyUnrouted(leaving: Leaving, letter: DeadLetter, routed: Target[], owed: Target[]): string | null {
     const { entry, reached = [] } = leaving
     const lacksDelayQueue = letter.message.delayedBy && ![...routed, ...reached].some(({ role }) => role.ordersByDue)
@@ -156,10 +177,14 @@ export class LetterRouter {
 
   #awaitsRoute(entry: Entry, routed: readonly Target[]): boolean {
     const source = this.#source
+    const hasWaited = source !== this.#queue
+    if (hasWaited && this.#host.mayLackRoutes(entry)) return true
     if (source === undefined) return false
     // The number of a waiting letter does not say in which term its message was published.
-    if (source.role.forwardsAll) return this.#host.mayLackRoutes(source === this.#queue ? entry : { n: 0 })
-    return isAtLeastOnce(source.settings) && routed.length === 0
+    if (source.role.forwardsAll) return this.#host.mayLackRoutes(hasWaited ? { n: 0 } : entry)
+    // The policy under which the letter was made may be gone.
+    const hasLostExchange = !('x-dead-letter-exchange' in source.settings.arguments)
+    return (isAtLeastOnce(source.settings) || hasLostExchange) && routed.length === 0
   }
 
   #whyWaits(entry: Entry, targets: readonly Target[]): string | null {
@@ -190,6 +215,7 @@ export class LetterRouter {
   /** @param held the plan if a waiting queue cannot be had */
   #divert(entry: Entry, held: Plan, prompt: readonly Target[], late: readonly string[]): Plan | Promise<unknown> {
     const waiting = this.#noteFor(held.letter, [...prompt.map(keyOf), ...late])
+    if (late.length > 1) waiting.id ??= randomUUID()
     const letter = { ...held.letter, message: { ...held.letter.message, waiting } }
     const targets = [...prompt]
     for (const queue of late.map((key) => this.#host.waiting.open(this.#sourceName, key, this.#queue.name))) {
@@ -203,8 +229,9 @@ export class LetterRouter {
   #noteFor({ message, exchanges }: DeadLetter, targets: readonly string[]): WaitingNote {
     const earlier = message.waiting?.served ?? []
     const unserved = markOf(this.#queue.role.waits?.target ?? UNROUTED)
-    const isTooLong = earlier === 'all' || earlier.length + targets.length > MOST_SERVED
-    const served = isTooLong ? 'all' : [...earlier, ...targets.map(markOf)].filter((one) => one !== unserved)
+    const added = targets.filter((target) => target !== UNROUTED).map(markOf)
+    const isTooLong = earlier === 'all' || earlier.length + added.length > MOST_SERVED
+    const served = isTooLong ? 'all' : [...earlier, ...added].filter((one) => one !== unserved)
     return { ...message.waiting, served, ...(exchanges && { exchanges }) }
   }
 }

@@ -30,6 +30,7 @@ export type RemovableQueue = {
   readonly deaths: Deaths
   readonly trimmer: Trimmer
   readonly forwarder: Forwarder | null
+  owedLetters(): number
   isGone(): boolean
   afterPass<Result>(method: () => Promise<Result>): Promise<Result>
   deferPuts<Result>(work: () => Promise<Result>): Promise<Result>
@@ -68,11 +69,11 @@ export class Removal {
 
   /** @returns how many messages the queue had, or why it stays */
   delete(conditions: Conditions): Promise<number | 'not empty' | 'in use'> {
-    const { store, forwarder, consumers } = this.#queue
+    const { store, owedLetters, consumers } = this.#queue
     return this.#whileDeleting(async () => {
       for (;;) {
         const count = await store.count()
-        if (conditions.ifEmpty && count + (forwarder?.owed ?? 0) > 0) return 'not empty'
+        if (conditions.ifEmpty && count + owedLetters() > 0) return 'not empty'
         if (conditions.ifUnused && consumers.size > 0) return 'in use'
         if (await this.#destroy(conditions)) return count
         if (conditions.ifUnused || conditions.ifEmpty) return conditions.ifEmpty ? 'not empty' : 'in use'

@@ -2,9 +2,9 @@
 import { pause } from '../../../platform/base/waiting.ts'
 import type { Complain } from '../../../platform/logger/complaints.ts'
 import type { Term } from '../term.ts'
-import type { Source, Waiting } from './letter-router.ts'
+import { keyOf, type Source, type Waiting } from './letter-router.ts'
 import type { Queue } from './queue.ts'
-import { waitingNameOf } from './waiting.ts'
+import { UNROUTED, waitingNameOf } from './waiting.ts'
 
 /** A waiting queue is deleted if it is empty, and has got no letter for this long. */
 const UNUSED_MS = 10_000
@@ -25,6 +25,7 @@ export class WaitingQueues implements Waiting {
   /** The creations and deletions under way, by name. No letter may be sent to such a queue. */
   readonly #changes = new Map<string, Promise<unknown>>()
   readonly #used = new WeakSet<Queue>()
+  readonly #abandoned = new WeakSet<Source>()
   #refusedAt = Number.NEGATIVE_INFINITY
 
   constructor(host: Host) {
@@ -46,7 +47,10 @@ export class WaitingQueues implements Waiting {
 
   /** Call this for each queue that is deleted. */
   noteGone({ name, role: { waits } }: Queue): void {
-    for (const queue of this.#queuesOf(name)) this.#change(queue.name, () => queue.delete())
+    for (const queue of this.#queuesOf(name)) {
+      this.#abandoned.add(queue)
+      this.#change(queue.name, () => queue.delete())
+    }
     if (waits === undefined) return
     const ofSource = this.#all.get(waits.source)
     if (ofSource?.delete(waits.target) && ofSource.size === 0) this.#all.delete(waits.source)
@@ -56,11 +60,24 @@ export class WaitingQueues implements Waiting {
     return this.#host.queues.get(name)
   }
 
+  isAbandoned(queue: Source): boolean {
+    const { waits } = queue.role
+    // A listener may have died between the two deletions. These letters may never have had the rights to leave.
+    const isLeftOver = waits?.target === UNROUTED && !this.#host.queues.has(waits.source)
+    return isLeftOver || this.#abandoned.has(queue)
+  }
+
+  hasTarget(target: string): boolean {
+    return [...this.#host.queues.values()].some((queue) => keyOf(queue) === target)
+  }
+
   hasLetters(source: string, target: string): boolean {
     return (this.#all.get(source)?.get(target)?.store.unfinished ?? 0) > 0
   }
 
   count(source: string): number {
+    // Each publish asks.
+    if (this.#all.size === 0) return 0
     return this.#queuesOf(source).reduce((sum, { store }) => sum + store.unfinished, 0)
   }
 
@@ -78,8 +95,9 @@ export class WaitingQueues implements Waiting {
     if (isMissing && this.canGrow) this.#change(name, () => this.#host.declareHidden(name))
     const change = this.#changes.get(name)
     if (change !== undefined) return change
-    if (queue !== undefined) this.#used.add(queue)
-    return queue ?? null
+    if (queue === undefined || this.#abandoned.has(queue)) return null
+    this.#used.add(queue)
+    return queue
   }
 
   #queuesOf(source: string): Queue[] {
