@@ -68,8 +68,10 @@ export class Unanswered extends CallError {
 export function hintFor(error: CallError): string | undefined {
   if (error instanceof Unanswered) return `a write may still take effect; ${error.advice}`
   if (error.reason === 'wrong_port') return 'check BROKER_URL, or the addresses in KEY_FILE'
-  if (error.reason === 'unknown_queue')
-    return `${commandName()} queues lists all queues, ${commandName()} queue set NAME makes one`
+  if (error.reason === 'unknown_queue') {
+    const lists = `${commandName()} queues lists all queues, ${commandName()} queue set NAME makes one`
+    return `${lists}; a queue in a virtual host needs --vhost`
+  }
   if (error.reason === 'unknown_dead_to') return `${commandName()} queue set NAME makes one`
   if (error.reason === 'no_right') return "the cluster's operator changes rights with compasso keys set"
   if (error.reason === 'operator_only') return undefined

@@ -1,6 +1,7 @@
 /** Gives `--vhost` to every command that names a queue or its channel. The command's action gets the native name. */
 import type { Command } from 'commander'
 import { misuse } from '../failure.ts'
+import { givenByAmqpName } from '../terminal/queue-names.ts'
 
 /** `step` speaks only to the worker that runs it. */
 const WITHOUT_CLUSTER = ['step']
@@ -24,6 +25,7 @@ export function addVhostOptions(command: Command): void {
     delete options.vhost
     const { findInRoot, findNativeName } = await import('./amqp-names.ts')
     const native = await (vhost === undefined ? findInRoot(name) : findNativeName({ vhost, name }, needsQueue))
+    if (native !== name) givenByAmqpName.add(native)
     if (!isArgument) return void command.setOptionValue('channel', native)
     command.args[at] = native
     command.processedArgs[at] = native

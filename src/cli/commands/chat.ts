@@ -68,6 +68,5 @@ const allNames = (kind: NameKind): Promise<Names> => withClient((client) => name
 function printNames(kind: NameKind, { names, stale }: Names, none: string, { json }: Options): void {
   if (json === true) printJson({ [kind]: names, stale })
   else if (names.length === 0) say(none)
-  // Scripts pass these lines on to other commands.
-  else for (const one of names) print(escapeControls(process.stdout.isTTY ? shownName(one) : one))
+  else for (const one of names) print(escapeControls(shownName(one)))
 }

@@ -10,10 +10,19 @@ export const amqpNames = new Map<string, AmqpName>()
 
 const amqpNameOf = (native: string): AmqpName | undefined => amqpNames.get(native) ?? readBack(native)
 
+/** The native names of the queues that this command was given by their names in AMQP. */
+export const givenByAmqpName = new Set<string>()
+
 /** Such as `mail (shop)`. The result needs escaping. */
-export function shownName(native: string): string {
+export function readableName(native: string): string {
   const amqp = amqpNameOf(native)
   return amqp === undefined ? native : `${amqp.name} (${amqp.vhost})`
+}
+
+/** Piped output keeps the native name, which scripts search for and pass on. The result needs escaping. */
+export function shownName(native: string): string {
+  const expectsAmqpName = process.stdout.isTTY || givenByAmqpName.has(native)
+  return expectsAmqpName ? readableName(native) : native
 }
 
 export function quotedName(native: string): string {

@@ -21,8 +21,9 @@ const INSTEAD: readonly [RegExp, string][] = [
   [/^list_exchanges$/, 'use compasso amqp exchanges'],
   [/^list_bindings$/, 'use compasso amqp bindings'],
   [/^close_/, 'use compasso amqp close'],
-  [/^purge_queue$/, 'use compasso queue purge'],
-  [/^delete_queue$/, 'use compasso queue delete'],
+  [/^purge_queue$/, 'use compasso queue purge NAME --vhost VHOST'],
+  [/^delete_queue$/, 'use compasso queue delete NAME --vhost VHOST'],
+  [/^list_vhosts$/, 'use /api/vhosts on the management port'],
   [
     /user|password|permission|vhost|polic|parameter|definitions/,
     'use RABBITMQ_DEFAULT_USER, _PASS and _VHOST, or a file in AMQP_DEFINITIONS, which compasso amqp check examines',

@@ -128,7 +128,7 @@ export class LogFormatter {
       `the console is at ${http}`,
       `clients send requests to ${broker}, and subscribe at ${proxy}`,
       ...(listener === null ? [] : [`RabbitMQ's clients connect to ${listener}`]),
-      ...(management === undefined ? [] : [`the management API is at ${management}`]),
+      ...(management === undefined ? [] : [`the management API is at ${management}; its port shows the console too`]),
       next,
     ],
     'cluster ready': () => 'cluster ready',

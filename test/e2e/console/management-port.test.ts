@@ -34,6 +34,7 @@ const BODY = String.raw`{"city": "S\u00e3o Paulo", "bad": "\u001b\u202e"}`
 const SHOWN_BODY = BODY.replace('\\u00e3', 'ã')
 const MAIL = hashedNameOf({ vhost: 'shop', name: 'mail' })
 const HIDDEN = hashedNameOf({ vhost: 'shop', name: 'cobrança' })
+const AT_TERMINAL = { NODE_OPTIONS: '--import=data:text/javascript,process.stdout.isTTY=true' }
 
 /** A node, and a standby with the management port. */
 async function start(t: TestContext, env: Record<string, string>) {
@@ -104,18 +105,23 @@ async function checkRights(port: number): Promise<void> {
 }
 
 async function checkCommands(env: Record<string, string>): Promise<void> {
-  const run = async (line: string): Promise<string> => {
-    const { out, errors } = await compasso(line.split(' '), env)
+  const run = async (line: string, more: Record<string, string> = {}): Promise<string> => {
+    const { out, errors } = await compasso(line.split(' '), { ...env, ...more })
     return out + errors
   }
-  for (const line of ['doctor', 'storage', 'keep']) assert.doesNotMatch(await run(line), /~[0-9a-f]{16}/)
-  const list = await run('queues')
+  for (const line of ['doctor', 'storage', 'keep']) assert.doesNotMatch(await run(line, AT_TERMINAL), /~[0-9a-f]{16}/)
+  const piped = await run('queues')
+  assert.match(piped, new RegExp(`^${MAIL} +1 `, 'm'))
+  assert.match(piped, /in AMQP cobrança \(shop\)$/m)
+  for (const line of ['storage', `history ${MAIL}`]) assert.match(await run(line), new RegExp(MAIL))
+  const list = await run('queues', AT_TERMINAL)
   for (const name of [/^mail +1 /m, /^mail \(shop\) +1 /m, /^cobrança \(shop\) +1 /m]) assert.match(list, name)
   assert.ok((await run('history cobrança --vhost shop')).includes(`cobrança (shop)  ${SHOWN_BODY}`))
   assert.equal(await run('queue purge mail --vhost shop --yes'), 'queue mail (shop) has been purged\n')
   assert.match(await run(`queue jobs ${MAIL}`), /has no open jobs/)
   assert.match(await run('queue jobs mail --vhost /'), /waiting/)
   assert.match(await run('queue jobs почта'), /waiting/)
+  assert.match(await run('queue jobs cobrança'), /no queue .* needs --vhost/)
   assert.match(await run('queue set mail --vhost shpo'), /no replicated queue "mail" in virtual host "shpo"/)
   assert.match(await run('job mail 999999 --vhost shop'), /"mail" in virtual host "shop" has no job/)
   assert.match(await run('erase --channel cobrança --vhost shop'), /cobrança \(shop\)/)

@@ -86,6 +86,8 @@ describe('rabbitmqctl', { skip: process.platform !== 'linux' && 'the script is f
       ['check_port_listener', 64, /needs an argument/],
       ['set_policy a b {} --apply-to queues', 64, /set_policy.*AMQP_DEFINITIONS/],
       ['list_connections', 64, /compasso amqp connections/],
+      ['list_vhosts', 64, /api\/vhosts/],
+      ['purge_queue mail -p shop', 64, /queue purge NAME --vhost/],
       ['constructor', 64, /compasso doctor/],
       ['ping --quite', 64, /--quite/],
       ['ping -t soon', 64, /--timeout/],

@@ -10,7 +10,7 @@ import { learnAmqpNames } from '../../cluster/amqp-names.ts'
 import { whyEmpty } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { printJson, printTable, say } from '../../terminal/output.ts'
-import { amqpNames, shownName } from '../../terminal/queue-names.ts'
+import { amqpNames, readableName, shownName } from '../../terminal/queue-names.ts'
 import { showAge } from '../storage/amounts.ts'
 
 const HELP = `
@@ -81,6 +81,7 @@ export async function requireRightToRead(client: Client, queue: string): Promise
 
 function rowOf(view: JudgedQueue): (string | number)[] {
   const { queue, channel, waiting, delayed, leased, dead, done, oldest_ms: oldest, workers } = view
+  const showsHash = shownName(queue) !== readableName(queue)
   const notes = [
     ...view.troubles.map(describeTrouble),
     view.paused && 'paused',
@@ -98,6 +99,7 @@ function rowOf(view: JudgedQueue): (string | number)[] {
     view.dead_keep_ms !== undefined && `keeps dead jobs for ${showAge(view.dead_keep_ms)}`,
     view.timeout_ms !== undefined && `timeout ${view.timeout_ms / 1000}s`,
     !view.counted && 'more may wait',
+    showsHash && `in AMQP ${readableName(queue)}`,
   ]
   const age = oldest === 0 ? '' : spanOf(oldest)
   return [shownName(queue), waiting, delayed, leased, dead, done, age, workers.length, notes.filter(Boolean).join(', ')]
