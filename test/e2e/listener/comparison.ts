@@ -14,7 +14,7 @@ import { definitionsFor, tryPermissions } from './definitions.ts'
 import { tryKeys } from './policies.ts'
 import { clearSequence, hasVhost, runSequence } from './sequences.ts'
 
-const [FIRST, LAST] = (process.env.SEEDS ?? '1-24').split('-').map(Number) as [number, number]
+const [FIRST, LAST] = (process.env.SEEDS ?? '1-100').split('-').map(Number) as [number, number]
 const AT_ONCE = 8
 const MAX_ATTEMPTS = 20
 
