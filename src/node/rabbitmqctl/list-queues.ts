@@ -1,6 +1,7 @@
 /** `list_queues`, in RabbitMQ's formats. */
 import { ListenerError, readQueueList } from '../../platform/net/ask-listener.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
+import { quotedCell } from '../../platform/text/csv.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { type Call, CommandError, EXIT, misuse, type Result, type Subcommand, unavailable } from './call.ts'
@@ -10,7 +11,7 @@ type Formatter = (columns: string[], rows: unknown[][], hasHead: boolean) => str
 
 const FORMATTERS: Readonly<Record<string, Formatter>> = {
   table: (columns, rows, hasHead) => cellsOf(columns, rows, hasHead).map((row) => row.join('\t')),
-  csv: (columns, rows) => cellsOf(columns, rows, true).map((row) => row.map(asCsv).join()),
+  csv: (columns, rows) => cellsOf(columns, rows, true).map((row) => row.map(quotedCell).join()),
   json: (columns, rows) => ['[', ...rows.map((row, at) => `${at === 0 ? '' : ','}${asJson(columns, row)}`), ']'],
   pretty_table: (columns, rows) => inBox(cellsOf(columns, rows, true)),
 }
@@ -48,8 +49,6 @@ function asText(value: unknown): string {
   const tuples = Object.entries(value).map((pair) => `{${JSON.stringify(pair).slice(1, -1)}}`)
   return escapeControls(`[${tuples.join()}]`)
 }
-
-const asCsv = (text: string): string => `"${text.replaceAll('"', '""')}"`
 
 const AMQP_TYPES: Readonly<Record<string, string>> = { string: 'longstr', number: 'long', boolean: 'bool' }
 

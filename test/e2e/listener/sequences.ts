@@ -147,8 +147,12 @@ export async function runSequence(
     const body = Buffer.from(`${answers.length}${random.pick(['', 'é', '\xff'])}`, random.pick(['utf8', 'latin1']))
     return new Promise((resolve) => channel.publish(exchange, key, body, options, (error) => resolve(!error)))
   }
+  // In 3.10, several returned messages of a quorum queue change places, and its delivery limit lets a consumer exceed
+  // its prefetch. So only `keepReturning` returns messages to it.
+  const mayHold = (queue: string): boolean => major === 4 || !quorum.has(queue)
   const consume = async () => {
-    const [queue, noAck] = [random.pick(queues), random.chance(0.2)]
+    const queue = random.pick(queues)
+    const noAck = random.chance(0.2) || !mayHold(queue)
     // RabbitMQ's quorum queues admit a second consumer even if it is exclusive.
     if (quorum.has(queue) && consumed.has(queue)) return
     const options = { consumerTag: consumed.has(queue) ? 'second' : queue, noAck, exclusive: consumed.has(queue) }
@@ -159,8 +163,11 @@ export async function runSequence(
     consumed.add(queue)
   }
   const get = async () => {
-    const message = await channel.get(random.pick(queues))
-    if (message !== false) arrived.push(['got', message])
+    const queue = random.pick(queues)
+    const message = await channel.get(queue)
+    if (message === false) return
+    arrived.push([mayHold(queue) ? 'got' : 'got without ack', message])
+    if (!mayHold(queue)) channel.reject(message, false)
   }
   const end = () => {
     const [message] = unacked.splice(random.between(0, Math.max(0, unacked.length - 1)), 1)
@@ -274,6 +281,7 @@ function show({ fields: given, properties, content }: Message, major: Major, quo
   if (major === 3) {
     // RabbitMQ has these only from 3.13 on.
     for (const name of ['exchange', 'queue', 'reason']) delete headers[`x-last-death-${name}`]
+    deaths.push(...deaths.splice(1).sort((a, b) => (a.queue + a.reason).localeCompare(b.queue + b.reason)))
     if (headers['x-delivery-count'] === 0) delete headers['x-delivery-count']
   }
   if (major === 4 && deaths.length > 0) delete headers.CC

@@ -72,6 +72,9 @@ describe('rabbitmqctl', { skip: process.platform !== 'linux' && 'the script is f
     const plain = /^Timeout: 60.0 seconds ...\nListing queues for vhost são& ...\nname\tmessages\na"ção\t3\nb.*\t0\n$/
     for (const node of nodes) assert.match(await ctl('--vhost são& list_queues', node), plain)
     assert.equal(await list('-s messages_ready,messages_unacknowledged durable'), '2\t1\ttrue\n0\t0\tfalse\n')
+    await channel.assertQueue('=1+1')
+    assert.match(await list('name --formatter csv'), /^"'=1\+1"$/m)
+    await channel.deleteQueue('=1+1')
     assert.equal(await list('arguments --formatter csv'), '"arguments"\n"[{""x-max-length"",5}]"\n"[]"\n')
     assert.deepEqual(JSON.parse(await list('--formatter json'))[0], { name: 'a"ção', messages: 3 })
     assert.equal(await list('-s policy operator_policy'), 'short\t\n\t\n')

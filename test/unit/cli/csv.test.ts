@@ -1,7 +1,7 @@
 /** The rows of an export as CSV. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { csvRow } from '../../../src/cli/commands/logs/csv.ts'
+import { csvRow } from '../../../src/platform/text/csv.ts'
 
 test('a CSV row quotes only the cells that need it', () => {
   assert.equal(csvRow(['a', 1, null, undefined, true]), 'a,1,,,true\r\n')

@@ -5,8 +5,8 @@ import { test } from 'node:test'
 import { builtInServices, whatIsWrong } from '../../../src/cli/cluster/built-in.ts'
 import { readWords } from '../../../src/cli/cluster/fields.ts'
 import { refuseUnknownFields } from '../../../src/cli/cluster/unknown-fields.ts'
-import { csvRow } from '../../../src/cli/commands/logs/csv.ts'
 import { protect, splitLine } from '../../../src/cli/prompt/words.ts'
+import { csvRow } from '../../../src/platform/text/csv.ts'
 import { shellWord } from '../../../src/platform/text/shell.ts'
 
 const services = new Map(builtInServices().map((service) => [service.name, service]))

@@ -7,8 +7,8 @@
  * Where the decimal sign is a comma, Excel splits a row at semicolons. It then ignores our quotes, which are in the middle of its
  * cells. So a cell may also begin after any semicolon, tab or line end within a value, and a formula there gets an apostrophe too.
  */
-import { escapeJson, escapeUnit } from '../../../protocol/escape.ts'
-import { stringify } from '../../../protocol/payload/text.ts'
+import { escapeJson, escapeUnit } from '../../protocol/escape.ts'
+import { stringify } from '../../protocol/payload/text.ts'
 
 const CONTROLS = /\r(?!\n)|(?![\t\r\n])\p{Cc}/gu
 // Spreadsheets ignore leading spaces, and some also accept the full-width signs.
@@ -24,10 +24,17 @@ export const csvRow = (values: readonly unknown[]): string => `${values.map(cell
 
 function cell(value: unknown): string {
   if (value === undefined || value === null) return ''
-  const whole = typeof value === 'string' ? harmless(value) : stringify(value)
-  const text = whole.replace(BEFORE_FORMULA, harmlessWithin)
-  return /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
+  const text = textOf(value)
+  return /[",;\t\r\n]/.test(text) ? inQuotes(text) : text
 }
+
+/** For a format that quotes every cell. */
+export const quotedCell = (value: string): string => inQuotes(textOf(value))
+
+const inQuotes = (text: string): string => `"${text.replaceAll('"', '""')}"`
+
+const textOf = (value: unknown): string =>
+  (typeof value === 'string' ? harmless(value) : stringify(value)).replace(BEFORE_FORMULA, harmlessWithin)
 
 function harmlessWithin(match: string, before: string, sign: string): string {
   if (sign === '') return match
