@@ -17,7 +17,7 @@ export type JobRecord = {
   queue: string
   kind: string
   fate: 'open' | 'done' | 'dropped'
-  /** A purge or an erasure may have closed it without a line that names it. */
+  /** A purge, an erasure or its done parent may have closed it without a line that names it. */
   mayBeGone: boolean
   isLinked: boolean
   steps: Map<string, JobRecord>
@@ -31,6 +31,8 @@ export class WorkflowLedger {
   readonly jobs = new Map<number, JobRecord>()
   readonly #queues: readonly string[]
   readonly #hasLinks: () => boolean
+  /** The jobs whose last attempt so far has failed. The ledger of the program `jobs` knows exactly which are dead. */
+  readonly #failed = new Set<number>()
 
   /** @param hasLinks whether the level of rules has certainly risen */
   constructor(queues: readonly string[], hasLinks: () => boolean) {
@@ -45,6 +47,7 @@ export class WorkflowLedger {
   take(line: Line): void {
     if (line.op === 'erase') return this.#erase(this.jobs.get(line.message as number))
     if (!this.#queues.includes((line.queue ?? line.channel) as string)) return
+    this.#noteFailures(line)
     if (line.log === 'publications') this.#enter(line)
     else if (line.op === 'take') this.#lease(line)
     else if (line.op === 'finish') this.#finish(line)
@@ -54,6 +57,14 @@ export class WorkflowLedger {
       const { parent, steps } = line.adopts as { parent: number; steps: [number][] }
       if (this.jobs.get(parent)!.fate === 'open') for (const [n] of steps) this.jobs.get(n)!.isLinked = true
     }
+  }
+
+  #noteFailures({ failed = [], ends = [], expired_steps: expired = [], leased = [] }: Line): void {
+    for (const { n } of failed as { n: number }[]) this.#failed.add(n)
+    for (const n of expired as number[]) this.#failed.add(n)
+    for (const lease of ends as number[])
+      for (const { n, runs } of this.open) if ([...runs.keys()].at(-1) === lease) this.#failed.add(n)
+    for (const n of leased) this.#failed.delete(n)
   }
 
   #enter({ n, channel, payload, parent_lease: lease }: Line): void {
@@ -99,6 +110,8 @@ export class WorkflowLedger {
       for (const name of job.runs.get(lease as number)!.begun)
         if (!job.steps.has(name)) fail('lost', `${nameOf(job)} is done, and its step ${name} is not stored`)
       job.fate = 'done'
+      // A done job's dead steps are dropped.
+      for (const step of job.steps.values()) step.mayBeGone ||= step.isLinked && this.#failed.has(step.n)
     }
   }
 

@@ -164,10 +164,8 @@ export async function runSequence(
   }
   const get = async () => {
     const queue = random.pick(queues)
-    const message = await channel.get(queue)
-    if (message === false) return
-    arrived.push([mayHold(queue) ? 'got' : 'got without ack', message])
-    if (!mayHold(queue)) channel.reject(message, false)
+    const message = await channel.get(queue, { noAck: !mayHold(queue) })
+    if (message !== false) arrived.push([mayHold(queue) ? 'got' : 'got without ack', message])
   }
   const end = () => {
     const [message] = unacked.splice(random.between(0, Math.max(0, unacked.length - 1)), 1)
