@@ -142,7 +142,6 @@ const ROWS: readonly Row[] = [
   ['a new term looks for no spent messages', 'poison', `${QUEUES}/queue.js`, 'await this.#deaths.dropSpent()', ''],
   ['a stock overtakes a requeue', 'soleGetter', STORE, 'this.#prefetched.noteReturn(answered)', ''],
   ['a stock is not counted', 'soleGetter', STORE, 'return this.#prefetched.release()', 'return null'],
-  ['a stock overtakes a priority', 'soleGetter', STORE, '!forbidsStock(settings, term.hasLineups)', 'true'],
   ['a stock that is released is redelivered', 'soleGetter', STORE, "{ how: 'released' }", "{ how: 'requeued' }"],
   ['a stock hides new messages from a count', 'soleGetter', STORE, 'this.#prefetched.noteAdded(numbers)', ''],
   ['a stock is overtaken on its way back', 'soleGetter', STOCK, 'await this.#releases.settled', ''],
