@@ -27,6 +27,12 @@ export type JobRecord = {
 
 const nameOf = ({ n, queue }: JobRecord): string => `job ${n} of ${queue}`
 
+/** A job's linked steps that are not done, and those that it has inherited from the done ones. */
+const ownedBy = ({ steps }: JobRecord): JobRecord[] =>
+  [...steps.values()]
+    .filter(({ isLinked }) => isLinked)
+    .flatMap((step) => (step.fate === 'done' ? ownedBy(step) : step))
+
 export class WorkflowLedger {
   readonly jobs = new Map<number, JobRecord>()
   readonly #queues: readonly string[]
@@ -111,7 +117,7 @@ export class WorkflowLedger {
         if (!job.steps.has(name)) fail('lost', `${nameOf(job)} is done, and its step ${name} is not stored`)
       job.fate = 'done'
       // A done job's dead steps are dropped.
-      for (const step of job.steps.values()) step.mayBeGone ||= step.isLinked && this.#failed.has(step.n)
+      for (const step of ownedBy(job)) step.mayBeGone ||= this.#failed.has(step.n)
     }
   }
 
@@ -119,6 +125,8 @@ export class WorkflowLedger {
     if (job.fate !== 'open') return
     job.fate = 'dropped'
     for (const step of job.steps.values()) if (step.isLinked) this.#drop(step)
+    // Below level 17, nothing is inherited.
+    for (const step of ownedBy(job)) step.mayBeGone ||= step.fate === 'open'
   }
 
   #erase(root: JobRecord | undefined): void {
