@@ -309,8 +309,9 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await page.reload()
       await shows(page, 'output', '1 found, 100 % searched.')
       await page.getByRole('link', { name: String(ns![0]), exact: true }).click()
-      await shows(page, '[aria-label=Payload]', body)
-      await shows(page, '[aria-label*=JOAO] tr', `dead refused${body}`)
+      const shown = '{"to": "João", "id": 9007199254740993}'
+      await shows(page, '[aria-label=Payload]', shown)
+      await shows(page, '[aria-label*=JOAO] tr', `dead refused${shown}`)
     })
 
     test('a dead job is not dropped if somebody retries it while the question is open', async (t) => {

@@ -252,7 +252,8 @@ test('a job is found by a word, and a group of dead jobs is retried', async (t) 
   const failed = ns!.map((n, at) => ({ n, error: at === 0 ? 'refused' : `no order ${n}`, final: true }))
   await client.call('queue.finish', { queue, lease, failed })
   const found = await done('queue search grouped joao')
-  assert.ok(found.startsWith(`job ${ns![0]}  dead`) && found.endsWith(`${body}\n  error: refused`), found)
+  const shown = '{"to": "João", "id": 9007199254740993}'
+  assert.ok(found.startsWith(`job ${ns![0]}  dead`) && found.endsWith(`${shown}\n  error: refused`), found)
   const [, group] = await waitFor(
     async () => /^(\w+) +2 +no order #/m.exec(await done('queue dead grouped')),
     'a group',
