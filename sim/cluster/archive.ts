@@ -46,9 +46,17 @@ export function emptyStaging(disk: Disk, cut: number): Staging {
 
 /** What a build writes is durable. A file that it shares is a hard link, so it may be longer than the manifest says. */
 export function createFileAccess(disk: Disk, { files }: Staging): FileAccess {
+  let lent = Buffer.alloc(0)
   return {
     logs: [...disk.files.keys()],
-    read: (path, from, to) => contents(fileAt(disk, path)!).subarray(from, to),
+    read(path, from, to, isBorrowed) {
+      const bytes = contents(fileAt(disk, path)!).subarray(from, to)
+      if (!isBorrowed) return bytes
+      // A real store reuses one buffer for these reads, so a build that keeps such bytes must fail here too.
+      lent.fill(0)
+      lent = Buffer.from(bytes)
+      return lent
+    },
     write(name, bytes) {
       const before = files.get(name)
       files.set(name, fileOf(before === undefined ? bytes : Buffer.concat([contents(before), bytes])))

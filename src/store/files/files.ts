@@ -104,7 +104,7 @@ export class PublicFiles {
     this.#reviewLastLines()
   }
 
-  /** No erased line stays in memory. A manifest tells only of the erasures that its own compaction has worked on. */
+  /** No erased line stays in the rings. A manifest tells only of the erasures that its compaction has worked on. */
   #reviewLastLines(): void {
     const { manifest } = this.archive
     if (manifest === null) return
