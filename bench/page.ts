@@ -6,11 +6,13 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { isMap } from '../src/protocol/envelope.ts'
 import { drawBars } from './chart.ts'
 import type { Results as EverydayResults } from './everyday/results.ts'
 import { everydayTables } from './everyday/tables.ts'
 import { table } from './markdown.ts'
 import { PEER_NAMES } from './peers/peers.ts'
+import { say } from './program.ts'
 import {
   againstBase,
   describeVersions,
@@ -58,13 +60,28 @@ const NAMES = Object.keys(LABELS) as Name[]
 /** The workloads in the chart. */
 const PICTURED = ['publish', 'sum', 'sum-alone', 'sum-1', 'clients-200', 'fanout-3', 'publish-16k', 'publish-64k']
 
-const files = process.argv.slice(2)
-if (files.length === 0) {
-  console.error('usage: npm run bench:page -- results.json …     (from bench:everyday -- --out, or bench -- --json)')
-  process.exit(1)
+const USAGE = 'usage: npm run bench:page -- results.json …     (from bench:everyday -- --out, or bench -- --json)'
+
+/** Ends the program, before it has written a page, if the file is missing or cannot fill its tables. */
+function readRun(file: string): Results | { everydayTables: Record<string, string> } {
+  try {
+    const run = JSON.parse(readFileSync(file, 'utf8')) as Results | EverydayResults | null
+    if (isMap(run) && 'everyday' in run) return { everydayTables: everydayTables(run) }
+    if (isMap(run) && 'rows' in run) return run
+    throw new Error('it has no results of a benchmark')
+  } catch (error) {
+    say(`cannot use ${file}: ${(error as Error).message}`)
+    process.exit(1)
+  }
 }
-const saved = files.map((file) => JSON.parse(readFileSync(file, 'utf8')) as Results | EverydayResults)
-const everyday = saved.findLast((run) => 'everyday' in run)
+
+const files = process.argv.slice(2)
+if (files.length === 0 || files.includes('--help')) {
+  console.error(USAGE)
+  process.exit(files.length === 0 ? 1 : 0)
+}
+const saved = files.map(readRun)
+const everyday = saved.findLast((run) => 'everydayTables' in run)
 const results = saved.filter((run) => 'rows' in run)
 /** The page is about this version, so it leaves out the one of `--against`, which is named after its commit or path. */
 const ownRows = ({ rows }: Results): Row[] => rows.filter(({ system }) => !/^([0-9a-f]{7,}$|\/)/.test(system))
@@ -301,7 +318,7 @@ const queued = usualRows().filter((rows) => usesQueues(rows[0]!.work) && !apart.
 const isFailover = (rows: readonly Row[]): boolean => FAILOVER_WORKS.includes(rows[0]!.work)
 const compared = usual.filter((rows) => rows.some(isPeer) && !isFailover(rows))
 const sections = {
-  ...(everyday && everydayTables(everyday)),
+  ...everyday?.everydayTables,
   goals: goals(),
   peers: besidePeers(compared),
   failover: failover(usual.filter(isFailover)),

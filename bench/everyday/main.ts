@@ -1,5 +1,5 @@
 /** `npm run bench:everyday` measures the loads of ordinary applications, on nodes and on RabbitMQ. */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
 import { join } from 'node:path'
 import { runProgram, say } from '../program.ts'
@@ -20,8 +20,8 @@ async function main(options: Options): Promise<void> {
   const save = (): void => {
     if (options.out !== null) writeFileSync(options.out, JSON.stringify(results, null, 2))
   }
-  // A path that cannot be written fails now, not after the first load.
-  save()
+  // A path that cannot be written fails now. The results of an earlier run stay until a row is measured.
+  if (options.out !== null) appendFileSync(options.out, '')
   for (const nodes of new Set(options.rows.map((row) => row.nodes))) {
     sayProgress(`starting clusters of ${nodes}`)
     const rows = options.rows.filter((row) => row.nodes === nodes)

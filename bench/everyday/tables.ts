@@ -34,7 +34,8 @@ type Locale = keyof typeof WORDS
 export function everydayTables(results: Results): Record<string, string> {
   const lines = PAGE_ROWS.map((name): Line => {
     const { [OWN]: own, [RABBITMQ]: peer } = results.everyday[name] ?? {}
-    if (own === undefined || peer === undefined) throw new Error(`the results do not compare ${name} with RabbitMQ`)
+    if (own === undefined || peer === undefined)
+      throw new Error(`the results do not compare ${name} with RabbitMQ; the page needs a run of all rows`)
     return { ...rowOf(name), own: summaryOf(own), peer: summaryOf(peer) }
   })
   const allRounds = PAGE_ROWS.flatMap((name) => Object.values(results.everyday[name]!).flat())
@@ -68,7 +69,7 @@ function cellsOf(line: Line, locale: Locale): string[] {
 }
 
 function comparison(lines: readonly Line[], results: Results): string {
-  const head = [...headOf(results, 'en'), "µs of CPU (RabbitMQ's)", 'KB read', 'compactions']
+  const head = [...headOf(results, 'en'), "µs of CPU for each message (RabbitMQ's)", 'KB read for each', 'compactions']
   const costsOf = ({ own, peer }: Line): string[] => [
     `${rounded(own.cpuUs)} (${rounded(peer.cpuUs)})`,
     rounded(own.readKB),
@@ -84,7 +85,7 @@ function settingOf({ machine, lengths: { rounds, seconds, backlog } }: Results):
   const count = rounds === 1 ? 'one round' : `${rounds} alternating rounds`
   const image = isImageNode(machine) ? '' : `, although the image has ${machine.imageNode}`
   return [
-    `Each row has ${count} of ${seconds} s, or of a backlog of ${backlog.toLocaleString('en')} messages.`,
+    `Each row has ${count}. A round lasts ${seconds} s, or drains ${backlog.toLocaleString('en')} messages.`,
     `Servers and clients share ${machine.cores} cores (${machine.cpu}).`,
     `The nodes run with the image's flags on Node.js ${machine.node}${image}.\n`,
   ].join('\n')
