@@ -77,7 +77,7 @@ spec:
             timeoutSeconds: 15
             failureThreshold: 6
           resources:
-            requests: { cpu: 250m, memory: 512Mi }
+            requests: { cpu: 250m, memory: 1Gi }
             # The listener's messages and buffers may take about 1 GB before clients are held back.
             limits: { memory: 2Gi }
           securityContext:
