@@ -49,6 +49,12 @@ test('at level 10, a trim leaves enough beside a native worker', () =>
 
 test('two programs with dead letters share no queue', () => check(940821, 'amqp readBack+quickConsumers, nodes'))
 
+test("another program's quorum queue follows RabbitMQ 4 too, and drops its head under reject-publish-dlx", () =>
+  check(831192, 'amqp rabbit4+topology, nodes, direct, pieces, dormant'))
+
+test("an expired message with a priority waits while it is the oldest one's turn", () =>
+  check(834027, 'amqp rabbit4+topology'))
+
 test('the profile that a run reports repeats it', async () => {
   const once = await runAmqpSeed(5)
   assert.match(once.profile, /^amqp \w+.*, mixed$/)

@@ -1,7 +1,7 @@
 /** Nothing is stuck: what must happen once the faults have ended. */
 import type { Ledger } from './ledger.ts'
 import { mayBeWithdrawn } from './letters.ts'
-import { type Copy, fail, mayBeDead, NEVER, type QueueRecord } from './records.ts'
+import { type Copy, fail, mayBeDead, NEVER, type QueuePlan, type QueueRecord } from './records.ts'
 
 /** Something is stuck if it is overdue in so many seconds in a row. */
 export const STUCK_SECONDS = 7
@@ -53,12 +53,20 @@ function* overdueIn(queue: QueueRecord, ledger: Ledger, mostUnacked: number): Ge
   for (const copy of unheld) yield `${copy} is in lease ${copy.lease!.n}, and no client has it after ${drops} drops`
   if (queue.channel !== queue.routedChannel || queue.declaredAt === NEVER) return
   // If the clocks disagree, a new term cannot know how old a message is.
-  if (ready[0] !== undefined && now > Math.max(ready[0].storedAt, ledger.term.since) + ready[0].ttl)
+  const hasExpired = ({ storedAt, ttl }: Copy): boolean => now > Math.max(storedAt, ledger.term.since) + ttl
+  if (ready.length > 0 && possibleHeads(plan, ready).every(hasExpired))
     yield `the head of ${plan.name} has expired, and the queue stays at ${drops} drops`
   const spent = ready.find(({ isSpent }) => isSpent)
   if (spent !== undefined) yield `${spent} has had its last delivery, and the queue stays at ${drops} drops`
   if (!queue.rejectsOverflow && ready.length > (plan.maxLength ?? NEVER))
     yield `${plan.name} is too long, and stays at ${drops} drops`
+}
+
+/** Under RabbitMQ 4, a message that has come back may be next, and so may the oldest one of any priority. */
+function possibleHeads({ version }: QueuePlan, ready: readonly Copy[]): Copy[] {
+  if (version === undefined) return ready.slice(0, 1)
+  const oldest = new Map(ready.toReversed().map((copy) => [copy.message.priority, copy]))
+  return [...oldest.values(), ...ready.filter(({ attempts }) => attempts > 0)]
 }
 
 /** @returns a copy that consumers of all queues must still get, if there is one */

@@ -180,7 +180,9 @@ export class QueueRecord {
   }
 
   get rejectsOverflow(): boolean {
-    return this.plan.overflow?.startsWith('reject-publish') === true
+    const { overflow, version } = this.plan
+    // The quorum queues of RabbitMQ 4 take `reject-publish-dlx` for `drop-head`.
+    return overflow === 'reject-publish' || (overflow === 'reject-publish-dlx' && version === undefined)
   }
 
   /** An ack may end with its connection. Its message then comes back, and may die. */

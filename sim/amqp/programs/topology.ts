@@ -6,6 +6,14 @@ import type { Program, Stage } from '../stage.ts'
 
 const VERDICTS: readonly Verdict[] = ['ack', 'ack', 'ack', 'reject', 'reject', 'requeue']
 
+/** Beside the program `rabbit4`, every new quorum queue follows RabbitMQ 4. */
+function withVersion({ cluster, isUpgrading }: Stage, plan: QueuePlan): QueuePlan {
+  const version = cluster.amqpDefaults.version as QueuePlan['version']
+  if (version === undefined || plan.hints?.['x-queue-type'] !== 'quorum') return plan
+  // Before the rise, an explicit limit counts takes.
+  return { ...plan, version, deliveryLimit: isUpgrading ? undefined : plan.deliveryLimit }
+}
+
 function drawPlan(stage: Stage, name: string): QueuePlan {
   const { random } = stage
   const inMemory = random.chance(0.25)
@@ -61,7 +69,9 @@ type Tree = { plans: QueuePlan[]; roots: number }
 
 export function drawTree(stage: Stage, prefix = ''): Tree {
   const { random } = stage
-  const plans = Array.from({ length: random.between(2, 5) }, (_, index) => drawPlan(stage, `${prefix}q${index}`))
+  const plans = Array.from({ length: random.between(2, 5) }, (_, index) =>
+    withVersion(stage, drawPlan(stage, `${prefix}q${index}`)),
+  )
   const roots = random.between(1, 2)
   for (const [index, { name }] of plans.entries())
     if (index >= roots) random.pick(plans.slice(0, index)).deadTo!.push(name)
