@@ -23,6 +23,7 @@ const SHRUNKEN: Readonly<Record<string, Record<string, number>>> = {
   'store/files/last-lines.js': { MESSAGES_BYTES: 32 * KIB, OUTCOMES_BYTES: 8 * KIB },
   'store/files/index/nodes.js': { stretchBytes: 16 * KIB },
   'services/queues/snapshot.js': { ready: 40, tail: 20, load: 20, entries: 400, dedupe: 16 },
+  'services/storage/compactions.js': { KEPT_SNAPSHOTS: 8 },
   'services/queues/room.js': { PACKED: 1200 },
   'store/directory/disk-full.js': { BYTES_PER_MS: 200 },
   'services/queues/dedupe.js': { BUCKETS: 16 },
