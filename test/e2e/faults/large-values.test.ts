@@ -79,7 +79,8 @@ async function run(t: TestContext, engine: TestEngine, sizes: readonly number[],
     const server = SERVERS[round % 3]!
     const starts = cluster.starts(server)
     cluster.kill(server, 'SIGKILL')
-    await cluster.back(server, starts)
+    // It may have hundreds of megabytes to read, while the transfers go on.
+    await cluster.back(server, starts, PATIENT.deadlineMs)
   }
   const each = sizes.length / kills
   for (let round = 0; round < kills; round++)

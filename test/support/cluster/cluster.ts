@@ -65,7 +65,7 @@ export type Cluster = {
    * Resolves when a killed process has been started again and is ready.
    * @param startsBefore `starts(name)` before the kill
    */
-  back(name: ProcessName, startsBefore: number): Promise<void>
+  back(name: ProcessName, startsBefore: number, limitMs?: number): Promise<void>
   healthUrl(name: ProcessName): string
   isReady(name: ProcessName): Promise<boolean>
   publicFiles(): PublicFiles
@@ -157,9 +157,9 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
       assert.ok(target !== undefined, `${name} was never started`)
       process.kill(target, signal)
     },
-    back: async (name, startsBefore) => {
+    back: async (name, startsBefore, limitMs) => {
       await waitFor(() => starts(name) > startsBefore, `${name} to be started again`)
-      await waitFor(() => isReady(name), `${name} to be ready again`)
+      await waitFor(() => isReady(name), `${name} to be ready again`, limitMs)
     },
     publicFiles: () => publicFilesIn(dataDir),
     assertPrefixes: () => assertPrefixes(publicFilesIn(dataDir)),
