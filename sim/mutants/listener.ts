@@ -55,6 +55,13 @@ const ROWS: readonly Row[] = [
   ['D30: a high priority starves the normal one', 'rabbit4', LINEUP, 'this.#turn === TURNS - 1', 'false'],
   ['D30: returned messages leave by age', 'rabbit4', LINEUP, 'position + index / jobs.length', 'job.n'],
   ['D30: no priority overtakes a stock', 'rabbit4', STOCK, 'rank > this.#rank', 'false'],
+  [
+    'under RabbitMQ 4, a head expires only when it is taken',
+    'rabbit4+topology',
+    `${QUEUES}/queue.js`,
+    'head: () => this.store.head()',
+    'head: async () => (settings.rules ? null : this.store.head())',
+  ],
   ['a queue expires before its messages', 'delays', `${QUEUES}/disuse.js`, 'this.#isDueFirst(head, period)', 'false'],
   [
     'properties must fit the meta of a native job',
