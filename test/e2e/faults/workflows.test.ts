@@ -8,6 +8,7 @@ import { connect } from '../../../src/client/client.ts'
 import { SERVERS } from '../../support/clients/operator.ts'
 import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { readClocks } from '../../support/cluster/times.ts'
 import { startHostile } from '../../support/hostile/hostile.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 
@@ -35,6 +36,10 @@ test('each time of a schedule is one job or is missed, through kills and wrong c
     const { length } = await times()
     await waitFor(async () => (await times()).length > length + 1, 'two more jobs', PATIENT.deadlineMs, 250)
   }
+  const areCorrected = async (): Promise<boolean> => {
+    const errors = (await readClocks(cluster)).map(({ now, offsetMs }) => Math.abs(now - offsetMs - Date.now()))
+    return errors.length === SERVERS.length && Math.max(...errors) < 60_000
+  }
   await set()
   await goesOn()
   for (let round = 0, until = performance.now() + FAULTS_MS; round < 2 || performance.now() < until; round++) {
@@ -47,6 +52,8 @@ test('each time of a schedule is one job or is missed, through kills and wrong c
     await set()
     await goesOn()
     clocks.set(wrong, 0)
+    // A server keeps the time of its start until a round corrects it, and would form a majority with the next one.
+    await waitFor(areCorrected, 'a round to correct the clock', PATIENT.deadlineMs, 250)
   }
   const all = await times()
   for (const [index, { due }] of all.slice(1).entries())
