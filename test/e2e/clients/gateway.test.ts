@@ -13,6 +13,7 @@ import { random } from '../../support/clients/garbage.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { freeOffset } from '../../support/cluster/ports.ts'
 import { EXAMPLES } from '../../unit/rpc/json-rpc-examples.ts'
+import { newDataDir } from '../processes/broker-harness.ts'
 
 const project = join(import.meta.dirname, '..', '..', '..', '..')
 /** The methods in the examples of the JSON-RPC specification for which Compasso has no service. */
@@ -324,7 +325,7 @@ test('without a cluster the gateway waits, logs it, and stops cleanly', async (t
   const offset = await freeOffset({})
   const program = join(project, 'dist', 'src', 'console', 'main.js')
   const env = { ...process.env, PORT_OFFSET: String(offset), HEALTH_PORT: '0', LOG_FORMAT: 'json' }
-  const child = spawn(process.execPath, [program], { env })
+  const child = spawn(process.execPath, [program], { env: { ...env, DATA_DIR: newDataDir() } })
   t.after(() => child.kill('SIGKILL'))
   let out = ''
   child.stdout.on('data', (chunk) => {

@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { testKeysDir } from '../../support/cluster/keys.ts'
 
@@ -37,6 +40,18 @@ export async function freePorts(count: number): Promise<number[]> {
 
 export const local = (port: number): string => `tcp://127.0.0.1:${port}`
 
+/** A DATA_DIR that is removed when the test file ends. In a shared one, a broker would find another test's cluster. */
+export function newDataDir(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'compasso-role-'))
+  folders.push(folder)
+  return folder
+}
+
+const folders: string[] = []
+process.on('exit', () => {
+  for (const folder of folders) rmSync(folder, { recursive: true, force: true })
+})
+
 /** Runs a role's main.js with the environment given. */
 export function startRole(role: string, env: Record<string, string | number>): Running {
   const given = Object.fromEntries(Object.entries(env).map(([name, value]) => [name, String(value)]))
@@ -47,6 +62,7 @@ export function startRole(role: string, env: Record<string, string | number>): R
       LOG_FORMAT: 'json',
       HEALTH_PORT: '0',
       KEYS_DIR: testKeysDir(),
+      DATA_DIR: newDataDir(),
       ...given,
     },
     stdio: ['ignore', 'pipe', 'pipe'],
