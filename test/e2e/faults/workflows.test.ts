@@ -52,8 +52,9 @@ test('each time of a schedule is one job or is missed, through kills and wrong c
     await set()
     await goesOn()
     clocks.set(wrong, 0)
-    // A server keeps the time of its start until a round corrects it, and would form a majority with the next one.
-    await waitFor(areCorrected, 'a round to correct the clock', PATIENT.deadlineMs, 250)
+    // A server keeps the time of its start until it is corrected, and would form a majority with the next one.
+    // After an odd round, all servers restart instead.
+    if (round % 2 === 0) await waitFor(areCorrected, 'the clock to be corrected', PATIENT.deadlineMs, 250)
   }
   const all = await times()
   for (const [index, { due }] of all.slice(1).entries())
