@@ -41,9 +41,8 @@ async function countIn(container: string, pattern: RegExp): Promise<number> {
   return (await docker('logs', `${name}-${container}`)).match(pattern)?.length ?? 0
 }
 const timesJoined = (): Promise<number> => countIn('server-2', /view \d+ has servers 1, 2 and 3/g)
-const LEFT_OUT = /does not have this server/g
-const timesLeftOut = async (): Promise<number> =>
-  (await countIn('server-1', LEFT_OUT)) + (await countIn('server-3', LEFT_OUT))
+const timesLeftOut = (): Promise<number[]> =>
+  Promise.all(['server-1', 'server-3'].map((server) => countIn(server, /does not have this server/g)))
 
 for (const [part, cores] of Object.entries({ 'a quarter': 1 / 4, 'an eighth': 1 / 8 }))
   test(`with ${part} of a core, a killed server returns while the others keep writing`, { skip }, async (t) => {
@@ -76,10 +75,8 @@ for (const [part, cores] of Object.entries({ 'a quarter': 1 / 4, 'an eighth': 1 
       await write(3)
     }
     await write(15)
-    // `ref` has no patience until it has expelled one server by mistake.
-    const mistakes = (await timesLeftOut()) - leftOut
-    assert.ok(mistakes <= 1, `${mistakes} servers were expelled by mistake:\n${await compose('logs', 'ref')}`)
-    t.diagnostic(`${tookMs.length} jobs; the slowest took ${Math.max(...tookMs)} ms; ${mistakes} expelled by mistake`)
+    assert.deepEqual(await timesLeftOut(), leftOut, `a live server was expelled:\n${await compose('logs', 'ref')}`)
+    t.diagnostic(`${tookMs.length} jobs; the slowest took ${Math.max(...tookMs)} ms`)
 
     limitTo(null)
     await compose('stop', 'client_auto')
