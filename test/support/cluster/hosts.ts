@@ -11,7 +11,7 @@ import { networkInterfaces, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import type { TestContext } from 'node:test'
-import { endProcess, hasEnded, startProcess } from '../child.ts'
+import { endOrphans, endProcess, hasEnded, startProcess } from '../child.ts'
 import { createDisks, type Disks } from '../hostile/disks.ts'
 import { tool } from '../hostile/tools.ts'
 
@@ -82,6 +82,7 @@ export async function createHosts(folder: string): Promise<Pick<Site, 'hosts' | 
   const hosts = await Promise.all(NUMBERS.map((number) => createHost(number, join(folder, `host-${number}`), all)))
   const stop = async (): Promise<void> => {
     await Promise.all(all.map((child) => endProcess(child)))
+    await endOrphans(folder)
   }
   return { hosts, stop }
 }

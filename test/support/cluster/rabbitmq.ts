@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { connect } from 'amqplib'
-import { endProcess, hasEnded, startProcess } from '../child.ts'
+import { endOrphans, endProcess, hasEnded, startProcess } from '../child.ts'
 import { waitFor } from '../wait.ts'
 import { freePorts } from './ports.ts'
 
@@ -110,6 +110,7 @@ export async function startRabbit({
   const stop = async (): Promise<void> => {
     await Promise.all(nodes.map((node) => node.kill()))
     await endProcess(epmd)
+    await endOrphans(folder)
     rmSync(folder, { recursive: true, force: true })
   }
   try {
