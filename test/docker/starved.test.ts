@@ -14,6 +14,11 @@ const SERVICES = ['ref', 'broker', 'proxy', 'server', 'console', 'client_auto']
 const CGROUPS = '/sys/fs/cgroup'
 const GROUP = join(CGROUPS, 'cpu', name)
 const PERIOD_US = 100_000
+/**
+ * About 8 s after a process starts, V8 collects all garbage to give memory back. If the quota begins just then, all
+ * processes do so on a fraction of it, and a server stands still for seconds. That is a hang, for which it is expelled.
+ */
+const FIRST_COLLECTIONS_MS = 25_000
 const canLimit = process.getuid?.() === 0 && existsSync(join(CGROUPS, 'cpu', 'cpu.cfs_quota_us'))
 const skip = !canLimit && 'one CPU quota for all containers needs root and cgroups v1'
 
@@ -30,6 +35,8 @@ before(async () => {
   writeFileSync(override, JSON.stringify({ services }))
   env.COMPOSE_FILE = `docker-compose.yml:${override}`
   await compose('up', '--build', '--detach')
+  await waitHealthy('server')
+  await sleep(FIRST_COLLECTIONS_MS)
 })
 
 after(() => {
