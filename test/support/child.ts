@@ -29,7 +29,7 @@ export async function endProcess(child: ChildProcess | null, signal: NodeJS.Sign
 /**
  * Ends what killed processes have left running, before their folder is removed. A RabbitMQ node, for one, starts
  * another Erlang every minute, in a session of its own, which creates a missing cookie and may start a port mapper.
- * @param folder a temporary folder of the caller's own; it finds the orphans by their HOME, which is this or lies in it
+ * @param folder the caller's own temporary folder; the orphans are the processes whose HOME is in it
  */
 export async function endOrphans(folder: string): Promise<void> {
   const isAtHome = (variable: string): boolean => `${variable}/`.startsWith(`HOME=${folder}/`)
