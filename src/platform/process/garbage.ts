@@ -88,7 +88,7 @@ export function freeBuffersIfTight(): void {
   leastExternal = getHeapStatistics().external_memory
 }
 
-type Collect = (options?: { type: 'minor' }) => void
+type Collect = (options?: { type: 'minor' } | { type: 'major'; flavor: 'last-resort' }) => void
 let collect: Collect | undefined
 
 function collector(): Collect {
@@ -98,6 +98,27 @@ function collector(): Collect {
 }
 
 const collectAll = (): void => collector()()
+
+const canShrinkHeap = Number.parseInt(process.versions.node, 10) >= 24
+/** A heap that has grown by less than this is not worth shrinking again. */
+const REGROWN_BYTES = 16 << 20
+
+/**
+ * Frees the garbage from loading the modules, which is half of a new process's memory. V8's memory reducer would do it
+ * 8 or 16 s later, when other processes wait for this one. On a slow machine, that pause gets a server expelled.
+ */
+export function shrinkHeapBeforeWork(): void {
+  if (!canShrinkHeap) return
+  collector()({ type: 'major', flavor: 'last-resort' })
+  const shrunkBytes = getHeapStatistics().total_heap_size
+  // The reducer's timer already runs, and only this flag stops it from collecting.
+  setFlagsFromString('--memory-reducer-gc-count=0')
+  const stop = everySecond(() => {
+    if (getHeapStatistics().total_heap_size < shrunkBytes + REGROWN_BYTES) return
+    setFlagsFromString('--memory-reducer-gc-count=2')
+    stop()
+  })
+}
 
 /** So near the container's limit, a thread collects when it has grown by some bytes, or by a part of a larger heap. */
 const NEAR_LIMIT = { marginBytes: 48 << 20, growthBytes: 6 << 20, growthPart: 0.15 }

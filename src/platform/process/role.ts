@@ -7,6 +7,7 @@ import { randomUUID } from 'node:crypto'
 import type { Whereabouts } from '../../protocol/status.ts'
 import { StartError } from '../base/start-error.ts'
 import { checksLogins, hidesAmqpMetrics, needsOwnKey } from '../config/access.ts'
+import { readCompose } from '../config/compose.ts'
 import { type Config, ConfigError, envWarnings, loadConfig } from '../config/config.ts'
 import { type ClusterKey, makeClusterKey, readClusterKey } from '../keys/cluster-key.ts'
 import { ignoreClusterKey } from '../keys/git.ts'
@@ -20,7 +21,7 @@ import { type Metrics, measure, processReadings } from '../metrics/measure.ts'
 import { belongTo } from '../net/own-cluster.ts'
 import { endOnErrors, type Stopper, stopOnRequest, unwind } from './ending.ts'
 import { findCluster } from './find-cluster.ts'
-import { fitGarbageToContainer } from './garbage.ts'
+import { fitGarbageToContainer, shrinkHeapBeforeWork } from './garbage.ts'
 import { type HealthAccess, type HealthServer, startHealth } from './health.ts'
 import { type Instruments, MAIN_INSTRUMENTS } from './instruments.ts'
 import { type Role, requireAccess, warnIfOpen } from './open-ports.ts'
@@ -60,6 +61,7 @@ export type RoleContext = {
  */
 export function runRole(role: Role, start: (context: RoleContext) => Promise<unknown>): void {
   tuneV8()
+  if (readCompose() !== null) shrinkHeapBeforeWork()
   fitGarbageToContainer()
   let config: Config
   try {

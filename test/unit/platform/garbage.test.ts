@@ -41,3 +41,30 @@ test('short-lived buffers do not pile up', () => {
   const most = Number(execFileSync(process.execPath, flags))
   assert.ok(most > MIB && most < 16 * MIB, `${most} bytes`)
 })
+
+const skip = Number.parseInt(process.versions.node, 10) < 24 && 'only Node 24 can shrink its heap on request'
+
+test("a new process shrinks its heap, and V8's memory reducer rests until it has grown again", { skip }, () => {
+  const program = `
+    import { mock } from 'node:test'
+    import { cachedDataVersionTag as flags, getHeapStatistics } from 'node:v8'
+    import { shrinkHeapBeforeWork } from '${new URL('../../../src/platform/process/garbage.js', import.meta.url)}'
+    mock.timers.enable({ apis: ['setTimeout'] })
+    let kept = []
+    const grow = () => { for (let i = 0; i < 400; i++) kept.push(Array(10_000).fill(i)) }
+    const usual = flags()
+    grow()
+    kept = []
+    const before = getHeapStatistics().total_heap_size
+    shrinkHeapBeforeWork()
+    const part = getHeapStatistics().total_heap_size / before
+    mock.timers.tick(1001)
+    const rests = flags() !== usual
+    grow()
+    mock.timers.tick(2001)
+    process.stdout.write(JSON.stringify({ part, rests, returns: flags() === usual }))`
+  const flags = ['--no-warnings', '--expose-gc', '--input-type=module', '--eval', program]
+  const { part, ...reducer } = JSON.parse(String(execFileSync(process.execPath, flags)))
+  assert.ok(part < 0.5, `${part} of the heap is left`)
+  assert.deepEqual(reducer, { rests: true, returns: true })
+})
