@@ -8,6 +8,7 @@ import {
   existsSync,
   fchmodSync,
   fstatSync,
+  fsync,
   fsyncSync,
   linkSync,
   mkdirSync,
@@ -20,6 +21,7 @@ import {
 import { open, rename } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
 import { isFull } from './full.ts'
 
 const RETRY_MS = 1000
@@ -64,15 +66,18 @@ export async function replaceFile(path: string, content: string | Uint8Array): P
   await syncPath(dirname(path))
 }
 
-/** Fsyncs a file's content, or the names in a folder. */
+/**
+ * Fsyncs a file's content, or the names in a folder. Only the fsync goes to a thread: on a starved machine, each way
+ * there and back can take half a second, and a view change waits for several of these calls.
+ */
 export async function syncPath(path: string): Promise<void> {
-  const handle = await open(path, 'r')
+  const file = openSync(path, 'r')
   try {
-    await handle.sync()
+    await promisify(fsync)(file)
   } catch (error) {
-    if (!isUnsupported(error) || !(await handle.stat()).isDirectory()) throw error
+    if (!isUnsupported(error) || !fstatSync(file).isDirectory()) throw error
   } finally {
-    await handle.close()
+    closeSync(file)
   }
 }
 

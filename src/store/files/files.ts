@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
 import { BlockSums, type Checksummed, type Sums } from '../../core/records/sums.ts'
+import { slackMs } from '../../platform/base/own-slack.ts'
 import { isFull } from '../../platform/disk/full.ts'
 import { quote } from '../../protocol/errors.ts'
 import { isLogName } from '../../protocol/names.ts'
@@ -330,7 +331,9 @@ export class PublicFiles {
     for (const file of dirty) file.dirty = false
     const sync = async (): Promise<void> => {
       if (dirty.some((file) => file.pending.length > 0)) await this.#written()
-      for (const file of dirty) await dataSync(file.descriptor)
+      // One at a time leaves threads for the journal. But on a starved machine, each would wait for the CPU anew.
+      if (slackMs() > 0) await Promise.all(dirty.map((file) => dataSync(file.descriptor)))
+      else for (const file of dirty) await dataSync(file.descriptor)
     }
     return { files: Object.fromEntries(states), sync }
   }

@@ -6,8 +6,8 @@
  * a file that was filled beforehand, or from an old segment. Every commit line contains its segment's number, so groups
  * left over from an earlier use are never mistaken for new ones.
  */
-import { fstatSync, openSync, renameSync, rmSync } from 'node:fs'
-import { type FileHandle, open, readdir, rename, stat, unlink } from 'node:fs/promises'
+import { fstatSync, openSync, renameSync, rmSync, statSync } from 'node:fs'
+import { type FileHandle, open, readdir, rename, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 
 export const SEGMENT_BYTES = 16 << 20
@@ -104,7 +104,7 @@ export async function releaseSegment(
   bytes: number,
 ): Promise<boolean> {
   const path = segmentPath(directory, number)
-  const { size } = await stat(path)
+  const { size } = statSync(path)
   // A file that is too short, or far longer than needed, is not worth keeping.
   if (free === null || size < bytes || size > 2 * bytes) {
     await unlink(path)

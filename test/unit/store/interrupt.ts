@@ -1,5 +1,5 @@
 /** Interrupts work on real files at a chosen step, as a kill, a power cut or a full disk does. */
-import { existsSync, promises, readFileSync, renameSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import fs, { existsSync, promises, readFileSync, renameSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { dirname } from 'node:path'
@@ -11,11 +11,14 @@ export class Disk {
   #volatile: Volatile[] = []
 
   /**
-   * Runs work, and fails one of its steps: those are its calls that open, rename, make or remove something.
+   * Runs work, and fails one of its steps: those are its calls that open, rename, make or remove something,
+   * or fsync it by its path.
    * @returns whether the work came to that step
    */
   async run(work: () => Promise<unknown>, step: number, error: Error): Promise<boolean> {
     const { open, rename, mkdir, rm } = promises
+    const { openSync, fsync } = fs
+    const paths = new Map<number, string>()
     let steps = 0
     const counted =
       <A extends unknown[], R>(call: (...given: A) => Promise<R>) =>
@@ -27,6 +30,15 @@ export class Disk {
       rename: counted(async (from: string, to: string) => this.#rename(from, to)),
       open: counted(async (path: string, flags?: string) => this.#watch(await open(path, flags), path, flags)),
     })
+    const syncCounted = counted(async (file: number) => this.#sync(paths.get(file)!))
+    Object.assign(fs, {
+      openSync(path: string, flags: string, mode?: number) {
+        const file = openSync(path, flags, mode)
+        paths.set(file, path)
+        return file
+      },
+      fsync: (file: number, done: (error: unknown) => void) => void syncCounted(file).then(() => done(null), done),
+    })
     syncBuiltinESMExports()
     try {
       await work()
@@ -34,6 +46,7 @@ export class Disk {
       if (thrown !== error) throw thrown
     } finally {
       Object.assign(promises, { open, rename, mkdir, rm })
+      Object.assign(fs, { openSync, fsync })
       syncBuiltinESMExports()
     }
     return steps > step
@@ -57,9 +70,11 @@ export class Disk {
 
   #watch(handle: FileHandle, path: string, flags: string | undefined): FileHandle {
     if (flags === 'w') this.#volatile.push({ path, undo: () => existsSync(path) && truncateSync(path) })
-    handle.sync = async () => {
-      this.#volatile = this.#volatile.filter((change) => change.path !== path)
-    }
+    handle.sync = async () => this.#sync(path)
     return handle
+  }
+
+  #sync(path: string): void {
+    this.#volatile = this.#volatile.filter((change) => change.path !== path)
   }
 }
