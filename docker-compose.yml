@@ -228,7 +228,7 @@ services:
     <<: *process
     command: [server]
     environment: *locking
-    # A server's health follows that of the cluster, so it is checked more often.
+    # The servers' health matters most, so it is checked more often.
     healthcheck: { <<: *health, interval: 10s }
     volumes:
       [*host-data, *host-users, *keys, *locks, *data, *checkout, *plugins, *lab-orders, *log-ca, *log-cert, *log-key]

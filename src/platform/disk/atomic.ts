@@ -68,7 +68,8 @@ export async function replaceFile(path: string, content: string | Uint8Array): P
 
 /**
  * Fsyncs a file's content, or the names in a folder. Only the fsync goes to a thread: on a starved machine, each way
- * there and back can take half a second, and a view change waits for several of these calls.
+ * there and back can take half a second, and a view change waits for several of these calls. The path was just used,
+ * so opening it needs no disk.
  */
 export async function syncPath(path: string): Promise<void> {
   const file = openSync(path, 'r')

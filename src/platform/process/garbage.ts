@@ -102,6 +102,8 @@ const collectAll = (): void => collector()()
 const canShrinkHeap = Number.parseInt(process.versions.node, 10) >= 24
 /** A heap that has grown by less than this is not worth shrinking again. */
 const REGROWN_BYTES = 16 << 20
+/** V8's default. */
+const REDUCER_COLLECTIONS = 2
 
 /**
  * Frees the garbage from loading the modules, which is half of a new process's memory. V8's memory reducer would do it
@@ -115,7 +117,7 @@ export function shrinkHeapBeforeWork(): void {
   setFlagsFromString('--memory-reducer-gc-count=0')
   const stop = everySecond(() => {
     if (getHeapStatistics().total_heap_size < shrunkBytes + REGROWN_BYTES) return
-    setFlagsFromString('--memory-reducer-gc-count=2')
+    setFlagsFromString(`--memory-reducer-gc-count=${REDUCER_COLLECTIONS}`)
     stop()
   })
 }

@@ -331,9 +331,10 @@ export class PublicFiles {
     for (const file of dirty) file.dirty = false
     const sync = async (): Promise<void> => {
       if (dirty.some((file) => file.pending.length > 0)) await this.#written()
-      // One at a time leaves threads for the journal. But on a starved machine, each would wait for the CPU anew.
-      if (slackMs() > 0) await Promise.all(dirty.map((file) => dataSync(file.descriptor)))
-      else for (const file of dirty) await dataSync(file.descriptor)
+      // On a starved machine, each round waits for the CPU anew. One of Node's four threads stays free for the journal.
+      const atOnce = slackMs() > 0 ? 3 : 1
+      for (let at = 0; at < dirty.length; at += atOnce)
+        await Promise.all(dirty.slice(at, at + atOnce).map((file) => dataSync(file.descriptor)))
     }
     return { files: Object.fromEntries(states), sync }
   }

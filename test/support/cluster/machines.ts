@@ -27,13 +27,9 @@ const FAULTS = {
     fs.linkSync = () => { throw failure('EPERM') }`,
   'no fsync of folders': `
     const refuse = (file) => { if (fs.fstatSync(file).isDirectory()) throw failure('EINVAL') }
-    const { fsyncSync } = fs
+    const { fsync, fsyncSync } = fs
     fs.fsyncSync = (file) => { refuse(file); fsyncSync(file) }
-    const handle = await fs.promises.open('/', 'r')
-    const all = Object.getPrototypeOf(handle)
-    await handle.close()
-    const { sync } = all
-    all.sync = async function () { refuse(this.fd); return sync.call(this) }`,
+    fs.fsync = (file, done) => { try { refuse(file) } catch (error) { return done(error) } fsync(file, done) }`,
   macOS: "Object.defineProperty(process, 'platform', { value: 'darwin' })",
   Windows: "Object.defineProperty(process, 'platform', { value: 'win32' })",
   'another host': "os.hostname = () => 'elsewhere'",
