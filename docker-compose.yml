@@ -56,7 +56,7 @@ x-process: &process
   logging:
     driver: json-file
     options: { max-size: 10m, max-file: '3' }
-  healthcheck: &health
+  healthcheck:
     # Not Node: on a busy machine, starting it in every container took longer than the timeout.
     test:
       - CMD
@@ -67,7 +67,8 @@ x-process: &process
         && printf 'GET /healthz HTTP/1.0\r\nHost: 127.0.0.1:9100\r\n\r\n' >&3
         && read -r _ status _ <&3 && [[ $$status == 200 ]]
     # Docker needs about 30 ms of the container's CPU time to start a check, which matters on a busy machine.
-    interval: 30s
+    # But an engine before 27 may wait this long for the first check, and `docker compose up --wait` with it.
+    interval: 10s
     timeout: 4s
     retries: 3
     # It ends at the first success. `docker compose up --wait` gives up on a container that takes longer.
@@ -228,8 +229,6 @@ services:
     <<: *process
     command: [server]
     environment: *locking
-    # The servers' health matters most, so it is checked more often.
-    healthcheck: { <<: *health, interval: 10s }
     volumes:
       [*host-data, *host-users, *keys, *locks, *data, *checkout, *plugins, *lab-orders, *log-ca, *log-cert, *log-key]
     depends_on: [ref]
