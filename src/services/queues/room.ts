@@ -1,4 +1,4 @@
-/** Q10: how many jobs and messages the queues keep in memory. `e2e/overload/jobs` measures what these numbers cost. */
+/** Q10: how many jobs and messages the queues keep in memory. Tests in `e2e/overload` measure what that costs. */
 
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
