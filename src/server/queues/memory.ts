@@ -1,7 +1,8 @@
-/** Tells the queues how much of this server's memory they may use. Only refusals depend on that. */
-import { CONTAINER_BYTES, fitMemory, scaleMemory } from '../../platform/base/memory.ts'
+/** Fits the queues to this server's memory. Only refusals and speed depend on that. */
+import { CONTAINER_BYTES, fitMemory, scaleMemory, USUAL_BYTES } from '../../platform/base/memory.ts'
 import { nonEmptyQueues } from '../../services/queues/activity.ts'
 import type { Queues } from '../../services/queues/types.ts'
+import type { LastLines } from '../../store/files/last-lines.ts'
 
 /** In a container of 512 MiB. A compaction holds two more copies. */
 const PACKED_BYTES = 60 << 20
@@ -26,5 +27,34 @@ export function createMemoryFitter(jobsInMemory: number, containerBytes = CONTAI
     all.accepted = jobsInMemory
     all.memoryShare = share
     all.sharePerPackedJob = measured.bytes / Math.max(1, measured.jobs) / mostBytes
+  }
+}
+
+/** With more jobs than this, a server saves memory at the cost of speed. */
+const MANY_JOBS = 100_000
+/** An empty queue takes about as much memory as so many jobs. */
+const JOBS_PER_QUEUE = 8
+const PACKED_PER_JOB = 5
+
+/** @param factor how many times each job counts */
+export const hasManyJobs = ({ entries, packed, waiting, byName }: Queues, factor = 1): boolean =>
+  factor * (entries + (packed + waiting.rows) / PACKED_PER_JOB) + JOBS_PER_QUEUE * byName.size > MANY_JOBS
+
+/**
+ * A compaction of many jobs needs all the memory of a usual container, including that of the ring of last messages.
+ * @returns the function to call after each step
+ */
+export function createRingFitter(
+  findRing: () => LastLines | undefined,
+  containerBytes = CONTAINER_BYTES,
+): (all: Queues) => void {
+  let isPaused = false
+  return (all) => {
+    // Resuming allocates the ring again, so it waits until twice the jobs would not pause it.
+    const shouldPause = containerBytes <= USUAL_BYTES && hasManyJobs(all, isPaused ? 2 : 1)
+    const ring = shouldPause === isPaused ? undefined : findRing()
+    if (ring === undefined) return
+    ring.setPaused(shouldPause)
+    isPaused = shouldPause
   }
 }

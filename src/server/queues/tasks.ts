@@ -4,9 +4,10 @@ import { fitHeapGrowth } from '../../platform/process/garbage.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { Wakes } from '../../protocol/park.ts'
 import type { Application } from '../../protocol/service.ts'
+import { PUBLICATIONS } from '../../services/publication.ts'
 import { leasingQueues } from '../../services/queues/activity.ts'
 import { PROBE_MS, watchForOutages } from '../../services/queues/outages.ts'
-import type { Queue, QueueState, Queues, RouteState } from '../../services/queues/types.ts'
+import type { Queue, QueueState, RouteState } from '../../services/queues/types.ts'
 import type { createWaking } from '../../services/queues/waking.ts'
 import type { Intake } from '../clients/intake.ts'
 import type { ServerContext } from '../context.ts'
@@ -17,17 +18,12 @@ import { startFiring } from './firing.ts'
 import { watchIdleUploads } from './idle-uploads.ts'
 import { createLeaseExpiry } from './lease-expiry.ts'
 import { createLoader, type QueueHost } from './loader.ts'
-import { createMemoryFitter } from './memory.ts'
+import { createMemoryFitter, createRingFitter, hasManyJobs } from './memory.ts'
 import { measureQueues } from './metrics.ts'
 import { probe } from './probe.ts'
 import { createReporter } from './reporter.ts'
 import { createSweeper } from './sweeper.ts'
 import { watchTroubles } from './troubles.ts'
-
-const MANY_JOBS = 100_000
-/** An empty queue takes about as much memory as so many jobs. */
-const JOBS_PER_QUEUE = 8
-const PACKED_PER_JOB = 5
 
 export type TaskHost = QueueHost & {
   app: Application
@@ -81,6 +77,7 @@ export function startQueueTasks(
   const troubles = watchTroubles(state, now, (n) => completion.messageAt(n, position()), logger)
   measureQueues(state, troubles.watch, now)
   const fitToMemory = createMemoryFitter(jobsInMemory)
+  const fitRing = createRingFitter(() => host.files.readable(PUBLICATIONS)?.lastLines)
   const lookForOutage = watchForOutages({
     queues: () => state.queues,
     now,
@@ -107,7 +104,8 @@ export function startQueueTasks(
     firing,
     idleUploads,
     { stepDone: () => fitToMemory(state.queues) },
-    { stepDone: () => fitHeapGrowth(weightInJobs(state.queues) > MANY_JOBS) },
+    { stepDone: () => fitHeapGrowth(hasManyJobs(state.queues)) },
+    { stepDone: () => fitRing(state.queues) },
     { stepDone: () => hasQueues() && startTicks(), stop: stopTicks },
     { stepDone: () => hasQueues() && sweeper.look() },
     troubles,
@@ -146,6 +144,3 @@ export function startQueueTasks(
     },
   }
 }
-
-const weightInJobs = ({ entries, packed, waiting, byName }: Queues): number =>
-  entries + (packed + waiting.rows) / PACKED_PER_JOB + JOBS_PER_QUEUE * byName.size

@@ -31,6 +31,7 @@ export class LastLines {
   #last = 0
   /** From this position on, every line of the log was added. */
   #gaplessFrom = Number.POSITIVE_INFINITY
+  #isPaused = false
 
   constructor(capacity: number) {
     this.#capacity = capacity
@@ -49,6 +50,10 @@ export class LastLines {
   #copy(all: Buffer): void {
     const lines = all.subarray(offsetFrom(all, this.#last + 1))
     if (lines.length === 0) return
+    if (this.#isPaused) {
+      this.#last = lastPosition(lines)
+      return
+    }
     if (lines.length > this.#capacity) return this.clear()
     if (this.#ring === NOTHING) this.#ring = Buffer.allocUnsafeSlow(this.#capacity)
     if (this.#newer.length + lines.length > this.#capacity) {
@@ -66,6 +71,12 @@ export class LastLines {
   /** Call this when the log may have got or lost lines in another way than by `add`. */
   noteGap(): void {
     this.#gaplessFrom = Number.POSITIVE_INFINITY
+  }
+
+  /** A paused ring has no lines, and takes no memory. */
+  setPaused(isPaused: boolean): void {
+    this.#isPaused = isPaused
+    if (isPaused) this.clear()
   }
 
   clear(): void {

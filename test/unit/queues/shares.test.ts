@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fillingCaps } from '../../../src/protocol/caps.ts'
-import { createMemoryFitter } from '../../../src/server/queues/memory.ts'
+import { createMemoryFitter, createRingFitter } from '../../../src/server/queues/memory.ts'
 import { STATE_CAPS } from '../../../src/services/caps.ts'
 import { mostIdle } from '../../../src/services/queues/shares.ts'
+import { LastLines } from '../../../src/store/files/last-lines.ts'
 import { createBench } from './harness.ts'
 
 const LATER = { delay_ms: 1000 }
@@ -98,4 +99,23 @@ test("wide entries fill a container's room for packed jobs sooner", () => {
     return mostIdle({ ...state.queues, packed: 2_500_000 }) > 1_000_000
   }
   assert.deepEqual([512, 1024, Number.POSITIVE_INFINITY].map(hasRoomIn), [false, true, true])
+})
+
+test('in a container of the usual size, the ring of last messages pauses while there are many jobs', () => {
+  const { queues } = setUp().bench.state
+  const keptIn = (mib: number, counts: number[], byName = queues.byName): boolean[] => {
+    const ring = new LastLines(1000)
+    const fit = createRingFitter(() => ring, mib * 2 ** 20)
+    return counts.map((packed, index) => {
+      fit({ ...queues, packed, byName })
+      ring.add(Buffer.from(`{"n":${index + 1},"payload":0}\n`))
+      return ring.lend([index + 1])[0] !== null
+    })
+  }
+  const counts = [400_000, 600_000, 400_000, 200_000]
+  assert.deepEqual(keptIn(512, counts), [true, false, false, true])
+  assert.deepEqual(keptIn(1024, counts), [true, true, true, true])
+  const [queue] = queues.byName.values()
+  const mostQueues = new Map(Array.from({ length: 10_000 }, (_, i) => [`queue-${i}`, queue!]))
+  assert.deepEqual(keptIn(512, [0, 150_000, 0], mostQueues), [true, false, true])
 })

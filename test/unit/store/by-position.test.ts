@@ -74,11 +74,14 @@ test('the ring has the last lines as they were written, and knows when it has al
     end += group.length
     const bytes = Buffer.from(group.map(([, text]) => text).join(''))
     const isMissed = random.chance(0.05)
+    const isPaused = random.chance(0.02)
+    ring.setPaused(isPaused)
     if (isMissed) ring.noteGap()
     else for (let times = random.between(1, 2); times > 0; times--) ring.add(bytes)
     const last = lines.slice(0, end).slice(-40)
     const found = textsOf(ring.lend(last.map(([n]) => n)))
-    if (!isMissed && bytes.length <= 3000) assert.equal(found.slice(-group.length).join(''), bytes.toString())
+    if (isPaused) assert.equal(found.join(''), '')
+    else if (!isMissed && bytes.length <= 3000) assert.equal(found.slice(-group.length).join(''), bytes.toString())
     const texts = last.map(([, text]) => text)
     for (const [index, [n, text]] of last.entries()) {
       assert.equal(found[index] ?? text, text)
@@ -89,6 +92,17 @@ test('the ring has the last lines as they were written, and knows when it has al
     }
   }
   assert.ok(complete > 2000, `${complete}`)
+})
+
+test('a resumed ring ignores the lines of its pause, which a switch writes again', () => {
+  const line = (n: number) => Buffer.from(`{"n":${n},"payload":0}\n`)
+  const ring = new LastLines(1000)
+  ring.setPaused(true)
+  for (const n of [1, 2, 3]) ring.add(line(n))
+  ring.setPaused(false)
+  for (const n of [1, 4, 5]) ring.add(line(n))
+  assert.equal(ring.after(1, 1000), null)
+  assert.deepEqual(ring.after(4, 1000), line(5))
 })
 
 test('recent lines need no read, also under load and after a switch, unless it may have removed them', async () => {
