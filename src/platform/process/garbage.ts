@@ -76,7 +76,7 @@ const TIGHT = { processBytes: fitMemory(360 << 20), heapBytes: 160 << 20, unused
 let leastExternal = 0
 
 /**
- * Call this between the reads of a long scan. Each thread lets up to 64 MiB of unused buffers pile up, and V8 has no
+ * Call this between the reads and writes of a long job. Each thread lets up to 64 MiB of unused buffers pile up, and V8 has no
  * flag for that.
  */
 export function freeBuffersIfTight(): void {

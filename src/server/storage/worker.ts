@@ -27,7 +27,10 @@ function paced(access: FileAccess, pace: Pace): FileAccess {
       freeBuffersIfTight()
       return access.read(path, from, to, isBorrowed)
     },
-    write: (name, bytes) => access.write(name, bytes),
+    write(name, bytes) {
+      freeBuffersIfTight()
+      access.write(name, bytes)
+    },
     rename: (name, to) => access.rename(name, to),
     share: (path, name, bytes) => access.share(path, name, bytes),
   }
@@ -66,9 +69,11 @@ parentPort!.on('message', async ({ job, pace, code }: ToThread) => {
   const refused: RefusedLine[] = []
   const ended = code === LOADED ? await run(job, pace, refused) : { error: OTHER_CODE, damaged: null }
   if (job.type === 'build') afterFirstBuild ??= digestCode()
+  const { heapUsed, external } = process.memoryUsage()
   parentPort!.postMessage({
     ended,
-    heapBytes: process.memoryUsage().heapUsed,
+    heapBytes: heapUsed,
+    bufferBytes: external,
     code: afterFirstBuild ?? LOADED,
     refused,
   } satisfies FromThread)

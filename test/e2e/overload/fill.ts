@@ -21,7 +21,9 @@ export function addMany(client: Client, next: () => Fields) {
   return client.call('enqueue', { channel: all[0]!.channel ?? 'jobs', jobs }, PATIENT)
 }
 
-export async function fill(t: TestContext, fieldsOf: (i: number) => Fields, prepare?: (client: Client) => unknown) {
+type Options = { prepare?: (client: Client) => unknown; maySend?: (sent: number) => boolean }
+
+export async function fill(t: TestContext, fieldsOf: (i: number) => Fields, { prepare, maySend }: Options = {}) {
   const cluster = await startCluster({ servers: 1, asShipped: true })
   const client = connect({ broker: `tcp://127.0.0.1:${cluster.config.brokerPort}` })
   t.after(() => client.close(0).then(() => cluster.stop()))
@@ -32,10 +34,12 @@ export async function fill(t: TestContext, fieldsOf: (i: number) => Fields, prep
   let sent = 0
   let refusal: CallError | undefined
   const send = async (): Promise<void> => {
-    while (refusal === undefined && sent < MOST_JOBS)
+    while (refusal === undefined && sent < MOST_JOBS) {
+      if (maySend) await waitFor(() => maySend(sent), 'the worker', PATIENT.deadlineMs, 5)
       await addMany(client, () => fieldsOf(sent++)).catch((error) => {
         refusal ??= error
       })
+    }
   }
   await Promise.all(Array.from({ length: 4 }, send))
   assertPeak(t, cluster, `after ${sent} jobs`)
