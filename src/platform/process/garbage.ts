@@ -76,8 +76,8 @@ const TIGHT = { processBytes: fitMemory(360 << 20), heapBytes: 160 << 20, unused
 let leastExternal = 0
 
 /**
- * Call this between the reads and writes of a long job. Each thread lets up to 64 MiB of unused buffers pile up, and V8 has no
- * flag for that.
+ * Call this between the reads and writes of a build or survey. Each thread lets up to 64 MiB of unused buffers pile up,
+ * and V8 has no flag for that.
  */
 export function freeBuffersIfTight(): void {
   const { external_memory: external, used_heap_size: heap } = getHeapStatistics()

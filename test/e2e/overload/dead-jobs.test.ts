@@ -20,7 +20,7 @@ test('dead jobs with keys and dedupes of their own, beside a million jobs behind
       })
     },
     // Jobs that the worker has not reached stay in the files, and fill no memory.
-    maySend: (sent) => sent - failed < 6000,
+    maySend: (sent) => sent - failed < 12 * AT_ONCE,
   })
   assert.ok((await client.queue('jobs').counts()).dead >= 1_500_000)
   const { n } = await client.queue('imports').add(1, { key: 'small' })
