@@ -24,7 +24,12 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   server('Q65: a fatal time-out stays', 'waits/ending', 'state !== DEAD', 'true'),
   server('Q66: a late signal counts', 'waits/signal', 'endDueWaits(queue, n, event.now)', 'null'),
   server('Q67: an early signal is ignored', 'waits/add', 'signalOf(wait) > 0', 'false'),
-  server('Q67: both of two signals are the first', 'waits/signal', 'first !== position', 'false'),
+  server(
+    'Q67: both of two signals are the first',
+    'waits/signal',
+    'first !== position || isNotedDuplicate(state.queues, position)',
+    'false',
+  ),
   server('Q68: an older worker gets a job with waits', 'waits/ending', 'waits.countWaits(n) > 0', 'false'),
   server('Q69: the waits of a closed job stay', 'workflows/links', 'queue.waits?.forget(n)', 'null'),
   server(

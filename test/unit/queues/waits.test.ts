@@ -9,6 +9,7 @@ import { forget } from '../../../src/services/forget.ts'
 import { holdsOf } from '../../../src/services/queues/holds.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
 import { createWatch, LOOK_MS } from '../../../src/services/queues/troubles/watch.ts'
+import { signal as signalService } from '../../../src/services/queues/waits/signal.ts'
 import { createWaking } from '../../../src/services/queues/waking.ts'
 import { createBench, START } from './harness.ts'
 import { createFilledWaitingBench, createWaitingBench, sleep, waitFor } from './waiting-state.ts'
@@ -68,6 +69,20 @@ test('early signals count once and in their order, and free no name; a closed jo
   )
   finish(job)
   assert.deepEqual([signal(n, 'a').reason, signal(999, 'a').reason], ['not_open', 'not_open'])
+})
+
+test('of signals that are ordered together, only the first is no duplicate, even once the job has closed', () => {
+  const { bench, state, begin, finish } = createWaitingBench()
+  const job = begin()
+  const request = { queue: 'orders', n: job.n, name: 'vote' }
+  const events = Array.from({ length: 1002 }, () => bench.prepare('queue:signal', request))
+  const first = bench.lines.length + 1
+  for (const { log, body } of events) bench.apply(log, body)
+  const isDuplicate = (index: number) => signalService.successAt!(first + index, request, state).duplicate
+  assert.deepEqual([0, 1, 2, 1001].map(isDuplicate), [false, true, true, true])
+  finish(job)
+  // The server remembers the last thousand.
+  assert.deepEqual([0, 1, 2, 1001].map(isDuplicate), [false, false, true, true])
 })
 
 test('a deadline wins against a later signal or step, although no worker was there', () => {

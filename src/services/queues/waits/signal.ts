@@ -19,6 +19,7 @@ import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 import { isWithinShare, refuseForShare } from '../wait-shares.ts'
 import { countEnds } from '../workflows/links.ts'
 import { waitNameField } from './add.ts'
+import { isNotedDuplicate, noteDuplicate } from './duplicates.ts'
 import { endDueWaits, endWait, openWaitsOf } from './ending.ts'
 import { wake } from './parking.ts'
 import { type Wait, Waits } from './tables.ts'
@@ -87,7 +88,8 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
  * @contract queue:signal
  * The signal ends the job's open waits with this name, and all later ones. It is kept for as long as the job is open,
  * also if that is still in a backlog, or dead. A wait whose deadline has passed stays timed out. Only the first value
- * of a name counts; the reply to a further one has `duplicate`.
+ * of a name counts; the reply to a further one has `duplicate`. Once the job has closed, that may be false for a
+ * request that is repeated after a restart of the server, or a thousand duplicates later.
  *
  * For a job that is closed or unknown, the answer is `not_found` with the reason `not_open`. A limited key needs
  * `--send` for the queue's channel. A signal that its job awaits is never refused for lack of memory, and may use the
@@ -105,7 +107,7 @@ export const signal = orderedService({
   describe,
   successAt(position, { queue, n, name }, state) {
     const first = findQueue(state, queue)?.waits?.signalOf(n, hashOf(name)) || position
-    return { status: 'OK' as const, duplicate: first !== position }
+    return { status: 'OK' as const, duplicate: first !== position || isNotedDuplicate(state.queues, position) }
   },
 })
 
@@ -117,7 +119,10 @@ export function applySignal(event: QueueEvent, queue: Queue, all: Queues, level:
   const isLoaded = queue.jobs.has(n)
   if (!isLoaded && !(data.backlog && mayBeUnloaded(queue, n))) return 'not_found'
   queue.waits ??= new Waits()
-  if (queue.waits.signalOf(n, name) > 0) return null
+  if (queue.waits.signalOf(n, name) > 0) {
+    noteDuplicate(all, event.n)
+    return null
+  }
   queue.waits.addSignal(n, name, event.n)
   if (!isLoaded) queue.waits.unloaded.add([n])
   const ends = countEnds(queue, n)
