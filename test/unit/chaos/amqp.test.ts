@@ -144,6 +144,25 @@ for (const [invariant, finding, spoil] of VIOLATIONS)
     assert.ok(findings[invariant].includes(finding), JSON.stringify(findings))
   })
 
+test('only a server that has not made the take may be behind it, and state an earlier attempt', () => {
+  const findingsWith = (origin: string, attempt: number): string[] => {
+    const run = cleanRun()
+    run.lines.get(240)!.origin = 'server-1@1'
+    Object.assign(run.lines.get(250)!, {
+      origin,
+      done: [
+        { n: 31, attempt, result: 'rejected' },
+        { n: 32, attempt: 2 },
+      ],
+    })
+    return judge(run).A2
+  }
+  const finding = 'line 250 finishes job 31 of left, whose turn it was not'
+  assert.deepEqual(findingsWith('server-2@1', 2), [])
+  assert.deepEqual(findingsWith('server-1@1', 2), [finding])
+  assert.deepEqual(findingsWith('server-2@1', 4), [finding])
+})
+
 test('a paused listener may still deliver what it had taken in its term', () => {
   const run = cleanRun()
   of(run, 'b').deliveries[0]!.at = 100
