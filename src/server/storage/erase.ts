@@ -28,6 +28,12 @@ import { requireOpen, surveyFiles } from './surveys.ts'
 
 const STREAM_KEEPS = refuse('bad_request', streamKeeps('files_only (--files-only)'), 'needs_files_only')
 
+const LINES_WAIT = refuse(
+  'unavailable',
+  'lines are waiting for room on the disk of this server; try again',
+  'disk_full',
+)
+
 const OF_ENGINE: Readonly<Record<EngineName, string[]>> = {
   builtin: [],
   etcd: ["etcd's own files, until it is defragmented and has replaced its write-ahead log"],
@@ -128,7 +134,9 @@ type Message = { id: string; found: FoundMessage }
 const findMessage = (host: StorageHost, n: number): Promise<Message | null> =>
   readAgainIfMoved(() => readMessage(requireOpen(host), n))
 
+/** @throws {Refused} if the message may be among lines that are not written yet */
 async function readMessage({ snapshots }: OpenDirectory, n: number): Promise<Message | null> {
+  const isBehind = CATALOG.messageLogs.some((log) => snapshots.isBehind(log))
   const files = CATALOG.messageLogs.flatMap((log): (Readable | null)[] => [
     ...snapshots.archive.segments(log).filter(({ segment }) => segment.first <= n && n <= segment.last),
     snapshots.readable(log),
@@ -139,6 +147,7 @@ async function readMessage({ snapshots }: OpenDirectory, n: number): Promise<Mes
     const { id, time, user, channel, src, dst } = JSON.parse(line.toString())
     return { id, found: { time, user, channel, src, dst } }
   }
+  if (isBehind) throw new Refused(LINES_WAIT)
   return null
 }
 

@@ -119,6 +119,11 @@ export class SnapshotStore {
     return this.#files.find(name) ?? this.archive.readable(name)
   }
 
+  /** Whether `readable` lacks lines of a log that are waiting for room on the disk. */
+  isBehind(log: string): boolean {
+    return this.#files.isBehind(log)
+  }
+
   /**
    * For a survey: the files as they are now. A switch meanwhile makes the survey fail with a `DamagedFile`.
    * @throws while a switch is under way, or lines are waiting for room

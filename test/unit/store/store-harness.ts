@@ -111,6 +111,7 @@ export type ServerOptions = {
   cacheAfterBytes?: number
   guard?: (options: MendOptions, files: PublicFiles, archive?: Archive) => Guard
   onFailure?: (error: Error) => void
+  onFull?: () => void
   changes?: MendOptions['changes']
 }
 
@@ -121,7 +122,7 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
   const { app = withInternal(createApplication()) as Application } = options
   const { checkpointBytes = 20_000, others = ALONE, segmentBytes = 256 << 10 } = options
   const { onFailure = (error: Error): never => assert.fail(error) } = options
-  const onFull = (): never => assert.fail('full')
+  const { onFull = (): never => assert.fail('full') } = options
   const { checkedAtOnce = 1 << 20, cacheAfterBytes, guard } = options
   const opening = {
     directory,
