@@ -30,7 +30,7 @@ export type Replay = {
 
 type Lease = { n: number; origin: unknown; handout: Handout }
 
-type Job = { body: string; isLarge: boolean; attempt: number; lease: Lease | null }
+type Job = { body: string; isLarge: boolean; attempt: number; lease: Lease | null; handouts: Handout[] }
 
 /** `open` is in the order of positions. */
 type Queue = QueueStory & { open: Map<number, Job> }
@@ -71,7 +71,7 @@ export function replay(lines: readonly Line[], names: readonly string[]): Replay
     else if (typeof line.payload === 'string' || line.large !== undefined) {
       const body = ((line.large as Large | undefined)?.pieces.map((n) => pieces.get(n)) ?? [line.payload]).join('')
       queue.stored.push({ n: line.n, body, term: term.n })
-      queue.open.set(line.n, { body, isLarge: line.large !== undefined, attempt: 0, lease: null })
+      queue.open.set(line.n, { body, isLarge: line.large !== undefined, attempt: 0, lease: null, handouts: [] })
     }
   }
   return replayed
@@ -106,16 +106,18 @@ function take({ open, handouts }: Queue, { n, origin, max, ahead = 0, large }: L
     if (count++ >= most) return
     job.lease = { n, origin, handout: { body: job.body, attempt: ++job.attempt, term, endedAt: null } }
     handouts.push(job.lease.handout)
+    job.handouts.push(job.lease.handout)
     if (job.isLarge) return
   }
 }
 
 /**
  * A listener's finish names no lease. So a server that has not come to the job's newest take may accept it, and then
- * states the attempt of an earlier lease. The server that has made the take is never behind it.
+ * states the attempt of an earlier lease of the same term. The server that has made the take is never behind it.
  */
-const fitsAttempt = ({ attempt, lease }: Job, stated: number, { origin }: Line): boolean =>
-  stated === attempt || (stated < attempt && origin !== lease?.origin)
+const fitsAttempt = ({ attempt, lease, handouts }: Job, stated: number, { origin, term }: Line): boolean =>
+  stated === attempt ||
+  (origin !== lease?.origin && handouts.some((one) => one.attempt === stated && one.term === term))
 
 /** @returns a line for each job that the model cannot finish */
 function finish(queue: Queue, line: Line): string[] {
