@@ -1,16 +1,26 @@
 /** What readers may see of a server's files: nothing that has expired (K7), and nothing that is erased (K8). */
 import type { Manifest } from '../compaction/manifest.ts'
 import { hiddenBy, withholds } from '../protocol/erasure.ts'
+import { refuse } from '../protocol/errors.ts'
 import type { Application, Query } from '../protocol/service.ts'
 import type { Storage, StorageState } from '../protocol/storage.ts'
 import type { PublicFiles } from '../store/files/files.ts'
 import type { WholeLog } from '../store/files/whole.ts'
+
+/** For a line that is not found while its file is behind. */
+export const LINES_WAIT = refuse(
+  'unavailable',
+  'lines are waiting for room on the disk of this server; try again',
+  'disk_full',
+)
 
 export type VisibleFiles = {
   /** That of this server's own snapshot. */
   manifest(): Manifest | null
   /** Its reads may throw a `MovedError`. */
   readable(log: string): WholeLog | null
+  /** Whether `readable` lacks lines that are waiting for room on the disk. */
+  isBehind(log: string): boolean
   query(query: Query, upTo: number): ReturnType<PublicFiles['query']>
   /** The position of the newest erasure; 0 if there is none. What was read before it may be gone. */
   erasedAt(): number
@@ -19,7 +29,7 @@ export type VisibleFiles = {
 }
 
 export function createVisibleFiles(
-  files: Pick<PublicFiles, 'archive' | 'whole' | 'query'>,
+  files: Pick<PublicFiles, 'archive' | 'whole' | 'query' | 'isBehind'>,
   state: StorageState,
   { catalog, pluginLogs = [] }: Application,
 ): VisibleFiles {
@@ -39,6 +49,7 @@ export function createVisibleFiles(
         withheld = { cut: manifest.cut, positions: new Set(manifest.withheld) }
       return withheld.positions.has(n) || [...open, ...lingering].some((erasure) => withholds(erasure, n, dst))
     },
+    isBehind: (log) => files.isBehind(log),
     manifest: () => files.archive.manifest,
     query: (query, upTo) => files.query(query, upTo, readable),
     erasedAt: () => newestErasure(state.storage),

@@ -32,6 +32,10 @@ export class MemoryFiles {
     return file ? { ...inMemory(log, file.bytes.subarray(0, file.length)), declared: CATALOG.of(log) } : null
   }
 
+  isBehind(): boolean {
+    return false
+  }
+
   async query(query: Query, upTo: number, open = this.whole.bind(this)): ReturnType<PublicFiles['query']> {
     await sleep(QUERY_MS)
     return { ...(await queryLines(open(query.log), query, upTo)), position: upTo, stale: false }

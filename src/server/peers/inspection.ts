@@ -6,7 +6,7 @@ import { isCount } from '../../protocol/replica.ts'
 import { keptLines } from '../../store/files/kept-lines.ts'
 import type { Readable } from '../../store/files/lines.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
-import type { VisibleFiles } from '../visible-files.ts'
+import { LINES_WAIT, type VisibleFiles } from '../visible-files.ts'
 import { type FileService, LOADING } from './tools.ts'
 
 /** The maximum number of reads at the same time. `file` has its own limit, so the console cannot hold up a repair. */
@@ -44,8 +44,10 @@ export function createInspection(readable: (log: string) => Readable | null, kep
     if (visibleFiles === null) return LOADING
     const file = visibleFiles.readable(log)
     if (file === null) return refuse('not_found', 'this server has no such public file')
+    const isBehind = visibleFiles.isBehind(log)
     const { bytes } = await keptLines(file, n - 1, n)
-    return bytes.length > 0 ? { line: bytes.toString() } : refuse('not_found', `the file has no position ${n}`)
+    if (bytes.length > 0) return { line: bytes.toString() }
+    return isBehind ? LINES_WAIT : refuse('not_found', `the file has no position ${n}`)
   }
 
   /** The first lines above position `after` and up to `to`. */

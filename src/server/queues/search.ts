@@ -125,9 +125,8 @@ function isKept({ files, queue }: Searched, { at, n }: Match): boolean {
 }
 
 async function begin({ files }: Searched, source: Source, upTo: number): Promise<Scan> {
-  const { log, after, fields } = source
-  // This empty query tells whether a full disk has kept lines from the file.
-  if ((await files.query({ log, anyOf: [fields], limit: 1, after: 0, before: 1 }, upTo)).stale) throw new MissingLines()
+  const { log, after } = source
+  if (files.isBehind(log)) throw new MissingLines()
   const file = files.readable(log) ?? inMemory(log, Buffer.alloc(0))
   const rest = { start: await offsetAfter(file, after), end: await offsetAfter(file, upTo) }
   return { ...source, file, rest, reached: upTo + 1 }

@@ -19,6 +19,7 @@ import { erase, untilErasable } from '../../services/storage/erase.ts'
 import { offsetAfter, type Readable } from '../../store/files/lines.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
 import { Refused } from '../own-request.ts'
+import { LINES_WAIT } from '../visible-files.ts'
 import { catchUp, request, type StorageHost } from './host.ts'
 import type { OpenDirectory } from './open-directory.ts'
 import { engineOf, reportErasure } from './report.ts'
@@ -27,12 +28,6 @@ import type { SurveySummary } from './summary.ts'
 import { requireOpen, surveyFiles } from './surveys.ts'
 
 const STREAM_KEEPS = refuse('bad_request', streamKeeps('files_only (--files-only)'), 'needs_files_only')
-
-const LINES_WAIT = refuse(
-  'unavailable',
-  'lines are waiting for room on the disk of this server; try again',
-  'disk_full',
-)
 
 const OF_ENGINE: Readonly<Record<EngineName, string[]>> = {
   builtin: [],

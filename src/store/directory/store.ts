@@ -179,7 +179,7 @@ export class Store {
   }
 
   /** For readers. */
-  get files(): Pick<PublicFiles, 'archive' | 'whole' | 'query' | 'indexed'> {
+  get files(): Pick<PublicFiles, 'archive' | 'whole' | 'query' | 'indexed' | 'isBehind'> {
     return this.#files
   }
 

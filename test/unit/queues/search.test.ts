@@ -31,6 +31,7 @@ function setUp(...options: Parameters<typeof createBench>) {
     const files: Files = {
       manifest: () => manifest as unknown as Manifest,
       readable,
+      isBehind: () => false,
       query: async (query, upTo) => ({
         ...(await queryLines(readable(query.log) as WholeLog, query, upTo)),
         stale: false,

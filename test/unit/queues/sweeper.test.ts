@@ -20,6 +20,7 @@ function setUp() {
       const bytes = Buffer.from([...disk.has].map((n) => `{"n":${n},${lines[n - 1]!.slice(1)}`).join(''))
       return { log, length: bytes.length, read: async (start, end) => bytes.subarray(start, end) }
     },
+    isBehind: () => false,
     query: () => assert.fail(),
   }
   const completion = createCompletion(files, state)

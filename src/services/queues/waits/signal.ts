@@ -88,8 +88,8 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
  * @contract queue:signal
  * The signal ends the job's open waits with this name, and all later ones. It is kept for as long as the job is open,
  * also if that is still in a backlog, or dead. A wait whose deadline has passed stays timed out. Only the first value
- * of a name counts; the reply to a further one has `duplicate`. Once the job has closed, that may be false for a
- * request that is repeated after a restart of the server, or a thousand duplicates later.
+ * of a name counts; the reply to a further one has `duplicate`. Once the job has closed, `duplicate` may wrongly be
+ * false if the request is repeated after the server has restarted or loaded a snapshot, or a thousand duplicates later.
  *
  * For a job that is closed or unknown, the answer is `not_found` with the reason `not_open`. A limited key needs
  * `--send` for the queue's channel. A signal that its job awaits is never refused for lack of memory, and may use the
