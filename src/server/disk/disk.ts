@@ -14,7 +14,7 @@ import type { Server } from '../ref/mending.ts'
 import { createStateToTell } from './borrowing.ts'
 import { HOUR_MS } from './forecast.ts'
 import { openDiskHistory } from './history.ts'
-import { needsOf } from './needs.ts'
+import { createBytesToCopy, needsOf } from './needs.ts'
 import { connectOtherDisks } from './others.ts'
 import { type DiskNote, judgeDisks, type Verdict } from './verdict.ts'
 
@@ -48,13 +48,16 @@ export async function watchDisks(context: ServerContext, host: DiskHost): Promis
   let needs = { ...NO_NEEDS, position: -1 }
   let warnAt = 0
   const stateToTell = createStateToTell()
+  const bytesToCopy = createBytesToCopy()
 
   const readNeeds = (): SpaceNeeds => {
     const open = opened()
-    if (open === null || open.position() === needs.position) return needs
-    const position = open.position()
-    needs = { ...needsOf(open.state, position, open.snapshots.archive.manifest?.snapshot.bytes ?? 0), position }
-    return needs
+    if (open === null) return needs
+    const [position, { archive, schedulerInputs }] = [open.position(), open.snapshots]
+    if (position !== needs.position)
+      needs = { ...needsOf(open.state, position, archive.manifest?.snapshot.bytes ?? 0), position }
+    // As a part of `compaction`, these bytes would count twice while they are copied, and stop the workers.
+    return { ...needs, drain: needs.drain + bytesToCopy(schedulerInputs.grown, isCompacting()) }
   }
   const judge = (): void => {
     const [before, notes] = [verdict.state, others.notes()]

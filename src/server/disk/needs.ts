@@ -22,3 +22,15 @@ export function needsOf(state: State, position: number, stateFileBytes: number):
   const estimate = Math.min(position, WINDOW_POSITIONS) * ID_BYTES + countEntries(state) * ENTRY_BYTES
   return { drain, compaction: STATE_COPIES * Math.max(estimate, stateFileBytes) }
 }
+
+/**
+ * A switch copies the lines that have come since its compaction began, so these need their room twice.
+ * @returns a function that gives their bytes, if it is called at each look with the growth of the live files
+ */
+export function createBytesToCopy(): (grown: number, isCompacting: boolean) => number {
+  let grownAtStart = Number.POSITIVE_INFINITY
+  return (grown, isCompacting) => {
+    if (!isCompacting || grown < grownAtStart) grownAtStart = grown
+    return grown - grownAtStart
+  }
+}
