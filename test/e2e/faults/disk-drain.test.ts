@@ -19,6 +19,11 @@ const FREE_BYTES = 50e6
 const queue = 'orders'
 const BULKY = Array.from({ length: 10 }, () => ({ payload: 'x'.repeat(20_000) }))
 
+async function freeBytesSeenBy(healthUrl: string): Promise<number> {
+  const metrics = await (await fetch(new URL('/metrics', healthUrl))).text()
+  return Number(/^compasso_disk_free_bytes\S* (\S+)$/m.exec(metrics)?.[1])
+}
+
 const CASES = ENGINES.flatMap((engine) => [
   ...(engine.name === 'built-in' ? [1, 3].map((count) => ({ engine, count, small: count })) : []),
   { engine, count: 3, small: 1 },
@@ -41,7 +46,14 @@ for (const { engine, count, small } of CASES) {
       rmSync(folder, { recursive: true })
     })
     await cluster.ready
-    for (const server of servers.slice(0, small)) await disks.leave(server, FREE_BYTES)
+    for (const server of servers.slice(0, small)) {
+      await disks.leave(server, FREE_BYTES)
+      // A server learns of that at its next look, and a fast producer could fill the disk sooner.
+      await waitFor(
+        async () => (await freeBytesSeenBy(cluster.healthUrl(server))) < 2 * FREE_BYTES,
+        'a look at the disk',
+      )
+    }
     await client.call('queue.set', { queue }, PATIENT)
 
     const confirmed: number[] = []
