@@ -28,9 +28,7 @@ export type Replay = {
   unexplained: string[]
 }
 
-type Lease = { n: number; origin: unknown; handout: Handout }
-
-type Job = { body: string; isLarge: boolean; attempt: number; lease: Lease | null; handouts: Handout[] }
+type Job = { body: string; isLarge: boolean; attempt: number; lease: { n: number; handout: Handout } | null }
 
 /** `open` is in the order of positions. */
 type Queue = QueueStory & { open: Map<number, Job> }
@@ -71,7 +69,7 @@ export function replay(lines: readonly Line[], names: readonly string[]): Replay
     else if (typeof line.payload === 'string' || line.large !== undefined) {
       const body = ((line.large as Large | undefined)?.pieces.map((n) => pieces.get(n)) ?? [line.payload]).join('')
       queue.stored.push({ n: line.n, body, term: term.n })
-      queue.open.set(line.n, { body, isLarge: line.large !== undefined, attempt: 0, lease: null, handouts: [] })
+      queue.open.set(line.n, { body, isLarge: line.large !== undefined, attempt: 0, lease: null })
     }
   }
   return replayed
@@ -96,7 +94,7 @@ function endLeases({ open }: Queue, at: number, ends: (lease: number) => boolean
 }
 
 /** Q40: a lease has more than `max` jobs only if all are in their first attempt. H6: a large job is alone. */
-function take({ open, handouts }: Queue, { n, origin, max, ahead = 0, large }: Line, term: number): void {
+function take({ open, handouts }: Queue, { n, max, ahead = 0, large }: Line, term: number): void {
   let most = (max as number) + (ahead as number)
   let count = 0
   for (const job of open.values()) {
@@ -104,27 +102,18 @@ function take({ open, handouts }: Queue, { n, origin, max, ahead = 0, large }: L
     if (job.attempt > 0) most = max as number
     if (job.isLarge && (count > 0 || !large)) return
     if (count++ >= most) return
-    job.lease = { n, origin, handout: { body: job.body, attempt: ++job.attempt, term, endedAt: null } }
+    job.lease = { n, handout: { body: job.body, attempt: ++job.attempt, term, endedAt: null } }
     handouts.push(job.lease.handout)
-    job.handouts.push(job.lease.handout)
     if (job.isLarge) return
   }
 }
-
-/**
- * A listener's finish names no lease. So a server that has not come to the job's newest take may accept it, and then
- * states the attempt of an earlier lease of the same term. The server that has made the take is never behind it.
- */
-const fitsAttempt = ({ attempt, lease, handouts }: Job, stated: number, { origin, term }: Line): boolean =>
-  stated === attempt ||
-  (origin !== lease?.origin && handouts.some((one) => one.attempt === stated && one.term === term))
 
 /** @returns a line for each job that the model cannot finish */
 function finish(queue: Queue, line: Line): string[] {
   const unexplained: string[] = []
   const end = (n: unknown, attempt: unknown, then: (job: Job) => unknown): void => {
     const job = queue.open.get(n as number)
-    if (job?.lease == null || !fitsAttempt(job, (attempt as number | null) ?? job.attempt, line))
+    if (job?.lease == null || (attempt ?? job.attempt) !== job.attempt)
       unexplained.push(`line ${line.n} finishes job ${n} of ${line.queue}, whose turn it was not`)
     if (job?.lease != null) endLease(job, line.n)
     if (job !== undefined) then(job)

@@ -4,10 +4,15 @@ import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Process, Scheduler } from '../../virtual/scheduler.ts'
 
 /** What a line does not say: the jobs of the lease that it has made, and all leases of its queue afterwards. */
-export type Leases = { leased: number[]; stillLeased: ReadonlySet<number> }
+export type Leases = {
+  leased?: number[]
+  stillLeased?: ReadonlySet<number>
+  /** For a finish: the attempts in which its jobs were. */
+  attemptsOfJobs?: ReadonlyMap<number, number | undefined>
+}
 
 /** An event that has had an effect. */
-export type Line = Data & { n: number; log: string } & Partial<Leases>
+export type Line = Data & { n: number; log: string } & Leases
 
 type Reader = { owner: Process; readAt: number; onEntry(entry: Entry): void }
 

@@ -7,6 +7,7 @@ import type { ClientRequest } from '../../../src/core/types.ts'
 import { createWindow } from '../../../src/core/writes/window.ts'
 import type { RoleContext } from '../../../src/platform/process/role.ts'
 import type { DiskState } from '../../../src/protocol/disk.ts'
+import type { Data } from '../../../src/protocol/envelope.ts'
 import { createClock } from '../../../src/protocol/lamport.ts'
 import type { Offer } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
@@ -132,6 +133,7 @@ function notingLeases(leased: Map<number, Leases>): Application<State>['folds'] 
       // A retry or drop also empties leases that have not run out.
       const kept = ends && [...(leases?.values() ?? [])].filter(({ n, until }) => until > now || !ends.includes(n))
       if (kept) leased.set(event.n, { leased: [], stillLeased: new Set(kept.map(({ n }) => n)) })
+      if (event.body.op === 'finish') leased.set(event.n, { attemptsOfJobs: attemptsAt(event.body, state) })
       const code = service.apply!(event, state)
       const jobs = leases?.get(event.n)?.jobs.map(({ n }) => n) ?? []
       if (['take', 'purge', 'report'].includes(event.body.op as string))
@@ -139,6 +141,13 @@ function notingLeases(leased: Map<number, Leases>): Application<State>['folds'] 
       return code
     },
   })
+}
+
+function attemptsAt({ queue, done = [], failed = [] }: Data, state: State): Map<number, number | undefined> {
+  const jobs = state.queues.byName.get(queue as string)?.jobs
+  return new Map(
+    [...(done as Data[]), ...(failed as Data[])].map(({ n }) => [n as number, jobs?.get(n as number)?.attempt]),
+  )
 }
 
 /** @returns whether it has answered */

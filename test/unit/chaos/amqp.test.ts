@@ -144,19 +144,6 @@ for (const [invariant, finding, spoil] of VIOLATIONS)
     assert.ok(findings[invariant].includes(finding), JSON.stringify(findings))
   })
 
-test('only a server that has not made the take may be behind it, and state an earlier attempt of the term', () => {
-  const isUnexplained = (origin: string, attempt: number): boolean => {
-    const run = cleanRun()
-    run.lines.set(241, finish('left', 210, { failed: [{ n: 31, attempt: 3 }] }))
-    run.lines.set(242, { ...take('left', 1, 210), origin: 'server-1@1' })
-    run.lines.set(250, finish('left', 210, { origin, done: [{ n: 31, attempt }] }))
-    return judge(run).A2.includes('line 250 finishes job 31 of left, whose turn it was not')
-  }
-  const acceptedFrom = (origin: string): number[] => [1, 2, 3, 4, 5].filter((one) => !isUnexplained(origin, one))
-  assert.deepEqual(acceptedFrom('server-1@1'), [4])
-  assert.deepEqual(acceptedFrom('server-2@1'), [3, 4])
-})
-
 test('a paused listener may still deliver what it had taken in its term', () => {
   const run = cleanRun()
   of(run, 'b').deliveries[0]!.at = 100

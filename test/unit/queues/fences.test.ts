@@ -51,6 +51,18 @@ function fenced(name: string, run: (given: ReturnType<typeof withListener>) => v
   test(`${name}, through snapshots`, () => run(withListener(true)))
 }
 
+test('a server that is behind the newest lease of a finish does not accept it for an earlier attempt', () => {
+  const [current, behind] = [withListener(), withListener()]
+  const [n] = current.jobs
+  for (const { take } of [current, behind]) assert.equal(take({}), '0:1')
+  current.write('queue.finish', { failed: [{ n, error: 'requeued', delay_ms: 0 }] })
+  const finish = { newest_lease: current.write('queue.take', {}).lease, done: [{ n }] }
+  assert.equal(behind.write('queue.finish', finish).code, 'lease_lost')
+  const { body } = current.bench.prepare('queue.finish', { queue, term: current.term, ...finish })
+  assert.equal((body.done as Data[])[0]!.attempt, 2)
+  assert.equal(body.newest_lease, undefined)
+})
+
 fenced('Q22: a write with made leaves a later queue alone', ({ bench, call, add, jobs, write, take, late, made }) => {
   assert.equal(take({ made }), '0:1')
   const writes = Object.entries({

@@ -9,6 +9,7 @@ import type { Ending } from './store.ts'
 export type Outcome = {
   n: number
   made: number
+  lease: number
   ending: Ending | { how: 'held' } | { how: 'dead'; error: string }
   followUps?: readonly Data[]
   /** About what the follow-ups take in the files. */
@@ -125,7 +126,9 @@ function fieldsOf(outcomes: readonly Outcome[]): Data {
   const [done, failed, send, released, held]: [Data[], Data[], Data[], number[], number[]] = [[], [], [], [], []]
   const uncounted: number[] = []
   const toBack: number[] = []
-  for (const { n, ending, followUps } of outcomes) {
+  let newestLease = 0
+  for (const { n, lease, ending, followUps } of outcomes) {
+    newestLease = Math.max(newestLease, lease)
     if (ending.how === 'done') done.push(ending.result === undefined ? { n } : { n, result: ending.result })
     else if (ending.how === 'requeued') failed.push({ n, error: 'requeued', delay_ms: 0 })
     else if (ending.how === 'dead') failed.push({ n, error: ending.error, final: true })
@@ -134,7 +137,7 @@ function fieldsOf(outcomes: readonly Outcome[]): Data {
     if (ending.how === 'requeued' && ending.goesToBack) toBack.push(n)
     if (followUps !== undefined) send.push(...followUps)
   }
-  const fields: Data = { done, failed, released, send }
+  const fields: Data = { newest_lease: newestLease, done, failed, released, send }
   if (held.length > 0) fields.held = held
   if (uncounted.length > 0) fields.uncounted = uncounted
   if (toBack.length > 0) fields.to_back = toBack

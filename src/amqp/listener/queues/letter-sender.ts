@@ -73,7 +73,7 @@ export class LetterSender implements Letters {
       do {
         const followUps = copies.slice(sent, sent + most)
         const ending = sent + most >= copies.length ? ({ how: 'done', result } as const) : ({ how: 'held' } as const)
-        error = await this.#report({ n, made, ending, followUps, bytes: each * followUps.length })
+        error = await this.#report({ n, made, lease: entry.lease!, ending, followUps, bytes: each * followUps.length })
         if (error === undefined) sent += followUps.length
       } while (error === undefined && sent < copies.length)
     }
