@@ -14,7 +14,7 @@ import type { Server } from '../ref/mending.ts'
 import { createStateToTell } from './borrowing.ts'
 import { HOUR_MS } from './forecast.ts'
 import { openDiskHistory } from './history.ts'
-import { createBytesToCopy, needsOf } from './needs.ts'
+import { needsOf, roomForSwitch } from './needs.ts'
 import { connectOtherDisks } from './others.ts'
 import { type DiskNote, judgeDisks, type Verdict } from './verdict.ts'
 
@@ -48,16 +48,16 @@ export async function watchDisks(context: ServerContext, host: DiskHost): Promis
   let needs = { ...NO_NEEDS, position: -1 }
   let warnAt = 0
   const stateToTell = createStateToTell()
-  const bytesToCopy = createBytesToCopy()
 
-  const readNeeds = (): SpaceNeeds => {
+  const readNeeds = async (): Promise<SpaceNeeds> => {
     const open = opened()
     if (open === null) return needs
-    const [position, { archive, schedulerInputs }] = [open.position(), open.snapshots]
+    const [position, { archive }] = [open.position(), open.snapshots]
     if (position !== needs.position)
       needs = { ...needsOf(open.state, position, archive.manifest?.snapshot.bytes ?? 0), position }
+    const forSwitch = await roomForSwitch(open.state.storage, open.snapshots)
     // As a part of `compaction`, these bytes would count twice while they are copied, and stop the workers.
-    return { ...needs, drain: needs.drain + bytesToCopy(schedulerInputs.grown, isCompacting()) }
+    return { ...needs, drain: needs.drain + forSwitch }
   }
   const judge = (): void => {
     const [before, notes] = [verdict.state, others.notes()]

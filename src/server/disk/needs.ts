@@ -1,9 +1,11 @@
 /** F2: estimates what a server must still be able to write when its producers have stopped. */
 import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
+import type { Storage } from '../../protocol/storage.ts'
 import type { State } from '../../services/index.ts'
 import { openJobs } from '../../services/queues/feed.ts'
 import { countEntries } from '../../services/snapshot.ts'
 import type { SpaceNeeds } from '../../store/directory/disk-full.ts'
+import type { SnapshotStore } from '../../store/directory/snapshot-store.ts'
 
 /** The lines of a take and a finish with a small result, and a share of a load, without the queue's name. */
 const DRAIN_BYTES_PER_JOB = 800
@@ -24,13 +26,13 @@ export function needsOf(state: State, position: number, stateFileBytes: number):
 }
 
 /**
- * A switch copies the lines that have come since its compaction began, so these need their room twice.
- * @returns a function that gives their bytes, if it is called at each look with the growth of the live files
+ * A switch copies the lines that have come since its compaction began, and fails if they do not fit. Its build may yet
+ * take a third of the room that was free then. So producers get only another third, and the copy gets the last.
  */
-export function createBytesToCopy(): (grown: number, isCompacting: boolean) => number {
-  let grownAtStart = Number.POSITIVE_INFINITY
-  return (grown, isCompacting) => {
-    if (!isCompacting || grown < grownAtStart) grownAtStart = grown
-    return grown - grownAtStart
-  }
+export async function roomForSwitch({ pending, bases }: Storage, snapshots: SnapshotStore): Promise<number> {
+  const own = snapshots.archive.base?.cut ?? 0
+  const next = bases.find(({ cut }) => cut > own) ?? pending
+  if (next === null) return 0
+  // Damage is dealt with elsewhere, and a switch may have closed the files.
+  return 2 * (await snapshots.bytesAfter(next.n).catch(() => snapshots.schedulerInputs.grown))
 }

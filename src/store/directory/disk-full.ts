@@ -49,7 +49,7 @@ export function watchSpace(
   directory: string,
   onChange: (state: DiskState, freeBytes: number) => void,
   onFailure: (error: Error) => void,
-  needs: () => SpaceNeeds = () => NO_NEEDS,
+  readNeeds: () => Promise<SpaceNeeds> = async () => NO_NEEDS,
 ): SpaceWatch {
   let state: DiskState = 'room'
   let seemsFull = false
@@ -64,8 +64,9 @@ export function watchSpace(
   }
   const read = async (): Promise<void> => {
     lookAt = Number.POSITIVE_INFINITY
+    const needs = await readNeeds()
     const space = await readSpace(directory)
-    const { full, exhausted } = spaceLimits(space.total, needs(), state)
+    const { full, exhausted } = spaceLimits(space.total, needs, state)
     free = seemsFull ? 0 : space.free
     reserve = Math.round(full)
     lookAt = performance.now() + Math.max(SOONEST_MS, (free - (free < full ? exhausted : full)) / BYTES_PER_MS)

@@ -33,7 +33,7 @@ import { Switch, tidyArchive } from '../archive/switch.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { openingFolder } from '../files/foreign-writes.ts'
 import { indexFolder } from '../files/index/archive-index.ts'
-import type { Readable } from '../files/lines.ts'
+import { offsetAfter, type Readable } from '../files/lines.ts'
 import type { BlockSupply } from '../files/source.ts'
 import { isAside } from './aside.ts'
 import { readState } from './fold.ts'
@@ -107,6 +107,14 @@ export class SnapshotStore {
       grown,
       exceedsLimit: this.#exceedsLimit,
     }
+  }
+
+  /** The bytes of the lines after a position, in all live files. @throws {DamageError} */
+  async bytesAfter(position: number): Promise<number> {
+    let bytes = 0
+    for (const file of this.#files.logs.flatMap((log) => this.#files.find(log) ?? []))
+      bytes += file.length - (await offsetAfter(file, position))
+    return bytes
   }
 
   /** The bytes that are free on the disk now, with the reserve of a disk that counts as full. */

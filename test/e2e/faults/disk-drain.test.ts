@@ -9,7 +9,7 @@ import { askStorage } from '../../../src/platform/net/ask-storage.ts'
 import { patiently, peerOf, untilSame } from '../../support/clients/storage.ts'
 import { startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { ENGINES } from '../../support/cluster/engines.ts'
-import { createDisks } from '../../support/hostile/disks.ts'
+import { createDisks, freeBytesSeenBy } from '../../support/hostile/disks.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 
 const LIMIT_MS = 180_000
@@ -18,11 +18,6 @@ const PATIENT = { deadlineMs: LIMIT_MS }
 const FREE_BYTES = 50e6
 const queue = 'orders'
 const BULKY = Array.from({ length: 10 }, () => ({ payload: 'x'.repeat(20_000) }))
-
-async function freeBytesSeenBy(healthUrl: string): Promise<number> {
-  const metrics = await (await fetch(new URL('/metrics', healthUrl))).text()
-  return Number(/^compasso_disk_free_bytes\S* (\S+)$/m.exec(metrics)?.[1])
-}
 
 const CASES = ENGINES.flatMap((engine) => [
   ...(engine.name === 'built-in' ? [1, 3].map((count) => ({ engine, count, small: count })) : []),

@@ -135,3 +135,8 @@ function writeUntilFull(path: string): void {
     closeSync(file)
   }
 }
+
+export async function freeBytesSeenBy(healthUrl: string): Promise<number> {
+  const metrics = await (await fetch(new URL('/metrics', healthUrl))).text()
+  return Number(/^compasso_disk_free_bytes\S* (\S+)$/m.exec(metrics)?.[1])
+}

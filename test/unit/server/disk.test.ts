@@ -8,7 +8,6 @@ import { type DiskState, diskUseOf } from '../../../src/protocol/disk.ts'
 import { createStateToTell } from '../../../src/server/disk/borrowing.ts'
 import { forecast, HOUR_MS, type Sample, withSample } from '../../../src/server/disk/forecast.ts'
 import { openDiskHistory } from '../../../src/server/disk/history.ts'
-import { createBytesToCopy } from '../../../src/server/disk/needs.ts'
 import { type DiskNote, judgeDisks } from '../../../src/server/disk/verdict.ts'
 import { createApplication, withInternal } from '../../../src/services/index.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
@@ -61,24 +60,6 @@ function forecasts(length: number, headroomAt: (hour: number) => number): (numbe
     return ms === null ? null : ms / HOUR_MS
   })
 }
-
-test('what is written during a compaction is reserved until its switch', () => {
-  const bytesToCopy = createBytesToCopy()
-  const looks: [grown: number, isCompacting: boolean, reserved: number][] = [
-    [500, false, 0],
-    [600, false, 0],
-    [650, true, 50],
-    [900, true, 300],
-    // The switch has left only the copied lines, and the next compaction has begun.
-    [300, true, 0],
-    [340, true, 40],
-    [60, false, 0],
-  ]
-  assert.deepEqual(
-    looks.map(([grown, isCompacting]) => bytesToCopy(grown, isCompacting)),
-    looks.map(([, , reserved]) => reserved),
-  )
-})
 
 test('steady growth is foretold from the end of the first day', () => {
   for (const [hour, left] of forecasts(96, (hour) => 96 - hour).entries()) if (hour >= 23) assert.equal(left, 96 - hour)
