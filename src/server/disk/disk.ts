@@ -46,6 +46,7 @@ export async function watchDisks(context: ServerContext, host: DiskHost): Promis
   const opened = () => host.engine()?.opened() ?? null
   let verdict: Verdict = { state: 'room', free: Number.POSITIVE_INFINITY }
   let needs = { ...NO_NEEDS, position: -1 }
+  let forSwitch = 0
   let warnAt = 0
   const stateToTell = createStateToTell()
 
@@ -55,7 +56,7 @@ export async function watchDisks(context: ServerContext, host: DiskHost): Promis
     const [position, { archive }] = [open.position(), open.snapshots]
     if (position !== needs.position)
       needs = { ...needsOf(open.state, position, archive.manifest?.snapshot.bytes ?? 0), position }
-    const forSwitch = await roomForSwitch(open.state.storage, open.snapshots)
+    forSwitch = await roomForSwitch(open.state.storage, open.snapshots).catch(() => forSwitch)
     // As a part of `compaction`, these bytes would count twice while they are copied, and stop the workers.
     return { ...needs, drain: needs.drain + forSwitch }
   }

@@ -28,11 +28,10 @@ export function needsOf(state: State, position: number, stateFileBytes: number):
 /**
  * A switch copies the lines that have come since its compaction began, and fails if they do not fit. Its build may yet
  * take a third of the room that was free then. So producers get only another third, and the copy gets the last.
+ * @throws if a live file is damaged, or a switch replaces it meanwhile
  */
 export async function roomForSwitch({ pending, bases }: Storage, snapshots: SnapshotStore): Promise<number> {
   const own = snapshots.archive.base?.cut ?? 0
   const next = bases.find(({ cut }) => cut > own) ?? pending
-  if (next === null) return 0
-  // Damage is dealt with elsewhere, and a switch may have closed the files.
-  return 2 * (await snapshots.bytesAfter(next.n).catch(() => snapshots.schedulerInputs.grown))
+  return next === null ? 0 : 2 * (await snapshots.bytesAfter(next.n))
 }

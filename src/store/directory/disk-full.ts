@@ -11,7 +11,7 @@ const LEAST_FREE = 64 << 20
 const BYTES_PER_MS = 200_000
 const SOONEST_MS = 50
 
-/** The bytes that finishing the open jobs will write, and those that a compaction needs to begin. */
+/** The bytes for finishing the open jobs and a compaction that is under way, and those for beginning a compaction. */
 export type SpaceNeeds = { drain: number; compaction: number }
 export const NO_NEEDS: SpaceNeeds = { drain: 0, compaction: 0 }
 

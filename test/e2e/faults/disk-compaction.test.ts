@@ -15,6 +15,7 @@ import { createDisks, freeBytesSeenBy } from '../../support/hostile/disks.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 
 const LIMIT_MS = 180_000
+const PATIENT = { deadlineMs: LIMIT_MS }
 const FREE_BYTES = 80e6
 const RESTARTS = 2
 const SERVERS = ['server-1', 'server-2', 'server-3']
@@ -44,7 +45,12 @@ test('a switch has room for its copy, also after restarts', { skip: isMissing('d
     rmSync(folder, { recursive: true })
   })
   await cluster.ready
-  await client.call('queue.set', { queue: channel }, { deadlineMs: LIMIT_MS })
+  await client.call('queue.set', { queue: channel }, PATIENT)
+  // A switch copies only from the files that lose lines.
+  await client.call('channel', { channel: 'old' }, PATIENT)
+  await client.call('login', { user: 'shop' }, PATIENT)
+  for (const { payload } of BULKY)
+    await client.call('publish', { user: 'shop', channel: 'old', message: payload }, PATIENT)
   await disks.leave('server-1', FREE_BYTES)
   await waitFor(
     async () => (await freeBytesSeenBy(cluster.healthUrl('server-1'))) < 2 * FREE_BYTES,
@@ -52,7 +58,7 @@ test('a switch has room for its copy, also after restarts', { skip: isMissing('d
   )
 
   const releases = SERVERS.slice(1).map((server) => holdUpBuilds(join(dataDir, server)))
-  await patiently(async () => askStorage(await peerOf(cluster, 'server-1'), 'keep', { channel, bytes: 1 << 30 }))
+  await patiently(async () => askStorage(await peerOf(cluster, 'server-1'), 'keep', { channel: 'old', bytes: 50_000 }))
   await waitFor(() => cluster.log().includes('built a cut'), 'a compaction', LIMIT_MS)
 
   let confirmed = 0
@@ -61,7 +67,7 @@ test('a switch has room for its copy, also after restarts', { skip: isMissing('d
     let refusals = 0
     // One refusal may come before the other servers have heard of the full disk.
     const onRetry = ({ reason }: CallError): unknown => reason === 'disk_full' && ++refusals === 5 && refused.abort()
-    const options = { deadlineMs: LIMIT_MS, signal: refused.signal, onRetry }
+    const options = { ...PATIENT, signal: refused.signal, onRetry }
     try {
       for (;;) {
         confirmed += (await client.call('enqueue', { channel, jobs: BULKY }, options)).ns!.length
@@ -85,6 +91,7 @@ test('a switch has room for its copy, also after restarts', { skip: isMissing('d
   await waitFor(() => ends.test(cluster.log()), 'the switch', LIMIT_MS)
   assert.doesNotMatch(cluster.log(), /could not be switched|writes are refused until/)
   await untilSame(cluster, SERVERS)
-  const { queues } = await client.call('queues', { queue: channel }, { deadlineMs: LIMIT_MS })
-  assert.equal(queues[0]!.waiting, confirmed)
+  const { queues } = await client.call('queues', { queue: channel }, PATIENT)
+  // A request that was given up may have counted.
+  assert.ok(queues[0]!.waiting >= confirmed)
 })
