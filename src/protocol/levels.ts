@@ -66,6 +66,8 @@ export const LEVELS = {
   takesByDue: 17,
   /** A routine compaction copies neither a long live file, nor a segment whose rest is about to expire. */
   wholeSegments: 17,
+  /** A listener's finish names its newest lease. */
+  namedLeases: 17,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

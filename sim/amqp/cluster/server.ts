@@ -9,7 +9,7 @@ import type { RoleContext } from '../../../src/platform/process/role.ts'
 import type { DiskState } from '../../../src/protocol/disk.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { createClock } from '../../../src/protocol/lamport.ts'
-import type { Offer } from '../../../src/protocol/levels.ts'
+import { LEVELS, type Offer } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import type { Cluster, Rank } from '../../../src/protocol/replica.ts'
 import { type Application, checkRequest } from '../../../src/protocol/service.ts'
@@ -63,7 +63,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
   const { ranks, log, rules, own } = options
   const [process, rank, leased] = [running!, options.rank as Rank, new Map<number, Leases>()]
   const services = new Map(APP.services)
-  const app = { ...APP, services, rules, folds: notingLeases(leased) } as Application
+  const app = { ...APP, services, rules, folds: notingLeases(leased, options.level) } as Application
   const state = { ...APP.create(), level: options.level, queues: createQueues(options.sizes) }
   const follower = createFollower(
     { app, rank, session: process.name, options: OPTIONS, now: performance.now() },
@@ -123,7 +123,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
 }
 
 /** @param leased gets the result of each event that can end leases, by its position */
-function notingLeases(leased: Map<number, Leases>): Application<State>['folds'] {
+function notingLeases(leased: Map<number, Leases>, firstLevel: number): Application<State>['folds'] {
   const service = APP.folds.get(QUEUES_LOG)!
   return new Map(APP.folds).set(QUEUES_LOG, {
     ...service,
@@ -133,7 +133,8 @@ function notingLeases(leased: Map<number, Leases>): Application<State>['folds'] 
       // A retry or drop also empties leases that have not run out.
       const kept = ends && [...(leases?.values() ?? [])].filter(({ n, until }) => until > now || !ends.includes(n))
       if (kept) leased.set(event.n, { leased: [], stillLeased: new Set(kept.map(({ n }) => n)) })
-      if (event.body.op === 'finish') leased.set(event.n, { attemptsOfJobs: attemptsAt(event.body, state) })
+      if (event.body.op === 'finish' && firstLevel >= LEVELS.namedLeases)
+        leased.set(event.n, { attemptsOfJobs: attemptsAt(event.body, state) })
       const code = service.apply!(event, state)
       const jobs = leases?.get(event.n)?.jobs.map(({ n }) => n) ?? []
       if (['take', 'purge', 'report'].includes(event.body.op as string))

@@ -106,7 +106,7 @@ export class LineJudge {
   #finish(queue: QueueRecord, line: Line): void {
     const { done = [], failed = [], released = [] } = line as { done?: Data[]; failed?: Data[]; released?: number[] }
     for (const { n, attempt = 1 } of [...done, ...failed]) {
-      const actual = line.attemptsOfJobs!.get(n as number)
+      const actual = line.attemptsOfJobs?.get(n as number) ?? attempt
       if (attempt !== actual) fail('wrong', `line ${line.n} ends attempt ${actual} of job ${n}, and states ${attempt}`)
     }
     for (const n of [...released, ...failed.map(({ n }) => n as number)]) {

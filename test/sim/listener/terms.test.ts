@@ -277,3 +277,24 @@ virtualTest('at level 10, a trim leaves enough beside a native worker', { level:
   await sleep(2000)
   assert.deepEqual(await jobsIn('q'), { waiting: 2, leased: 1, done: 0 })
 })
+
+const NODE = { servers: 3, isDirect: true }
+
+virtualTest('an ack states the right attempt, though its server has missed the requeue', NODE, async (scene) => {
+  const { cluster, channel, declare, send, get } = scene
+  const [own, ...others] = cluster.servers
+  await declare({ q: {} })
+  await send('q', 'twice')
+  const first = await get('q')
+  await sleep(SETTLE_MS)
+  for (const { process } of others) cluster.log.holdBack(process, 400)
+  channel.nack(first)
+  const second = await get('q')
+  own!.leave(3000)
+  await sleep(20)
+  channel.ack(second)
+  await sleep(2000)
+  const finishes = cluster.log.lines.filter(({ op }) => op === 'finish')
+  assert.notEqual(finishes[1]!.origin, finishes[0]!.origin)
+  assert.deepEqual(finishes[1]!.done, [{ n: (finishes[0]!.failed as { n: number }[])[0]!.n, attempt: 2 }])
+})

@@ -24,7 +24,7 @@ export const REQUEST_BYTES = 0.9 * LIMITS.chainBytes
 /** Outcomes that may wait are sent when no further one has come for this long. */
 const QUIET_MS = 2
 
-type Finish = (made: number, fields: Data, bytes: number) => Promise<unknown>
+type Finish = (made: number, fields: Data, bytes: number, newestLease: number) => Promise<unknown>
 
 export class Finisher {
   readonly #finish: Finish
@@ -92,6 +92,7 @@ export class Finisher {
         outcomes[0]!.made,
         fieldsOf(outcomes),
         outcomes.reduce((sum, { bytes = 0 }) => sum + bytes, 0),
+        outcomes.reduce((newest, { lease }) => Math.max(newest, lease), 0),
       )
     } catch (error) {
       const half = outcomes.length >> 1
@@ -126,9 +127,7 @@ function fieldsOf(outcomes: readonly Outcome[]): Data {
   const [done, failed, send, released, held]: [Data[], Data[], Data[], number[], number[]] = [[], [], [], [], []]
   const uncounted: number[] = []
   const toBack: number[] = []
-  let newestLease = 0
-  for (const { n, lease, ending, followUps } of outcomes) {
-    newestLease = Math.max(newestLease, lease)
+  for (const { n, ending, followUps } of outcomes) {
     if (ending.how === 'done') done.push(ending.result === undefined ? { n } : { n, result: ending.result })
     else if (ending.how === 'requeued') failed.push({ n, error: 'requeued', delay_ms: 0 })
     else if (ending.how === 'dead') failed.push({ n, error: ending.error, final: true })
@@ -137,7 +136,7 @@ function fieldsOf(outcomes: readonly Outcome[]): Data {
     if (ending.how === 'requeued' && ending.goesToBack) toBack.push(n)
     if (followUps !== undefined) send.push(...followUps)
   }
-  const fields: Data = { newest_lease: newestLease, done, failed, released, send }
+  const fields: Data = { done, failed, released, send }
   if (held.length > 0) fields.held = held
   if (uncounted.length > 0) fields.uncounted = uncounted
   if (toBack.length > 0) fields.to_back = toBack
