@@ -57,7 +57,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: 'c2fbb51101428cd3',
+      requests: '2d0d32216199c3aa',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
