@@ -32,6 +32,7 @@ export class JobLedger {
   readonly #leases = new Map<unknown, { until: number; deadline: number }>()
   /** Until a compaction takes them up, these also reach the jobs whose `add` was under way. */
   readonly #openErasures = new Set<Line>()
+  #erasedAt = 0
 
   constructor({ queues, level, loadsAll, count }: Options) {
     for (const name of queues)
@@ -117,7 +118,12 @@ export class JobLedger {
     else if (op === 'signal') this.waits.signal(named[0]!, line)
     else if (op === 'expire') this.count('lease ended for a parked parent')
     else if (op === 'drop') for (const job of named) this.#drop(job)
-    else if (op === 'purge') for (const job of queue.open) if (job.state !== 'leased') this.#drop(job)
+    else if (op === 'purge') for (const job of queue.open) if (job.state !== 'leased') this.#purge(job)
+  }
+
+  #purge(job: JobRecord): void {
+    job.isPurged = true
+    this.#drop(job)
   }
 
   #lease(queue: QueueRecord, line: Line): void {
@@ -269,7 +275,13 @@ export class JobLedger {
     this.#own(undefined, job)
   }
 
+  /** By the contract of `queue.purge`, a purged job is unknown if anything was erased since it was added. */
+  isUnknown({ n, isErased, isPurged }: JobRecord): boolean {
+    return isErased || (isPurged && this.#erasedAt > n)
+  }
+
   #beginErasure(line: Line): void {
+    this.#erasedAt = line.n
     this.#openErasures.add(line)
     this.#erase(line)
   }

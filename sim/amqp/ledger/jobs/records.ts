@@ -65,6 +65,7 @@ export class JobRecord {
   state: 'waiting' | 'leased' | 'dead' | 'done' | 'dropped' = 'waiting'
   /** The servers may find an erased job later, and lease or drop it until then. */
   isErased = false
+  isPurged = false
   /** Whether its line names its ancestors, so that their erasure finds it. Steps below level 12 lack that. */
   hasLineage = false
   attempt = 0

@@ -124,8 +124,8 @@ export function startWorker(scene: Scene, client: Client, queue: string, options
   const { scheduler } = scene.stage.cluster
   const onError = (error: unknown, { n }: { n: number }): void => {
     const job = scene.ledger.jobs.get(n)!
-    // A step from below level 12 is awaited as any result is, so its erasure gives `not_found`.
-    const hasLostOldStep = job.steps.some(({ isErased, hasLineage }) => isErased && !hasLineage)
+    // A step from below level 12 is awaited as any result is, so it gives `not_found` once it is unknown.
+    const hasLostOldStep = job.steps.some((step) => !step.hasLineage && scene.ledger.isUnknown(step))
     const codes = hasLostOldStep ? [...EXPECTED, 'not_found'] : EXPECTED
     const isExpected = error instanceof JobError || (error instanceof CallError && codes.includes(error.code))
     if (!isExpected) scheduler.fail(new Violation(`wrong: ${job} fails with ${error}`))

@@ -1,5 +1,8 @@
 /** All features of jobs at once, while workers are deployed again and an operator interferes. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Data } from '../../../../src/protocol/envelope.ts'
+import { LEVELS } from '../../../../src/protocol/levels.ts'
 import { SIZES } from '../../../../src/services/queues/snapshot.ts'
 import type { Line } from '../../cluster/log.ts'
 import { skipAhead } from '../../faults.ts'
@@ -29,11 +32,29 @@ function deploy(scene: Scene, name: string): void {
   })
 }
 
+/** A job that has begun a wait before the upgrade pauses for so long. */
+const UPGRADE_PAUSE_MS = 60_000
+
+/** An attempt from before the upgrade may come to its wait after the time was moved on, and pauses then. */
+function skipLatePauses({ stage, ledger }: Scene): void {
+  const { log } = stage.cluster
+  const { onLine } = log
+  const isPause = ({ n, delay_ms }: Data): boolean =>
+    delay_ms === UPGRADE_PAUSE_MS && ledger.jobs.get(n)!.runs.at(-1)!.level < LEVELS.waits
+  let pauses = 1
+  log.onLine = (line) => {
+    onLine(line)
+    if (((line.failed ?? []) as Data[]).some(isPause)) skipAhead(stage, ++pauses * UPGRADE_PAUSE_MS)
+  }
+}
+
 async function conclude(scene: Scene, client: Client): Promise<void> {
   const { stage } = scene
   compareServers(scene)
-  // A job that has begun a wait before the upgrade pauses for a minute.
-  if (['clock is wrong', 'level has risen'].some((what) => stage.ledger.cases.has(what))) skipAhead(stage, 60_000)
+  if (['clock is wrong', 'level has risen'].some((what) => stage.ledger.cases.has(what))) {
+    skipAhead(stage, UPGRADE_PAUSE_MS)
+    skipLatePauses(scene)
+  }
   for (const { name, settings } of scene.ledger.queues.values())
     if (settings.paused) await client.queue(name).set({ paused: false })
   await settle(scene, client)
