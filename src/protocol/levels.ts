@@ -43,10 +43,7 @@ export const LEVELS = {
   manyQueues: 15,
   /** `dedupe_until`, `dead_to` and `per_key`. */
   fairJobs: 16,
-  /**
-   * The retry of a step revives the parent that has died of it. All new rules of version 0.4.0 share this level, so it
-   * may change until that version is released.
-   */
+  /** The retry of a step revives the parent that has died of it. */
   revivals: 17,
   /** What a cluster needs to run for years: packed jobs, `dead_keep_ms`, the fallback policy, and channels that end. */
   ageing: 17,
@@ -68,6 +65,11 @@ export const LEVELS = {
   wholeSegments: 17,
   /** A listener's finish names its newest lease. */
   namedLeases: 17,
+  /**
+   * A done parent drops only the dead steps whose errors its handler has received. All new rules of version 0.5.0 share
+   * this level, so it may change until that version is released.
+   */
+  receivedErrors: 18,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

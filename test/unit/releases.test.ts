@@ -36,9 +36,12 @@ test('the manual states the level of each release, and of this checkout', () => 
     )
 })
 
-test('the manual says how to leave each release', () => {
+test('the manual says how to get each release, and how to leave it', () => {
   const lines = read('docs/operate/upgrades.md').split('\n')
-  for (const { name } of RELEASES) assert.ok(lines.includes(`## From ${name}`), name)
+  for (const { name, commit } of RELEASES) {
+    assert.ok(lines.includes(`| ${name} | \`${commit.slice(0, 8)}\` |`), name)
+    assert.ok(lines.includes(`## From ${name}`), name)
+  }
 })
 
 for (const { name, level, data } of RELEASES)
