@@ -70,6 +70,12 @@ export const LEVELS = {
    * this level, so it may change until that version is released.
    */
   receivedErrors: 18,
+  /** The first retry of a parent that its step has revived is answered OK, and does not interrupt the parent. */
+  revivedParents: 18,
+  /** A channel that has had a `publish` since its last queue never ends. */
+  publishedChannels: 18,
+  /** A program may lengthen a retention policy that a program has set. */
+  longerRetention: 18,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))
