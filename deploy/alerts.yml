@@ -115,6 +115,16 @@ groups:
         for: 1m
         annotations:
           summary: A worker or AMQP consumer has held a job for unusually long, and may hang.
+      - alert: CompassoHiddenNamesake
+        expr: queue_kind:compasso_jobs_trouble:majority{kind="hidden_namesake"}
+        for: 1m
+        annotations:
+          summary: An AMQP queue with this name is hidden from the queue's workers. See compasso doctor.
+      - alert: CompassoQueuesHidden
+        expr: max by (job) (compasso_hidden_queues) > 0
+        for: 1m
+        annotations:
+          summary: The scrape lacks the AMQP queues, so no alert covers them. Let it send the token from compasso monitoring-token.
       - alert: CompassoDeadJobs
         expr: queue_state:compasso_jobs:median{state="dead"} > 0
         for: 1m

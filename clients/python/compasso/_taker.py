@@ -73,6 +73,7 @@ class Taker:
         self._waits_for_queue = wait_for_queue
         # A worker gives each of these warnings once.
         self._warn_of_queue = cache(partial(brokers.loop.warn, NO_QUEUE, self._queue))
+        self._pass_on_warning = cache(partial(brokers.loop.warn, "queue %r: %s", self._queue))
         warn_of_last = cache(partial(log.warning, NO_LAST, self._queue, FEATURES["fair_jobs"].level))
         self._fields = encode_fields(request)
         self._concurrency = concurrency
@@ -227,6 +228,8 @@ class Taker:
         self._takes.discard(take)
         if not isinstance(reply, CallError):
             self._knows_busy = "alone" in reply
+            if "warning" in reply:
+                self._pass_on_warning(reply["warning"])
             has_backlog = len(reply["jobs"]) >= self._batch
             if not has_backlog or time.monotonic() - sent_at > LINGER_SECONDS:
                 self._linger_seconds = LINGER_SECONDS

@@ -207,6 +207,11 @@ export const METRICS = {
     help: '1 while a job queue has this kind of trouble, and otherwise absent.',
   },
   jobs_watched: { type: 'gauge', from: 'server', help: '1 if this server reports troubles; older ones do not.' },
+  hidden_queues: {
+    type: 'gauge',
+    from: 'server',
+    help: 'AMQP queues whose metrics this scrape lacks, because it has not sent the monitoring token.',
+  },
   job_entries: {
     type: 'gauge',
     from: 'server',

@@ -37,6 +37,7 @@ function readingsOf(state: QueueState, watch: Watch, now: number, hidesAmqp: boo
     job_oldest_lease_seconds: each(({ queue }) => watch.leaseAgeOf(byName.get(queue)!, now) / 1000, leasing),
     jobs_trouble: Object.fromEntries(troubles),
     jobs_watched: 1,
+    hidden_queues: byName.size - shown.length,
     job_entries: entries,
     job_entries_limit: fullAt(state),
   }

@@ -20,6 +20,7 @@ import { createLeaseExpiry } from './lease-expiry.ts'
 import { createLoader, type QueueHost } from './loader.ts'
 import { createMemoryFitter, createRingFitter, hasManyJobs } from './memory.ts'
 import { measureQueues } from './metrics.ts'
+import { Namesakes } from './namesakes.ts'
 import { probe } from './probe.ts'
 import { createReporter } from './reporter.ts'
 import { createSweeper } from './sweeper.ts'
@@ -56,6 +57,7 @@ export type QueueTasks = {
   loader: ReturnType<typeof createLoader>
   sweeper: ReturnType<typeof createSweeper>
   troubles: ReturnType<typeof watchTroubles>
+  namesakes: Namesakes
   /** Call this when all effects of a step are carried out. */
   stepDone(): void
   stop(): void
@@ -74,7 +76,8 @@ export function startQueueTasks(
   const reporter = createReporter({ ...host, now })
   const deadExpiry = watchDeadExpiry({ ...host, logger, now })
   const idleUploads = watchIdleUploads(host)
-  const troubles = watchTroubles(state, now, (n) => completion.messageAt(n, position()), logger)
+  const namesakes = new Namesakes(state)
+  const troubles = watchTroubles(state, now, (n) => completion.messageAt(n, position()), namesakes, logger)
   measureQueues(state, troubles.watch, now)
   const fitToMemory = createMemoryFitter(jobsInMemory)
   const fitRing = createRingFitter(() => host.files.readable(PUBLICATIONS)?.lastLines)
@@ -122,7 +125,7 @@ export function startQueueTasks(
     // This comes last, because `wakes` clears the changes.
     {
       changed: () => wake(waking.wakes(state.queues, now())),
-      tick: () => wake(waking.review(state.queues, now())),
+      tick: () => wake(waking.review(state.queues, now(), (queue) => namesakes.isNew(queue))),
       needsTicks: () => !waking.isIdle,
     },
   ]
@@ -131,6 +134,7 @@ export function startQueueTasks(
     loader,
     sweeper,
     troubles,
+    namesakes,
     stepDone() {
       for (const task of tasks) task.stepDone?.()
       const { changed } = state.queues.activity

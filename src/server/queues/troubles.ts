@@ -6,6 +6,7 @@ import { createWatch, LOOK_MS, type Watch } from '../../services/queues/troubles
 import type { QueueState, RouteState } from '../../services/queues/types.ts'
 import type { ServerContext } from '../context.ts'
 import { findDelayQueues } from './delay-queues.ts'
+import type { Namesakes } from './namesakes.ts'
 
 const UNTAKEN = 'idle workers have left a ready job untaken for a minute; compasso doctor says what helps'
 
@@ -20,14 +21,17 @@ export function watchTroubles(
   state: QueueState & RouteState,
   now: () => number,
   messageAt: (n: number) => Promise<Data | null | 'hidden'>,
+  namesakes: Namesakes,
   logger: ServerContext['logger'],
 ): Troubles {
   const metaOf = async (n: number): Promise<Data | undefined> => {
     const message = await messageAt(n)
     return message === 'hidden' ? undefined : (message?.meta as Data | undefined)
   }
-  const watch = createWatch(findDelayQueues(state, now, metaOf), ({ name }, job) =>
-    logger.warn({ queue: name, job }, UNTAKEN),
+  const watch = createWatch(
+    findDelayQueues(state, now, metaOf),
+    ({ name }, job) => logger.warn({ queue: name, job }, UNTAKEN),
+    (queue) => namesakes.has(queue),
   )
   let timer: NodeJS.Timeout | undefined
   const stop = (): void => {

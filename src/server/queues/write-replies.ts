@@ -9,6 +9,7 @@ import { drop, retry } from '../../services/queues/manage.ts'
 import { purge } from '../../services/queues/purge.ts'
 import { setQueue } from '../../services/queues/set.ts'
 import { nextChange, type Taken, take, unusedId } from '../../services/queues/take.ts'
+import { NAMESAKE_REMEDY } from '../../services/queues/troubles/list.ts'
 import type { Queue } from '../../services/queues/types.ts'
 import { signal } from '../../services/queues/waits/signal.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
@@ -30,16 +31,22 @@ const LOADING_MS = 300
 const DEFAULT_APPLIES =
   "the operator's default applies in place of keep_ms, because the default allows more; compasso keep can change that"
 
+const HIDDEN_NAMESAKE = `an AMQP queue with this name is hidden from clients without a login, so this worker gets none of its messages; ${NAMESAKE_REMEDY}`
+
 export function createWriteReplies(
   { time, complain }: ServerContext,
   host: TaskHost,
-  { loader, sweeper }: QueueTasks,
+  { loader, sweeper, namesakes }: QueueTasks,
   { complete, lookUp }: Answering,
 ): Completers {
   const { state, completion, waking, ownRequests } = host
   const hasWaited = new WeakSet<ReplyTo>()
 
-  const parkTake = (replyTo: ReplyTo, queue: Queue, data: Data, stale: boolean): void => {
+  const parkTake = (replyTo: ReplyTo, queue: Queue, empty: Data, stale: boolean): void => {
+    const hasNamesake = namesakes.has(queue)
+    const data = hasNamesake ? { ...empty, warning: HIDDEN_NAMESAKE } : empty
+    if (hasNamesake && namesakes.isFirstWarning(queue, fieldsOf(replyTo).worker))
+      return answer(replyTo, { data, stale })
     const park = waking.parkTake(queue, waitOf(replyTo), time.agreed())
     // A listener gets no job that has waited, and must not ask for it without a pause. Reviews still wake it.
     const mayBePassingOver = park.againMs === 0 && queue.waits !== undefined && fieldsOf(replyTo).term != null

@@ -38,7 +38,15 @@ export type DeadPage = { groups: DeadGroup[]; dead_since: number; next: number |
 
 /** A reason why a queue needs attention. troubles/watch.ts defines them. */
 export type Trouble = {
-  kind: 'no_worker' | 'untaken_job' | 'no_progress' | 'old_lease' | 'growing_backlog' | 'dead_jobs' | 'deadlock'
+  kind:
+    | 'no_worker'
+    | 'untaken_job'
+    | 'no_progress'
+    | 'old_lease'
+    | 'growing_backlog'
+    | 'dead_jobs'
+    | 'deadlock'
+    | 'hidden_namesake'
   /** When it began, as far as the server has seen, in Unix ms. */
   since?: number
   /** The first job of an old lease, the untaken job, or the parked job in a deadlock. */

@@ -1,4 +1,5 @@
 import { test } from 'node:test'
+import { packageIsMissing } from '../../support/clients/python-package.ts'
 import { runOnHosts } from '../../support/cluster/hosts.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 
@@ -6,8 +7,11 @@ const skip = isMissing('namespaces')
 
 for (const [part, title] of Object.entries({
   container: 'a password protects its queues on every port and route, after a restore and under keys too',
+  namesake: 'a worker, the troubles and a scrape say that an AMQP queue is hidden, and the remedy works',
   older: "an older release's folder stays open, and the log and doctor name the setting that closes it",
   compose: 'the processes of docker-compose.yml choose passwords alike, and share queues with loopback',
   nodes: 'on three nodes, defined users have AMQP without TLS, with keys and without',
 }))
-  test(title, { skip }, (t) => runOnHosts(t, 'passwords-main.js', part))
+  test(title, { skip: skip || (part === 'namesake' && packageIsMissing()) }, (t) =>
+    runOnHosts(t, 'passwords-main.js', part),
+  )

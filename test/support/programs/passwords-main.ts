@@ -1,6 +1,6 @@
 /**
  * Nodes with defined users, and clients from beyond loopback.
- * Run it as root: unshare --net node dist/test/support/programs/passwords-main.js container|older|compose|nodes
+ * Run it as root: unshare --net node dist/test/support/programs/passwords-main.js container|namesake|older|compose|nodes
  */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
@@ -28,6 +28,7 @@ import {
   rpc,
   SECRET,
 } from '../clients/outsider.ts'
+import { PYTHON, PYTHON_ENV } from '../clients/python-package.ts'
 import { checkIdentities, checkRaces, checkSharing } from '../clients/sharing.ts'
 import { tool } from '../hostile/tools.ts'
 import { waitFor } from '../wait.ts'
@@ -203,6 +204,63 @@ async function container(): Promise<void> {
   assert.equal((await http(8080, '/logs', await logIn(ANA.user, ANA.password))).status, 200)
 }
 
+const PYTHON_WORKER = `
+import logging, compasso
+logging.basicConfig()
+compasso.Client("tcp://${FAR}:5555").work("letters", lambda job: None).wait()
+`
+
+/** The workers come first, so the AMQP queues get other native names. */
+async function namesake(): Promise<void> {
+  await start(APP)
+  const warnings: string[] = []
+  const payloads: unknown[] = []
+  const far = connect({ broker: `tcp://${FAR}:5555`, log: { warn: (_, line) => void warnings.push(String(line)) } })
+  for (const queue of ['mails', 'letters', 'native']) await far.call('queue.set', { queue })
+  for (const queue of ['mails', 'native']) far.work(queue, ({ payload }) => void payloads.push(payload))
+  let pythonLog = ''
+  const python = startProcess([PYTHON, '-c', PYTHON_WORKER], PYTHON_ENV)
+  running.push(python)
+  python.stderr!.on('data', (part) => (pythonLog += part))
+  await far.call('enqueue', { channel: 'letters', payload: 1 })
+  await waitFor(
+    async () => (await far.call('queues', { queue: 'letters' })).queues[0]!.done === 1,
+    () => pythonLog,
+  )
+  const readTroubles = async (): Promise<string[]> =>
+    (await far.call('queues', { details: true })).queues.flatMap(({ queue, troubles = [] }) =>
+      troubles.filter(({ kind }) => kind !== 'no_worker').map(({ kind }) => `${queue} ${kind}`),
+    )
+  const scrape = async (token?: string): Promise<string> => (await http(9110, '/metrics', token)).text
+  assert.deepEqual(await readTroubles(), [])
+
+  const channel = await open('app:secret')
+  for (const queue of ['mails', 'letters', SECRET]) await send(channel, queue)
+  assert.deepEqual(await readTroubles(), ['letters hidden_namesake', 'mails hidden_namesake'])
+  const remedy = /hidden.*set ACCESS=open or use keys, then delete that AMQP queue.* and declare it again/
+  await waitFor(() => remedy.test(warnings.join()) && remedy.test(pythonLog), 'the warnings of both workers')
+  assert.match(await command('doctor'), remedy)
+  assert.match(await command('queues'), /mails .*hidden namesake/)
+  const metrics = await scrape()
+  assert.match(metrics, /^compasso_hidden_queues\S* 3$/m)
+  assert.match(metrics, /^compasso_jobs_trouble\S*queue="mails",kind="hidden_namesake"\S* 1$/m)
+  const token = monitoringToken(readClusterKey(join(BASE.DATA_DIR, 'keys')))
+  assert.match(await scrape(token), /^compasso_hidden_queues\S* 0$/m)
+  for (const shown of [metrics, warnings.join(), pythonLog, await far.call('queue.take', { queue: 'mails' })]) {
+    assertHidden(shown, 'a warning')
+    assert.doesNotMatch(JSON.stringify(shown), /amqp\.\w+~/)
+  }
+  assert.deepEqual([warnings.length, pythonLog.match(/hidden/g)!.length, payloads], [1, 1, []])
+
+  await stop()
+  await start({ ...APP, ACCESS: 'open' })
+  const next = await open('app:secret')
+  await next.deleteQueue('mails')
+  await send(next, 'mails')
+  await waitFor(() => payloads.includes(SECRET), 'the message to reach the worker')
+  assert.deepEqual(await readTroubles(), ['letters hidden_namesake'])
+}
+
 async function older(): Promise<void> {
   // This founds a cluster at an older level. unit/node/default-access has the folders that the releases have written.
   await start({ ACCESS: 'keys', HOLD_RULES: '1', ...APP })
@@ -293,7 +351,7 @@ async function nodes(): Promise<void> {
 }
 
 try {
-  await { container, older, compose, nodes }[process.argv[2] as 'nodes']()
+  await { container, namesake, older, compose, nodes }[process.argv[2] as 'nodes']()
 } finally {
   await Promise.all(running.map((child) => endProcess(child)))
   rmSync(home, { recursive: true, force: true })

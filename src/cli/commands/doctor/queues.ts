@@ -1,7 +1,7 @@
 /** The check of `doctor` that names the queues in trouble, and the dead or large jobs for which others wait. */
 import type { Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { byNeed } from '../../../services/queues/troubles/list.ts'
+import { byNeed, NAMESAKE_REMEDY } from '../../../services/queues/troubles/list.ts'
 import type { Trouble } from '../../../services/queues/view.ts'
 import { shownName, typedName } from '../../terminal/queue-names.ts'
 import { describeTrouble, readTroubles } from '../queues/list.ts'
@@ -36,6 +36,7 @@ function remedyFor({ kind, job }: Trouble, queue: string): string {
     return `start another up-to-date worker for job ${job}; if waiting parents fill the workers, set their option park`
   if (kind === 'deadlock')
     return `a step of job ${job} waits behind that job: ${command} drop ${queue} ${job}, and give such steps another key or queue`
+  if (kind === 'hidden_namesake') return `an AMQP queue with this name is hidden from its workers; ${NAMESAKE_REMEDY}`
   if (kind === 'growing_backlog') return 'add workers, or slow the producers down'
   if (kind === 'old_lease') return `restart the worker or AMQP consumer of job ${job} if it hangs`
   if (kind === 'dead_jobs') return `read ${command} dead ${queue}, and retry or drop them`

@@ -19,6 +19,7 @@ export type Taken = {
   deadline?: number
   full?: boolean
   level?: number
+  warning?: string
 }
 
 /** What a lease needs of its worker. */

@@ -6,6 +6,9 @@ export const UNTAKEN_MS = 5000
 /** Anything shorter may be a burst, or a slow job. */
 export const LASTING_MS = 60_000
 
+export const NAMESAKE_REMEDY =
+  'to share the queue, set ACCESS=open or use keys, then delete that AMQP queue, which drops its messages, and declare it again'
+
 export type JudgedQueue = QueueView & QueueDetails & { troubles: Trouble[] }
 
 /** An older server reports no troubles, so this adds those that a single reading shows. */

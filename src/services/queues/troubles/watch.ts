@@ -60,10 +60,12 @@ export type Watch = {
 /**
  * @param isDelaying whether the jobs of a queue are meant to wait without a worker
  * @param onUntaken called once for each `untaken_job`
+ * @param hasNamesake whether a hidden AMQP queue gets the messages for a queue's name
  */
 export function createWatch(
   isDelaying: (queue: Queue) => boolean,
   onUntaken?: (queue: Queue, job: number) => void,
+  hasNamesake?: (queue: Queue) => boolean,
 ): Watch {
   const queues = new WeakMap<Queue, Seen>()
   const leases = new WeakMap<Lease, SeenLease>()
@@ -163,7 +165,8 @@ export function createWatch(
       return watched.size > 0
     },
     troublesOf(queue, now) {
-      if (queue.jobs.size + queue.unloaded === 0 && !watched.has(queue)) return []
+      const lasting: Trouble[] = hasNamesake?.(queue) ? [{ kind: 'hidden_namesake' }] : []
+      if (queue.jobs.size + queue.unloaded === 0 && !watched.has(queue)) return lasting
       watched.add(queue)
       const { deadAt, untakenAt, stalledAt, passedOver, rise, silent, silences } = see(queue, now)
       const patienceMs = Math.max(LASTING_MS, queue.settings.timeout_ms ?? 0, 2 * Math.min(...silences))
@@ -179,7 +182,7 @@ export function createWatch(
         troubles.push({ kind: 'old_lease', since: silentAt, job: heldBy(silent!)[0]!.n })
       if (rise.peakAt - rise.from >= LASTING_MS) troubles.push({ kind: 'growing_backlog', since: rise.from })
       if (deadAt < NEVER) troubles.push({ kind: 'dead_jobs', since: deadAt })
-      return troubles
+      return [...troubles, ...lasting]
     },
     leaseAgeOf(queue, now) {
       for (const lease of queue.leases.values())
