@@ -45,5 +45,7 @@ LABEL org.opencontainers.image.title=Compasso
 HEALTHCHECK --interval=5s --timeout=4s --start-period=5m CMD ["/app/scripts/container/health"]
 COPY --from=build /app/dist/src dist/src
 COPY scripts scripts
+# A file that was checked out or saved on Windows may have CRLF, with which a script cannot start.
+RUN find scripts -type f -exec sed -i 's/\r$//' {} +
 # Starts as root only to become whoever owns /data, see there.
 ENTRYPOINT ["node", "--max-semi-space-size=16", "--initial-old-space-size=64", "--heap-growing-percent=100", "--no-concurrent-array-buffer-sweeping", "/app/scripts/container.mjs"]
