@@ -15,8 +15,7 @@ const POLL_MS = 200
 const FINAL_CODES = ['bad_request', 'too_large', 'reserved_name']
 
 const client = connect({ broker: process.env.BROKER_URL ?? 'tcp://127.0.0.1:5555' })
-// The time-out frees the rows of a relay whose machine has vanished.
-const db = new pg.Client({ idle_in_transaction_session_timeout: 60_000 })
+const db = new pg.Client()
 await db.connect()
 
 /** The payload stays JSON, because JavaScript would round large integers. */
@@ -33,7 +32,9 @@ async function noteFailure({ id }, error) {
 }
 
 for (;;) {
-  await db.query('BEGIN')
+  // The time-out frees the rows of a relay whose machine has vanished. It is set for each transaction, because a pooler
+  // such as PgBouncer refuses it as a parameter of the connection, and lends the session to other programs.
+  await db.query("BEGIN; SET LOCAL idle_in_transaction_session_timeout = '60s'")
   // The relay remembers no position, because an older row may be committed after a newer one.
   const { rows } = await db.query(
     'SELECT id, queue, payload::text FROM outbox WHERE try_at <= now() ORDER BY try_at LIMIT $1 FOR UPDATE SKIP LOCKED',

@@ -7,7 +7,7 @@ import { type Client, connect } from '../../../src/client/client.ts'
 import { startCluster, type TemporaryCluster } from '../../../src/testing/testing.ts'
 import { CHECKOUT } from '../../support/clients/python-package.ts'
 import { waitFor } from '../../support/wait.ts'
-import { POSTGRES_VERSIONS, type Postgres, type Query, startPostgres } from './postgres.ts'
+import { POOLER, POSTGRES_VERSIONS, type Postgres, type Query, startPostgres } from './postgres.ts'
 import { isMissing, PAGE, Project, TOOLS } from './project.ts'
 
 const WAIT_MS = 60_000
@@ -117,6 +117,24 @@ describe('applications on PostgreSQL', { skip: isMissing() || isMissing(POSTGRES
     await untilRows(0)
     const payloads = await payloadsOf('killed')
     assert.deepEqual([payloads.length, new Set(payloads).size], [250, 250])
+  })
+
+  test('a relay works behind PgBouncer, and its time-out applies only to its own transactions', {
+    skip: isMissing(POOLER),
+  }, async (t) => {
+    await client.queue('pooled').set()
+    await query(`CREATE TABLE timeouts (timeout text);
+      CREATE RULE note AS ON DELETE TO outbox DO ALSO
+        INSERT INTO timeouts VALUES (current_setting('idle_in_transaction_session_timeout'))`)
+    t.after(() => query('DROP RULE note ON outbox'))
+    const env = await postgres.startPooler(t)
+    const relay = project.start(t, [process.execPath, 'relay.mjs'], env)
+    await query(insert('pooled', "'1'"))
+    await waitFor(async () => (await query('SELECT 1 FROM outbox')).length === 0, relay.printed, WAIT_MS)
+    assert.deepEqual(await payloadsOf('pooled'), [1])
+    assert.deepEqual(await query('SELECT * FROM timeouts'), [{ timeout: '1min' }])
+    const psql = ['psql', '-At', '-c', 'SHOW idle_in_transaction_session_timeout']
+    assert.equal(await project.run(psql, env), '0\n')
   })
 
   test('an older row that is committed after a newer one is added too, with all its digits', async (t) => {
