@@ -1,4 +1,4 @@
-/** Takes the opening programs from each page of docs/guide, and runs them on a real cluster. */
+/** Takes the opening programs from each page of docs/guide and from the READMEs, and runs them on one real cluster. */
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -47,10 +47,17 @@ function blockOf(page: string, language: string): string {
   return block[1]!.replace(/(?<=127\.0\.0\.1:)\d+/g, (port) => String(Number(port) + cluster.portOffset))
 }
 
-async function assertOutput(page: string, command: string, ...words: string[]): Promise<void> {
+/** @returns what the program prints */
+async function runProgram(language: string, source: string): Promise<string> {
   const env = { ...PYTHON_ENV, PATH: `${join(project, 'node_modules', '.bin')}${delimiter}${process.env.PATH}` }
-  const { stdout } = await run(command, words, { cwd: project, env, timeout: 60_000 })
-  assert.equal(stdout, blockOf(page, 'text'))
+  const options = { cwd: project, env, timeout: 60_000 }
+  if (language === 'python') return (await run(PYTHON, ['-c', source], options)).stdout
+  writeFileSync(join(project, 'example.mjs'), (await transform(source, { loader: 'ts' })).code)
+  return (await run(process.execPath, ['example.mjs'], options)).stdout
+}
+
+async function assertOutput(page: string, language: string): Promise<void> {
+  assert.equal(await runProgram(language, blockOf(page, language)), blockOf(page, 'text'))
 }
 
 test('the TypeScript programs pass the strict type checker', async () => {
@@ -67,14 +74,30 @@ test('the TypeScript programs pass the strict type checker', async () => {
 })
 
 for (const page of pages) {
-  test(`the TypeScript program of ${page} prints what the page shows`, async () => {
-    const { code } = await transform(blockOf(page, 'ts'), { loader: 'ts' })
-    writeFileSync(join(project, 'example.mjs'), code)
-    await assertOutput(page, process.execPath, 'example.mjs')
-  })
+  test(`the TypeScript program of ${page} prints what the page shows`, () => assertOutput(page, 'ts'))
 
   const skip = noPython || (page === 'tracing.md' && lacksSdk())
-  test(`the Python program of ${page} prints what the page shows`, { skip }, () =>
-    assertOutput(page, PYTHON, '-c', blockOf(page, 'python')),
-  )
+  test(`the Python program of ${page} prints what the page shows`, { skip }, () => assertOutput(page, 'python'))
 }
+
+/** These programs share the queue `emails`, and a reader may begin with any of them. */
+const FIRST_PROGRAMS = [
+  { page: '../../README.md', language: 'js', output: 'sent to ana\n' },
+  { page: '../../README.pt-BR.md', language: 'js', output: 'sent to ana\n' },
+  { page: '../../clients/python/README.md', language: 'python', output: 'sent to ana\n' },
+  { page: '../operate/nodes.md', language: 'ts', output: '' },
+  { page: 'jobs.md', language: 'ts', output: 'sent to ana\n' },
+  { page: 'jobs.md', language: 'python', output: 'sent to ana\n' },
+]
+
+for (const [index, first] of FIRST_PROGRAMS.entries())
+  test(`after the ${first.language} program of ${first.page}, the other first programs work`, {
+    skip: noPython,
+  }, async () => {
+    for (const { page, language, output } of [first, ...FIRST_PROGRAMS.filter((other) => other !== first)]) {
+      const source = blockOf(page, language)
+        .replace(/(?<=queue.*\(['"])emails/, `emails-${index}`)
+        .replace("key: 'app.key'", `broker: '${cluster.config.brokerUrls[0]}'`)
+      assert.equal(await runProgram(language, source), output, page)
+    }
+  })
