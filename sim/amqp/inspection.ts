@@ -1,7 +1,7 @@
 /** Calls the routes of a listener's health port, in its process. A listener that dies meanwhile never answers. */
-import { closingToken } from '../../src/platform/keys/tokens.ts'
+import { acceptingToken, closingToken } from '../../src/platform/keys/tokens.ts'
 import type { JsonAnswer } from '../../src/platform/process/health.ts'
-import type { AmqpReport } from '../../src/protocol/console/amqp.ts'
+import type { AmqpOpenChoice, AmqpReport } from '../../src/protocol/console/amqp.ts'
 import { running } from '../virtual/scheduler.ts'
 import { KEY, type ListenerProcess } from './cluster/cluster.ts'
 
@@ -31,3 +31,16 @@ export const closeById = async (
   id: string,
   token = closingToken(KEY, id, ''),
 ): Promise<number> => (await ask(listener, '/amqp/close', { id }, token))[0]
+
+export const listOpenChoices = async (listener: ListenerProcess): Promise<AmqpOpenChoice[]> =>
+  (await inspect(listener)).open_choices?.items ?? []
+
+/** @returns the status */
+export async function acceptPolicies(
+  listener: ListenerProcess,
+  scope: Record<string, string>,
+  token?: string,
+): Promise<number> {
+  const { term = 0 } = await inspect(listener, { lists: '' })
+  return (await ask(listener, '/amqp/policies/accept', scope, token ?? acceptingToken(KEY, term, scope)))[0]
+}

@@ -248,6 +248,13 @@ const ROWS: readonly Row[] = [
   ['waiting letters: all targets get them', 'fullTarget', ROUTER, 'return [own]', 'return routed'],
   ['x-consumer-timeout: it ends early', 'forgottenAcks', `${CHANNELS}/ack-timer.js`, 'now() + ms', 'now()'],
   ['x-consumer-timeout: it never ends', 'forgottenAcks', `${CHANNELS}/ack-timer.js`, 'isStalled ? 0 : now', '0'],
+  [
+    'D32: an old queue gets the current policy',
+    'newPolicy, mixed',
+    'amqp/listener/vhost.js',
+    'choice?.settings ?? ',
+    '',
+  ],
   ['an old id closes another connection', 'operator', 'amqp/listener/inspection/routes.js', 'one.id === id && ', ''],
 ]
 

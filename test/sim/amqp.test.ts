@@ -55,6 +55,11 @@ test("another program's quorum queue follows RabbitMQ 4 too, and drops its head 
 test("an expired message with a priority waits while it is the oldest one's turn", () =>
   check(834027, 'amqp rabbit4+topology'))
 
+test('a queue from before level 17 gets its limit only when an operator accepts it', async () => {
+  const { failures, faults } = await runAmqpSeed(1, 'amqp newPolicy, mixed')
+  assert.deepEqual([failures, faults.get('policy accepted')], [[], 1])
+})
+
 test('the profile that a run reports repeats it', async () => {
   const once = await runAmqpSeed(5)
   assert.match(once.profile, /^amqp \w+.*, mixed$/)

@@ -4,6 +4,7 @@ import type { Channel } from 'amqplib'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { amqplib } from '../../virtual/seam.ts'
 import { declarationOf, policyOf } from '../declarations.ts'
+import { acceptPolicies } from '../inspection.ts'
 import { amqpNameOf, fail, type QueuePlan, vhostOf } from '../ledger/records.ts'
 import type { Program, Stage } from '../stage.ts'
 import { drawTree, workOnTree } from './topology.ts'
@@ -89,6 +90,20 @@ export const virtualHosts: Program = async (stage) => {
   void exceedRights(stage)
 }
 
+/** D32: the ledger allows the limit only once an operator has begun to accept it, and demands it from then on. */
+async function acceptLater(
+  { cluster, random, ledger }: Stage,
+  plan: QueuePlan,
+  limit: Partial<QueuePlan>,
+): Promise<void> {
+  await sleep(random.between(2000, 10_000))
+  Object.assign(plan, limit)
+  const accept = (): Promise<unknown> =>
+    Promise.race([acceptPolicies(random.pick(cluster.listeners), { vhost: '/', queue: plan.name }), sleep(1000)])
+  while ((await accept()) !== 200) await sleep(100)
+  ledger.count('policy accepted')
+}
+
 /** A queue with a backlog gets a policy, whose dead letters need a queue and a binding from the same file. */
 export const newPolicy: Program = async (stage) => {
   const { ledger, random } = stage
@@ -98,7 +113,14 @@ export const newPolicy: Program = async (stage) => {
     return channel.amqp.waitForConfirms()
   })
   const surplus = Object.assign(ledger.addQueue({ name: 'surplus', isDefined: true }), { declaredAt: 0 })
-  Object.assign(backlog.plan, { hasPolicy: true, deadTo: ['surplus'] }, random.pick([{ maxLength: 3 }, { ttl: 50 }]))
-  await define(stage, entriesOf([backlog.plan, surplus.plan]))
+  const limit = random.pick([{ maxLength: 3 }, { ttl: 50 }])
+  Object.assign(backlog.plan, { hasPolicy: true, deadTo: ['surplus'] })
+  const entries = entriesOf([{ ...backlog.plan, ...limit }, surplus.plan])
+  if (stage.isUpgrading && random.chance(0.7)) {
+    const definition = { ...policyOf(backlog.plan), 'delivery-limit': 5 }
+    entries.policies!.push({ vhost: '/', name: 'skipped', pattern: '^unlimited$', priority: 2, definition })
+    void acceptLater(stage, backlog.plan, limit)
+  } else Object.assign(backlog.plan, limit)
+  await define(stage, entries)
   stage.repeat({ pauseMs: 500 }, (channel) => channel.publish([backlog]))
 }

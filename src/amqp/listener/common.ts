@@ -7,6 +7,7 @@ import { Budget } from './budget.ts'
 import { Buffers } from './buffers.ts'
 import { HeldAcks } from './channels/held-acks.ts'
 import type { VhostDefinition } from './definitions/definitions.ts'
+import { OpenChoices } from './definitions/open-choices.ts'
 import { LargeBodies } from './large/bodies.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import { MessageMemory } from './message-memory.ts'
@@ -43,6 +44,7 @@ export class Common {
   readonly buffers = new Buffers()
   readonly unread = new Unread()
   readonly heldAcks = new HeldAcks()
+  readonly choices: OpenChoices = new OpenChoices(this)
   /** `dropping` are the queues that are dropping what is too many or too old. */
   readonly totals = { exchanges: 0, bindings: 0, memoryQueues: 0, dropping: 0 }
   readonly term: Term

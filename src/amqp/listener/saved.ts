@@ -9,7 +9,8 @@ import type { Term } from './term.ts'
 /**
  * `queue` and `channel` are the native names. With `keepsChannel`, native programs had the channel first. A queue that
  * is `deleted` has left its channel behind, whose messages then ended at the position `last`. The owners of an exchange
- * are those of its alternate exchange, and the owners of a queue are those of its dead letters.
+ * are those of its alternate exchange, and the owners of a queue are those of its dead letters. Only a queue from before
+ * level 17 can have `policyAccepted` (D32).
  */
 type Route =
   | ({ kind: 'exchange'; name: string; settings: ExchangeSettings } & Owned)
@@ -20,6 +21,7 @@ type Route =
       queue: string
       channel: string
       keepsChannel?: true
+      policyAccepted?: true
     } & Owned)
   | { kind: 'deleted'; name: string; channel: string; last?: number }
   | ({ kind: 'binding' } & Binding)

@@ -11,6 +11,7 @@ import { type Declarer, ownedBy } from './access/owners.ts'
 import { sendNamesOf } from './access/rights.ts'
 import type { Common } from './common.ts'
 import { emptyVhost, type VhostDefinition } from './definitions/definitions.ts'
+import type { Open } from './definitions/open-choices.ts'
 import { alternateByPolicy, withPolicy } from './definitions/policies.ts'
 import type { LargeBodies } from './large/bodies.ts'
 import { LISTENER_LIMITS } from './limits.ts'
@@ -21,7 +22,7 @@ import { OWN_QUEUES, OwnRequests } from './own/requests.ts'
 import { ClusterStore } from './queues/cluster-store.ts'
 import { DELAY_QUEUE, DELAY_SETTINGS, roleOf } from './queues/delays.ts'
 import { MemoryStore } from './queues/memory-store.ts'
-import type { Native, NativeView } from './queues/native.ts'
+import type { Native } from './queues/native.ts'
 import { Queue, type QueueHost } from './queues/queue.ts'
 import type { Loaded, ReplicatedQueues } from './queues/replicated.ts'
 import { isReplicated, type QueueSettings } from './queues/settings.ts'
@@ -150,10 +151,14 @@ export class Vhost {
       if (endsTick(matching)) await tick()
       withPolicies.set(name, this.#withPolicy(name, settings))
     }
+    const choices = new Map<Loaded, Open | null>()
+    for (const queue of queues) {
+      if (endsTick(matching)) await tick()
+      choices.set(queue, this.#findChoice(queue, withPolicies.get(queue.name)!))
+    }
     this.term.ended.throwIfAborted()
     // The queues are added last and in one tick, because a queue may begin with dead letters for others.
-    for (const { name, settings, view, owners } of queues)
-      this.#addReplicated(name, settings, view, { owners }, withPolicies.get(name))
+    for (const queue of queues) this.#addReplicated(queue, withPolicies.get(queue.name), choices.get(queue))
     for (const { name, settings } of inMemory) this.#addInMemory(name, settings, null, {}, withPolicies.get(name))
     this.#forwardings?.watch()
     this.#events?.resume(all)
@@ -221,7 +226,7 @@ export class Vhost {
     if (!isReplicated(settings)) return this.#addInMemory(name, settings, settings.exclusive ? connection : null, owned)
     const creating = this.#replicated
       .create({ name, ...this.field }, settings, owned)
-      .then(({ view }) => this.#addReplicated(name, settings, view, owned), asRefusal)
+      .then((loaded) => this.#addReplicated(loaded), asRefusal)
       .finally(() => this.#creating.delete(name))
     this.#creating.set(name, creating)
     return creating
@@ -241,6 +246,7 @@ export class Vhost {
     this.#queueChanges++
     queue.close()
     this.#waiting.noteGone(queue)
+    this.common.choices.forget(queue)
     if (owner !== null) this.#owned.get(owner)?.delete(queue)
     if (!store.isShared) this.common.totals.memoryQueues--
     const readers = this.#readers.get(channelOf(queue))
@@ -377,20 +383,21 @@ export class Vhost {
     return queue
   }
 
-  /** In RabbitMQ, direct replies and delays pass through no queue. */
   #withPolicy(name: string, declared: QueueSettings): QueueSettings {
-    return name.startsWith('amq.rabbitmq.') || name === DELAY_QUEUE
-      ? declared
-      : withPolicy(this.defined.policies, name, declared)
+    return takesPolicies(name) ? withPolicy(this.defined.policies, name, declared) : declared
+  }
+
+  #findChoice(loaded: Loaded, current: QueueSettings): Open | null {
+    return takesPolicies(loaded.name) ? this.common.choices.find(this.defined.policies, loaded, current) : null
   }
 
   #addReplicated(
-    name: string,
-    declared: QueueSettings,
-    view: NativeView,
-    owned: Owned,
-    settings: QueueSettings = this.#withPolicy(name, declared),
+    loaded: Loaded,
+    current: QueueSettings = this.#withPolicy(loaded.name, loaded.settings),
+    choice: Open | null = this.#findChoice(loaded, current),
   ): Queue {
+    const { name, settings: declared, view, owners } = loaded
+    const settings = choice?.settings ?? current
     const readers = (this.#readers.get(view.channel) ?? new Set<QueueSettings>()).add(settings)
     this.#readers.set(view.channel, readers)
     const options = {
@@ -411,16 +418,20 @@ export class Vhost {
     }
     const queue = new Queue(
       this.#host,
-      { name, settings, declared, owner: null, ...owned },
+      { name, settings, declared, owner: null, owners },
       (events) => new ClusterStore(options, events),
       options.role,
     )
     this.#waiting.noteAdded(queue)
+    if (choice !== null) this.common.choices.add(queue, choice)
     this.queues.set(name, queue)
     this.#queueChanges++
     return queue
   }
 }
+
+/** In RabbitMQ, direct replies and delays pass through no queue. */
+const takesPolicies = (name: string): boolean => !name.startsWith('amq.rabbitmq.') && name !== DELAY_QUEUE
 
 const routeOf = ({ name, settings, owners }: Exchange): Saved => ({
   kind: 'exchange',

@@ -43,8 +43,9 @@ export class Vhosts {
 
   /** Reads what earlier terms have saved, and adds what the definitions have besides. */
   async load(): Promise<void> {
-    const { term, saved, replicated, options } = this.common
+    const { term, saved, replicated, choices, options } = this.common
     await term.readStanding()
+    await choices.start()
     const all = await saved.read()
     const owners = all.flatMap((route) => ('owners' in route && route.owners) || [])
     await options.owners?.untilKnown(owners, term.ended)

@@ -4,8 +4,8 @@ import { commandName } from '../../platform/base/installation.ts'
 import { checksLogins } from '../../platform/config/access.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { monitoringToken } from '../../platform/keys/tokens.ts'
-import { closeAmqp, ListenerError, readAmqp, WHY_ABSENT } from '../../platform/net/ask-listener.ts'
-import type { AmqpClient, AmqpReport } from '../../protocol/console/amqp.ts'
+import { acceptChoices, closeAmqp, ListenerError, readAmqp, WHY_ABSENT } from '../../platform/net/ask-listener.ts'
+import type { AmqpClient, AmqpOpenChoices, AmqpReport, AmqpScope } from '../../protocol/console/amqp.ts'
 import { quote } from '../../protocol/errors.ts'
 import { EXIT, Failure, misuse } from '../failure.ts'
 import { findClusterKey } from './keys.ts'
@@ -40,4 +40,9 @@ export async function closeConnection(config: Config, id: string): Promise<{ clo
   return closeAmqp(await findUrls(config), await findClusterKey(config), id, `a command on ${hostname()}`).catch(
     asFailure,
   )
+}
+
+/** @returns the choices that were open */
+export async function acceptPolicies(config: Config, scope: AmqpScope): Promise<AmqpOpenChoices> {
+  return acceptChoices(await findUrls(config), await findClusterKey(config), scope).catch(asFailure)
 }

@@ -4,6 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
+import type { AmqpScope } from '../../protocol/console/amqp.ts'
 import type { ClusterKey } from './cluster-key.ts'
 import { type Credentials, KEY_BYTES, makePair } from './pair.ts'
 
@@ -101,3 +102,7 @@ export const monitoringToken = (key: ClusterKey): string => key.secretFor('monit
 /** It closes one AMQP connection, and nothing else, because health ports have no encryption. */
 export const closingToken = (key: ClusterKey, id: string, by: string): string =>
   key.secretFor(`close ${JSON.stringify([id, by])}`).toString('hex')
+
+/** It accepts the current policy of these AMQP queues during one term of the listener, and allows nothing else. */
+export const acceptingToken = (key: ClusterKey, term: number, { vhost, queue }: AmqpScope): string =>
+  key.secretFor(`accept ${JSON.stringify([term, vhost, queue])}`).toString('hex')

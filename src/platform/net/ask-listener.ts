@@ -1,9 +1,9 @@
 /** Asks the active AMQP listener at its health port, for the console and the commands. */
 import { json } from 'node:stream/consumers'
-import type { AmqpAbsence, AmqpClient, AmqpReport } from '../../protocol/console/amqp.ts'
+import type { AmqpAbsence, AmqpClient, AmqpOpenChoices, AmqpReport, AmqpScope } from '../../protocol/console/amqp.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import type { ClusterKey } from '../keys/cluster-key.ts'
-import { closingToken, monitoringToken } from '../keys/tokens.ts'
+import { acceptingToken, closingToken, monitoringToken } from '../keys/tokens.ts'
 import { httpGet, httpPost } from './http.ts'
 import { healthUrlsOf } from './roster.ts'
 
@@ -97,4 +97,22 @@ export async function closeAmqp(
   if (status === 0) throw new ListenerError(503, 'the listener has not answered — it is safe to try again')
   if (status !== 200) throw new ListenerError(status, String(body.error))
   return body as { closed: AmqpClient }
+}
+
+/** @returns the choices of policy that were open  @throws {ListenerError} */
+export async function acceptChoices(
+  urls: readonly string[],
+  key: ClusterKey,
+  scope: AmqpScope,
+): Promise<AmqpOpenChoices> {
+  const { url, report } = await find(urls, { lists: '', limit: '1' }, monitoringToken(key))
+  if (report.state !== 'active') throw new ListenerError(503, WHY_ABSENT[report.state])
+  const query = new URLSearchParams()
+  for (const [name, value] of Object.entries(scope)) if (value !== undefined) query.set(name, value)
+  const token = acceptingToken(key, report.term, scope)
+  const { status, body } = await ask(httpPost, url, `/amqp/policies/accept?${query}`, token)
+  if (status === 0) throw new ListenerError(503, 'the listener has not answered — it is safe to try again')
+  if (status === 404) throw new ListenerError(503, 'the active listener is of an older release — upgrade the listeners')
+  if (status !== 200) throw new ListenerError(status, String(body.error))
+  return body as AmqpOpenChoices
 }

@@ -103,7 +103,23 @@ export type AmqpReport = {
   dropped: Record<string, number>
   /** Those that are at least half full. */
   caps?: CapUse[]
+  /** Missing if there are none. */
+  open_choices?: AmqpOpenChoices
 } & { [Name in AmqpListName]?: AmqpList<AmqpRows[Name]> }
 
 /** No listener is found, none of them is active, or one is of a release that makes no report. */
 export type AmqpAbsence = { state: 'none' | 'inactive' | 'old' }
+
+/** A queue from before level 17 whose current `policy` the operator has not accepted. `arguments` are in force. */
+export type AmqpOpenChoice = {
+  vhost: string
+  queue: string
+  earlier_policy: string
+  policy: string | null
+  arguments: Record<string, unknown>
+  arguments_if_accepted: Record<string, unknown>
+}
+export type AmqpOpenChoices = AmqpList<AmqpOpenChoice>
+
+/** One queue, the queues of one virtual host, or all. */
+export type AmqpScope = { vhost?: string | undefined; queue?: string | undefined }

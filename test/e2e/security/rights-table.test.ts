@@ -75,6 +75,7 @@ const FOR_FULL_KEYS = [
     'listener',
     'listener.hold',
     'listener:queues',
+    'listener:rise',
     'service:forget',
     'routes',
     'routes.set',

@@ -173,6 +173,15 @@ test('amqp check needs no cluster, prints the policy of each queue, and fails on
   assert.match(output, /\nnote .*ha-mode.*\nproblem .*does not support this key\n$/)
 })
 
+test('amqp check says what differs for a queue from before level 17', async (t) => {
+  const path = join(temporaryFolder(t), 'definitions.json')
+  writeFileSync(path, JSON.stringify({ ...queue({}), ...policy({ 'delivery-limit': 3, 'dead-letter-exchange': 'x' }) }))
+  const { out } = await compasso(['amqp', 'check', path])
+  assert.match(out, /\nqueue +"q" in "\/" \(classic\): no policy\n/)
+  assert.match(out, /\nolder +"q" in "\/" had policy "p" .* it has x-dead-letter-exchange="x" until you accept/)
+  assert.match(out, /\nolder .* may have had "p" in "\/"; .*amqp policies/)
+})
+
 test('the log warns of a defined user only if its password is guest', async () => {
   const lines: string[] = []
   for (const defaults of [{ user: 'ana' }, { password: 'secret' }])

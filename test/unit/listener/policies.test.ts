@@ -69,3 +69,58 @@ test('an operator policy lowers the numbers of the other policy, and replaces it
     assert.deepEqual(argumentsWith({ policies, parameters }, { 'x-max-length': 5 }), [expected, expected])
   }
 })
+
+test('a queue from before level 17 has each argument from the choice that deletes less', () => {
+  const letters = { 'dead-letter-exchange': 'dead', 'dead-letter-routing-key': 'k' }
+  const cases: [earlier: object, current: object, kept: object][] = [
+    [{}, { 'max-length': 1, 'message-ttl': 1, expires: 1 }, {}],
+    [{ 'max-length': 1, 'message-ttl': 1, expires: 1 }, {}, {}],
+    [
+      { 'max-length': 1, 'message-ttl': 9, expires: 1 },
+      { 'max-length': 9, 'message-ttl': 1, expires: 9 },
+      { 'max-length': 9, 'message-ttl': 9, expires: 9 },
+    ],
+    [{ overflow: 'reject-publish' }, { overflow: 'drop-head' }, { overflow: 'reject-publish' }],
+    [{ overflow: 'drop-head' }, { overflow: 'reject-publish' }, { overflow: 'reject-publish' }],
+    [letters, {}, letters],
+    [{}, letters, letters],
+    [{ 'dead-letter-exchange': 'old' }, letters, { 'dead-letter-exchange': 'old' }],
+    [{ ...letters, 'message-ttl': 1, expires: 5 }, { expires: 5 }, letters],
+    [{ 'consumer-timeout': 9 }, { 'consumer-timeout': 1 }, { 'consumer-timeout': 9 }],
+    [{}, { 'consumer-timeout': 1 }, {}],
+  ]
+  const ofQuorum: typeof cases = [
+    [{}, { 'delivery-limit': 1 }, {}],
+    [{ 'delivery-limit': 1 }, {}, {}],
+    [{ 'delivery-limit': 9 }, { 'delivery-limit': 1 }, { 'delivery-limit': 9 }],
+    [{ 'dead-letter-strategy': 'at-least-once' }, {}, { 'dead-letter-strategy': 'at-least-once' }],
+  ]
+  for (const [index, misfit] of [{ 'delivery-limit': 5 }, { 'ha-mode': 'all' }].entries())
+    for (const [earlier, current, kept] of index === 0 ? cases : [...cases, ...ofQuorum]) {
+      const queues = queuesWith({ policies: [policy('old', { ...earlier, ...misfit }, 1), policy('new', current)] })
+      const expected = Object.fromEntries(Object.entries(kept).map(([key, value]) => [`x-${key}`, value]))
+      assert.deepEqual(
+        queues[index]!.if_older,
+        { policy: 'old', arguments: expected },
+        JSON.stringify([earlier, current]),
+      )
+      assert.equal(queues[1 - index]!.if_older, undefined)
+    }
+})
+
+test('an old queue has its own arguments, an operator policy, and no policy that 0.3.0 refused', () => {
+  const olderWith = (earlier: object, more: object = {}, given: object = {}) => {
+    const policies = [policy('old', earlier, 1), policy('new', { 'max-length': 3 })]
+    return queuesWith({ policies, ...more }, given)[0]!.if_older?.arguments
+  }
+  const skipped = { 'delivery-limit': 5 }
+  const value = { pattern: '', definition: { 'max-length': 7 } }
+  assert.deepEqual(olderWith(skipped, {}, { 'x-max-length': 8 }), { 'x-max-length': 8 })
+  assert.deepEqual(olderWith(skipped, { parameters: [{ component: 'operator_policy', name: 'p', value }] }), {
+    'x-max-length': 7,
+  })
+  assert.equal(olderWith({ ...skipped, 'max-length': 3 }), undefined)
+  assert.equal(olderWith({ 'max-age': '1D' }), undefined)
+  // Both types of queue skip this one.
+  assert.deepEqual(olderWith({ ...skipped, 'ha-mode': 'all', 'max-length': 9 }), { 'x-max-length': 9 })
+})

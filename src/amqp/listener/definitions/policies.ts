@@ -17,6 +17,8 @@ export type Policy = {
   priority: number
   arguments: QueueArguments
   alternate: string | null
+  /** For each type of queue that skips it, the arguments that version 0.3.0 gave such a queue (earlier-choice.ts). */
+  skippedBy: Partial<Record<Target, QueueArguments>>
 }
 
 export const targetOf = (queue: QueueSettings): Target => (isQuorum(queue) ? 'quorum' : 'classic')

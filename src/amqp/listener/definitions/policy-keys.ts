@@ -3,7 +3,7 @@
 import { quote } from '../../../protocol/errors.ts'
 import { readPattern } from '../access/patterns.ts'
 import { checkArguments, NAME } from '../arguments.ts'
-import { QUEUE_RULES } from '../queues/settings.ts'
+import { QUEUE_RULES, type QueueArguments } from '../queues/settings.ts'
 import { refuse } from '../wire/refusal.ts'
 import type { Policy, Target } from './policies.ts'
 import type { Entry } from './schemas.ts'
@@ -34,6 +34,13 @@ const HINTS = [
   FOR_CLASSIC_QUEUES,
   QUORUM_STORAGE,
   /^(queue-version|queue-leader-locator|stream-filter-size-bytes|consumer-disconnected-timeout)$/,
+]
+
+/** The keys without an argument with which version 0.3.0 started. */
+const EARLIER_KEYS = [
+  FOR_CLASSIC_QUEUES,
+  QUORUM_STORAGE,
+  /^(queue-version|queue-leader-locator|initial-cluster-size|alternate-exchange)$/,
 ]
 
 /** A number that `version` leaves out counts as the newest. */
@@ -69,6 +76,18 @@ function addKey(policy: Policy, key: string, value: unknown): void {
   else Object.assign(policy.arguments, checkArguments('queue', { [`x-${key}`]: value }, QUEUE_RULES))
 }
 
+/** What version 0.3.0 gave a queue of this type. @returns null if it refused the policy, so that no queue has had it */
+function earlierArgumentsOf(definition: Entry<'policies'>['definition'], target: Target): QueueArguments | null {
+  const earlier: Record<string, unknown> = {}
+  for (const [key, value] of Object.entries(definition)) {
+    if (EARLIER_KEYS.some((keys) => keys.test(key))) continue
+    const name = `x-${key}` as keyof QueueArguments
+    if (!HONOURED.includes(key) || !QUEUE_RULES[name][1](value)) return null
+    if (target === 'quorum' || !FOR_QUORUM_QUEUES.test(key)) earlier[name] = value
+  }
+  return earlier
+}
+
 /** @throws {Refusal} */
 export function readPolicy(
   entry: Entry<'policies'>,
@@ -77,13 +96,16 @@ export function readPolicy(
 ): Policy {
   const { name, priority, definition } = entry
   const targets: Target[] = []
+  const skippedBy: Policy['skippedBy'] = {}
   for (const target of TARGETS[entry['apply-to']]) {
     const misfit = Object.keys(definition).find((key) => rulesOut(key, target, version))
     if (misfit === undefined) targets.push(target)
     else note(`as in RabbitMQ, ${target} queues skip the whole policy, because it has ${quote(misfit)}`)
+    const earlier = misfit === undefined || isOperators ? null : earlierArgumentsOf(definition, target)
+    if (earlier !== null) skippedBy[target] = earlier
   }
   const matches = readPattern(entry.pattern)
-  const policy: Policy = { name, isOperators, matches, targets, priority, arguments: {}, alternate: null }
+  const policy: Policy = { name, isOperators, matches, targets, priority, arguments: {}, alternate: null, skippedBy }
   for (const [key, value] of Object.entries(definition)) {
     if (isIdle(key, targets)) note(`the key ${quote(key)} has no effect`)
     else attempt(() => addKey(policy, key, value))

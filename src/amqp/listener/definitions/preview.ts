@@ -1,7 +1,8 @@
-/** How the queues of a definitions file would run if they were created now, for `compasso amqp check`. */
+/** How the queues of a definitions file would run if they were created now, or before level 17, for `amqp check`. */
 import type { QueueArguments, QueueSettings } from '../queues/settings.ts'
 import { describeRules, rulesOfVersion, withRules } from '../queues/versions.ts'
 import type { Definitions } from './definitions.ts'
+import { compareChoices } from './earlier-choice.ts'
 import { type Policy, rankPolicies, targetOf, withPolicy } from './policies.ts'
 
 export type QueuePreview = {
@@ -14,18 +15,26 @@ export type QueuePreview = {
   ties: string[]
   /** With those of its policies. */
   arguments: QueueArguments
+  /** Only if a queue from before level 17 would differ: the policy that it had, and its arguments until the acceptance. */
+  if_older?: { policy: string; arguments: QueueArguments }
 }
 
 const tiesIn = ([first, ...others]: readonly Policy[]): string[] =>
   others.filter(({ priority }) => priority === first!.priority).map(({ name }) => name)
 
-export function preview({ vhosts, version }: Definitions): { rules: string; queues: QueuePreview[] } {
+/** `skipped` names the policies that a queue from before level 17 may have had, whether or not the file lists it. */
+export type Preview = { rules: string; queues: QueuePreview[]; skipped: { vhost: string; policy: string }[] }
+
+const withoutType = ({ arguments: { 'x-queue-type': _, ...others } }: QueueSettings): QueueArguments => others
+
+/** @param ackTimeoutMs the default time limit for acks */
+export function preview({ vhosts, version }: Definitions, ackTimeoutMs = 0): Preview {
   const rules = rulesOfVersion(version)
   const describe = (vhost: string, policies: Policy[], name: string, declared: QueueSettings): QueuePreview => {
     const type = targetOf(declared)
     const ordinary = rankPolicies(policies, name, type)
     const operators = rankPolicies(policies, name, type, true)
-    const { 'x-queue-type': _, ...effective } = withPolicy(policies, name, withRules(declared, rules)).arguments
+    const choice = compareChoices(policies, name, withRules(declared, '3'), ackTimeoutMs)
     return {
       vhost,
       name,
@@ -33,11 +42,15 @@ export function preview({ vhosts, version }: Definitions): { rules: string; queu
       policy: ordinary[0]?.name ?? null,
       operator_policy: operators[0]?.name ?? null,
       ties: [...tiesIn(ordinary), ...tiesIn(operators)],
-      arguments: effective,
+      arguments: withoutType(withPolicy(policies, name, withRules(declared, rules))),
+      ...(choice && { if_older: { policy: choice.earlier, arguments: withoutType(choice.settings) } }),
     }
   }
   const queues = [...vhosts].flatMap(([vhost, host]) =>
     [...host.queues].map(([name, declared]) => describe(vhost, host.policies, name, declared)),
   )
-  return { rules: describeRules(rules), queues }
+  const skipped = [...vhosts].flatMap(([vhost, { policies }]) =>
+    policies.flatMap(({ name, skippedBy }) => (Object.keys(skippedBy).length > 0 ? { vhost, policy: name } : [])),
+  )
+  return { rules: describeRules(rules), queues, skipped }
 }

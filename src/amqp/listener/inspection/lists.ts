@@ -61,12 +61,14 @@ type Query = z.output<typeof REPORT_QUERY>
 export function reportOf(clients: Clients, { byName, common }: Vhosts, query: Query): AmqpReport {
   const listOf = <Name extends AmqpListName>(name: Name): AmqpList<AmqpRows[Name]> =>
     firstOf(KINDS[name].rows([...byName.values()], clients), KINDS[name], query)
+  const open = common.choices.queuesIn(query.vhost)
   return {
     state: 'active',
     term: common.term.n,
     listener: common.options.name,
     vhosts: byName.size,
     dropped: { ...counts.dropped },
+    ...(open.length > 0 && { open_choices: common.choices.list(open, query.limit) }),
     ...Object.fromEntries(query.lists.map((name) => [name, listOf(name)])),
   }
 }

@@ -10,9 +10,12 @@ import type { Listener } from '../listener.ts'
 import { Refusal } from '../wire/refusal.ts'
 import { REPORT_QUERY, reportOf } from './lists.ts'
 import { paced } from './pace.ts'
+import { addAcceptRoute } from './policies.ts'
 import { clientOf } from './rows.ts'
 
-export function addInspectionRoutes({ addRoute, clusterKey, audit }: RoleContext, listener: Listener): void {
+export function addInspectionRoutes(context: RoleContext, listener: Listener): void {
+  const { addRoute, clusterKey, audit } = context
+  addAcceptRoute(context, listener)
   addRoute('GET', '/amqp', ({ query, isAbandoned }) =>
     paced((): JsonAnswer => (isAbandoned() ? [503, {}] : report(listener, query))),
   )

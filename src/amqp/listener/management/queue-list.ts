@@ -2,22 +2,22 @@
 import type { JsonAnswer } from '../../../platform/process/health.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { REPLY_TO } from '../channels/context.ts'
-import type { Policy } from '../definitions/policies.ts'
 import { paced } from '../inspection/pace.ts'
 import type { Listener } from '../listener.ts'
 import type { Queue } from '../queues/queue.ts'
 import { isHidden } from '../queues/role.ts'
 import type { Depth } from '../queues/store.ts'
+import type { Vhost } from '../vhost.ts'
 import { readDepths } from './depths.ts'
 import { policyNameOf } from './policies.ts'
 import { OWN_FIELDS } from './routes.ts'
 
-type Column = (queue: Queue, depth: Depth, policies: readonly Policy[]) => unknown
+type Column = (queue: Queue, depth: Depth, vhost: Vhost) => unknown
 
 const COLUMNS: Readonly<Record<string, Column>> = {
   ...OWN_FIELDS,
-  policy: (queue, _, policies) => policyNameOf(queue, policies) ?? '',
-  operator_policy: (queue, _, policies) => policyNameOf(queue, policies, true) ?? '',
+  policy: (queue, _, vhost) => policyNameOf(queue, vhost) ?? '',
+  operator_policy: (queue, _, vhost) => policyNameOf(queue, vhost, true) ?? '',
   messages: (_, { ready, unacked }) => ready + unacked,
   messages_ready: (_, { ready }) => ready,
   messages_unacknowledged: (_, { unacked }) => unacked,
@@ -38,7 +38,7 @@ export async function listQueueRows({ standing }: Listener, query: Record<string
     [...vhost.queues.values()]
       .filter((queue) => !isHidden(queue.name) && !queue.name.startsWith(REPLY_TO))
       .sort((a, b) => (a.name < b.name ? -1 : 1))
-      .map((queue) => columns.map((column) => COLUMNS[column]!(queue, depthOf(queue), vhost.defined.policies))),
+      .map((queue) => columns.map((column) => COLUMNS[column]!(queue, depthOf(queue), vhost))),
   )
   return [200, { rows }]
 }

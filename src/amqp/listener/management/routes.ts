@@ -4,7 +4,6 @@ import { ownCluster } from '../../../platform/net/own-cluster.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { mayOpen } from '../access/logins.ts'
 import type { Common } from '../common.ts'
-import type { Policy } from '../definitions/policies.ts'
 import { paced } from '../inspection/pace.ts'
 import { type Clients, connectionRows } from '../inspection/rows.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
@@ -104,8 +103,6 @@ const depthFields = <Item>(depthOf: DepthOf, queuesOf: (item: Item) => Queue[]):
 
 const shownLimit = (limit: number): number | string => (Number.isFinite(limit) ? limit : 'unlimited')
 
-const policiesFor = (viewer: Viewer, { vhost }: Queue): readonly Policy[] => viewer.vhost(vhost).defined.policies
-
 /** The fields that need nothing but the queue. */
 export const OWN_FIELDS: Fields<Queue> = {
   name: ({ name }) => name,
@@ -121,9 +118,10 @@ export const OWN_FIELDS: Fields<Queue> = {
 const queueFields = (viewer: Viewer, common: Common, depthOf: DepthOf): Fields<Queue> => ({
   ...OWN_FIELDS,
   vhost: ({ vhost }) => vhost,
-  policy: (queue) => policyNameOf(queue, policiesFor(viewer, queue)),
-  operator_policy: (queue) => policyNameOf(queue, policiesFor(viewer, queue), true),
-  effective_policy_definition: (queue) => policyDefinitionOf(queue, policiesFor(viewer, queue)),
+  policy: (queue) => policyNameOf(queue, viewer.vhost(queue.vhost)),
+  operator_policy: (queue) => policyNameOf(queue, viewer.vhost(queue.vhost), true),
+  effective_policy_definition: (queue) => policyDefinitionOf(queue, viewer.vhost(queue.vhost)),
+  compasso_open_choice: (queue) => (common.choices.has(queue) ? common.choices.describe(queue) : undefined),
   node: () => nodeNameOf(common),
   compasso_rules: ({ settings }) => (isQuorum(settings) ? rulesOf(settings) : undefined),
   delivery_limit: ({ settings }) => (isQuorum(settings) ? shownLimit(deliveryLimitOf(settings)) : undefined),

@@ -46,15 +46,23 @@ function endingOf(settings: QueueSettings, { attempt, failures }: Entry, cause: 
 
 export class Deaths {
   /** Whether a message may be *spent*: the last delivery that the queue allows has ended with an earlier listener. */
-  mayHaveSpent: boolean
+  mayHaveSpent = false
   readonly #queue: MortalQueue
-  /** Under the rules of RabbitMQ 4 no message is spent, because a listener's death is no failure. */
-  readonly #spentAfter: number
 
   constructor(queue: MortalQueue) {
     this.#queue = queue
-    this.#spentAfter = queue.settings.rules === undefined ? limitOfTakes(queue.settings) : NEVER
-    this.mayHaveSpent = queue.store.length > 0 && this.#spentAfter !== NEVER
+    this.noteLimit()
+  }
+
+  /** Under the rules of RabbitMQ 4 no message is spent, because a listener's death is no failure. */
+  get #spentAfter(): number {
+    const { settings } = this.#queue
+    return settings.rules === undefined ? limitOfTakes(settings) : NEVER
+  }
+
+  /** Call this when the delivery limit may have changed. */
+  noteLimit(): void {
+    this.mayHaveSpent = this.#queue.store.length > 0 && this.#spentAfter !== NEVER
   }
 
   /** When its TTL is over. */

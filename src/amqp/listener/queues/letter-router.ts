@@ -10,7 +10,7 @@ import type { DeadLetter, Reason } from './dead-letters.ts'
 import { NO_DELAY_QUEUE } from './delays.ts'
 import { isInOtherQueues } from './memory-store.ts'
 import type { Role } from './role.ts'
-import { isAtLeastOnce, type QueueSettings } from './settings.ts'
+import { isAtLeastOnce, type QueueArguments, type RunningSettings } from './settings.ts'
 import { type Entry, isJob, type Store } from './store.ts'
 import { UNROUTED } from './waiting.ts'
 
@@ -32,7 +32,7 @@ export type Target = {
 export type Source = Owned & {
   readonly name: string
   readonly role: Role
-  readonly settings: QueueSettings
+  readonly settings: RunningSettings
   readonly store: Store
   noteCredit(): void
 }
@@ -97,16 +97,22 @@ export class LetterRouter {
   readonly #host: RouterHost
   /** The queue that has made the letters. Only for a waiting queue is that another one. */
   readonly #sourceName: string
+  /** Letters that are under way when the queue loses its exchange for them still follow these. */
+  readonly #firstArguments: QueueArguments
 
   constructor(queue: Source, host: RouterHost) {
     this.#queue = queue
     this.#host = host
     this.#sourceName = queue.role.waits?.source ?? queue.name
+    this.#firstArguments = queue.settings.arguments
   }
 
   letterOf(message: Message, reason: Reason): DeadLetter {
     const { role, name, settings } = this.#queue
-    return role.letterOf(message, name, settings.arguments, reason)
+    const given = 'x-dead-letter-exchange' in settings.arguments ? settings.arguments : this.#firstArguments
+    const letter = role.letterOf(message, name, given, reason)
+    if (settings.fallback === undefined || this.#host.targetsOf(letter, this.#queue).length > 0) return letter
+    return role.letterOf(message, name, settings.fallback, reason)
   }
 
   /**

@@ -105,6 +105,15 @@ export class ReplicatedQueues {
     })
   }
 
+  /** @throws {CallError} */
+  saveAcceptance(named: Named): Promise<void> {
+    const name = fullName(named)
+    return this.#inTurn(name, async () => {
+      const route = this.#routes.get(name)
+      if (route !== undefined) await this.#save({ ...route, policyAccepted: true })
+    })
+  }
+
   async #save(route: Route): Promise<void> {
     await this.#saved.set(route, route.channel)
     this.#routes.set(fullName(route), route)

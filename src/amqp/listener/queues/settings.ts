@@ -28,6 +28,9 @@ export type QueueSettings = {
   rules?: '4.0' | '4.3'
 }
 
+/** With a queue's policy. A dead letter that has no route by `arguments` follows those of `fallback` (D32). */
+export type RunningSettings = QueueSettings & { fallback?: QueueArguments }
+
 /** This `x-delivery-limit` turns the default one off. */
 export const NO_LIMIT = -1
 

@@ -20,7 +20,6 @@ export type TrimmedQueue = {
 
 export class Trimmer {
   readonly #queue: TrimmedQueue
-  readonly #most: number
   /** How many of the ready messages were too many while no consumer had credit. */
   #overflow = 0
   /** Whether that number was noted after the last trim for it had begun. */
@@ -28,7 +27,11 @@ export class Trimmer {
 
   constructor(queue: TrimmedQueue) {
     this.#queue = queue
-    this.#most = rejectsOverflow(queue.settings) ? NEVER : (queue.settings.arguments['x-max-length'] ?? NEVER)
+  }
+
+  get #most(): number {
+    const { settings } = this.#queue
+    return rejectsOverflow(settings) ? NEVER : (settings.arguments['x-max-length'] ?? NEVER)
   }
 
   get hasOverflow(): boolean {

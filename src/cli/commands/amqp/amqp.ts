@@ -8,6 +8,7 @@ import type { AmqpListName } from '../../../protocol/console/amqp.ts'
 import { wholeBetween } from '../../arguments/numbers.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { addCheck } from './check.ts'
+import { addPolicies } from './policies.ts'
 import { describeClient, printList } from './tables.ts'
 
 const HELP = `
@@ -61,6 +62,7 @@ export function addAmqp(program: Command): void {
     .addHelpText('after', CLOSE_HELP)
     .action(close)
   addCheck(amqp)
+  addPolicies(amqp)
 }
 
 async function show(list: AmqpListName, { json, limit, ...filters }: Options): Promise<void> {

@@ -1,16 +1,18 @@
 /** `compasso amqp check`: says what the listener would do with a definitions file. */
 import type { Command } from 'commander'
 import type { Definitions } from '../../../amqp/listener/definitions/definitions.ts'
-import type { QueuePreview } from '../../../amqp/listener/definitions/preview.ts'
+import type { Preview, QueuePreview } from '../../../amqp/listener/definitions/preview.ts'
+import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { Failure, misuse } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
+import { describeArguments, describePolicy } from './policies.ts'
 
 const HELP = `
 It needs no cluster. A problem keeps the listener from starting, and makes the exit code 1. A note names a part that has
 no effect and does no harm, such as RabbitMQ's settings for mirroring. Each queue of the file is listed with its
-policy, and with the arguments that result.
+policy, and with the arguments that result. A line "older" says what differs for a queue from before level 17.
 
 Examples:
   rabbitmqctl export_definitions definitions.json
@@ -22,18 +24,19 @@ export function addCheck(amqp: Command): void {
     .command('check')
     .description('Say which parts of a definitions file would not be honoured.')
     .argument('<file>', 'the file for AMQP_DEFINITIONS')
-    .option('--json', 'print JSON: {"honoured", "problems", "notes", "rules", "queues"}')
+    .option('--json', 'print JSON: {"honoured", "problems", "notes", "rules", "queues", "skipped"}')
     .addHelpText('after', HELP)
     .action(async (path: string, { json }: { json?: true }) => {
       const definitions = await read(path)
       const [{ problems, notes }, honoured] = [definitions, countsOf(definitions)]
       const { preview } = await import('../../../amqp/listener/definitions/preview.ts')
-      const { rules, queues } = preview(definitions)
-      if (json === true) printJson({ honoured, problems, notes, rules, queues })
+      const { rules, queues, skipped } = preview(definitions, loadConfig().consumerTimeoutMs)
+      if (json === true) printJson({ honoured, problems, notes, rules, queues, skipped })
       else {
         print(`rules    new quorum queues follow ${rules}`)
         for (const queue of queues) print(`queue    ${escapeControls(describeQueue(queue))}`)
         for (const note of notes) print(`note     ${escapeControls(note)}`)
+        for (const line of describeOlder(queues, skipped)) print(`older    ${escapeControls(line)}`)
         for (const problem of problems) print(`problem  ${escapeControls(problem)}`)
         const counts = Object.entries(honoured).map((pair) => pair.join(' '))
         if (problems.length === 0) print(`the listener accepts this file: ${counts.join(', ')}`)
@@ -58,11 +61,25 @@ async function read(path: string): Promise<Definitions> {
 }
 
 function describeQueue({ vhost, name, type, policy, operator_policy, ties, arguments: all }: QueuePreview): string {
-  const parts = [policy === null ? 'no policy' : `policy "${policy}"`]
+  const parts = [describePolicy(policy)]
   if (operator_policy !== null) parts.push(`operator policy "${operator_policy}"`)
   for (const other of ties) parts.push(`tied with "${other}"`)
-  const values = Object.entries(all).map(([key, value]) => `${key}=${JSON.stringify(value)}`)
-  return `"${name}" in "${vhost}" (${type}): ${parts.join(', ')}${values.length === 0 ? '' : `; ${values.join(' ')}`}`
+  const values = Object.keys(all).length === 0 ? '' : `; ${describeArguments(all)}`
+  return `"${name}" in "${vhost}" (${type}): ${parts.join(', ')}${values}`
+}
+
+function describeOlder(queues: readonly QueuePreview[], skipped: Preview['skipped']): string[] {
+  const lines = queues.flatMap(({ vhost, name, if_older: older }) =>
+    older === undefined
+      ? []
+      : `"${name}" in "${vhost}" had ${describePolicy(older.policy)} in 0.3.0; if it is from before level 17, it has ${describeArguments(older.arguments)} until you accept the change`,
+  )
+  if (skipped.length === 0) return lines
+  const names = skipped.map(({ vhost, policy }) => `"${policy}" in "${vhost}"`).join(', ')
+  return [
+    ...lines,
+    `a queue from before level 17 may have had ${names}; ${commandName()} amqp policies lists such queues`,
+  ]
 }
 
 function countsOf({ users, vhosts }: Definitions): Record<string, number> {

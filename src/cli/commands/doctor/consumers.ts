@@ -1,4 +1,4 @@
-/** The check of `doctor` that names hung AMQP consumers, unroutable messages and the listener's full caps. */
+/** The check of `doctor` that names hung AMQP consumers, unroutable messages, open policies and full caps. */
 
 import { LISTENER_LIMITS } from '../../../amqp/listener/limits.ts'
 import { commandName } from '../../../platform/base/installation.ts'
@@ -10,6 +10,7 @@ import { describeClient } from '../amqp/tables.ts'
 import { spanOf } from '../queues/list.ts'
 import { judgeCaps } from './caps.ts'
 import { type Finding, warning } from './finding.ts'
+import { judgeChoices } from './policies.ts'
 
 const MOST_NAMED = 5
 /** These two are as in the alert `CompassoUnroutableMessages`. Celery sends events whether or not anybody listens. */
@@ -24,6 +25,7 @@ export async function checkConsumers(config: Config): Promise<Finding[]> {
   return [
     ...firstFew(judgeConsumers(report?.consumers?.items ?? []), 'consumers'),
     ...firstFew(judgeRoutes(report?.unroutable?.items ?? []), 'dropped'),
+    ...(report?.open_choices === undefined ? [] : judgeChoices(report.open_choices)),
     ...judgeCaps(report?.caps ?? []),
   ]
 }

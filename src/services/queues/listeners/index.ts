@@ -6,13 +6,14 @@ import { isOfOldTerm } from '../../terms.ts'
 import { strict } from '../strict.ts'
 import type { QueueEvent } from '../types.ts'
 import { applyHold, applyRelease, applyRenew, hold, readListener } from './hold.ts'
+import { readRise } from './rises.ts'
 import { applyRoutes, listRoutes, setRoutes } from './routes.ts'
 import type { ListenerState } from './state.ts'
 
 /** @internal */
 export const LISTENERS = {
   name: 'listeners',
-  services: [strict(hold), readListener, listRoutes, { ...strict(setRoutes), apply }],
+  services: [strict(hold), readListener, listRoutes, { ...strict(setRoutes), apply }, readRise],
 }
 
 const CHANGES = new Map<unknown, (event: QueueEvent, state: ListenerState) => ErrorCode | null>([

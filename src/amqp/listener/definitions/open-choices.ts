@@ -1,0 +1,125 @@
+/** The queues of one term for which the operator has yet to accept the current choice of policy (D32). */
+import { pause } from '../../../platform/base/waiting.ts'
+import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { AmqpOpenChoice, AmqpOpenChoices } from '../../../protocol/console/amqp.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import type { Queue } from '../queues/queue.ts'
+import type { Loaded, ReplicatedQueues } from '../queues/replicated.ts'
+import type { QueueSettings } from '../queues/settings.ts'
+import { ROOT, type VhostField } from '../saved.ts'
+import { isRefused, type Term } from '../term.ts'
+import type { VhostDefinition } from './definitions.ts'
+import { compareChoices, type OpenChoice } from './earlier-choice.ts'
+import type { Policy } from './policies.ts'
+
+/** The pause between two questions for the beginning of level 17. */
+const ASK_MS = 1000
+
+/** `made` is the position at which the native queue was made, and `ifAccepted` are the settings of the current choice. */
+export type Open = OpenChoice & { made: number; ifAccepted: QueueSettings }
+
+type Host = {
+  readonly term: Term
+  readonly replicated: ReplicatedQueues
+  readonly options: { complain: Complain; defined?: ReadonlyMap<string, VhostDefinition>; consumerTimeoutMs?: number }
+}
+
+export class OpenChoices {
+  readonly #host: Host
+  readonly #open = new Map<Queue, Open>()
+  /** The queues up to this position count as older than level 17. It is too high until a server has stated it. */
+  #lastOld = Number.POSITIVE_INFINITY
+
+  constructor(host: Host) {
+    this.#host = host
+  }
+
+  /** Call this before the term has any queue. */
+  async start(): Promise<void> {
+    const { term, options } = this.#host
+    const policies = [...(options.defined?.values() ?? [])].flatMap((vhost) => vhost.policies)
+    if (policies.every(({ skippedBy }) => Object.keys(skippedBy).length === 0)) return
+    if (term.skipsPolicies) this.#lastOld = term.n
+    if (!(await this.#askForRise())) void this.#keepAsking()
+  }
+
+  /** @returns null if the queue simply has the settings of the current choice, which are `ifAccepted` */
+  find(policies: readonly Policy[], loaded: Loaded, ifAccepted: QueueSettings): Open | null {
+    const { name, settings, view, policyAccepted } = loaded
+    if (policyAccepted || view.n > this.#lastOld) return null
+    const choice = compareChoices(policies, name, settings, this.#host.options.consumerTimeoutMs)
+    return choice && { ...choice, made: view.n, ifAccepted }
+  }
+
+  add(queue: Queue, open: Open): void {
+    this.#open.set(queue, open)
+    // A server may have stated the beginning of level 17 since `find`.
+    if (open.made > this.#lastOld) return this.#close(queue)
+    const { vhost, name } = queue
+    const text = 'a queue keeps what its earlier policy kept until you accept the current one; see compasso doctor'
+    this.#host.options.complain(text, { vhost, queue: name, earlier: open.earlier, current: open.current })
+  }
+
+  has(queue: Queue): boolean {
+    return this.#open.has(queue)
+  }
+
+  forget(queue: Queue): void {
+    this.#open.delete(queue)
+  }
+
+  /** Without a virtual host or a name, any matches. */
+  queuesIn(vhost?: string, name?: string): Queue[] {
+    return [...this.#open.keys()].filter((one) => (vhost ?? one.vhost) === one.vhost && (name ?? one.name) === one.name)
+  }
+
+  list(queues: readonly Queue[], limit: number): AmqpOpenChoices {
+    return { total: queues.length, items: queues.slice(0, limit).map((queue) => this.describe(queue)) }
+  }
+
+  describe(queue: Queue): AmqpOpenChoice {
+    const { earlier, current, settings, ifAccepted } = this.#open.get(queue)!
+    return {
+      vhost: queue.vhost,
+      queue: queue.name,
+      earlier_policy: earlier,
+      policy: current,
+      arguments: settings.arguments,
+      arguments_if_accepted: ifAccepted.arguments,
+    }
+  }
+
+  /** The choice takes effect only when it is stored, so that no takeover undoes it. @throws {CallError} */
+  async accept(queue: Queue): Promise<void> {
+    const field: VhostField = queue.vhost === ROOT ? {} : { vhost: queue.vhost }
+    await this.#host.replicated.saveAcceptance({ name: queue.name, ...field })
+    this.#close(queue)
+  }
+
+  #close(queue: Queue): void {
+    const open = this.#open.get(queue)
+    this.#open.delete(queue)
+    if (open !== undefined) queue.changeArguments(open.ifAccepted.arguments)
+  }
+
+  async #keepAsking(): Promise<void> {
+    const { ended } = this.#host.term
+    do await pause(ASK_MS, ended)
+    while (!ended.aborted && !(await this.#askForRise().catch(() => false)))
+  }
+
+  /** @returns false below level 17, and if a server of 0.4.0 has got the question */
+  async #askForRise(): Promise<boolean> {
+    const { term } = this.#host
+    if (!term.skipsPolicies) return false
+    try {
+      const { items } = await term.readFresh('listener:rise', { level: LEVELS.skippedPolicies })
+      this.#lastOld = (items as { n: number }[])[0]?.n ?? 0
+    } catch (error) {
+      if (isRefused(error, 'unknown_service')) return false
+      throw error
+    }
+    for (const [queue, { made }] of this.#open) if (made > this.#lastOld) this.#close(queue)
+    return true
+  }
+}

@@ -1,0 +1,21 @@
+/** Tells a listener when a level of rules began, so that it knows which of its queues are older than that level. */
+import { z } from 'zod'
+import { LEVELS, type LevelState, RULES_LOG } from '../../../protocol/levels.ts'
+import { readService } from '../../define.ts'
+import { untilLevel } from '../../levels.ts'
+import { whole } from '../../schema.ts'
+
+/**
+ * @contract listener:rise
+ * The reply is a page. Its one item has the position `n` at which the level came into force. It has no item if the
+ * cluster began at that level or above. Until the level is in force, the answer is `unavailable`.
+ */
+export const readRise = readService({
+  name: 'listener:rise',
+  summary: 'The event that raised the rules to a level.',
+  schema: z.object({ level: whole(LEVELS.first, Number.MAX_SAFE_INTEGER, 'the level of rules') }),
+  read: ({ level }, state: LevelState) =>
+    untilLevel(state, level, 'this request') ?? {
+      query: { log: RULES_LOG, anyOf: [{ level }], limit: 1, before: null, after: 0 },
+    },
+})
