@@ -4,7 +4,15 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { ConfirmChannel, Message, Options } from 'amqplib'
 import { declarationOf } from './declarations.ts'
 import type { Ledger } from './ledger/ledger.ts'
-import { amqpNameOf, type Consumer, type Copy, NEVER, type QueueRecord, type Sent } from './ledger/records.ts'
+import {
+  amqpNameOf,
+  type Consumer,
+  type Copy,
+  NEVER,
+  type QueueRecord,
+  type Receiver,
+  type Sent,
+} from './ledger/records.ts'
 
 export const DELAYED_EXCHANGE = 'later'
 
@@ -27,15 +35,17 @@ export function callTx(channel: object, method: keyof typeof TX): Promise<unknow
 export class Channel {
   readonly amqp: ConfirmChannel
   readonly term: number
+  readonly port: number
   /** It resolves when the channel has closed, for any reason. */
   readonly closed: Promise<void>
   isOpen = true
   readonly #ledger: Ledger
 
-  constructor(ledger: Ledger, amqp: ConfirmChannel, term: number) {
+  constructor(ledger: Ledger, amqp: ConfirmChannel, { term, port }: Pick<Receiver, 'term' | 'port'>) {
     this.#ledger = ledger
     this.amqp = amqp
     this.term = term
+    this.port = port
     this.closed = new Promise((resolve) =>
       amqp.prependListener('close', () => {
         this.isOpen = false

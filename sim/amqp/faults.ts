@@ -42,6 +42,7 @@ function cutOffListener({ cluster, random, ledger }: Stage, ms: number): Promise
   const listeners = cluster.listeners.map(({ process }) => process)
   const victim = random.pick(listeners)
   ledger.count('listener is cut off')
+  ledger.noteCutOff(cluster.listeners[listeners.indexOf(victim)]!.port, 10_000 + ms)
   cluster.note(`${victim.name} is cut off`)
   cluster.network.separate([victim], [...cluster.brokers, ...listeners.filter((one) => one !== victim)], 10_000 + ms)
   return sleep(10_000 + ms)

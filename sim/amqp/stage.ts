@@ -160,7 +160,7 @@ export class Stage {
       const amqp = await (confirms ? connection.createConfirmChannel() : connection.createChannel())
       // The ledger must know which term serves the client.
       if (term !== ledger.term.n || this.#mayReachOldTerm(port)) return false
-      channel = new Channel(ledger, amqp.on('error', onError) as ConfirmChannel, term)
+      channel = new Channel(ledger, amqp.on('error', onError) as ConfirmChannel, { term, port })
       await Promise.race([work(channel), ...(stays ? [] : [aborted(this.draining.signal)])])
       return channel.isOpen
     } finally {

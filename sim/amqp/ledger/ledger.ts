@@ -18,6 +18,8 @@ import {
 
 /** A listener may hear this late that a full queue has room again, because of a stall. */
 const FULL_MS = 15_000
+/** What a partition has delayed reaches its client within this time after it ends. */
+const ARRIVAL_MS = 100
 
 export class Ledger {
   readonly queues = new Map<string, QueueRecord>()
@@ -32,9 +34,15 @@ export class Ledger {
   /** It may replace the body that a program has chosen. */
   reshape = (body: Buffer): Buffer => body
   #messages = 0
+  /** By a listener's port: until when its clients may hear nothing of the active listener. */
+  readonly #cutOffUntil = new Map<number, number>()
 
   count(what: string): void {
     this.cases.set(what, (this.cases.get(what) ?? 0) + 1)
+  }
+
+  noteCutOff(port: number, ms: number): void {
+    this.#cutOffUntil.set(port, Math.max(this.#cutOffUntil.get(port) ?? 0, performance.now() + ms + ARRIVAL_MS))
   }
 
   addQueue(plan: QueuePlan): QueueRecord {
@@ -92,6 +100,8 @@ export class Ledger {
     queue.deliveries++
     if (receiver.term !== this.term.n && queue.plan.inMemory !== true) return queue.copies.get(id) ?? null
     const copy = queue.plan.inMemory ? this.explain(queue, id) : queue.copies.get(id)
+    const mayBeOutdated = this.#mayHaveTimedOut(receiver, queue)
+    if (mayBeOutdated && copy === undefined) return null
     if (copy === undefined) {
       const mayBeLate =
         queue.erased > 0 || queue.deletedAt >= 0 || queue.asked.has('no ack') || queue.asked.has('native work')
@@ -99,10 +109,14 @@ export class Ledger {
     }
     if (!content.equals(copy.message.body) || properties.headers?.trace !== copy.message.trace)
       fail('wrong', `${copy} has changed`)
-    if (copy.deliveries++ > 0 && !fields.redelivered) fail('silent', `${copy} comes again without redelivered`)
-    // The take of a native worker ends a lease that has run out, whoever has it.
-    if (copy.holder?.isOpen && copy.holder.term === this.term.n && !queue.asked.has('native work'))
-      fail('doubled', `${copy} is with two consumers`)
+    if (copy.deliveries++ > 0 && !fields.redelivered && !mayBeOutdated)
+      fail('silent', `${copy} comes again without redelivered`)
+    const { holder } = copy
+    if (holder?.isOpen && holder.term === this.term.n && !this.#mayHaveTimedOut(holder, queue)) {
+      if (mayBeOutdated) return copy
+      // The take of a native worker ends a lease that has run out, whoever has it.
+      if (!queue.asked.has('native work')) fail('doubled', `${copy} is with two consumers`)
+    }
     copy.holder = receiver
     copy.heldSince = performance.now()
     if (queue.plan.inMemory) copy.attempts++
@@ -148,6 +162,14 @@ export class Ledger {
     Object.assign(queue, { channel: null, declaredAt: NEVER, deletedAt: performance.now() })
     queue.consumers.clear()
     for (const copy of queue.jobs.values()) this.close(copy)
+  }
+
+  /**
+   * The time limit for acks closes a channel, and gives its messages to others. A client behind a standby that is cut
+   * off hears of that, and gets the channel's last deliveries, only when the partition ends.
+   */
+  #mayHaveTimedOut({ port }: Receiver, { plan }: QueueRecord): boolean {
+    return plan.consumerTimeout !== undefined && performance.now() < (this.#cutOffUntil.get(port) ?? 0)
   }
 
   #sourcesOf({ plan: { name } }: QueueRecord): QueueRecord[] {

@@ -63,8 +63,8 @@ export type Sent = {
   publisher?: object
 }
 
-/** An AMQP channel. `term` is that of the moment in which its connection was opened. */
-export type Receiver = { readonly isOpen: boolean; readonly term: number }
+/** An AMQP channel. `term` is that of the moment in which its connection was opened, and `port` its listener's. */
+export type Receiver = { readonly isOpen: boolean; readonly term: number; readonly port: number }
 export type Consumer = { receiver: Receiver; isHung: boolean }
 
 /** One stay of a message in a queue, from the moment in which it may be on its way there. */
