@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import amqplib from 'amqplib'
 import { connect } from '../../../src/client/client.ts'
 import { requireNoPeers } from '../../../src/platform/process/peers-note.ts'
 import { succeeds } from '../../support/backup.ts'
@@ -61,3 +62,41 @@ for (const name of FIXTURES) {
     await assertJobs(cluster, BACKED_UP)
   })
 }
+
+const PASSWORD = 'only-for-this-fixture'
+const EARLIER_BACKUP = 'backup/earlier-12-86aacc9e60911786'
+
+for (const { source, charge } of [
+  { source: 'host-1', charge: 'charged earlier' },
+  { source: 'backup', charge: 'charged earlier' },
+  { source: EARLIER_BACKUP, charge: 'charged now' },
+])
+  test(`node-level-17: ${source} keeps its workflow, its fallback policy, and whom its passwords admit`, async (t) => {
+    const variables = { ACCESS: 'passwords', RABBITMQ_DEFAULT_USER: 'clerk', RABBITMQ_DEFAULT_PASS: PASSWORD }
+    const { nodes, folder, start, remove } = await planNodes(1, variables)
+    t.after(remove)
+    const node = nodes[0]!
+    execFileSync('tar', ['-xzf', join(VECTORS, 'node-level-17.tar.gz'), '--no-same-owner', '-C', folder])
+    if (source !== 'host-1') {
+      node.wipe()
+      await succeeds(['restore', join(folder, source)], { DATA_DIR: node.config.dataDir })
+    }
+    await start()
+    const client = connect({ broker: node.broker })
+    t.after(() => client.close(0))
+    const charges = client.queue('charges')
+    const orders = client.queue('orders')
+    charges.work(() => 'charged now')
+    orders.work(async (job) => [await job.step('charge', charges, 1), await job.waitFor('approval')])
+    const order = await orders.add('first', { dedupe: 'first' })
+    assert.equal(order.existed, true)
+    await orders.signal(order.n, 'approval', 'ana')
+    assert.deepEqual(await order.result({ signal: AbortSignal.timeout(60_000) }), [charge, 'ana'])
+    await client.close()
+
+    const { rules } = JSON.parse(await succeeds(['keep', '--json'], node.env))
+    assert.deepEqual(rules, [{ fallback: true, ms: 3 * 86_400_000, bytes: 0 }])
+    const logIn = (user: string) => amqplib.connect(node.amqp.replace('//', `//${user}:${PASSWORD}@`))
+    await assert.rejects(logIn('visitor'), /ACCESS.REFUSED/)
+    await (await logIn('clerk')).close()
+  })

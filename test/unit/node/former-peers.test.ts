@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict'
-import { cpSync, mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import { avoidAddresses, isFormerAddress } from '../../../src/platform/net/former-addresses.ts'
 import { avoidFormerPeers } from '../../../src/platform/process/former-peers.ts'
+import { requireNoPeers } from '../../../src/platform/process/peers-note.ts'
 import { areApart } from '../../../src/protocol/belonging.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 test('no step of a rolling change sets two lists apart', () => {
   const isApart = (pair: string): boolean => areApart([...pair.split(' ')[0]!], [...pair.split(' ')[1]!])
@@ -26,4 +28,11 @@ test('a former host is avoided whole, unless a peer shares it', (t) => {
   cpSync(join(import.meta.dirname, '../../../../test/vectors/notes-1'), DATA_DIR, { recursive: true })
   for (const address of ['tcp://OLD:1', `x:${config.peerPort + 100}`]) assert.ok(isFormerAddress(address), address)
   for (const address of ['old2:1', `x:${config.peerPort}`, 'new:1']) assert.ok(!isFormerAddress(address), address)
+})
+
+test('a stored note of ranks keeps the launcher from a folder with only one of those servers', (t) => {
+  const folder = temporaryFolder(t)
+  cpSync(join(import.meta.dirname, '../../../../test/vectors/notes-2'), folder, { recursive: true })
+  mkdirSync(join(folder, 'server-2'))
+  assert.throws(() => requireNoPeers(folder), /has only some servers of a cluster of separate processes/)
 })

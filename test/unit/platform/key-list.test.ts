@@ -8,8 +8,9 @@ import { nextChange, nextVersion } from '../../../src/cli/commands/keys/shared-l
 import { type ClientKey, type Entry, readEntry, storeEntry } from '../../../src/platform/keys/client-keys.ts'
 import { answerExchanges, exchangeWith } from '../../../src/platform/keys/exchange.ts'
 import { KeyList } from '../../../src/platform/keys/list.ts'
-import { asRetired } from '../../../src/platform/keys/retired.ts'
+import { asRetired, isRetired } from '../../../src/platform/keys/retired.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { ownerOf } from '../../../src/protocol/forwarding.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { KEY_LIMITS, NO_RIGHTS, type Rights } from '../../../src/protocol/rights.ts'
@@ -363,6 +364,14 @@ test('more rights that cannot be stored leave the old file', (t) => {
   host.list.merge(keyOf(1, { version: 1 }))
   assert.throws(() => host.settle())
   assert.deepEqual(new KeyList(host.folder).keys, [limited])
+})
+
+test('a stored retired key keeps its owner and its rights', () => {
+  const { keys } = new KeyList(join(FIXTURE, '../keys-retired-1'))
+  assert.deepEqual(
+    keys.map((key) => [key.name, isRetired(key), ownerOf(key.publicKey), key.rights?.send]),
+    [['shop', true, 'b18369ca82663df4', ['orders']]],
+  )
 })
 
 test('a removal holds for a key and for its retired form, whichever a host hears of first', () => {
