@@ -1,7 +1,7 @@
 /** The tests that .ci/run runs after `npm test`. It passes its arguments on to this program. */
 import { join } from 'node:path'
 import { Command, Option } from 'commander'
-import { ROOT, suiteOf } from './files.ts'
+import { originalOf, ROOT, suiteOf } from './files.ts'
 import type { Result } from './job.ts'
 import { openProgress } from './progress.ts'
 import { chooseRun, concerned, MOST_COMMITS, readRotation } from './rotation.ts'
@@ -47,7 +47,9 @@ async function main(flags: Flags): Promise<void> {
     console.log(`${progress.passed.size} files have passed in the unfinished run, and are left out.`)
   const results: Result[] = []
   for (const { title, names, extras = [], note } of stagesOf(table, flags)) {
-    const open = names.filter((name) => !progress?.passed.has(name) && (flags.docker || suiteOf(name) !== 'docker'))
+    const open = names.filter(
+      (name) => !progress?.passed.has(name) && (flags.docker || suiteOf(originalOf(name)) !== 'docker'),
+    )
     console.log(`\n-- ${title}: ${open.length} files, listed at ${costOfAll(table, open)} CPU seconds`)
     if (flags.list) console.log(open.join('\n'))
     else {

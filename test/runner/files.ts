@@ -5,10 +5,12 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, sep } from 'node:path'
 import { MUTANTS } from '../../sim/mutants/mutants.ts'
+import { PREFIX, releasedFiles } from '../released/files.ts'
+import { NEWEST_RELEASE } from '../support/fixtures/releases.ts'
 
 export const ROOT = join(import.meta.dirname, '..', '..', '..')
 export const DIST = join(ROOT, 'dist')
-export const SUITES = ['unit', 'sim', 'e2e', 'docker', 'mutants'] as const
+export const SUITES = ['unit', 'sim', 'e2e', 'docker', 'released', 'mutants'] as const
 export type Suite = (typeof SUITES)[number]
 
 const ENDING = '.test.js'
@@ -17,6 +19,8 @@ const MODULE = /['"]((?:\.{1,2}\/)*[\w/-]+\.js)['"]/g
 
 export const pathOf = (name: string): string => join(DIST, 'test', name + ENDING)
 export const suiteOf = (name: string): Suite => name.split('/')[0] as Suite
+/** For a test file of the newest release, the name that it has there. */
+export const originalOf = (name: string): string => (suiteOf(name) === 'released' ? name.slice(PREFIX.length) : name)
 /** The compiled file that these mutants change, relative to dist/src. */
 export const mutatedBy = (name: string): string => `${name.slice('mutants/'.length)}.js`
 
@@ -24,7 +28,7 @@ export function testFiles(): string[] {
   const paths = readdirSync(join(DIST, 'test'), { recursive: true, encoding: 'utf8' })
   const names = paths.filter((path) => path.endsWith(ENDING)).map((path) => path.slice(0, -ENDING.length))
   const mutated = new Set(MUTANTS.map(({ file }) => `mutants/${file.replace(/\.js$/, '')}`))
-  return [...names.map((name) => name.replaceAll(sep, '/')), ...mutated].sort()
+  return [...names.map((name) => name.replaceAll(sep, '/')), ...mutated, ...releasedFiles(NEWEST_RELEASE.commit)].sort()
 }
 
 const modules = new Map<string, { text: string; imports: string[] }>()

@@ -1,6 +1,6 @@
 /** Chooses the long tests for a change. Imports do not show which programs a test starts, so a table says it. */
 import { dirname } from 'node:path'
-import { mutatedBy, suiteOf } from './files.ts'
+import { mutatedBy, originalOf, suiteOf } from './files.ts'
 
 /** The beginnings of changed paths, each with the beginnings of its tests' names. */
 export const TESTS_OF: Readonly<Record<string, readonly string[]>> = {
@@ -44,8 +44,10 @@ export const TESTS_OF: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** The file in the checkout that has these tests, or that these mutants change. */
-export const sourceOf = (name: string): string =>
-  suiteOf(name) === 'mutants' ? `src/${mutatedBy(name).replace(/js$/, 'ts')}` : `test/${name}.test.ts`
+export function sourceOf(name: string): string {
+  if (suiteOf(name) === 'mutants') return `src/${mutatedBy(name).replace(/js$/, 'ts')}`
+  return suiteOf(name) === 'released' ? 'test/released/exceptions.ts' : `test/${name}.test.ts`
+}
 
 /** The tests of the folders in which a file has changed, and the mutants of those folders. */
 export function ofFolders(names: readonly string[], paths: readonly string[]): string[] {
@@ -53,5 +55,7 @@ export function ofFolders(names: readonly string[], paths: readonly string[]): s
   const beginnings = Object.entries(TESTS_OF).flatMap(([changed, tests]) =>
     paths.some((path) => path.startsWith(changed)) ? tests : [],
   )
-  return names.filter((name) => folders.has(dirname(sourceOf(name))) || beginnings.some((one) => name.startsWith(one)))
+  return names.filter(
+    (name) => folders.has(dirname(sourceOf(name))) || beginnings.some((one) => originalOf(name).startsWith(one)),
+  )
 }

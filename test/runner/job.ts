@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { NODE_FLAGS } from '../../sim/node-flags.ts'
-import { DIST, mutatedBy, ROOT, suiteOf } from './files.ts'
+import { DIST, mutatedBy, originalOf, ROOT, suiteOf } from './files.ts'
 
 /** What runs in one process. */
 export type Job = { name: string; path: string }
@@ -37,7 +37,7 @@ const BACKGROUND_LIMIT_MS = 45 * 60_000
 const GRACE_MS = 20_000
 /** A process that a test has left behind may keep the output open. */
 const OUTPUT_MS = 5000
-const STUCK = pathToFileURL(join(ROOT, 'scripts', 'stuck.mjs')).href
+export const STUCK = pathToFileURL(join(ROOT, 'scripts', 'stuck.mjs')).href
 /** Node cannot tell the CPU time of its children, but a shell can. */
 const TIMED = '"$@" 3>&-; code=$?; times >&3; exit $code'
 /** Linux shares the CPU among sessions first, so the session itself needs the low priority. */
@@ -98,6 +98,8 @@ function whyNotPassed(output: string, isFiltered: boolean): string | null {
 
 function wordsOf({ name, path }: Job, options: readonly string[]): string[] {
   if (suiteOf(name) === 'mutants') return [join(DIST, 'sim', 'mutate.js'), mutatedBy(name)]
+  if (suiteOf(name) === 'released')
+    return ['--test-reporter=spec', ...options, join(DIST, 'test', 'released', 'main.js'), originalOf(name)]
   return [...(suiteOf(name) === 'sim' ? NODE_FLAGS : []), '--import', STUCK, '--test-reporter=spec', ...options, path]
 }
 

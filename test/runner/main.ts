@@ -10,6 +10,7 @@ import { partOf, readTable, withCosts, writeTable } from './shards.ts'
 
 const USAGE = `usage: node scripts/test.mjs CHOICE… [FILTER…] [OPTION…]
   unit sim e2e docker mutants    these suites
+  released                       the newest release's own tests, on this build
   e2e start                      only files whose name contains "start"
   quick                          the files of npm test
   changed [--since REVISION]     what a change affects; by default, the changes since the last commit

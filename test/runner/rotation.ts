@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { affected, changedPaths, git } from './changed.ts'
+import { originalOf } from './files.ts'
 import { ofFolders, sourceOf } from './folders.ts'
 import { BUDGETS, costOfAll, listedIn, type Table } from './shards.ts'
 
@@ -30,7 +31,8 @@ export function readRotation(root: string): Rotation {
 export function concerned(table: Table, paths: readonly string[]): string[] {
   const rotating = [...table].filter(([, { part }]) => typeof part === 'number')
   const names = rotating.sort(([, a], [, b]) => a.cost - b.cost).map(([name]) => name)
-  const edited = names.filter((name) => paths.includes(sourceOf(name)))
+  // If a test is edited, its released version shows whether a behaviour has changed with it.
+  const edited = names.filter((name) => paths.includes(sourceOf(originalOf(name))))
   const near = new Set([...affected(names, paths), ...ofFolders(names, paths)])
   return [...new Set([...edited, ...names.filter((name) => near.has(name))])]
 }

@@ -5,7 +5,7 @@ import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { hasBundles } from '../support/programs/paths.ts'
-import { DIST, ROOT, suiteOf } from './files.ts'
+import { DIST, originalOf, ROOT, suiteOf } from './files.ts'
 import { countsIn, type Result, runJob, skipsIn } from './job.ts'
 import { needsOf, schedule } from './schedule.ts'
 import { costOfAll, partOf, readTable } from './shards.ts'
@@ -30,7 +30,7 @@ export async function runTests(
   names: readonly string[],
   { options = [], onPassed, extras }: RunOptions,
 ): Promise<Result[]> {
-  if (names.filter((name) => suiteOf(name) === 'e2e').length >= WORTH_BUNDLING && !hasBundles()) bundle()
+  if (names.filter((name) => suiteOf(originalOf(name)) === 'e2e').length >= WORTH_BUNDLING && !hasBundles()) bundle()
   const table = readTable()
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'compasso-tests-')))
   const stop = new AbortController()

@@ -1,6 +1,6 @@
 /** Decides which jobs run at the same time. */
 import { availableParallelism } from 'node:os'
-import { suiteOf } from './files.ts'
+import { originalOf, suiteOf } from './files.ts'
 import type { Result } from './job.ts'
 
 /** The shares of the machine's resources that a job holds while it runs. 1 is all of a resource. */
@@ -27,6 +27,8 @@ export function needsOf(name: string): Needs {
       return { processor: HEAVY.test(name) ? 0.5 : 0.25 }
     case 'docker':
       return { processor: 1 }
+    case 'released':
+      return needsOf(originalOf(name))
   }
 }
 

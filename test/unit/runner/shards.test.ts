@@ -16,16 +16,21 @@ import {
   shardsOf,
   withCosts,
 } from '../../runner/shards.ts'
+import { lacksCommit } from '../../support/fixtures/old-build.ts'
+import { NEWEST_RELEASE } from '../../support/fixtures/releases.ts'
 
 const names = testFiles()
 const table = readTable()
+const hasRelease = !lacksCommit(NEWEST_RELEASE.commit)
 
 test('every test file and every mutant belongs to npm test, the core or a shard', () => {
   for (const name of names) {
     assert.ok(SUITES.includes(suiteOf(name)), `${name} is in none of the folders ${SUITES}`)
     assert.ok(partOf(table, name), `${name} has no shard: node scripts/test.mjs ${suiteOf(name)} ${name}.test --record`)
   }
-  for (const name of table.keys()) assert.ok(names.includes(name), `test/shards.txt lists ${name}, which is gone`)
+  for (const name of table.keys())
+    if (suiteOf(name) !== 'released' || hasRelease)
+      assert.ok(names.includes(name), `test/shards.txt lists ${name}, which is gone`)
 })
 
 test('the core and each shard keep to their budgets', () => {
@@ -44,7 +49,7 @@ test('the shards are numbered without gaps, and .ci/shard names one', () => {
   assert.ok(shards.includes(Number(readFileSync(join(ROOT, '.ci', 'shard'), 'utf8'))))
 })
 
-test("npm test does a job, and the core has Compose, kills, the upgrade, a backup, RabbitMQ's place and the kept seeds", () => {
+test("npm test does a job, and the core has Compose, kills, the upgrade, a backup, RabbitMQ's place, the kept seeds and a released test", () => {
   assert.equal(partOf(table, 'e2e/first-job'), 'quick')
   for (const name of [
     'docker/compose',
@@ -53,6 +58,7 @@ test("npm test does a job, and the core has Compose, kills, the upgrade, a backu
     'e2e/backup/copying',
     'docker/rabbitmq-image',
     'sim/seeds',
+    'released/e2e/queues/workflows',
   ])
     assert.equal(partOf(table, name), 'core', name)
 })
@@ -99,4 +105,10 @@ test('a run takes the core, its shard, and as much of a change as fits, changed 
     names: ['e2e/c', 'e2e/backup/own', 'e2e/edited', 'e2e/backup/short'],
     left: ['e2e/backup/long'],
   })
+})
+
+test("an edited test brings the release's version of it, and a change of the product those of its folder", () => {
+  const small = parseTable('1 1 e2e/a\n2 1 e2e/b\n2 2 released/e2e/b\n2 3 released/e2e/backup/c\n2 4 released/e2e/d')
+  assert.deepEqual(chooseRun(small, 1, ['test/e2e/b.test.ts']).names, ['e2e/a', 'e2e/b', 'released/e2e/b'])
+  assert.deepEqual(chooseRun(small, 1, ['src/backup/a.ts']).names, ['e2e/a', 'released/e2e/backup/c'])
 })

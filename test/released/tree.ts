@@ -1,0 +1,52 @@
+/**
+ * A checkout of a release whose programs are those of another build. Its tests start programs by their paths, so links
+ * at those paths are enough. Whatever a test imports stays the release's own code, so no refactoring concerns it.
+ */
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { compileCommit } from '../support/fixtures/old-build.ts'
+
+const PROGRAMS = ['bin', 'compasso', 'scripts', 'dist/bundles', 'dist/src/cli/tab.js', 'dist/src/testing']
+const INSTALLED_TOOLS = ['.ci/hosts', '.ci/libraries']
+/** The tests check programs against the types in `src`. */
+const LIBRARIES = ['dist/src/client/client.js', 'src', 'clients/python/compasso']
+/** Docker follows no link that leaves the folder, so these are copied. */
+const IMAGE_SOURCES = ['Dockerfile', '.dockerignore', '.npmrc', 'package-lock.json', 'scripts', 'src']
+
+export type TreeOptions = {
+  /** The compiled checkout whose programs run. */
+  build: string
+  /** Whether the tests also get the libraries of that build, instead of the release's. */
+  hasNewLibraries: boolean
+  /** Whether the tests build the image. */
+  buildsImage: boolean
+}
+
+/** Fills an empty folder. */
+export async function makeTree(folder: string, commit: string, options: TreeOptions): Promise<void> {
+  const { build, hasNewLibraries, buildsImage } = options
+  await compileCommit(commit, folder)
+  const roles = readdirSync(join(folder, 'dist/src')).map((role) => `dist/src/${role}/main.js`)
+  const links = [
+    ...roles.filter((path) => existsSync(join(folder, path))),
+    ...PROGRAMS,
+    ...INSTALLED_TOOLS,
+    ...(hasNewLibraries ? LIBRARIES : []),
+  ]
+  const copies = ['package.json', ...(buildsImage ? IMAGE_SOURCES : [])]
+  for (const path of [...links, ...copies]) {
+    rmSync(join(folder, path), { recursive: true, force: true })
+    if (copies.includes(path)) cpSync(join(build, path), join(folder, path), { recursive: true })
+    else symlinkSync(join(build, path), join(folder, path))
+  }
+  await takeNewestLevel(folder, build)
+}
+
+/** A test that waits for the newest level of rules means that of the build. */
+async function takeNewestLevel(folder: string, build: string): Promise<void> {
+  const path = 'dist/src/protocol/levels.js'
+  const { NEWEST_LEVEL } = await import(pathToFileURL(join(build, path)).href)
+  const code = readFileSync(join(folder, path), 'utf8')
+  writeFileSync(join(folder, path), code.replace(/(?<=const NEWEST_LEVEL = ).*/, NEWEST_LEVEL))
+}
