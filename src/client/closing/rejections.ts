@@ -28,10 +28,15 @@ export class Rejections {
 
   #hook(): () => void {
     try {
+      // From Node 24 on, `before` misses an `await` that began without a hook. But its function soon awaits or ends.
       return v8.promiseHooks.createHook({
-        init: (_, parent) => void (this.#settled.has(parent) && this.#onReached()),
+        init: (_, parent) => void ((this.#isSpreading || this.#settled.has(parent)) && this.#onReached()),
         before: () => void (this.#isSpreading && this.#onReached()),
-        settled: (promise) => void (this.#isSpreading && this.#settled.add(promise)),
+        settled: (promise) => {
+          if (!this.#isSpreading) return
+          this.#settled.add(promise)
+          this.#onReached()
+        },
       }) as () => void
     } catch {
       // Other runtimes than Node lack these hooks.

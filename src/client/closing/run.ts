@@ -78,7 +78,8 @@ export class HandlerRun {
     const reject = (): void => {
       this.#notice()
       if (rejections === null) ended.abort(CLOSING)
-      else rejections.spread(() => ended.abort(CLOSING))
+      // The context may be that of a handler which has called `close`, and which this rejection does not reach.
+      else rejections.spread(() => outsideRuns(() => ended.abort(CLOSING)))
     }
     const forgetSignal = onAbort(signal, () => (signal!.reason === CLOSING ? reject() : ended.abort(signal!.reason)))
     const forgetRun = onAbort(this.#waits.signal, reject)
