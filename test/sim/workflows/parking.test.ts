@@ -2,10 +2,12 @@
 import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { transformSync } from 'esbuild'
 import type { Queue, WorkflowJob } from '../../../src/client/client.ts'
 import { numbers, workflowTest } from './scene.ts'
 
 const wrapped = async <Value>(begin: () => Promise<Value>): Promise<Value> => await begin()
+const returned = async <Value>(begin: () => Promise<Value>): Promise<Value> => begin()
 
 workflowTest(
   'a sleep frees the slot, uses no attempt or time, and runs no catch',
@@ -124,6 +126,7 @@ const JOINS: Record<string, (job: WorkflowJob) => Promise<unknown>> = {
   work: (job) => Promise.all([job.sleep('a', 500).then(() => sleep(500)), job.waitFor('go')]),
   nested: (job) => Promise.allSettled([Promise.any([wrapped(() => wrapped(() => job.waitFor('go')))]), 1, sleep(100)]),
   returned: async (job) => job.waitFor('go').finally(() => {}),
+  'two helpers': (job) => wrapped(() => returned(() => returned(() => job.waitFor('go')))),
   async leftovers(job) {
     await Promise.race([new Promise(() => {}), sleep(100)])
     await null
@@ -308,4 +311,68 @@ workflowTest('the worker warns of a forgotten await, and of a job that it cannot
   await orders.add(false)
   await sleep(65_000)
   assert.match(warnings(), /is not parked/)
+})
+
+type Handler = (job: WorkflowJob) => Promise<unknown>
+
+function compiledForEs2016(source: string): Handler {
+  const { code } = transformSync(`module.exports = ${source}`, { target: 'es2016', format: 'cjs', minify: true })
+  const module = { exports: undefined as Handler | undefined }
+  new Function('module', code)(module)
+  return module.exports!
+}
+
+const HIDDEN: Record<string, [Handler, RegExp]> = {
+  'is compiled for ES2016': [compiledForEs2016("async (job) => { await job.waitFor('go') }"), /ES2017 or later/],
+  'is compiled for ES2016, and works first': [
+    compiledForEs2016("async (job) => { await null; await Promise.all([job.waitFor('go')]) }"),
+    /ES2017 or later/,
+  ],
+  'wraps its wait': [(job) => new Promise((done, fail) => job.waitFor('go').then(done, fail)), /inside a new Promise/],
+  'wraps its wait with one callback': [(job) => new Promise((done) => job.waitFor('go').then(done)), /new Promise/],
+}
+
+for (const [name, [handler, cause]] of Object.entries(HIDDEN))
+  workflowTest(`a handler that ${name} is named at its first wait, once`, async ({ queue, fate, warnings }) => {
+    const orders = await queue('orders')
+    orders.work({ concurrency: 2 }, handler)
+    const jobs = await orders.addMany([{ payload: 1 }, { payload: 2 }])
+    await sleep(1000)
+    assert.equal(warnings().match(/is not parked/g)?.length, 1)
+    assert.match(warnings(), cause)
+    for (const job of jobs) {
+      assert.equal(await fate('orders', job.n), 'leased 1')
+      await orders.signal(job.n, 'go')
+      await job.result()
+    }
+  })
+
+const PARKING_LATER: Record<string, Handler> = {
+  beside: (job) => Promise.all([job.waitFor('go'), sleep(20_000)]),
+  async 'awaited later'(job) {
+    const work = sleep(20_000)
+    const approval = wrapped(() => job.waitFor('go'))
+    approval.catch(() => {})
+    await work
+    await approval
+  },
+  async 'made by a generator'(job) {
+    function* waits() {
+      yield job.waitFor('go')
+    }
+    const all = Promise.all(waits())
+    await sleep(20_000)
+    await all
+  },
+  'resolved with the wait': (job) => Promise.all([new Promise((done) => done(job.waitFor('go'))), sleep(20_000)]),
+}
+
+workflowTest('work beside a wait causes no warning if the job parks after it', async ({ queue, warnings }) => {
+  const orders = await queue('orders')
+  const names = Object.keys(PARKING_LATER)
+  orders.work({ concurrency: names.length }, (job) => PARKING_LATER[job.payload as string]!(job))
+  await orders.addMany(names.map((payload) => ({ payload })))
+  await sleep(22_000)
+  assert.equal((await orders.counts()).parked, names.length)
+  assert.doesNotMatch(warnings(), /is not parked/)
 })

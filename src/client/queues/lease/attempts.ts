@@ -4,12 +4,20 @@ import { supports } from '../../features.ts'
 import { Attempt, type AttemptHost, type Outcome } from '../job.ts'
 import type { ParkingHost } from '../steps/parking.ts'
 import { Steps } from '../steps/steps.ts'
+import type { Obstacle } from '../steps/watching.ts'
 import type { OnGone } from './checker.ts'
 import type { Holder, Taken } from './types.ts'
 
 /** When a job tries again after the cluster had no room for its wait. */
 const NO_ROOM_MS = 30_000
-const KEPT_SLOT = 'a job is not parked, because its handler awaits a promise of its own, or runs on Bun without park'
+const OWN_WORK = 'its handler awaits a promise of its own, such as one of a concurrency limiter'
+const OBSTACLES: Record<Obstacle, string> = {
+  compiler: 'its handler seems to be compiled for ES2016 or lower; set the target of the compiler to ES2017 or later',
+  executor: 'its wait is inside a new Promise; await the wait itself, or in Promise.all or Promise.race',
+  'no hooks': 'this runtime has no promise hooks; on Bun, give the worker the option park',
+  'unknown runtime':
+    'the library does not recognise the promises of this runtime; upgrade the library, and neither replace Promise nor freeze Error',
+}
 
 export type AttemptsHost = Pick<AttemptHost, 'report'> &
   Pick<ParkingHost, 'onWaiting'> & {
@@ -27,6 +35,8 @@ export function createAttempts(
   const { queue, call, warn, strictSteps, linger, watching } = holder
   const hasWaits = supports(level, 'waits')
   if (holder.park) watching.keepOn()
+  const warnOfKeptSlot = ({ n }: Attempt, obstacle: Obstacle | null): void =>
+    warn(`a job is not parked, because ${obstacle === null ? OWN_WORK : OBSTACLES[obstacle]}`, { queue, n })
   const parkingOf = (job: Attempt): ParkingHost => ({
     run: job.handlerRun,
     hasWaits,
@@ -37,7 +47,12 @@ export function createAttempts(
     activity: job.activity,
     onUnwatched: () => suspend(job.released()),
     onWaiting,
-    onKeptSlot: () => warn(KEPT_SLOT, { queue, n: job.n }),
+    onKeptSlot: (obstacle) => warnOfKeptSlot(job, obstacle),
+    onObstacle(obstacle) {
+      if (watching.obstacles.has(obstacle)) return
+      watching.obstacles.add(obstacle)
+      warnOfKeptSlot(job, obstacle)
+    },
     onPark: (after) => suspend(job.parked(after)),
     onNoRoom({ message }) {
       warn('a job is postponed, because the cluster has no room to park it', { queue, n: job.n, why: message })

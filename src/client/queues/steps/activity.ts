@@ -6,7 +6,7 @@
  * Any other pending promise is work, so in doubt the job keeps its slot, and its waits end there.
  */
 import type { HandlerRun } from '../../closing/run.ts'
-import type { Origin } from './origin.ts'
+import type { Maker, Origin, Wrapper } from './origin.ts'
 import { type RunWatcher, watchRun } from './promise-hooks.ts'
 
 class Traced {
@@ -18,6 +18,17 @@ class Traced {
   hasCallback = false
   /** For the promise that V8 makes for an `await`: that of the async function. */
   resumes: Traced | undefined
+  /** For the promise of an async function: which function that is. */
+  site: string | undefined
+}
+
+type Await = { made: Traced; parent: Traced; owner: Traced | undefined; site: string | undefined }
+
+/** These promises, and all that they need. */
+function reachedFrom(starts: Traced[]): Set<Traced> {
+  const reached = new Set(starts)
+  for (const one of reached) for (const needed of one.needs) reached.add(needed)
+  return reached
 }
 
 export class Activity implements RunWatcher {
@@ -35,9 +46,11 @@ export class Activity implements RunWatcher {
    * The newest `await`, which is linked at the next event. If its operand is no plain promise, V8 makes a wrapper,
    * whose parent is the promise of the async function, and then awaits that wrapper.
    */
-  #await: { made: Traced; parent: Traced; owner: Traced | undefined } | null = null
+  #await: Await | null = null
   /** The promise that was resolved with a thenable, while V8 calls the `then` of that. */
   #adopting: Traced | null = null
+  /** The pending waits that were begun within a wrapper. */
+  readonly #wrapped = new Map<Traced, Wrapper>()
   #root = new Traced()
   #hasFoundWork = false
   #isStopped = false
@@ -64,10 +77,23 @@ export class Activity implements RunWatcher {
     return this.#leadsToWork(this.#loose)
   }
 
+  /**
+   * What hides a wait that the handler awaits, if that is known. Such a wait is begun within a wrapper, and only a
+   * `then` whose result nobody uses leads to it. A wait that the handler merely awaits later differs in both.
+   */
+  get hidingWrapper(): Wrapper | null {
+    if (this.#wrapped.size === 0 || !this.isWorking) return null
+    const seen = reachedFrom([this.#root])
+    const bridged = reachedFrom([...this.#loose].filter(({ hasCallback }) => hasCallback))
+    for (const [wait, wrapper] of this.#wrapped) if (bridged.has(wait) && !seen.has(wait)) return wrapper
+    return null
+  }
+
   stop(): void {
     this.#isStopped = true
     this.#unwatch()
     this.#loose.clear()
+    this.#wrapped.clear()
   }
 
   noteReturned(result: unknown): void {
@@ -78,7 +104,11 @@ export class Activity implements RunWatcher {
     this.#trace(promise).isStep = true
   }
 
-  onMade(promise: object, parent: object | undefined, origin: Origin): void {
+  noteWrapped(wait: object, wrapper: Wrapper): void {
+    this.#wrapped.set(this.#trace(wait), wrapper)
+  }
+
+  onMade(promise: object, parent: object | undefined, { origin, site }: Maker): void {
     if (!this.#mayGoOn()) return this.stop()
     const awaitsWrapper = parent !== undefined && this.#await?.made === this.#trace(parent)
     const owner = awaitsWrapper ? this.#await!.parent : undefined
@@ -86,9 +116,10 @@ export class Activity implements RunWatcher {
     this.#linkAwait()
     const made = this.#trace(promise)
     if (parent === undefined) {
+      made.site = site
       if (origin === 'function') this.#functions.push(made)
       if (origin === 'combinator') this.#combinators.push(made)
-    } else if (origin === 'function') this.#await = { made, parent: this.#trace(parent), owner }
+    } else if (origin === 'function') this.#await = { made, parent: this.#trace(parent), owner, site }
     else this.#linkThen(made, this.#trace(parent), origin)
   }
 
@@ -118,6 +149,7 @@ export class Activity implements RunWatcher {
     one.isResolved = true
     one.needs = []
     this.#loose.delete(one)
+    this.#wrapped.delete(one)
     if (!this.#hasFoundWork) return
     this.#hasFoundWork = false
     this.onWorked()
@@ -133,23 +165,34 @@ export class Activity implements RunWatcher {
 
   #linkAwait(): void {
     if (this.#await === null) return
-    const { made, parent, owner } = this.#await
+    const { made, parent, owner, site } = this.#await
     this.#await = null
     this.#link(made, parent)
     made.hasCallback = true
-    made.resumes = owner ?? this.#innermost(this.#functions)
+    made.resumes = owner ?? this.#awaitingFunction(site)
     if (made.resumes === undefined) return
     this.#functions.length = Math.max(0, this.#functions.lastIndexOf(made.resumes))
     made.resumes.needs = []
     this.#link(made.resumes, made)
   }
 
-  /** A promise gets a listener only when its call has returned. But a function that has awaited may be resumed. */
+  /** No hook reports that an async function has returned a promise, so only its site tells it from its caller. */
+  #awaitingFunction(site: string | undefined): Traced | undefined {
+    const innermost = this.#innermost(this.#functions)
+    if (site === undefined) return innermost
+    const mayAwait = (call: Traced): boolean =>
+      (call.site ?? site) === site && !this.#hasReturned(call, this.#functions)
+    return this.#functions.findLast(mayAwait) ?? innermost
+  }
+
   #innermost(calls: Traced[]): Traced | undefined {
-    const hasReturned = (call: Traced): boolean =>
-      call.isResolved || (call.hasListener && (calls === this.#combinators || call.needs.length === 0))
-    while (calls.length > 0 && hasReturned(calls.at(-1)!)) calls.pop()
+    while (calls.length > 0 && this.#hasReturned(calls.at(-1)!, calls)) calls.pop()
     return calls.at(-1)
+  }
+
+  /** A promise gets a listener only when its call has returned. But a function that has awaited may be resumed. */
+  #hasReturned(call: Traced, calls: Traced[]): boolean {
+    return call.isResolved || (call.hasListener && (calls === this.#combinators || call.needs.length === 0))
   }
 
   #link(one: Traced, needed: Traced): void {

@@ -2,10 +2,12 @@
 import { type HandlerRun, outsideRuns } from '../../closing/run.ts'
 import type { Activity } from './activity.ts'
 import type { Linger } from './linger.ts'
+import { currentWrapper } from './origin.ts'
+import { probed } from './probe.ts'
 import { canWatchPromises } from './promise-hooks.ts'
 import type { Awaitable } from './step.ts'
 import { Wait } from './wait.ts'
-import type { Watching } from './watching.ts'
+import type { Obstacle, Watching } from './watching.ts'
 
 /** Work that the handler does not await may be an endless loop, so it keeps a job in its slot only so long. */
 const LOOSE_WORK_MS = 30_000
@@ -30,7 +32,9 @@ export type ParkingHost = {
   /** Called when the cluster has no room for a wait or a link. It must end the attempt. */
   onNoRoom(refusal: Error): void
   /** Called when it could have been parked for a minute, but for its own work. */
-  onKeptSlot(): void
+  onKeptSlot(obstacle: Obstacle | null): void
+  /** Called as soon as an obstacle is known, and perhaps again later. */
+  onObstacle(obstacle: Obstacle): void
   /** Called when the job waits for open steps in its slot. */
   onWaiting(): void
 }
@@ -90,6 +94,12 @@ export class Parking {
     if (this.#activity !== null) this.#activity.onWorked = this.#attempt.onWorked
   }
 
+  /** Call this while the handler begins the wait. */
+  noteWait(wait: Wait): void {
+    const wrapper = this.#activity && currentWrapper()
+    if (wrapper !== null) this.#activity?.noteWrapped(wait.promise, wrapper)
+  }
+
   noteAwaited(): void {
     this.#hasAwaitedSinceDelivery = true
   }
@@ -118,6 +128,9 @@ export class Parking {
 
   #decide(hasLingered: boolean): void {
     clearTimeout(this.#timer)
+    // An attempt does not come to rest if its wrapper passes only one callback to `then`.
+    const wrapper = this.#activity?.hidingWrapper ?? null
+    if (wrapper !== null) this.#host.onObstacle(wrapper)
     const rest = this.#attempt.rest()
     if (rest === null) return
     const { parksForSteps, isSuspect, linger, onWaiting } = this.#host
@@ -125,10 +138,10 @@ export class Parking {
     const mayPark = rest.canBeWoken && (waits > 0 || parksForSteps)
     if (!mayPark) return onWaiting()
     if (this.#activity === null && canWatchPromises()) return this.#host.onUnwatched()
-    // Without hooks, only the worker's option says that no work of the handler's own runs beside a wait.
-    const cannotTell = !canWatchPromises() && !parksForSteps
-    if (cannotTell || this.isWorking) {
-      this.#timer = setTimeout(this.#host.onKeptSlot, KEPT_SLOT_MS)
+    const obstacle = wrapper ?? this.#obstacleOfRuntime()
+    if (obstacle !== null) this.#host.onObstacle(obstacle)
+    if (obstacle !== null || this.isWorking) {
+      this.#timer = setTimeout(() => this.#host.onKeptSlot(obstacle), KEPT_SLOT_MS)
       return onWaiting()
     }
     const looseMs = this.#msForLooseWork()
@@ -141,6 +154,13 @@ export class Parking {
     if (hasLingered) linger.noteParked()
     if (lingers) this.#timer = setTimeout(() => this.#decide(true), linger.msFor(rest.steps))
     else this.#attempt.park()
+  }
+
+  #obstacleOfRuntime(): Obstacle | null {
+    // Without hooks, only the worker's option says that no work of the handler's own runs beside a wait.
+    if (!canWatchPromises()) return this.#host.parksForSteps ? null : 'no hooks'
+    const isReadable = probed.seesWork && (probed.seesWaits || !this.isWorking)
+    return isReadable ? null : 'unknown runtime'
   }
 
   #msForLooseWork(): number {

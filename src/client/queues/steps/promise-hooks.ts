@@ -1,11 +1,11 @@
 /** Follows the promises that a handler makes. All handlers share one hook of V8, which exists only while it is used. */
 import v8 from 'node:v8'
 import { currentRun, type HandlerRun, outsideRuns } from '../../closing/run.ts'
-import { type Origin, originOf } from './origin.ts'
+import { type Maker, makerOf } from './origin.ts'
 
 export type RunWatcher = {
   /** @param parent the promise that `then` or `await` has derived it from, or else undefined */
-  onMade(promise: object, parent: object | undefined, origin: Origin): void
+  onMade(promise: object, parent: object | undefined, maker: Maker): void
   /** Called before the callback that settles a derived promise, and before a promise adopts a thenable. */
   onResumed(promise: object): void
   /** Called after either. */
@@ -48,7 +48,7 @@ const CALLBACKS: v8.HookCallbacks = {
     const run = currentRun()
     if (run === undefined || !watchers.has(run)) return
     makers.set(promise, run)
-    watchers.get(run)!.onMade(promise, parent, originOf(CALLBACKS.init!))
+    watchers.get(run)!.onMade(promise, parent, makerOf(CALLBACKS.init!))
   },
   before: (promise) => watchers.get(makers.get(promise)!)?.onResumed(promise),
   after: (promise) => watchers.get(makers.get(promise)!)?.onPaused(),
@@ -70,7 +70,7 @@ function removeUser(): void {
 
 /** V8 names no parent for the result of `then` on a subclass of `Promise`. */
 export function noteDerived(promise: object, parent: object): void {
-  watchers.get(makers.get(promise)!)?.onMade(promise, parent, 'other')
+  watchers.get(makers.get(promise)!)?.onMade(promise, parent, { origin: 'other' })
 }
 
 /** @returns the function that ends the watch */

@@ -164,6 +164,7 @@ export class Steps {
       wait.index = this.#waitCounts.get(first) ?? 0
       this.#waitCounts.set(first, wait.index + 1)
       this.#parking!.enable()
+      this.#parking!.noteWait(wait)
       if (!this.#results.claim(wait)) this.#waitSender.add(wait)
     })
   }
