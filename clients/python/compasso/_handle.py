@@ -148,20 +148,24 @@ class BaseQueue(Generic[Payload, Result]):
     def _unschedule(self, name: str) -> Plan[Data]:
         return self._call("schedule.delete", {"schedule": name, "channel": self.name})
 
-    def _get(self, n: int | None, dedupe: str | None) -> Plan[JobStatus | None]:
+    def _get(self, n: int | None, dedupe: str | None, content: bool) -> Plan[JobStatus | None]:
         if (n is None) == (dedupe is None):
             raise TypeError('get needs either a number or a name, as in get(job.n) or get(dedupe="welcome ana")')
         if hasattr(n, "n"):
             raise TypeError("get needs the number of a job, job.n, and not the job itself")
-        which: Data = {"n": n} if dedupe is None else {"dedupe": dedupe}
+        if not isinstance(content, bool):
+            raise TypeError(f"content must be True or False, got {content!r}")
+        fields: Data = {"n": n} if dedupe is None else {"dedupe": dedupe}
+        if content:
+            fields["content"] = True
         try:
-            reply = yield from self._call("queue.job", {"queue": self.name, **which, "content": True})
+            reply = yield from self._call("queue.job", {"queue": self.name, **fields})
         except CallError as error:
             if error.code in ("not_found", "expired") and error.reason != "unknown_queue":
                 return None
             raise
-        content = yield from self._content_of(reply.pop("item", {}))
-        return cast(JobStatus, {name: value for name, value in reply.items() if name not in OF_ANY_REPLY} | content)
+        fetched = yield from self._content_of(reply.pop("item", {}))
+        return cast(JobStatus, {name: value for name, value in reply.items() if name not in OF_ANY_REPLY} | fetched)
 
     def _content_of(self, item: Data) -> Plan[Data]:
         if is_large(item):

@@ -116,9 +116,12 @@ class Queue(BaseQueue[Payload, Result]):
         """Deletes a schedule of this queue. Raises CallError `not_found` if there is none."""
         follow(self._unschedule(name))
 
-    def get(self, n: int | None = None, *, dedupe: str | None = None) -> JobStatus | None:
-        """The state of a job, or of the newest one with this `dedupe`. None if it is unknown, erased or expired."""
-        return follow(self._get(n, dedupe))
+    def get(self, n: int | None = None, *, dedupe: str | None = None, content: bool = True) -> JobStatus | None:
+        """The state of a job, or of the newest one with this `dedupe`. None if it is unknown, erased or expired.
+
+        With `content=False`, its payload, key and meta are not fetched.
+        """
+        return follow(self._get(n, dedupe, content))
 
     def counts(self) -> Counts:
         """How many jobs are in each state."""

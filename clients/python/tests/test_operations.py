@@ -1,6 +1,8 @@
 """What an application does with its jobs besides adding and running them, with threads and with asyncio."""
 
 import asyncio
+import decimal
+import json
 import os
 import threading
 import unittest
@@ -36,6 +38,33 @@ class Handle(Case):
         for read in (missing.counts, lambda: missing.get(first)):
             with self.refused("not_found", "no queue"):
                 read()
+
+    def test_get_without_content_fetches_no_payload_key_or_meta(self) -> None:
+        n = self.queue().add(bytes(300_000), key="ana", meta={"link": "secret"}, dedupe="a").n
+        self.addCleanup((gate := Gate()).end)
+
+        async def get_with_asyncio() -> Any:
+            async with aio.Client(gate.url) as client:
+                return await client.queue(self.name).get(n, content=False)
+
+        with Client(gate.url) as client:
+            queue = client.queue(self.name)
+            statuses = [queue.get(n, content=False), queue.get(dedupe="a", content=False)]
+            self.assertRaisesRegex(TypeError, "True or False", queue.get, n, content="no")
+        statuses.append(asyncio.run(get_with_asyncio()))
+        self.assertEqual({request.service for request in gate.requests}, {"queue.job"})
+        whole: Any = self.client.queue(self.name).get(n)
+        self.assertEqual(
+            [len(whole.pop("payload")), whole.pop("key"), whole.pop("meta")], [300_000, "ana", {"link": "secret"}]
+        )
+        self.assertEqual(json.loads(json.dumps(statuses)), [whole] * 3)
+
+    def test_the_default_context_of_decimal_applies_to_every_job(self) -> None:
+        queue = self.queue()
+        self.addCleanup(setattr, decimal.DefaultContext, "rounding", decimal.DefaultContext.rounding)
+        decimal.DefaultContext.rounding = decimal.ROUND_HALF_UP
+        queue.work(lambda job: str(round(decimal.Decimal(job.payload), 2)))
+        self.assertEqual([self.result(queue.add("2.665").n) for _ in range(3)], ["2.67"] * 3)
 
     def test_a_worker_can_start_before_its_queue(self) -> None:
         with self.refused("not_found", "wait_for_queue"):

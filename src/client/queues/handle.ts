@@ -16,6 +16,7 @@ import { isTracing, traceSend } from './tracing/spans.ts'
 import type {
   AddedJob,
   DroppedJobs,
+  GetOptions,
   JobStatus,
   NewJob,
   QueueSettings,
@@ -162,7 +163,8 @@ export function createQueue<Payload, Result>(
     async unschedule(schedule) {
       await call('schedule.delete', { schedule, channel: name })
     },
-    get: (job) => readJob(call, client.fetchLarge, name, job) as Promise<JobStatus<Result, Payload> | undefined>,
+    get: (job: number | { dedupe: string }, options?: GetOptions) =>
+      readJob(call, client.fetchLarge, name, job, options) as Promise<JobStatus<Result, Payload> | undefined>,
     counts: () => readCounts(call, name),
     async signal(n, signal, value) {
       checkIsNotJob(n)

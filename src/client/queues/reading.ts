@@ -1,5 +1,6 @@
 /** A handle's `get` and `counts`. */
 import type { Data } from '../../protocol/envelope.ts'
+import { quote } from '../../protocol/errors.ts'
 import { CallError } from '../error.ts'
 import type { FetchLarge } from '../large/calls.ts'
 import { hasLarge } from '../large/replies.ts'
@@ -7,7 +8,7 @@ import { isGone } from '../large/transfer.ts'
 import { InvalidValue } from '../large/value.ts'
 import type { Ask } from './level.ts'
 import { checkIsNotJob, checkOptions } from './options.ts'
-import type { JobCounts } from './types.ts'
+import type { GetOptions, JobCounts } from './types.ts'
 
 const isMissingJob = (error: unknown): boolean =>
   error instanceof CallError && ['not_found', 'expired'].includes(error.code) && error.reason !== 'unknown_queue'
@@ -17,9 +18,11 @@ export async function readJob(
   fetchLarge: FetchLarge,
   queue: string,
   job: number | { dedupe: string },
+  options?: GetOptions,
 ): Promise<Data | undefined> {
   checkIsNotJob(job)
   if (typeof job === 'object') checkOptions(job, ['dedupe'])
+  const content = wantsContent(options) ? { content: true } : {}
   try {
     const which = typeof job === 'object' ? { dedupe: job.dedupe } : { n: job }
     const {
@@ -28,12 +31,22 @@ export async function readJob(
       clock: _clock,
       item,
       ...found
-    } = await ask('queue.job', { queue, ...which, content: true })
+    } = await ask('queue.job', { queue, ...which, ...content })
     return item == null ? found : { ...found, ...(await contentOf(item as Data, found, fetchLarge)) }
   } catch (error) {
     if (isMissingJob(error)) return undefined
     throw error
   }
+}
+
+/** @throws {TypeError} */
+function wantsContent(options: GetOptions | undefined): boolean {
+  // As the callback of `map`, `get` is passed an index.
+  if (options == null || typeof options === 'number') return true
+  checkOptions(options, ['content'])
+  const content = options.content ?? true
+  if (typeof content !== 'boolean') throw new TypeError(`content must be true or false, got ${quote(content)}`)
+  return content
 }
 
 /** A large payload that cannot be read is left out, because the job's state is still of use. */

@@ -240,6 +240,11 @@ export type JobStatus<Result = unknown, Payload = unknown> = Omit<JobHistory, 'r
   stale?: boolean
 }
 
+export type GetOptions = {
+  /** With false, the job's payload, key and meta are not fetched. */
+  content?: boolean | undefined
+}
+
 /** `done` and `dropped` count jobs since the queue was made, and `failed` counts attempts. */
 export type JobCounts = Record<'waiting' | 'delayed' | 'leased' | 'dead' | 'done' | 'failed' | 'dropped', number> & {
   /** Those of the delayed jobs that sleep or wait, if there are any. */
@@ -300,6 +305,7 @@ export type WorkflowQueue<Payload = unknown, Result = unknown> = {
    */
   signal(n: number, name: string, value?: unknown): Promise<{ duplicate: boolean }>
   /** See `Queue.get`. */
+  get(job: number | { dedupe: string }, options: GetOptions): Promise<JobStatus<Result, Payload> | undefined>
   get(job: number | { dedupe: string }): Promise<JobStatus<Result, Payload> | undefined>
   /** See `Queue.drop`. The handlers of the jobs in `leased` may have begun. */
   drop(jobs: number | readonly number[]): Promise<DroppedJobs>

@@ -47,3 +47,26 @@ test("a job's message is shown to the readers of its channel, until it is erased
   await succeeds(['erase', '--message', `${n}`, '--yes', '--wait', '0'], envOf(cluster))
   await assert.rejects(read(reader, n), { code: 'not_found' })
 })
+
+test('get leaves out the payload, key and meta if it is told to', async (t) => {
+  const cluster = await startCluster({ servers: 1 })
+  const client = connect({ broker: cluster.config.brokerUrls })
+  t.after(() => client.close(0).then(() => cluster.stop()))
+  await cluster.ready
+  const resets = client.queue<string>('resets')
+  await resets.set()
+
+  for (const link of ['https://example.com/reset', 'x'.repeat(300_000)]) {
+    const dedupe = `${link.length}`
+    const { n } = await resets.add(link, { key: 'ana', meta: { shop: 1 }, dedupe })
+    const whole = await resets.get(n)
+    const { payload, key, meta, ...status } = whole!
+    assert.deepEqual([payload, key, meta], [link, 'ana', { shop: 1 }])
+    assert.deepEqual(await resets.get(n, { content: false }), status)
+    assert.deepEqual(await resets.get({ dedupe }, { content: false }), status)
+    assert.deepEqual(await resets.get(n, { content: true }), whole)
+    assert.deepEqual(await Promise.all([n].map(resets.get)), [whole])
+  }
+  await assert.rejects(resets.get(1, { content: 'no' } as never), /content must be true or false, got "no"/)
+  await assert.rejects(resets.get(1, { payload: false } as never), /no option "payload"/)
+})
