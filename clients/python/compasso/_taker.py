@@ -86,6 +86,7 @@ class Taker:
             park=park,
             make_job=make_job,
             warn_of_last=warn_of_last,
+            obstacles=set(),
             on_overdue=self._end_polls,
             on_rest=self._note_rest,
             on_hold=self._hold_key,

@@ -2,15 +2,16 @@
 
 import asyncio
 import gc
+import importlib
 import math
 import threading
 import time
 import unittest
 import warnings
 import weakref
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from concurrent import futures
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from datetime import timedelta
 from functools import partial
 from typing import Any
@@ -21,8 +22,12 @@ from support import LIMIT_SECONDS, Case
 from support_aio import work_in_background
 
 from compasso import CallError, Client, Job, Postponed, aio
+from compasso.aio._probe import Probe
 
 DAY = timedelta(days=1)
+ASYNCIO: Any = asyncio
+needs_3_11 = unittest.skipUnless(hasattr(asyncio, "TaskGroup"), "it needs Python 3.11")
+never_late = patch("compasso._steps.turns.BUSY_WARNING_SECONDS", math.inf)
 
 
 class Waiting(Case):
@@ -51,6 +56,13 @@ class Waiting(Case):
             return name in [None if one["kind"] == "step" else one["name"] for one in job.get("waits_for", [])]
 
         self.until(is_parked)
+
+    def check_named(self, cause: str) -> None:
+        """For a handler that notes its start, and returns the signal "a". It is named at once, and keeps its slot."""
+        self.until(lambda: self.log.count("cannot park"))
+        self.signal("a")
+        self.assertEqual([self.result(self.n), self.notes], ["a", ["begun"]])
+        self.assertIn(cause, self.log.lines.pop())
 
     def check_race(self) -> None:
         """For a handler that notes the winners of "a" and "b" after some work, and then waits for "end"."""
@@ -158,6 +170,23 @@ class Threads(Waiting):
         self.signal(*"abc")
         self.assertEqual(self.result(self.n), [*"abc"])
 
+    def wait_in_pool(self, job: Job, timeout: float | None = None) -> Any:
+        self.notes.append("begun")
+        with futures.ThreadPoolExecutor() as pool:
+            return pool.submit(job.wait_for, "a").result(timeout)
+
+    @never_late
+    def test_a_local_time_out_is_named_at_once(self) -> None:
+        self.own.work(partial(self.wait_in_pool, timeout=LIMIT_SECONDS))
+        self.check_named("local time-out")
+
+    @never_late
+    def test_a_job_keeps_its_slot_if_pools_are_not_recognised(self) -> None:
+        loop = vars(importlib.import_module("concurrent.futures.thread"))["_worker"]
+        with patch("concurrent.futures.thread._worker", lambda *arguments: loop(*arguments)):
+            self.own.work(self.wait_in_pool)
+            self.check_named("does not recognise the internals of Python 3.")
+
     def test_a_step_parks_its_parent_only_with_the_option(self) -> None:
         def handle(job: Job) -> Any:
             job.sleep("none", -1)
@@ -218,7 +247,7 @@ class Tasks(Waiting):
     def test_gather(self) -> None:
         self.check_all(lambda waits: asyncio.gather(*waits, return_exceptions=True))
 
-    @unittest.skipUnless(hasattr(asyncio, "TaskGroup"), "it needs Python 3.11")
+    @needs_3_11
     def test_task_group(self) -> None:
         async def join(waits: list[Any]) -> Any:
             async with vars(asyncio)["TaskGroup"]() as group:
@@ -282,6 +311,96 @@ class Tasks(Waiting):
         self.signal("b")
         self.assertEqual([self.result(self.n), self.notes], ["b", ["begun"]])
         self.log.lines.pop()
+
+    async def ask(self) -> None:
+        await asyncio.sleep(0.5)
+        self.notes.append("asked")
+
+    def check_asked_first(self, handle: Callable[[aio.Job], Any]) -> None:
+        work_in_background(self, handle)
+        self.until_parked("a")
+        self.assertEqual(self.notes, ["asked"])
+
+    async def ask_in_group(self, job: aio.Job) -> None:
+        async with ASYNCIO.TaskGroup() as group:
+            group.create_task(self.ask())
+            await job.wait_for("a")
+
+    @needs_3_11
+    def test_own_work_in_a_task_group_ends_first(self) -> None:
+        self.check_asked_first(self.ask_in_group)
+
+    @needs_3_11
+    def test_own_work_in_the_task_group_of_a_generator_ends_first(self) -> None:
+        async def approvals(job: aio.Job) -> AsyncIterator[None]:
+            await self.ask_in_group(job)
+            yield
+
+        async def handle(job: aio.Job) -> None:
+            async for _ in approvals(job):
+                pass
+
+        self.check_asked_first(handle)
+
+    @needs_3_11
+    def test_own_work_in_the_task_group_of_an_exit_stack_ends_first(self) -> None:
+        async def handle(job: aio.Job) -> None:
+            async with AsyncExitStack() as stack:
+                group = await stack.enter_async_context(ASYNCIO.TaskGroup())
+                group.create_task(self.ask())
+                await job.wait_for("a")
+
+        self.check_asked_first(handle)
+
+    def test_a_time_out_around_work_or_a_step_beside_a_wait_causes_no_warning(self) -> None:
+        def handle(job: aio.Job) -> Any:
+            limited = [asyncio.wait_for(one, LIMIT_SECONDS) for one in (job.step("b", self.steps, 1), self.ask())]
+            return asyncio.gather(job.wait_for("a"), *limited)
+
+        self.steps.work(lambda _: time.sleep(1))
+        self.check_asked_first(handle)
+
+    @needs_3_11
+    @never_late
+    def test_a_local_time_out_fires_and_is_named_once(self) -> None:
+        async def handle(job: aio.Job) -> str:
+            try:
+                async with ASYNCIO.timeout(LIMIT_SECONDS) as timeout:
+                    self.notes.append(partial(asyncio.get_running_loop().call_soon_threadsafe, timeout.reschedule, 0))
+                    await job.wait_for("a")
+            except TimeoutError:
+                return "timed out"
+            return "signalled"
+
+        work_in_background(self, handle)
+        for n in (self.n, self.own.add(None).n):
+            self.until(lambda: self.notes and self.log.count("cannot park"))
+            time.sleep(0.3)
+            expire = self.notes.pop()
+            expire()
+            self.assertEqual(self.result(n), "timed out")
+        self.assertIn("local time-out", self.log.lines.pop())
+
+    @never_late
+    def test_wait_for_of_asyncio_is_named_at_once(self) -> None:
+        async def handle(job: aio.Job) -> Any:
+            self.notes.append("begun")
+            return await asyncio.wait_for(job.wait_for("a"), LIMIT_SECONDS)
+
+        work_in_background(self, handle)
+        self.check_named("local time-out")
+
+    @needs_3_11
+    @never_late
+    @patch("compasso.aio._activity.PROBE", Probe())
+    @patch("gc.get_referents", lambda *_: [])
+    def test_a_job_keeps_its_slot_if_python_hides_the_stacks_of_coroutines(self) -> None:
+        async def handle(job: aio.Job) -> Any:
+            self.notes.append("begun")
+            return await job.wait_for("a")
+
+        work_in_background(self, handle)
+        self.check_named("does not recognise the internals of Python 3.")
 
     def test_a_wait_that_is_not_awaited_parks_nothing(self) -> None:
         async def handle(job: aio.Job) -> None:

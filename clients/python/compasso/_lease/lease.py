@@ -48,6 +48,7 @@ class Holder(NamedTuple):
     park: bool
     make_job: MakeJob
     warn_of_last: Task
+    obstacles: set[str]
     on_overdue: Task
     on_rest: Callable[["Lease", bool], None]
     on_hold: Callable[["Lease", str, int], None]
@@ -98,6 +99,7 @@ class Lease:
             parks_for_steps=holder.park and has_waits,
             is_suspect=taken.get("alone") is True,
             linger_seconds=linger_seconds,
+            obstacles=holder.obstacles,
             # The other jobs of a batch would wait with a parent, and the servers would think that they can move.
             on_wait=_weakly(self._trim),
             on_rest=_weakly(self._rest),

@@ -1,6 +1,7 @@
 """One call of `job.step`, `job.sleep` or `job.wait_for`, and the job that has made it."""
 
 import hashlib
+import sys
 import unicodedata
 from collections.abc import Callable
 from functools import partial
@@ -16,6 +17,12 @@ from .._threads import Task
 
 # In UTF-16 code units, as the library for Node counts, so that both hash the same names. Servers count code points.
 DEDUPE_LENGTH = 128
+
+# The obstacles: why a job cannot park, however long it waits.
+LOCAL_TIMEOUT = "its handler waits with a local time-out, which parking would cancel; use timeout_ms of job.wait_for"
+UNKNOWN_RUNTIME = (
+    f"this library does not recognise the internals of Python {sys.version.split()[0]}; upgrade the library"
+)
 
 
 class GivenBack(BaseException):
@@ -33,6 +40,8 @@ class Host(NamedTuple):
     is_suspect: bool
     linger_seconds: float
     """How long a job keeps its slot for a step that may be quick."""
+    obstacles: set[str]
+    """Those that the worker has reported. Each applies to most of its jobs, so it is reported once."""
     on_wait: Task
     """The job begins to wait."""
     on_rest: Callable[[bool], None]
@@ -129,9 +138,20 @@ class Step:
 class Busy(Exception):
     """Ends a survey: a part of the handler runs, or waits for something other than the job's steps and waits."""
 
+    def __init__(self, obstacle: str | None = None) -> None:
+        self.obstacle = obstacle
+
+    @classmethod
+    def of_timeout(cls, limited: list[Step]) -> "Busy":
+        """A local time-out around steps is no obstacle, because the job may park when those have ended."""
+        return cls(LOCAL_TIMEOUT if any(step.wait is not None for step in limited) else None)
+
 
 class Activity(Protocol):
     """The threads or tasks of a handler. The loop calls `then` after it has heard of all that they had begun."""
+
+    obstacle: str | None
+    """What the last survey has found."""
 
     def give_turn(self, then: Callable[[bool], None]) -> None:
         """Tells whether the handler has had time to pass on the ends so far."""

@@ -112,10 +112,17 @@ class Steps:
     def park(self) -> None:
         self._host.on_park(self._linked.after)
 
-    def warn_of_busy_handler(self) -> None:
-        if not self._has_warned_of_busy and (step := next((one for one in self._pending if one.is_awaited()), None)):
+    def warn_of_busy_handler(self, obstacle: str | None, is_late: bool) -> None:
+        """Reports a new obstacle at once, and any job that `is_late`."""
+        is_new = obstacle is not None and obstacle not in self._host.obstacles
+        if self._has_warned_of_busy or not (is_new or is_late):
+            return
+        if step := next((one for one in self._pending if one.is_awaited()), None):
             self._has_warned_of_busy = True
-            self._parent.warn(f"it cannot park, because its handler runs or waits for something besides {step.name!r}")
+            if obstacle is not None:
+                self._host.obstacles.add(obstacle)
+            cause = obstacle or f"its handler runs or waits for something besides {step.name!r}"
+            self._parent.warn(f"it cannot park, because {cause}")
 
     def _is_answered(self) -> bool:
         return self._waits.is_answered and all(one.is_full or not one.unsent for one in self._senders.values())

@@ -13,7 +13,7 @@ from types import FrameType
 from typing import Any, NamedTuple
 
 from .._loop import Loop
-from .step import Busy, Step
+from .step import UNKNOWN_RUNTIME, Busy, Step
 
 POOL_MODULE = "concurrent.futures.thread"
 FUTURE_WAITS = (futures.Future.result.__code__, futures.Future.exception.__code__)
@@ -31,6 +31,7 @@ class Branch(NamedTuple):
 
 class ThreadActivity:
     def __init__(self, loop: Loop, root: threading.Thread) -> None:
+        self.obstacle: str | None = None
         self._loop = loop
         self._root = root
         self._branches: dict[threading.Thread, Branch] = {}
@@ -52,9 +53,13 @@ class ThreadActivity:
 
     def survey(self, then: Callable[[list[Step]], None]) -> None:
         awaited: list[Step] = []
+        self.obstacle = None
         # The threads run meanwhile, so a variable may be missing, and a set may change.
-        with suppress(Busy, KeyError, AttributeError, RuntimeError):
-            awaited = Survey(self._branches.copy()).awaited_by(self._root)
+        with suppress(KeyError, AttributeError, RuntimeError):
+            try:
+                awaited = Survey(self._branches.copy()).awaited_by(self._root)
+            except Busy as busy:
+                self.obstacle = busy.obstacle
         self._loop.soon(partial(then, awaited))
 
 
@@ -70,6 +75,9 @@ class Survey:
 
     @cached_property
     def _frames(self) -> dict[int, FrameType]:
+        """A handler that waits in its only thread needs none."""
+        if not _are_stacks_known():
+            raise Busy(UNKNOWN_RUNTIME)
         return sys._current_frames()
 
     @cached_property
@@ -109,19 +117,43 @@ class Survey:
             self._awaited.append(branch.step)
             return
         top = self._top_of(thread)
+        first = len(self._awaited)
+        if self._visit_awaited(top).f_locals["timeout"] is not None:
+            raise Busy.of_timeout(self._awaited[first:])
+
+    def _visit_awaited(self, top: FrameType) -> FrameType:
+        """Returns the frame that has the time-out of this thread's wait."""
         for frame in _stack(top):
-            if frame.f_code is threading.Thread.join.__code__ and frame.f_locals["timeout"] is None:
+            if frame.f_code is threading.Thread.join.__code__:
                 self._visit(frame.f_locals["self"])
-                return
+                return frame
             if frame.f_globals is not vars(threading):
                 break
-        is_blocked_for_good = top.f_code is threading.Condition.wait.__code__ and top.f_locals["timeout"] is None
-        if not is_blocked_for_good:
+        if top.f_code is not threading.Condition.wait.__code__:
             raise Busy
         for future in _futures_awaited_in(frame):
             # One that has not begun waits for a thread of its pool.
             if future.running() or future.done():
                 self._visit(self._runners[future])
+        return top
+
+
+def _are_stacks_known() -> bool:
+    """Whether the functions whose frames a survey reads have the variables that it expects.
+
+    It starts no pool to try them, because Python refuses that once the main thread has ended.
+    """
+    expected: list[tuple[Any, set[str]]] = [
+        (threading.Thread.join.__code__, {"self", "timeout"}),
+        (threading.Condition.wait.__code__, {"timeout"}),
+        *((code, {"self"}) for code in FUTURE_WAITS),
+        *((code, {name, "waiter"}) for code, name in GROUP_WAITS.items()),
+    ]
+    if (pools := sys.modules.get(POOL_MODULE)) is not None:
+        code = getattr(getattr(pools, "_worker", None), "__code__", None)
+        expected.append((code, {"work_item", "work_queue", "executor_reference"}))
+    has_frames = hasattr(sys, "_current_frames")
+    return has_frames and all(code and names <= {*code.co_varnames, *code.co_cellvars} for code, names in expected)
 
 
 def _futures_awaited_in(frame: FrameType) -> "list[futures.Future[Any]]":

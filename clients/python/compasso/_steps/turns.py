@@ -42,7 +42,7 @@ class Workflow(Protocol):
 
     def park(self) -> None: ...
 
-    def warn_of_busy_handler(self) -> None: ...
+    def warn_of_busy_handler(self, obstacle: str | None, is_late: bool) -> None: ...
 
 
 class Held(NamedTuple):
@@ -171,8 +171,8 @@ class Turns:
 
     def _park(self, awaited: list[Step]) -> None:
         if not (awaited and self._workflow.can_park()):
-            if time.monotonic() >= self._changed_at + BUSY_WARNING_SECONDS:
-                self._workflow.warn_of_busy_handler()
+            is_late = time.monotonic() >= self._changed_at + BUSY_WARNING_SECONDS
+            self._workflow.warn_of_busy_handler(self._activity.obstacle, is_late)
             self._look_later()
         elif (left := self._changed_at + self._workflow.linger_seconds(awaited) - time.monotonic()) <= 0:
             self._workflow.park()

@@ -4,7 +4,8 @@ A task that a handler has made or woken must: it may begin a step, or stop the w
 or a future, which may clean up. Any other callback of `call_soon` may wait, unless it could use the job.
 It still runs before the end of its batch is reported, because that report is a later callback.
 
-asyncio shows its callbacks only in private attributes. Without them, each job has its own tick of the event loop.
+asyncio shows its callbacks only in private attributes. If a probe does not recognise those, each job has its own tick
+of the event loop.
 """
 
 import asyncio
@@ -14,6 +15,8 @@ from collections.abc import Callable
 
 # Where Python counts no references, no two answers are equal.
 count_references: Callable[[object], object] = getattr(sys, "getrefcount", lambda _: object())
+# For each class of event loop, the result of its probe.
+_is_recognised: dict[type, bool] = {}
 
 
 class Scheduled:
@@ -49,4 +52,24 @@ def _concerns_future(handle: object) -> bool:
 def watch_scheduled(loop: asyncio.AbstractEventLoop) -> Scheduled | None:
     """A task factory may begin its tasks earlier or later than asyncio does, so its loop is not watched."""
     handles = getattr(loop, "_ready", None)
-    return Scheduled(handles) if isinstance(handles, deque) and loop.get_task_factory() is None else None
+    if not isinstance(handles, deque) or loop.get_task_factory() is not None:
+        return None
+    if type(loop) not in _is_recognised:
+        _is_recognised[type(loop)] = _probe(loop, Scheduled(handles))
+    return Scheduled(handles) if _is_recognised[type(loop)] else None
+
+
+def _probe(loop: asyncio.AbstractEventLoop, scheduled: Scheduled) -> bool:
+    """Whether a new task and the callback of a future are seen to come first."""
+
+    async def nothing() -> None:
+        pass
+
+    scheduled.begin()
+    loop.create_task(nothing())
+    is_task_seen = not scheduled.may_wait(False)
+    scheduled.begin()
+    future = loop.create_future()
+    future.add_done_callback(lambda _: None)
+    future.set_result(None)
+    return is_task_seen and not scheduled.may_wait(False)

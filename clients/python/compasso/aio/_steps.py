@@ -9,7 +9,6 @@ A sleep or a wait for a signal begins only if its coroutine runs.
 import asyncio
 import inspect
 import itertools
-import sys
 from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
@@ -22,6 +21,7 @@ from .._plans import Pause, Plan
 from .._steps.step import GivenBack, Step
 from ._activity import TaskActivity
 from ._plans import post, resolve
+from ._scheduled import count_references
 
 # `wait_for` and `gather` each need a tick of the event loop before they run a coroutine.
 LAST_TICKS = 5
@@ -39,6 +39,7 @@ class LazyStep(Step):
         self.is_running = False
         self.is_invalid = False
         self.has_raised = False
+        self._unshared = object()
 
     def is_awaited(self) -> bool:
         has_own_task = self.task is not None and self.task.get_coro() is self.coroutine
@@ -52,8 +53,9 @@ class LazyStep(Step):
         return inspect.getcoroutinestate(self.coroutine) == inspect.CORO_CREATED
 
     def is_discarded(self) -> bool:
-        # The two references are the attribute and the argument. A weak one would let Python warn of a missing await.
-        return hasattr(sys, "getrefcount") and sys.getrefcount(self.coroutine) == 2
+        # Versions of Python count differently, so it compares with an object that only this step refers to.
+        # A weak reference would let Python warn of a missing await.
+        return count_references(self.coroutine) == count_references(self._unshared)
 
 
 class LazySteps:
