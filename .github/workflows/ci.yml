@@ -15,8 +15,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The oldest release that package.json allows, and the one in the Docker image.
-        node: [20, 24]
+        # The oldest release that package.json allows, the one in the Docker image, and the newest.
+        node: [20, 24, 26]
     steps:
       - uses: actions/checkout@v7.0.1
         with:

@@ -8,7 +8,7 @@ export type Needs = { processor?: number; idleTime?: number }
 
 /** These files take all the processor that they can get, and would starve three others. */
 const HEAVY =
-  /^e2e\/(overload\/|clients\/(client-package|many-|gateway-streams|python-package)|commands\/bench|faults\/(chaos|large-values|slow-machine))/
+  /^e2e\/(overload\/|clients\/(client-package|many-|gateway-streams|python-package)|commands\/bench|faults\/(chaos|large-values|slow-machine)|runtimes\/\w+-\w+$)/
 /** Shares such as a third do not add up exactly. */
 const ALL = 1.001
 
