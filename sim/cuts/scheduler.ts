@@ -89,6 +89,8 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
       isJoining: cluster.servers.some((one) => one.replica?.origin === null),
       level: state.level,
       storage: state.storage,
+      catalog: replica.app.catalog,
+      channels: state.channels,
       abandonedAt: state.queues.uploads.abandonedAt,
       position: replica.position,
       canWrite: replica.active && !replica.requests.draining,

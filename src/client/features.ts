@@ -31,6 +31,7 @@ const FEATURES = {
   deadKeep: { level: LEVELS.ageing, names: /^queue\.set dead_keep_ms$/ },
   forgetting: { level: LEVELS.ageing, names: /^service:forget$/ },
   waits: { level: LEVELS.waits, names: /^(wait:add|queue:signal|queue\.take waits|queue\.finish (parked|postponed))$/ },
+  received: { level: LEVELS.receivedErrors, names: /^queue\.finish received$/ },
 } satisfies Record<string, Row>
 
 export type Feature = keyof typeof FEATURES

@@ -82,7 +82,7 @@ export function build(app: Application, access: FileAccess, options: BuildOption
   const erasures = storage.open.filter(({ upTo }) => upTo > 0)
   const filter = new LineFilter(access, { ...limits, level, previous, position, own, erasures, open: storage.open })
   const erased = channelsOf(storage.open)
-  const ending = facts === null ? [] : reviewChannels(filter, facts, erased, limits.calendar)
+  const ending = facts === null ? [] : reviewChannels(filter, facts, erased, { ...limits, level })
   const filtered = [...filter.logs.values()]
   const changeable = filtered.filter(({ log }) => own.includes(log))
   const segmentBytes = level < LEVELS.manyQueues ? piece : piece * segmentFactor(filter)

@@ -1,8 +1,11 @@
 /** K22: finds the channels that may end (services/ends.ts), and removes the lines that created ended ones. */
-import { channelIn } from '../protocol/logs.ts'
-import type { ChannelFacts, Dated } from '../protocol/storage.ts'
+import { LEVELS } from '../protocol/levels.ts'
+import { channelIn, type LogCatalog } from '../protocol/logs.ts'
+import type { ChannelFacts, Dated, RetentionPolicies } from '../protocol/storage.ts'
 import { dependentLogs } from './erasing.ts'
+import type { RetentionLimits } from './expiry.ts'
 import type { LineFilter } from './filter.ts'
+import type { Manifest } from './manifest.ts'
 
 /** Their indexes must fit into an event. The next compaction takes the others. */
 const MOST_ENDING = 20_000
@@ -26,12 +29,26 @@ function isUsedAlone(calendar: readonly Dated[], deletion: number, message: numb
   return !isDated || calendar.some(([n]) => deletion < n && n < message)
 }
 
+/** Only from level 18 on does the state tell a `publish` from a late follow-up. So any earlier message may be one. */
+const mayBePublished = ({ queueless }: RetentionPolicies, name: string, deletion: number, message: number): boolean =>
+  message > deletion && !queueless?.has(name)
+
+type Review = Pick<RetentionLimits, 'calendar' | 'policies'> & { level: number }
+
 /** The unused channels whose lines have all expired, so that their low-water marks are their last lines. */
-function findEmptied(filter: LineFilter, { inUse, indexOf }: ChannelFacts, calendar: readonly Dated[]): string[] {
+function findEmptied(
+  filter: LineFilter,
+  { inUse, indexOf }: ChannelFacts,
+  { calendar, policies, level }: Review,
+): string[] {
   const { catalog, logs } = filter
   const [firsts, published] = [firstLines(filter), logs.get(catalog.publications)?.floors]
   return [...(logs.get(catalog.jobs.log)?.floors ?? [])]
     .filter(([name, last]) => !firsts.has(name) && !isUsedAlone(calendar, last, published?.get(name) ?? 0))
+    .filter(
+      ([name, last]) =>
+        level < LEVELS.publishedChannels || !mayBePublished(policies, name, last, published?.get(name) ?? 0),
+    )
     .flatMap(([name]) => (inUse.has(name) || indexOf(name) === -1 ? [] : name))
 }
 
@@ -44,12 +61,12 @@ export function reviewChannels(
   filter: LineFilter,
   facts: ChannelFacts,
   erased: ReadonlyMap<string, unknown>,
-  calendar: readonly Dated[],
+  review: Review,
 ): number[] {
   const { log, isMadeByQueue } = filter.catalog.channels
   const file = filter.logs.get(log)
   if (file === undefined) return []
-  const emptied = findEmptied(filter, facts, calendar)
+  const emptied = findEmptied(filter, facts, review)
   const lines = file.parts.flatMap(({ part }) => part.owners).reduce((sum, owner) => sum + owner.lines, 0)
   const hasSurplus = lines !== facts.count || file.parts.some(({ part }) => part.dead > 0)
   if (emptied.length === 0 && !hasSurplus) return []
@@ -68,4 +85,27 @@ export function reviewChannels(
   if (hasSurplus) filter.discard(file, obsolete)
   const ending = emptied.filter((name) => ofQueues.has(madeAt.get(name)!))
   return ending.slice(0, MOST_ENDING).map(facts.indexOf)
+}
+
+export type ChannelNames = { readonly size: number; at(index: number): string }
+
+/**
+ * The channels that this server reports as ending. A build at level 17 must name those with a `publish` too, so that
+ * all releases make the same manifest. But only the report ends a channel, and it may name fewer.
+ */
+export function endingToReport(
+  { ending = [], files }: Manifest,
+  { publications, jobs }: LogCatalog,
+  policies: RetentionPolicies,
+  channels: ChannelNames,
+): number[] {
+  if (ending.length === 0) return ending
+  const deletions = new Map(files[jobs.log]?.floors)
+  const messages = new Map(files[publications]?.floors)
+  return ending.filter((index) => {
+    // An erasure may have shifted the indexes, and then no channel ends.
+    if (index >= channels.size) return false
+    const name = channels.at(index)
+    return !mayBePublished(policies, name, deletions.get(name) ?? 0, messages.get(name) ?? 0)
+  })
 }

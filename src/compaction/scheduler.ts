@@ -2,8 +2,10 @@
  * The scheduler decides what a server does next about compactions. It remembers nothing that a restart would need. The
  * caller asks `nextTask` several times a second and after each task, carries the task out, and calls `endTask`.
  */
+
 import type { Data } from '../protocol/envelope.ts'
 import { LEVELS } from '../protocol/levels.ts'
+import type { LogCatalog } from '../protocol/logs.ts'
 import {
   type Erasure,
   hasLimits,
@@ -12,6 +14,7 @@ import {
   type Proposal,
   type Storage,
 } from '../protocol/storage.ts'
+import { type ChannelNames, endingToReport } from './channels.ts'
 import type { Manifest } from './manifest.ts'
 import { createStopwatch, followCalendar, readStopwatch } from './stopwatch.ts'
 import { causeOfCompaction, PACES, type Paces, type Timing, type TimingInputs } from './timing.ts'
@@ -45,6 +48,8 @@ export type SchedulerInputs = TimingInputs & {
   snapshot: LocalSnapshot | null
   /** Whether `private/unclean` exists. */
   isUnclean: boolean
+  catalog: LogCatalog
+  channels: ChannelNames
 
   /** @returns a function that says whether every server that can write has the state that this one has now */
   track(): () => boolean
@@ -165,7 +170,7 @@ function keepUp(s: Scheduler, inputs: SchedulerInputs): CompactionTask | null {
 function voteOn(
   { staged }: Scheduler,
   { cut, n, now }: PendingCompaction,
-  { storage, time, level }: SchedulerInputs,
+  { storage, time, level, catalog, channels }: SchedulerInputs,
 ): CompactionTask | null {
   if (staged?.manifest.cut !== cut) return { type: 'build', cut, position: n }
   // K10: ages count from a time that a majority has seen. An erasure may have taken away a policy that the compaction
@@ -174,7 +179,8 @@ function voteOn(
   // The first compaction after the first level takes the calendar's ages from its time, also for later policies.
   const makesAges = level >= LEVELS.safeDeletion && storage.agedAt === undefined && hasLimits(storage.policies)
   if (time < now && (hasLostPolicy || makesAges || limitsOf(storage.policies).some(({ ms }) => ms > 0))) return null
-  const { isErased, erasures, kept, ending } = staged.manifest
+  const { isErased, erasures, kept } = staged.manifest
+  const ending = endingToReport(staged.manifest, catalog, storage.policies, channels)
   return {
     type: 'event',
     body: {
@@ -183,7 +189,7 @@ function voteOn(
       now: time,
       sha256: staged.sha256,
       ...(isErased && { erasures, kept }),
-      ...(ending && { ending }),
+      ...(ending.length > 0 && { ending }),
     },
   }
 }

@@ -24,6 +24,7 @@ export type ServerContext = {
   readonly clock: Clock
   readonly time: ClusterTime
   readonly jobsInMemory: number
+  readonly extraDelayedJobs: number
   /** Gives undefined until a broker has confirmed the list. It is missing if clients need no keys. */
   readonly keyList?: () => KeyList | undefined
 }

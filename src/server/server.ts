@@ -112,6 +112,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
     clock,
     time,
     jobsInMemory: config.jobsInMemory,
+    extraDelayedJobs: config.extraDelayedJobs,
     ...(config.access === 'keys' && { keyList: () => shared?.list }),
   }
 

@@ -6,6 +6,8 @@
  * 2. When the compaction is agreed, those that nobody has used since its proposal end.
  * 3. A server that did not know of that may have accepted a message. It brings the channel back, with its policy.
  * 4. Once a proposal says that all servers know, the state forgets the channels.
+ *
+ * A `publish` shows that a program uses the channel without a queue, so that channel stays.
  */
 import { LEVELS } from '../protocol/levels.ts'
 import type { ChannelFacts, PendingCompaction, StorageState } from '../protocol/storage.ts'
@@ -27,6 +29,7 @@ export function channelFactsOf({ channels, queues, storage: { policies } }: Queu
   for (const { channel } of queues.schedules.byId.values()) inUse.add(channel)
   for (const { channel } of queues.uploads.open.values()) inUse.add(channel)
   for (const [channel, { asked }] of policies.channels) if (!asked) inUse.add(channel)
+  for (const channel of policies.published ?? []) inUse.add(channel)
   return {
     count: channels.size + (policies.ended?.channels.size ?? 0),
     exists: (name) => channels.has(name) || policies.ended?.channels.has(name) === true,
@@ -38,33 +41,59 @@ export function channelFactsOf({ channels, queues, storage: { policies } }: Queu
 
 /** Whether `noteMessage` may have anything to do. */
 export const mayEndChannels = ({ level, storage }: StorageState): boolean =>
-  level >= LEVELS.ageing && (storage.pending !== null || storage.policies.ended !== undefined)
+  level >= LEVELS.ageing &&
+  (storage.pending !== null || storage.policies.ended !== undefined || storage.policies.queueless !== undefined)
 
 export const hasJustEnded = ({ storage }: StorageState, channel: string): boolean =>
   storage.policies.ended?.channels.has(channel) === true
 
+function forgetDeletion({ storage: { policies } }: StorageState, channel: string): void {
+  for (const marks of ['queueless', 'published'] as const)
+    if (policies[marks]?.delete(channel) && policies[marks].size === 0) policies[marks] = undefined
+}
+
 /** Call this when a channel is created or erased. */
-export function forgetEnd({ storage }: StorageState, channel: string): void {
-  storage.policies.ended?.channels.delete(channel)
+export function forgetEnd(state: StorageState, channel: string): void {
+  state.storage.policies.ended?.channels.delete(channel)
+  forgetDeletion(state, channel)
+}
+
+/** Call this when a queue of the channel has been deleted. */
+export function noteDeletedQueue({ level, queues, storage: { policies } }: QueueState, channel: string): void {
+  if (level < LEVELS.publishedChannels || queues.channels.has(channel)) return
+  policies.queueless ??= new Set()
+  policies.queueless.add(channel)
 }
 
 /** Call this when a channel gets a queue. */
 export function noteUse(state: QueueState, channel: string): void {
-  const { pending } = state.storage
-  forgetEnd(state, channel)
+  forgetDeletion(state, channel)
+  cancelEnd(state, channel)
+}
+
+function cancelEnd(state: QueueState, channel: string): void {
+  const { pending, policies } = state.storage
+  policies.ended?.channels.delete(channel)
   if (pending === null || state.level < LEVELS.ageing || !state.channels.has(channel)) return
   pending.used ??= {}
   pending.used[state.channels.indexOf(channel)] = true
 }
 
-/** Call this for each message of a channel without a queue. */
-export function noteMessage(state: QueueState, channel: unknown): void {
+/**
+ * Call this for each message of a channel without a queue.
+ * @param isFollowUp whether another event has caused it; a reply or a scheduled job may just have come too late
+ */
+export function noteMessage(state: QueueState, channel: unknown, isFollowUp: boolean): void {
   if (typeof channel !== 'string') return
   const { policies } = state.storage
   const policy = policies.ended?.channels.get(channel)
   if (policy !== undefined) state.channels.add(channel)
   if (policy != null) policies.channels.set(channel, policy)
-  noteUse(state, channel)
+  cancelEnd(state, channel)
+  if (isFollowUp || !policies.queueless?.has(channel)) return
+  forgetDeletion(state, channel)
+  policies.published ??= new Set()
+  policies.published.add(channel)
 }
 
 /** @param n the position at which the compaction is agreed */
@@ -99,6 +128,9 @@ export function settleEnds(state: StorageState, known: number): void {
   const { policies } = state.storage
   if (policies.ended === undefined || policies.ended.n > known) return
   state.barrier = Math.max(state.barrier, policies.ended.n)
-  for (const channel of policies.ended.channels.keys()) forgetDeclared(state, channel)
+  for (const channel of policies.ended.channels.keys()) {
+    forgetDeclared(state, channel)
+    forgetDeletion(state, channel)
+  }
   policies.ended = undefined
 }

@@ -32,6 +32,7 @@ FEATURES = {
     "dead_keep": Feature(17, r"queue\.set dead_keep_ms"),
     "forgetting": Feature(17, r"service:forget"),
     "waits": Feature(17, r"wait:add|queue:signal|queue\.take waits|queue\.finish (parked|postponed)"),
+    "received": Feature(18, r"queue\.finish received"),
 }
 
 

@@ -55,6 +55,8 @@ class Origin(NamedTuple):
     on_hold: Callable[[str, int], None]
     """A job has postponed this key by so many milliseconds. Only the loop calls it."""
     interruption: Interruption
+    knows_received: bool = False
+    """Whether the cluster knows that field of `queue.finish`."""
 
 
 class Deferral(NamedTuple):
@@ -353,6 +355,8 @@ class Outcome(NamedTuple):
     entry: bytes
     send: Sequence[bytes] = ()
     result: Any = None
+    received: Sequence[int] = ()
+    """The dead steps whose errors the handler has received."""
 
 
 Attempting = Plan[tuple[Outcome, BaseException | None]]
@@ -410,7 +414,8 @@ def _attempt(handler: Callable[[Any], Any], job: BaseJob, following: int) -> Att
         if job._unsendable is not None:
             raise job._unsendable
         entry = {"n": job.n} if result is None else {"n": job.n, "result": result}
-        return Outcome(job, "done", encode(entry, "the result"), job._send, result), None
+        received = () if job._steps is None else job._steps.received()
+        return Outcome(job, "done", encode(entry, "the result"), job._send, result, received), None
     except CallError as refusal:
         return unstorable(job, refusal)
 

@@ -35,6 +35,72 @@ class Threads(Case):
         self.assertEqual(self.log.count("2 of its steps were not added"), 1)
 
 
+class DeadSteps(Case):
+    """A done parent drops the dead steps whose errors its handler has received, and leaves the others."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.steps = self.queue("steps")
+        self.steps.work(self.decline)
+
+    def decline(self, job: Job) -> None:
+        raise JobError("declined", final=True)
+
+    def left(self) -> list[Any]:
+        dead = self.client.call("queue.jobs", {"queue": self.steps.name, "state": "dead"})["jobs"]
+        return sorted(self.steps.get(job["n"])["payload"] for job in dead)
+
+    def test_an_error_that_stays_in_a_future_or_ends_a_thread_is_not_received(self) -> None:
+        [n] = self.fill(None, attempts=1)
+
+        def handle(job: Job) -> None:
+            def step(name: str) -> None:
+                job.step(name, self.steps, name)
+
+            def catch(name: str) -> None:
+                with suppress(CallError):
+                    step(name)
+
+            catch("caught")
+            thread = threading.Thread(target=step, args=["thread"])
+            thread.start()
+            thread.join()
+            with ThreadPoolExecutor(3) as pool:
+                pool.submit(step, "unread")
+                pool.submit(catch, "caught in a pool")
+                with suppress(CallError):
+                    pool.submit(step, "read").result()
+
+        with patch("threading.excepthook"):
+            self.client.work(self.name, handle)
+            self.result(n)
+        self.assertEqual(self.left(), ["thread", "unread"])
+
+    def test_an_error_that_no_coroutine_has_awaited_is_not_received(self) -> None:
+        [n] = self.fill(None, attempts=1)
+
+        async def handle(job: aio.Job) -> None:
+            def step(name: str) -> Any:
+                return job.step(name, self.steps, name)
+
+            step("discarded")
+            unread = asyncio.create_task(step("unread"))
+            read = asyncio.create_task(step("read"))
+            with suppress(CallError):
+                await step("caught")
+            await asyncio.gather(read, step("gathered"), return_exceptions=True)
+            await asyncio.wait([unread])
+            await until(lambda: self.steps.counts()["dead"] == 5)
+
+        async def main() -> None:
+            async with aio.Client(key=KEY) as client:
+                client.work(self.name, handle)
+                await asyncio.to_thread(self.result, n)
+
+        asyncio.run(main())
+        self.assertEqual(self.left(), ["discarded", "unread"])
+
+
 class Coroutines(Case):
     def run_parent(self, handler: Callable[[MakeStep], Awaitable[Any]], gate: Gate | None = None) -> Any:
         """The handler gets a function that makes a step, whose result is its payload."""

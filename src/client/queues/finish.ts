@@ -22,6 +22,8 @@ export type Finishing = {
   finish(fields: Data): Promise<unknown>
   /** Whether no job may be done after an earlier one that is not. */
   isSerial: boolean
+  /** Whether the cluster knows the field `received`. */
+  knowsReceived: boolean
   /** Whether the job is known to be closed for good, as after a drop. */
   isClosed(job: Attempt): Promise<boolean>
   /** Called for each outcome that was refused. */
@@ -98,15 +100,27 @@ async function failAlone(outcome: Outcome, refusal: CallError, finishing: Finish
   await attempt([outcome.job.failed(error)], finishing)
 }
 
-async function attempt(outcomes: readonly Outcome[], { finish, onDone }: Finishing): Promise<CallError | null> {
+async function attempt(
+  outcomes: readonly Outcome[],
+  { finish, onDone, knowsReceived }: Finishing,
+): Promise<CallError | null> {
   try {
-    await finish(fieldsOf(outcomes))
+    const fields = fieldsOf(outcomes)
+    // Even an empty list counts: without one, the cluster drops all dead steps.
+    if (knowsReceived && fields.done !== undefined) fields.received = receivedBy(outcomes)
+    await finish(fields)
     for (const outcome of outcomes) if (outcome.kind === 'done') onDone(outcome.returned, outcome.job)
     return null
   } catch (error) {
     if (error instanceof CallError) return error
     throw error
   }
+}
+
+function receivedBy(outcomes: readonly Outcome[]): number[] {
+  const steps: number[] = []
+  for (const outcome of outcomes) if (outcome.kind === 'done') for (const n of outcome.received) steps.push(n)
+  return steps.slice(0, LIMITS.receivedSteps)
 }
 
 function fieldsOf(outcomes: readonly Outcome[]): Data {

@@ -73,7 +73,7 @@ export const GIVE_BACK = new Error('the job is given back')
  * @internal
  */
 export type Outcome = { job: Attempt; bytes: number } & (
-  | { kind: 'done'; returned: unknown; result: unknown; send: readonly Data[] }
+  | { kind: 'done'; returned: unknown; result: unknown; send: readonly Data[]; received: readonly number[] }
   | {
       kind: 'failed'
       error: string
@@ -93,7 +93,8 @@ const UPGRADE_MS = 60_000
 const ENTRY_BYTES = 32
 /** A follow-up is a line of its own. */
 const LINE_BYTES = 256
-const NONE: readonly FollowUp[] = []
+const NUMBER_BYTES = 16
+const NONE: readonly never[] = []
 
 /**
  * The follow-ups of `send` with a priority beside a key. They do without it if their queue has no `perKey`.
@@ -335,14 +336,15 @@ export class Attempt implements WorkflowJob {
   done(returned: unknown): Outcome {
     this.#hasEnded = true
     if (this.#unsendable !== null) throw this.#unsendable
-    const send = this.#send ?? NONE
+    const send: readonly FollowUp[] = this.#send ?? NONE
     try {
       const result = captureValue(returned, 'result')
-      let bytes = ENTRY_BYTES + (result?.length ?? 0)
+      const received = this.#steps?.received ?? NONE
+      let bytes = ENTRY_BYTES + (result?.length ?? 0) + NUMBER_BYTES * received.length
       for (const { payload, ...fields } of send)
         bytes += LINE_BYTES + encodeExactly(fields).length + (payload?.length ?? 0)
       this.#endSpan()
-      return { job: this, bytes, kind: 'done', returned, result, send }
+      return { job: this, bytes, kind: 'done', returned, result, send, received }
     } catch (error) {
       throw new Unstorable('its result', error as Error)
     }

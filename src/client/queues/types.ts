@@ -189,7 +189,7 @@ export type QueueSettings = {
   deadTo?: string | undefined
   /** For a new queue: the position after which it begins. */
   from?: number | 'last' | undefined
-  /** For a new channel: how long it keeps its messages. */
+  /** How long a new channel keeps its messages. A later call may lengthen that. */
   keepMs?: number | undefined
   /** After this silence a worker loses its jobs. At first 30,000. */
   leaseMs?: number | undefined

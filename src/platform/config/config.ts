@@ -91,6 +91,8 @@ export type Config = {
   redispatchMs: number
   requestTimeoutMs: number
   jobsInMemory: number
+  /** What a small container has taken off the default of `jobsInMemory`. Packed delayed jobs may still use it. */
+  extraDelayedJobs: number
   /** Whether publications also have `service` and `data`, and whether their `timestamp` is in seconds. */
   publicationEnvelope: boolean
   publicationSeconds: boolean
@@ -378,7 +380,7 @@ const VARIABLES = {
   SERVE_NAMES: listOf(/^(\*|[a-z][a-z0-9_.-]{0,63})$/, '* or the name of a service, in lower case'),
   REDISPATCH_MS: whole(10, 600_000, 500),
   REQUEST_TIMEOUT_MS: whole(10, 600_000, 5000),
-  JOBS_IN_MEMORY: whole(1000, 2_000_000, fitMemory(LIMITS.jobsInMemory)),
+  JOBS_IN_MEMORY: whole(1000, 2_000_000, null),
   PUBLICATION_ENVELOPE: flag('0'),
   PUBLICATION_SECONDS: flag('0'),
   LOG_URL: variable(readLogUrl, null),
@@ -442,6 +444,7 @@ function assemble(given: Given): Config {
   const proxyOutPort = at('PROXY_OUT_PORT')
   const refPort = at('REF_PORT')
   const mayHaveLab = given.LAB === '1' && (given.ACCESS ?? 'open') === 'open' && given.HTTP_HOSTS.length === 0
+  const jobsInMemory = given.JOBS_IN_MEMORY ?? fitMemory(LIMITS.jobsInMemory)
   const logTls = tlsFiles(given, 'LOG', given.LOG_URL?.shown ?? null)
   return {
     portOffset: given.PORT_OFFSET,
@@ -499,7 +502,8 @@ function assemble(given: Given): Config {
     serveNames: given.SERVE_NAMES,
     redispatchMs: given.REDISPATCH_MS,
     requestTimeoutMs: given.REQUEST_TIMEOUT_MS,
-    jobsInMemory: given.JOBS_IN_MEMORY,
+    jobsInMemory,
+    extraDelayedJobs: given.JOBS_IN_MEMORY === null ? LIMITS.jobsInMemory - jobsInMemory : 0,
     publicationEnvelope: given.PUBLICATION_ENVELOPE === '1',
     publicationSeconds: given.PUBLICATION_SECONDS === '1',
     logAddress: given.LOG_URL && logTls ? { ...given.LOG_URL, tls: logTls } : given.LOG_URL,

@@ -11,7 +11,11 @@ const CHANGE = 1 / 200
 const LEAST_CHANGE = 1000
 
 /** @returns the function to call after each step, because a snapshot installation replaces the queues */
-export function createMemoryFitter(jobsInMemory: number, containerBytes = CONTAINER_BYTES): (all: Queues) => void {
+export function createMemoryFitter(
+  jobsInMemory: number,
+  containerBytes = CONTAINER_BYTES,
+  extraDelayedJobs = 0,
+): (all: Queues) => void {
   const share = fitMemory(100, 1, containerBytes) / 100
   const mostBytes = scaleMemory(PACKED_BYTES, containerBytes)
   let measured = { jobs: 0, bytes: 0 }
@@ -25,6 +29,7 @@ export function createMemoryFitter(jobsInMemory: number, containerBytes = CONTAI
         for (const { bytes } of jobs.packed?.tables ?? []) measured.bytes += bytes
     }
     all.accepted = jobsInMemory
+    all.extraDelayed = extraDelayedJobs
     all.memoryShare = share
     all.sharePerPackedJob = measured.bytes / Math.max(1, measured.jobs) / mostBytes
   }

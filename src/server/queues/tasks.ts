@@ -1,5 +1,7 @@
 /** The work for queues that needs no request. */
+
 import type { ClientRequest } from '../../core/types.ts'
+import { CONTAINER_BYTES } from '../../platform/base/memory.ts'
 import { fitHeapGrowth } from '../../platform/process/garbage.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { Wakes } from '../../protocol/park.ts'
@@ -64,7 +66,7 @@ export type QueueTasks = {
 }
 
 export function startQueueTasks(
-  { jobsInMemory, time, clock, logger, keyList }: ServerContext,
+  { jobsInMemory, extraDelayedJobs, time, clock, logger, keyList }: ServerContext,
   host: TaskHost,
 ): QueueTasks {
   const { state, completion, waking, intake, position } = host
@@ -79,7 +81,7 @@ export function startQueueTasks(
   const namesakes = new Namesakes(state)
   const troubles = watchTroubles(state, now, (n) => completion.messageAt(n, position()), namesakes, logger)
   measureQueues(state, troubles.watch, now)
-  const fitToMemory = createMemoryFitter(jobsInMemory)
+  const fitToMemory = createMemoryFitter(jobsInMemory, CONTAINER_BYTES, extraDelayedJobs)
   const fitRing = createRingFitter(() => host.files.readable(PUBLICATIONS)?.lastLines)
   const lookForOutage = watchForOutages({
     queues: () => state.queues,

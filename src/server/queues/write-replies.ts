@@ -33,6 +33,9 @@ const DEFAULT_APPLIES =
 
 const HIDDEN_NAMESAKE = `an AMQP queue with this name is hidden from clients without a login, so this worker gets none of its messages; ${NAMESAKE_REMEDY}`
 
+const LONGER_APPLIES =
+  'a longer retention applies in place of keep_ms, because a program has asked for it since; compasso keep can shorten it'
+
 export function createWriteReplies(
   { time, complain }: ServerContext,
   host: TaskHost,
@@ -139,8 +142,10 @@ export function createWriteReplies(
   }
 
   const replyToSet: Completer<{ keeps?: Keeps }> = (replyTo, data, stale) => {
-    const { queue, keep_ms, paused } = fieldsOf(replyTo)
+    const { queue, keep_ms, keep_bytes, paused } = fieldsOf(replyTo)
     if (data.keeps?.by === 'default') complain(DEFAULT_APPLIES, { queue, keep_ms })
+    if (data.keeps?.by === 'request' && (data.keeps.ms !== keep_ms || data.keeps.bytes !== (keep_bytes ?? 0)))
+      complain(LONGER_APPLIES, { queue, keep_ms })
     return paused === true && replyAfterStock(replyTo, data, stale)
   }
 

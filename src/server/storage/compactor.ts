@@ -75,6 +75,8 @@ export function startCompactor(host: StorageHost): Compactor {
     ...opened.ranks(),
     level: opened.state.level,
     storage: opened.state.storage,
+    catalog: host.app.catalog,
+    channels: opened.state.channels,
     abandonedAt: abandonedAt(opened),
     position: opened.position(),
     canWrite: opened.canWrite(),

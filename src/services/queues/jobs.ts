@@ -146,7 +146,18 @@ export function addLease(
   worker: string,
   deadline = Number.POSITIVE_INFINITY,
 ): Lease {
-  const lease: Lease = { n, until, deadline, worker, jobs: [], held: 0, isOfTerm: false, isPurged: false, heapIndex: 0 }
+  const lease: Lease = {
+    n,
+    until,
+    deadline,
+    worker,
+    jobs: [],
+    held: 0,
+    isOfTerm: false,
+    isPurged: false,
+    hasWaits: false,
+    heapIndex: 0,
+  }
   queue.leases.set(n, lease)
   queue.deadlines.add(lease)
   return lease

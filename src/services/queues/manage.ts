@@ -22,8 +22,9 @@ import { endKeyHold } from './postpone.ts'
 import { endLeases } from './take.ts'
 import type { Job, Queue, QueueEvent, QueueState, Queues } from './types.ts'
 import { retrySteps } from './workflows/cascade.ts'
+import { forgetRevival, wasRevived } from './workflows/first-retry.ts'
 import { noteDeleted } from './workflows/links.ts'
-import { reviveAncestors } from './workflows/revival.ts'
+import { reviveAncestors, runsSinceRevival } from './workflows/revival.ts'
 
 const schema = z.object({
   queue: queueField,
@@ -47,6 +48,10 @@ function notOpen(queue: Queue, n: number, level: number): string {
   return `${job} ${why}; nothing was changed`
 }
 
+/** Q93: a revived parent that is not open is done, because a drop forgets it. */
+const isDoneSinceRevival = (all: Queues, queue: Queue, n: number): boolean =>
+  wasRevived(all, queue, n) && !queue.jobs.has(n)
+
 const forJobs = <const Op extends 'retry' | 'drop', Reply extends { status: 'OK' }>(
   op: Op,
   summary: string,
@@ -61,8 +66,13 @@ const forJobs = <const Op extends 'retry' | 'drop', Reply extends { status: 'OK'
     prepare(request, state: QueueState, { id, now }) {
       const queue = findQueue(state, request.queue)
       if (queue === undefined) return lacksQueue(request.queue)
-      const numbers = [...new Set(request.jobs)]
       const since = request.dead_since
+      const named = new Set(request.jobs)
+      const revived =
+        op === 'retry' && since == null ? [...named].filter((n) => isDoneSinceRevival(state.queues, queue, n)) : []
+      // The history of a job has every line whose `jobs` name it.
+      for (const n of revived) named.delete(n)
+      const numbers = [...named]
       const backlog = numbers.filter((n) => !queue.jobs.has(n))
       const reachesBacklog = state.level >= LEVELS.ageing && since == null && isBehind(queue)
       const found = confirmedFor(state.queues, { id, queue, numbers })
@@ -73,6 +83,7 @@ const forJobs = <const Op extends 'retry' | 'drop', Reply extends { status: 'OK'
       const ends = leasesToReport(queue, jobs, now)
       const body: Data = { op, queue: queue.name, now, jobs: numbers, ...(ends.length > 0 && { ends }) }
       if (backlog.length > 0) Object.assign(body, { backlog, made: queue.since })
+      if (revived.length > 0) body.revived = revived
       if (since == null) return { body }
       if (!jobs.every((job) => isDead(queue, job, now, 'server') && changedAt(queue, job) <= since))
         return { refusal: refuse('not_found', notDead(queue.name)) }
@@ -88,7 +99,8 @@ const forJobs = <const Op extends 'retry' | 'drop', Reply extends { status: 'OK'
  * If one of the jobs is not open, the answer is `not_found`, and nothing changes. A job keeps its place in a backlog.
  * The retry also reaches a job's dead steps, and the ancestors that have
  * [died of it](workflows.md#retrying-a-step). It ends a [hold](queues.md#postponing) on the job's key.
- * A parked job ends its sleeps, and goes on waiting for signals.
+ * A parked job ends its sleeps, and goes on waiting for signals. Without `dead_since`, the first retry of a parent that
+ * its step has revived also succeeds if that parent is done, and does not run it again.
  */
 export const retry = forJobs('retry', 'Makes open jobs due at once, with all their attempts.', () => ({ status: 'OK' }))
 /**
@@ -117,18 +129,24 @@ function jobsOf({ now, body }: QueueEvent, queue: Queue, level: number): { jobs:
 }
 
 export function applyRetry(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
-  const named = jobsOf(event, queue, level)
+  const { jobs: numbers, revived, dead_since: since } = event.body
+  if (!Array.isArray(numbers)) return 'not_found'
+  // A revived parent may have become done while the event was on its way.
+  const others = since === undefined ? numbers.filter((n) => !isDoneSinceRevival(all, queue, n)) : numbers
+  const named = jobsOf({ ...event, body: { ...event.body, jobs: others } }, queue, level)
   if (named === null) return 'not_found'
   const { jobs, backlog } = named
   endLeases(queue, event.body.ends, event.now, level)
   for (const n of backlog) markRetried(queue, n, event.n)
   for (const job of jobs) {
+    if (runsSinceRevival(all, queue, job, event.now)) continue
     restartJob(all, queue, job, event)
     retrySteps(all, queue, job, event)
   }
+  for (const n of [...numbers, ...(Array.isArray(revived) ? revived : [])]) forgetRevival(all, queue, n)
   for (const { key } of jobs) endKeyHold(queue, key, event.now)
   // This comes last, because `retrySteps` would pass over a revived job.
-  for (const { n } of jobs) if (queue.steps.has(n)) reviveAncestors(all, n, event)
+  for (const { n } of jobs) if (queue.steps.has(n)) reviveAncestors(all, n, event, level)
   return null
 }
 

@@ -27,6 +27,7 @@ import { termField } from '../terms.ts'
 import { findQueue, flag, mapOf, queueField } from './fields.ts'
 import { addQueue } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
+import { isBetweenPrograms, isLonger, isRepeat, keepCommand, lengthened, lengthens } from './retention.ts'
 import { changeSettings, checkSettings, DEFAULTS, merged, OPTIONAL, resetsAt, settingsOf } from './settings.ts'
 import { queueEvent } from './stored-events.ts'
 import type { Queue, QueueEvent, QueueState } from './types.ts'
@@ -61,7 +62,7 @@ const schema = z.object({
   keep_ms: optional(
     STORAGE_LIMITS.leastMs,
     STORAGE_LIMITS.mostMs,
-    'for a channel that this request creates: how long it keeps its messages, ms; no retention policy by default',
+    'how long the channel keeps its messages, ms, if the request creates it or lengthens its policy; no retention policy by default',
   ),
   timeout_ms: omissible(
     whole(0, LIMITS.timeoutMs.most, 'an attempt fails this long after its take, ms; 0 for no limit').refine(
@@ -108,6 +109,18 @@ const schema = z.object({
 
 type Request = z.output<typeof schema>
 
+const ONLY_OPERATOR = 'keep_ms: the channel exists already, so only an operator can set or change its rule'
+
+/** @param policy the channel's */
+function describeKeep(channel: string, asked: RetentionPolicy, policy: RetentionPolicy | undefined): string {
+  const command = keepCommand(channel, asked.ms, asked.bytes)
+  if (policy === undefined || !isBetweenPrograms(policy, asked)) return `${ONLY_OPERATOR}, with ${command}`
+  if (isLonger(policy, asked))
+    return `${ONLY_OPERATOR} until level ${LEVELS.longerRetention} of the rules is in force, with ${command}`
+  const limits = `${policy.ms} ms${policy.bytes > 0 ? ` and ${policy.bytes} bytes` : ''}`
+  return `keep_ms: the channel exists already with a retention of ${limits}, and only an operator can shorten that, with ${command}`
+}
+
 function describe(code: ErrorCode, { queue, channel, from, keep_ms, per_key, dead_to, serial }: Request): string {
   if (code === 'unknown_channel') return `dead_to: there is no channel ${quote(dead_to)}`
   if (code === 'bad_request' && (per_key || dead_to || serial) && keep_ms == null && !(Number(from) > 0))
@@ -116,8 +129,8 @@ function describe(code: ErrorCode, { queue, channel, from, keep_ms, per_key, dea
   if (code === 'too_large') return `a cluster may have at most ${describeCapacity('queues', 'queues')}${rules}`
   if (code === 'bad_request') {
     const early = `from: the cluster has not reached position ${from}`
-    const exists =
-      'keep_ms: the channel exists already, so only an operator can set or change its rule, with compasso keep'
+    // Another request has come between the check and the event.
+    const exists = `${ONLY_OPERATOR}, with compasso keep; if you repeat the request, the error names the whole command`
     return keep_ms == null ? early : typeof from === 'number' && from > 0 ? `${exists}; or ${early}` : exists
   }
   const twin = `a channel whose name looks like ${quote(channel ?? queue)} exists`
@@ -150,8 +163,8 @@ function checkKeep(
 ): ErrorCode | null {
   if (asked === null) return null
   const policy = policies.channels.get(channel)
-  const isSame = policy?.ms === asked.ms && policy.bytes === asked.bytes && policy.deletable === asked.deletable
-  if (policy !== undefined) return policy.asked && !isSame ? 'bad_request' : null
+  if (policy !== undefined)
+    return !policy.asked || isRepeat(policy, asked) || lengthens(policy, asked, level) ? null : 'bad_request'
   if (channels.has(channel) || queues.channels.has(channel)) return 'bad_request'
   return policies.channels.size >= capacityOf({ level }).askedPolicies ? 'too_large' : null
 }
@@ -162,12 +175,13 @@ const channelOf = ({ queue, channel }: Request, state: QueueState): string =>
 /**
  * @contract queue.set
  * Only the settings in the request change; the defaults apply to a new queue. A queue cannot change its channel. If the
- * request has `keep_ms`, the reply's `keeps` describes the channel's current retention policy. A limited key needs its
+ * request has `keep_ms`, the reply's `keeps` describes the channel's current retention policy, which the request
+ * may have [lengthened](queues.md#removing-old-jobs). A limited key needs its
  * right for the channel even if the request omits `channel`. For `dead_to`, it also needs `--send` for that channel,
  * and `--read` for the queue.
  */
 export const setQueue = orderedService({
-  // `replyToSet` in server/queues/write-replies.ts logs a warning if the operator's default overrides `keep_ms`.
+  // `replyToSet` in server/queues/write-replies.ts logs a warning if a longer retention overrides `keep_ms`.
   name: 'queue.set',
   summary: 'Creates a queue and its channel, or changes the settings of a queue.',
   schema,
@@ -195,14 +209,22 @@ export const setQueue = orderedService({
     const existing = findQueue(state, queue)
     const channel = channelOf(request, state)
     if (isClosed(state.storage, QUEUES_LOG, { channel })) return CLOSED
-    const code = check(state, existing, channel) ?? checkKeep(state, channel, askedBy(request, state.level))
+    const asked = askedBy(request, state.level)
+    const policy = state.storage.policies.channels.get(channel)
+    const code = check(state, existing, channel) ?? checkKeep(state, channel, asked)
+    if (code === 'bad_request') return { refusal: refuse(code, describeKeep(channel, asked!, policy)) }
     if (code !== null) return { refusal: refuse(code, describe(code, request)) }
     const settings = { ...(request.replace && resetsAt(state.level)), ...settingsOf(request) }
     if (settings.dead_to) settings.dead_to = state.channels.spelt(settings.dead_to)
     const refusal = checkSettings(state, channel, merged(existing?.settings ?? DEFAULTS, settings))
     if (refusal !== null) return { refusal }
     // F2: producers that start again and again must not use up the reserve.
-    if (disk === 'full' && existing !== undefined && state.channels.has(channel))
+    if (
+      disk === 'full' &&
+      existing !== undefined &&
+      state.channels.has(channel) &&
+      !lengthens(policy, asked, state.level)
+    )
       if (JSON.stringify(merged(existing.settings, settings)) === JSON.stringify(merged(existing.settings, {})))
         return { data: replyTo(request, state) }
     const { from } = request
@@ -252,6 +274,12 @@ export function withoutPolicies<State>(service: Service<State>): Service<State> 
   return { ...service, prepare }
 }
 
+/** K13: a compaction that is under way goes on. It removes only what had expired at its proposal. */
+function lengthen({ storage: { policies }, level }: QueueState, channel: string, asked: RetentionPolicy | null): void {
+  const policy = policies.channels.get(channel)
+  if (lengthens(policy, asked, level)) policies.channels.set(channel, lengthened(policy!, asked!))
+}
+
 export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState): Queue | ErrorCode {
   const { data: request } = queueEvent.safeParse(body)
   if (request === undefined) return 'bad_request'
@@ -269,6 +297,7 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   if (refusal !== null) return refusal.code
   if (existing !== undefined) {
     changeSettings(existing, settings, n, now, state.level)
+    lengthen(state, channel, asked)
     return existing
   }
   const from = request.from === 'last' ? n : (request.from ?? 0)
@@ -286,6 +315,7 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
     if (state.level >= LEVELS.safeDeletion) return 'unavailable'
     storage.pending = null
   }
+  lengthen(state, channel, asked)
   noteUse(state, channel)
   return addQueue(state.queues, request.queue, watched, settings, {
     since: n,

@@ -28,6 +28,8 @@ const LEAST = 1 / 10_000
 const OF_OVERDRAFT = 1 / 16
 /** The jobs in memory use up to this part of the budget, because a compaction copies both kinds. */
 const IN_MEMORY = 1 / 6
+/** Delayed jobs beyond `accepted` may fill this part of the budget. With all of it, a compaction outgrows 256 MiB. */
+const FOR_EXTRA_DELAYED = 1 / 4
 /** A key with less than this part of its queue's limit is small. */
 const SMALL_KEY = 1 / 200
 
@@ -42,10 +44,14 @@ function budgetOf(all: Queues): number {
   return all.sizes.packed ?? Math.max(packedBudget(all) * all.memoryShare, 1.5 * all.accepted)
 }
 
+function usedOf(all: Queues, budget: number): number {
+  const inMemory = IN_MEMORY * budget * Math.min(1, all.entries / FROZEN.jobsInMemory)
+  return inMemory + all.packed * Math.max(1, budget * all.sharePerPackedJob)
+}
+
 function shareOf(all: Queues, most: number, ofFree = SHARE_OF_FREE): number {
   const budget = budgetOf(all)
-  const inMemory = IN_MEMORY * budget * Math.min(1, all.entries / FROZEN.jobsInMemory)
-  const used = inMemory + all.packed * Math.max(1, budget * all.sharePerPackedJob)
+  const used = usedOf(all, budget)
   const free = Math.max(budget - used, OF_OVERDRAFT * (OVERDRAFT * budget - used))
   return Math.ceil(Math.min(most, Math.max(ofFree * free, leastOf(all, budget))))
 }
@@ -53,7 +59,15 @@ function shareOf(all: Queues, most: number, ofFree = SHARE_OF_FREE): number {
 /** The most dead jobs of a queue, and the most jobs behind its keys. */
 export const mostIdle = (all: Queues): number => shareOf(all, budgetOf(all) / 2)
 
-export const mostDelayed = (all: Queues): number => shareOf(all, all.accepted)
+function delayedLimit(all: Queues): number {
+  const { accepted, extraDelayed } = all
+  if (extraDelayed === 0) return accepted
+  const budget = budgetOf(all)
+  const share = SHARE_OF_FREE * (FOR_EXTRA_DELAYED * budget - usedOf(all, budget))
+  return Math.max(accepted, Math.min(accepted + extraDelayed, share))
+}
+
+export const mostDelayed = (all: Queues): number => shareOf(all, delayedLimit(all))
 
 const countTimed = ({ timers, jobs }: Queue): number => timers.size + (jobs.packed?.count(TIMED) ?? 0)
 
@@ -79,7 +93,7 @@ export function hasRoomForUrgent(state: MemoryState, channel: string, earlier = 
 
 /** Whether a queue has reached a limit for this key. Small keys may use the reserve. */
 function isFullFor(all: Queues, { jobs }: Queue, key: number, state: JobState, count: number): boolean {
-  const most = state === TIMED ? all.accepted : budgetOf(all) / 2
+  const most = state === TIMED ? delayedLimit(all) : budgetOf(all) / 2
   if (count < shareOf(all, most)) return false
   if (key === 0 || count >= shareOf(all, most * (1 + RESERVE), 4 * SHARE_OF_FREE)) return true
   return (jobs.packed?.countOfKey(key, state) ?? 0) >= most * SMALL_KEY

@@ -54,6 +54,7 @@ type Head = {
     /** The leases that belong to the term. */
     ofTerm?: number[] | undefined
     purged?: number[] | undefined
+    withWaits?: number[] | undefined
     lastTake?: Queue['lastTake']
     watch?: Queue['watch']
     deaths?: Queue['deaths']
@@ -92,6 +93,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     uploads: restoreUploads(),
     swept: 0,
     accepted: FROZEN.jobsInMemory,
+    extraDelayed: 0,
     memoryShare: 1,
     sharePerPackedJob: 0,
     activity: createActivity(),
@@ -128,6 +130,7 @@ function headOf(
       ...(queue.recentTakes.length > 0 && { handed: queue.recentTakes }),
       ofTerm: leasesWith(queue, 'isOfTerm'),
       purged: leasesWith(queue, 'isPurged'),
+      withWaits: leasesWith(queue, 'hasWaits'),
       lastTake: queue.lastTake,
       watch: queue.watch,
       deaths: queue.deaths,
@@ -149,7 +152,7 @@ function headOf(
 const readyOrdersOf = ({ keySlots, jobs }: Queue): number[] | undefined =>
   keySlots && [...Array.from(jobs.inMemory(), ({ readyOrder }) => readyOrder).filter(Boolean), keySlots.lastReadyOrder]
 
-function leasesWith({ leases }: Queue, flag: 'isOfTerm' | 'isPurged'): number[] | undefined {
+function leasesWith({ leases }: Queue, flag: 'isOfTerm' | 'isPurged' | 'hasWaits'): number[] | undefined {
   const numbers = [...leases.values()].flatMap((lease) => (lease[flag] ? lease.n : []))
   return numbers.length === 0 ? undefined : numbers
 }
@@ -259,6 +262,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     for (const lease of leases) addLease(queue, ...lease)
     for (const n of ofTerm) queue.leases.get(n)!.isOfTerm = true
     for (const n of stored.purged ?? []) queue.leases.get(n)!.isPurged = true
+    for (const n of stored.withWaits ?? []) queue.leases.get(n)!.hasWaits = true
     const readyOrders = stored.turns?.reverse() ?? []
     for (let left = jobs; left > 0; left--) readJob(all, queue, next, readyOrders)
     if (queue.keySlots !== undefined) queue.keySlots.lastReadyOrder = readyOrders.pop()!

@@ -34,6 +34,8 @@ export type Lease = {
   isOfTerm: boolean
   /** Q43: whether it belongs to the term, and a native purge has come since its take. */
   isPurged: boolean
+  /** From level 18 on: whether its take had `waits`, which no worker before version 0.4.0 sends (Q78). */
+  hasWaits: boolean
   heapIndex: number
 }
 
@@ -186,6 +188,8 @@ export type Workflows = {
   ended: Step[]
   /** The position of the first line with a lineage, or 0 (erased.ts). */
   firstStep: number
+  /** @internal The revived parents that nobody has retried since, oldest first (workflows/first-retry.ts). */
+  revived: Set<string>
 }
 
 /** A channel that has queues. */
@@ -255,6 +259,8 @@ export type Queues = {
   swept: number
   /** This server's JOBS_IN_MEMORY. */
   accepted: number
+  /** @internal How many delayed jobs a queue may have beyond `accepted`, as far as their bytes fit. */
+  extraDelayed: number
   /** @internal The part of the usual memory that this server has, up to 1. */
   memoryShare: number
   /** @internal The part of this server's bytes for packed jobs that one takes on average. */

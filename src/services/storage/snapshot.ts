@@ -6,8 +6,10 @@ export function showStorage({ policies, lingering: _, backups, ...rest }: Storag
   const { fallback } = policies
   const declared = policies.declared && [...policies.declared].sort()
   const ofOutsiders = policies.ofOutsiders && [...policies.ofOutsiders].sort()
+  const queueless = policies.queueless && [...policies.queueless]
+  const published = policies.published && [...policies.published]
   const isUnused = rest.cuts + rest.ruledAt + rest.open.length + policies.channels.size === 0
-  if (isUnused && (fallback ?? declared ?? ofOutsiders ?? backups) === undefined) return []
+  if (isUnused && (fallback ?? declared ?? ofOutsiders ?? queueless ?? published ?? backups) === undefined) return []
   const files = Object.entries(policies.files).sort(([a], [b]) => (a < b ? -1 : 1))
   const ended = policies.ended && { n: policies.ended.n, channels: [...policies.ended.channels] }
   const shown = {
@@ -19,6 +21,8 @@ export function showStorage({ policies, lingering: _, backups, ...rest }: Storag
       ended,
       declared,
       ofOutsiders,
+      queueless,
+      published,
     },
     ...rest,
     backups,
@@ -33,9 +37,11 @@ export function readStorage(bytes: Uint8Array): Storage {
   const ended = rules.ended && { n: rules.ended.n, channels: new Map(rules.ended.channels) }
   const declared = rules.declared && { declared: new Set(rules.declared) }
   const ofOutsiders = rules.ofOutsiders && { ofOutsiders: new Set(rules.ofOutsiders) }
+  const queueless = rules.queueless && new Set(rules.queueless)
+  const published = rules.published && new Set(rules.published)
   return {
     ...createStorage(),
     ...rest,
-    policies: { ...read, fallback: rules.fallback, ended, ...declared, ...ofOutsiders },
+    policies: { ...read, fallback: rules.fallback, ended, queueless, published, ...declared, ...ofOutsiders },
   }
 }

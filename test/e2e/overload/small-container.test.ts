@@ -48,3 +48,24 @@ test('an unread queue neither outgrows 256 MiB nor stops others, and full caps a
   t.diagnostic(`${peak} MiB`)
   assert.ok(peak < LIMIT_MIB, `${peak} MiB`)
 })
+
+for (const [given, accepted] of [
+  [{}, 40_000],
+  [{ JOBS_IN_MEMORY: '22000' }, 22_000],
+] as const)
+  test(`256 MiB take ${accepted} of 40000 delayed jobs with ${JSON.stringify(given)}`, async (t) => {
+    pretendContainer(LIMIT_MIB)
+    const planned = await planNodes(1, { ...MALLOC_ENV, ...given }, V8_FLAGS)
+    t.after(() => planned.remove())
+    await planned.start()
+    const node = planned.nodes[0]!
+    const client = connect({ broker: node.broker })
+    t.after(() => client.close(0))
+    const queue = client.queue('reminders')
+    await queue.set()
+    const batch = Array.from({ length: 1000 }, (_, payload) => ({ payload, delayMs: 86_400_000 }))
+    for (let sent = 0; sent < 40_000; sent += batch.length)
+      await queue.addMany(batch).catch((error) => assert.equal(error.code, 'full'))
+    assert.equal((await queue.counts()).delayed, accepted)
+    assert.ok(peakOf(node.pid()) - mappedOf(node.pid()) < LIMIT_MIB)
+  })

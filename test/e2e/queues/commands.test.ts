@@ -1,6 +1,8 @@
 /** The commands for queues, as a person uses them. */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { after, before, test } from 'node:test'
+import { promisify } from 'node:util'
 import { stillDead } from '../../../src/cli/commands/queues/dead.ts'
 import { dropAll } from '../../../src/cli/commands/queues/empty.ts'
 import { type Client, connect } from '../../../src/client/client.ts'
@@ -194,6 +196,17 @@ test('--keep gives a retention policy to a new channel, and is refused for one t
   assert.deepEqual([refused.code, /only an operator.*compasso keep/.test(refused.errors)], [1, true], refused.errors)
   for (const _ of ['first', 'again']) await done('queue set brief --keep 7d')
   await shows('storage', /brief .*7 ?d/)
+})
+
+test('--keep lengthens a retention, and the command in the refusal of a shorter one works in a shell', async () => {
+  const set = (age: string) => ['queue', 'set', '--keep', age, '--', "-it's $HOME"]
+  for (const age of ['7d', '8d', '7d']) await done(set(age))
+  await shows('keep', /it's \$HOME.* 8 days/)
+  const [, words] = / compasso (keep .*)$/m.exec((await compasso(set('90min'), env)).errors)!
+  const script = `exec "$0" "$1" ${words!.replace('keep', 'keep --yes')}`
+  await promisify(execFile)('sh', ['-c', script, process.execPath, PROGRAM], { env: { ...process.env, ...env } })
+  await shows('keep', /it's \$HOME.* 90 minutes/)
+  await done(set('90min'))
 })
 
 test('job, queues and doctor name the dead job that holds a serial queue back, and a lease shows its age', async () => {

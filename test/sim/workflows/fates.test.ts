@@ -219,3 +219,73 @@ workflowTest(
     assert.equal(await parent.result(), 3)
   },
 )
+
+/** How a handler may treat the promise of a step that dies, and whether it then gets the error. */
+const USES: Record<string, [use: (step: Promise<unknown>) => unknown, isReceived: boolean]> = {
+  ignores: [() => null, false],
+  'only adds then to': [(step) => void step.then(() => null), false],
+  'only adds finally to': [(step) => void step.finally(() => null), false],
+  catches: [(step) => step.catch(() => null), true],
+  'catches after finally': [(step) => step.finally(() => null).catch(() => null), true],
+  'later awaits': [(step) => sleep(1000).then(() => Promise.allSettled([step])), true],
+}
+for (const [name, [use, isReceived]] of Object.entries(USES))
+  for (const isReplayed of [false, true])
+    workflowTest(
+      `a done parent that ${name} a dead step ${isReceived ? 'drops' : 'leaves'} it${isReplayed ? ' in a replay' : ''}`,
+      async ({ queue, counts }) => {
+        const [orders, mails] = [await queue('orders'), await queue('mails', { attempts: 1 })]
+        mails.work(() => assert.fail('no mail server'))
+        orders.work(async (job) => {
+          await use(job.step('mail', mails, null))
+          await (isReplayed ? job.sleep('night', 60_000) : sleep(1000))
+        })
+        await (await orders.add(null)).result()
+        const { dead, dropped } = await counts('mails')
+        assert.deepEqual([dead, dropped], isReceived ? [0, 1] : [1, 0])
+      },
+    )
+
+workflowTest('a dead step stays if the attempt that is done has not asked for it', async ({ queue, counts }) => {
+  const [orders, mails] = [await queue('orders'), await queue('mails', { attempts: 1 })]
+  mails.work(() => assert.fail('no mail server'))
+  orders.work(async (job) => {
+    if (job.attempt > 1) return
+    void job.step('mail', mails, null)
+    await sleep(1000)
+    assert.fail('the first attempt fails')
+  })
+  await (await orders.add(null)).result()
+  assert.equal((await counts('mails')).dead, 1)
+})
+
+workflowTest('a done parent drops thousands of dead steps that it has awaited', async ({ queue, counts }) => {
+  const [orders, mails] = [await queue('orders'), await queue('mails')]
+  mails.work({ concurrency: 500, onError() {} }, () => Promise.reject(new JobError('no', { final: true })))
+  orders.work(async (job) => {
+    void job.step('unawaited', mails, null)
+    await Promise.allSettled(numbers(3000).map((i) => job.step(`${i}`, mails, i)))
+  })
+  await (await orders.add(null)).result()
+  const { dead, dropped } = await counts('mails')
+  assert.deepEqual([dead, dropped], [1, 3000])
+})
+
+workflowTest('a program retries a step, waits, and retries its parent', async ({ queue, retry, story, messages }) => {
+  const [orders, cards] = [await queue('orders'), await queue('cards', { attempts: 1 })]
+  let charges = 0
+  cards.work(() => (++charges === 1 ? assert.fail('declined') : 'paid'))
+  orders.work((job) => job.step('charge', cards, null))
+  const order = await orders.add(null)
+  await assert.rejects(order.result(), { code: 'job_dead' })
+  await retry('cards', (await messages('cards'))[0]!.n)
+  await sleep(5000)
+  await retry('orders', order.n)
+  await sleep(5000)
+  assert.deepEqual([await order.result(), charges], ['paid', 2])
+  const { history } = await story('orders', order.n)
+  assert.deepEqual(
+    history.map(({ event }) => event),
+    ['failed', 'retried', 'done'],
+  )
+})

@@ -3,9 +3,11 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { endingToReport } from '../../../src/compaction/channels.ts'
 import { floorIn } from '../../../src/compaction/manifest.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
+import { channelFactsOf } from '../../../src/services/ends.ts'
 import { readStorage, showStorage } from '../../../src/services/storage/snapshot.ts'
 import { ROOT } from '../../runner/files.ts'
 import { createBench } from '../queues/harness.ts'
@@ -107,8 +109,8 @@ test('channels that somebody has made or uses stay', () => {
   assert.deepEqual(history.state.channels.toJSON(), ['made', 'chat', 'ruled', 'reports', 'idle', 'timed'])
 })
 
-test('a message that has come too late for its queue does not keep the channel', () => {
-  const history = new Queues().withOldQueue()
+test('a message that has come too late for its queue does not keep the channel at level 17', () => {
+  const history = new Queues(LEVELS.ageing).withOldQueue()
   history.pass('replies')
   const [late] = history.publish('replies', 1)
   history.age(DAY - 1, ROUTINE)
@@ -118,8 +120,8 @@ test('a message that has come too late for its queue does not keep the channel',
   assert.deepEqual(history.traces('replies'), [])
 })
 
-test('a later message keeps the channel a hundred times as long as it was late', () => {
-  const history = new Queues()
+test('at level 17, a later message keeps the channel a hundred times as long as it was late', () => {
+  const history = new Queues(LEVELS.ageing)
   history.pass('q')
   history.age(2 * HOUR)
   history.publish('q', 1)
@@ -129,6 +131,72 @@ test('a later message keeps the channel a hundred times as long as it was late',
   history.age(2 * HOUR)
   history.cut()
   assert.ok(!history.state.channels.has('q'))
+})
+
+for (const level of [LEVELS.fairJobs, LEVELS.ageing, LEVELS.publishedChannels])
+  test(`a publish at level ${level} keeps its channel for good, however soon after the queue it has come`, () => {
+    const history = new Queues(level).withOldQueue()
+    for (const queue of ['alerts', 'unused']) history.pass(queue)
+    history.publish('alerts', 1)
+    while (history.state.level < LEVELS.publishedChannels) history.add('_rules', { level: history.state.level + 1 })
+    for (const ms of [DAY, HOUR, 999 * DAY]) history.age(ms)
+    assert.deepEqual(history.state.channels.toJSON(), ['old', 'alerts'])
+    assert.deepEqual(history.traces('unused'), [])
+  })
+
+test('while level 17 is held, a server builds the same manifest, but reports no channel that may have had a publish', () => {
+  const history = new Queues(LEVELS.ageing)
+  for (const queue of ['alerts', 'unused']) history.pass(queue)
+  history.publish('alerts', 1)
+  history.cut()
+  history.time += DAY
+  const { channels } = history.state
+  const manifest = history.cut()
+  const reported = endingToReport(manifest, history.app.catalog, history.state.storage.policies, channels)
+  assert.deepEqual([manifest.ending, reported], [[0, 1], [1]])
+})
+
+test('a follow-up that has come too late for its queue does not keep the channel', () => {
+  const history = new Queues().withOldQueue()
+  history.pass('replies')
+  history.add('publications', { channel: 'replies', with: 'id', payload: 1 })
+  for (const ms of [DAY, HOUR]) history.age(ms)
+  assert.deepEqual(history.traces('replies'), [])
+})
+
+test('a publish keeps its channel although a schedule is deleted after it', () => {
+  const history = new Queues()
+  history.make('q')
+  const { call, prepare } = createBench()
+  const schedule = { schedule: 's', channel: 'q', every_ms: DAY, payload: 1 }
+  call('queue.set', { queue: 'q' })
+  history.add('queues', prepare('schedule.set', schedule).body)
+  history.change('delete', 'q')
+  history.publish('q', 1)
+  call('schedule.set', schedule)
+  history.add('queues', prepare('schedule.delete', { schedule: 's', channel: 'q' }).body)
+  for (const ms of [DAY, HOUR]) history.age(ms)
+  assert.ok(history.state.channels.has('q'))
+})
+
+test('such a channel leaves no byte after its erasure, or after a further queue without a publish', () => {
+  const history = new Queues().withOldQueue()
+  for (const channel of ['erased', 'reused']) {
+    history.pass(channel)
+    history.publish(channel, 1)
+  }
+  history.event('erase', { kind: 'channel', channel: 'erased' })
+  history.pass('reused')
+  for (const ms of [DAY, HOUR, DAY]) history.age(ms)
+  assert.deepEqual([history.traces('"erased"'), history.traces('reused')], [[], []])
+})
+
+test('a publish is noticed while the cluster has no queue', () => {
+  const { call, state } = createBench()
+  call('queue.set', { queue: 'q', keep_ms: HOUR })
+  call('queue.delete', { queue: 'q' })
+  call('publish', { channel: 'q', payload: 1 })
+  assert.ok(channelFactsOf(state).inUse.has('q'))
 })
 
 test('a message from before the first policy keeps its channel, because nothing says how late it was', () => {

@@ -92,6 +92,8 @@ export class History {
       snapshot: base,
       storage,
       level,
+      catalog: this.app.catalog,
+      channels: this.state.channels,
       abandonedAt: this.state.queues.uploads.abandonedAt,
       position: this.all.length,
       now,

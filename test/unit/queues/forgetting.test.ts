@@ -134,11 +134,11 @@ test('keep_ms sets a policy only on a channel that it creates, and can be repeat
   assert.deepEqual([...rules], [['sensors', { ms: 2 * HOUR, bytes: 0, asked: true, yields: true }]])
   assert.ok(mayCompact(state.storage))
   assert.equal(call('queue.set', request).status, 'OK')
-  assert.match(call('queue.set', { ...request, keep_ms: 3 * HOUR }).description, /^keep_ms.*compasso keep$/)
+  assert.match(call('queue.set', { ...request, keep_ms: HOUR }).description, /^keep_ms.*compasso keep sensors 1h$/)
   call('(keep)', { channel: 'sensors', ms: 9 * HOUR })
   for (const queue of ['a', 'b']) assert.equal(call('queue.set', { ...request, queue }).status, 'OK')
   for (const queue of ['q', 'c'])
-    assert.match(call('queue.set', { ...request, queue, channel: 'q' }).description, /^keep_ms.*compasso keep$/)
+    assert.match(call('queue.set', { ...request, queue, channel: 'q' }).description, /^keep_ms.*compasso keep q 2h$/)
   // Its server did not know the channel yet.
   assert.equal(apply('queues', { op: 'set', now, ...request, queue: 'c', channel: 'q' }), 'bad_request')
   assert.deepEqual([[...rules], state.queues.byName.has('c')], [[['sensors', { ms: 9 * HOUR, bytes: 0 }]], false])

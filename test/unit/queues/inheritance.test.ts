@@ -1,8 +1,13 @@
 /** Q77 to Q79, Q81: what the end of a job does to its steps, and what its dropper and its worker learn. */
 import assert from 'node:assert/strict'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
+import { LIMITS } from '../../../src/protocol/limits.ts'
+import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { readStorage, showStorage } from '../../../src/services/storage/snapshot.ts'
 import { createBench } from './harness.ts'
+import { createReceivedBench } from './received-state.ts'
 import { createRevivalBench, deathOf, type Running } from './revival-state.ts'
 
 function setUp(level?: number) {
@@ -63,12 +68,12 @@ test('a step that dies after its root is done stays dead', () => {
   assert.deepEqual([leaves.dead, links.size], [1, 0])
 })
 
-function withSteps(steps: object[], priority = 0) {
-  const bench = createBench()
+function withSteps(steps: object[], priority = 0, level?: number, waits = false) {
+  const bench = createBench({}, level)
   bench.call('queue.set', { queue: 'p' })
   bench.call('queue.set', { queue: 's', attempts: 1, lease_ms: 1000 })
   const { n } = bench.call('enqueue', { channel: 'p', payload: 0, priority })
-  const { lease } = bench.call('queue.take', { queue: 'p' })
+  const { lease } = bench.call('queue.take', { queue: 'p', waits })
   const jobs = steps.map((step, i) => ({ dedupe: `${n}/p/${i}`, payload: 0, ...step }))
   bench.call('step:add', { queue: 'p', n, lease, to: 's', jobs })
   return { bench, n, lease, steps: bench.state.queues.byName.get('s')! }
@@ -76,13 +81,90 @@ function withSteps(steps: object[], priority = 0) {
 
 test('a step that is dead in its lease goes with its done parent, unless an outage may explain that', () => {
   for (const hadOutage of [false, true]) {
-    const { bench, n, lease, steps } = withSteps([{}])
+    const { bench, n, lease, steps } = withSteps([{}], 0, LEVELS.inheritance)
     bench.call('queue.take', { queue: 's' })
     if (hadOutage) bench.state.queues.uptime.provenAt = bench.now
     bench.now += 2000
     bench.call('queue.finish', { queue: 'p', lease, done: [{ n }] })
     assert.equal(steps.dropped, hadOutage ? 0 : 1)
   }
+})
+
+function withDeadSteps(steps: object[], level?: number, waits = false) {
+  const { bench, n, lease } = withSteps(steps, 0, level, waits)
+  const { call, state } = bench
+  const dead: number[] = []
+  while (state.queues.byName.get('s')!.ready.size > 0) {
+    const taken = call('queue.take', { queue: 's' })
+    dead.push(taken.jobs[0].n)
+    call('queue.finish', { queue: 's', lease: taken.lease, failed: [{ n: dead.at(-1), error: 'no' }] })
+  }
+  const finish = (more: object, result?: string) =>
+    call('queue.finish', { queue: 'p', lease, done: [{ n, result }], ...more })
+  const left = (): number[] => Array.from(state.queues.byName.get('s')!.jobs.values(), (job) => job.n)
+  return { ...bench, dead, finish, left }
+}
+
+test('a done job drops only the dead steps whose errors its handler has received, and frees only their keys', () => {
+  const { call, dead, finish, left } = withDeadSteps([{ key: 'a' }, { key: 'b' }], undefined, true)
+  const behind = ['a', 'b'].map((key) => call('enqueue', { channel: 's', payload: 0, key }).n)
+  assert.equal(finish({ received: [dead[0], behind[1]] }).status, 'OK')
+  assert.deepEqual(left(), [dead[1], ...behind])
+  const next = (): number => call('queue.take', { queue: 's' }).jobs[0]?.n
+  assert.deepEqual([next(), next()], [behind[0], undefined])
+  call('queue.retry', { queue: 's', jobs: [dead[1]] })
+  assert.equal(next(), dead[1])
+})
+
+test('a worker that names no steps drops all if it takes with waits, and otherwise none, also after a restart', () => {
+  for (const [waits, more, kept] of [
+    [true, {}, 0],
+    [false, {}, 1],
+    [true, { received: [] }, 1],
+  ] as const) {
+    const { state, finish, left } = withDeadSteps([{}], undefined, waits)
+    state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
+    assert.deepEqual([finish(more).status, left().length], ['OK', kept])
+  }
+})
+
+test('level 17 refuses the list, and a lease from that level drops nothing after the rise', () => {
+  const { call, finish, left, dead } = withDeadSteps([{}], LEVELS.inheritance, true)
+  assert.match(finish({ received: [] }).description, /^received needs level 18/)
+  call('(rules)', { level: LEVELS.receivedErrors })
+  assert.deepEqual([finish({}).status, left()], ['OK', dead])
+})
+
+test('a step that is dead in its lease goes only if the handler has received that', () => {
+  for (const isReceived of [false, true]) {
+    const { bench, n, lease, steps } = withSteps([{}])
+    const step = bench.call('queue.take', { queue: 's' }).jobs[0].n
+    bench.now += 2000
+    bench.call('queue.finish', { queue: 'p', lease, done: [{ n }], received: isReceived ? [step] : [] })
+    assert.equal(steps.dropped, Number(isReceived))
+  }
+})
+
+test('a dead step that stays passes to the heir, goes with its drop, and outlives its result', () => {
+  for (const isDropped of [false, true]) {
+    const { state, call, drop, first, middle, top } = setUp(LEVELS.receivedErrors)
+    const finish = ({ queue, lease, n }: Running, received: number[]) =>
+      call('queue.finish', { queue, lease, done: [{ n }], received })
+    finish(middle, [first.n])
+    state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
+    assert.deepEqual(call('step:wait', top).ended, [{ n: middle.n, state: 'done' }])
+    if (isDropped) drop(top)
+    else finish(top, [])
+    assert.deepEqual([state.queues.byName.get('leaves')!.dead, state.queues.workflows.steps.size], [+!isDropped, 0])
+  }
+})
+
+test('a list that is too long for the line is shortened, and does not cost the job its result', () => {
+  const { dead, finish, left } = withDeadSteps([{}])
+  const others = Array.from({ length: LIMITS.receivedSteps - 1 }, (_, i) => 1e15 + i)
+  assert.equal(finish({ received: [1, ...dead, ...others] }).code, 'too_large')
+  assert.equal(finish({ received: [...dead, ...others] }, 'x'.repeat(250_000)).status, 'OK')
+  assert.deepEqual(left(), [])
 })
 
 test("a step has its parent's priority, unless it names its own or must keep its key's order", () => {
@@ -105,4 +187,30 @@ test('a drop names its leased jobs, and their worker can tell them from retried 
   const closedIn = (lease: number) =>
     call('queue.extend', { queue, lease, check: true, ask_closed: jobs.slice(0, 3) }).closed
   assert.deepEqual([closedIn(lease), closedIn(lease + 100)], [[jobs[0]], undefined])
+})
+
+test('the stored lines of level 18 give the stored state, which still knows its revived parent and its leases', () => {
+  const fixture = (name: string): URL => new URL(`../../../../test/vectors/${name}`, import.meta.url)
+  const { state, lines, call, top } = createReceivedBench()
+  const files = {
+    'received-level-18.jsonl': Buffer.from(lines.join('')),
+    'received-level-18.bin': Buffer.concat(showQueues(state.queues)),
+    'policies-level-18.bin': Buffer.concat(showStorage(state.storage)),
+  }
+  if (process.env.UPDATE) for (const [name, bytes] of Object.entries(files)) writeFileSync(fixture(name), bytes)
+  const replay = createBench({}, LEVELS.receivedErrors)
+  for (const line of readFileSync(fixture('received-level-18.jsonl'), 'utf8').trimEnd().split('\n')) {
+    const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
+    replay.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
+  }
+  const queues = readFileSync(fixture('received-level-18.bin'))
+  const storage = readFileSync(fixture('policies-level-18.bin'))
+  Object.assign(state, { queues: readQueues([queues]), storage: readStorage(storage) })
+  for (const one of [state, replay.state])
+    assert.deepEqual([Buffer.concat(showQueues(one.queues)), ...showStorage(one.storage)], [queues, storage])
+  const { lease } = state.queues.byName.get('top')!.jobs.get(top.n)!
+  call('queue.retry', { queue: 'top', jobs: [top.n] })
+  assert.equal(state.queues.byName.get('leaves')!.dead, 1)
+  assert.equal(call('queue.finish', { queue: 'top', lease, done: [{ n: top.n }] }).status, 'OK')
+  assert.equal(state.queues.byName.get('leaves')!.dead, 0)
 })

@@ -5,10 +5,11 @@ import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
 import type { QueueState } from '../../../src/services/queues/types.ts'
+import { noteRevival } from '../../../src/services/queues/workflows/first-retry.ts'
 import { deadStepsIn } from '../../../src/services/queues/workflows/revival.ts'
 import { LeasedSpans } from '../../../src/services/queues/workflows/search.ts'
 import { createBench } from './harness.ts'
-import { createRevivalBench, deathOf } from './revival-state.ts'
+import { createRevivalBench, deathOf, type Running } from './revival-state.ts'
 
 const dead = ({ queues }: QueueState): number[] =>
   ['top', 'middle', 'leaves'].map((name) => queues.byName.get(name)!.dead)
@@ -115,4 +116,76 @@ test('the stored lines of level 17 give the stored state, in which a retry reviv
   for (const { queues } of [replay.state, state]) assert.deepEqual(Buffer.concat(showQueues(queues)), stored)
   retry(second)
   assert.deepEqual(dead(state), [0, 0, 1])
+})
+
+/** `middle` and `top` have died of `first`, whose retry has revived both. */
+function withRevivedParents(level: number = LEVELS.revivedParents) {
+  const bench = createRevivalBench(level)
+  const { call, first, second } = bench
+  const finish = ({ queue, lease, n }: Running) => call('queue.finish', { queue, lease, done: [{ n }] }).status
+  const retry = ({ queue, n }: Running, more = {}) => call('queue.retry', { queue, jobs: [n], ...more }).code ?? 'OK'
+  retry(second)
+  finish(bench.take('leaves'))
+  bench.killParents()
+  retry(first)
+  return { ...bench, finish, retry }
+}
+
+test('from level 18 on, the first retry of a revived parent that is done is answered OK, and runs nothing', () => {
+  for (const level of [LEVELS.revivals, LEVELS.revivedParents]) {
+    const { state, take, finish, retry, middle, top } = withRevivedParents(level)
+    for (const queue of ['leaves', 'middle', 'top']) finish(take(queue))
+    state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
+    const first = level < LEVELS.revivedParents ? 'not_found' : 'OK'
+    assert.equal(retry(top, { dead_since: Number.MAX_SAFE_INTEGER }), 'not_found')
+    assert.deepEqual([retry(top), retry(middle), retry(top)], [first, first, 'not_found'])
+    for (const queue of ['middle', 'top']) assert.equal(state.queues.byName.get(queue)!.jobs.size, 0)
+  }
+})
+
+test('the first retry of a revived parent that runs leaves it its lease, and the second takes that', () => {
+  for (const retries of [1, 2]) {
+    const { take, finish, retry } = withRevivedParents()
+    const running = take('middle')
+    for (let i = 0; i < retries; i++) assert.equal(retry(running), 'OK')
+    assert.equal(finish(running) === 'OK', retries === 1)
+  }
+})
+
+test('that retry is OK too if the parent is done just before it is ordered', () => {
+  const { prepare, apply, take, finish, middle, state } = withRevivedParents()
+  const { log, body } = prepare('queue.retry', { queue: 'middle', jobs: [middle.n] })
+  finish(take('middle'))
+  assert.deepEqual([apply(log, body), state.queues.byName.get('middle')!.jobs.size], [null, 0])
+})
+
+test('that retry starts the parent anew if it has died again, or may have seen another dead step', () => {
+  const again = withRevivedParents()
+  again.kill(again.take('middle'), 'its own fault')
+  again.retry(again.middle)
+  assert.deepEqual(dead(again.state), [0, 0, 0])
+
+  const { state, call, killParents, retry, take, first } = createRevivalBench(LEVELS.revivedParents)
+  killParents()
+  retry(first)
+  const { queue, lease, n } = take('middle')
+  retry({ queue, lease, n })
+  assert.deepEqual([dead(state), call('queue.finish', { queue, lease, done: [{ n }] }).code], [[0, 0, 0], 'lease_lost'])
+})
+
+test('a revived parent is forgotten when it is dropped, or its queue is made again', () => {
+  const { call, take, finish, retry, middle, top } = withRevivedParents()
+  finish(take('middle'))
+  call('queue.drop', { queue: 'top', jobs: [top.n] })
+  call('queue.delete', { queue: 'middle' })
+  call('queue.set', { queue: 'middle', from: 'last' })
+  assert.deepEqual([retry(top), retry(middle)], ['not_found', 'not_found'])
+})
+
+test('the cluster remembers the last 20,000 revived parents', () => {
+  const { state, take, finish, retry, middle } = withRevivedParents()
+  finish(take('middle'))
+  const queue = state.queues.byName.get('top')!
+  for (let n = 1e6; n < 1e6 + 20_000; n++) noteRevival(state.queues, queue, n)
+  assert.deepEqual([state.queues.workflows.revived.size, retry(middle)], [20_000, 'not_found'])
 })

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { fillingCaps } from '../../../src/protocol/caps.ts'
 import { createMemoryFitter, createRingFitter } from '../../../src/server/queues/memory.ts'
 import { STATE_CAPS } from '../../../src/services/caps.ts'
-import { mostIdle } from '../../../src/services/queues/shares.ts'
+import { mostDelayed, mostIdle } from '../../../src/services/queues/shares.ts'
 import { LastLines } from '../../../src/store/files/last-lines.ts'
 import { createBench } from './harness.ts'
 
@@ -118,4 +118,15 @@ test('in a container of the usual size, the ring of last messages pauses while t
   const [queue] = queues.byName.values()
   const mostQueues = new Map(Array.from({ length: 10_000 }, (_, i) => [`queue-${i}`, queue!]))
   assert.deepEqual(keptIn(512, [0, 150_000, 0], mostQueues), [true, false, true])
+})
+
+test('in a small container, the bytes of all packed jobs limit the delayed jobs beyond the default', () => {
+  const { queues } = createBench().state
+  createMemoryFitter(22_222, 256 * 2 ** 20, 200_000 - 22_222)(queues)
+  const fits = (packed: number, bytes: number): boolean =>
+    packed < mostDelayed({ ...queues, packed, sharePerPackedJob: bytes / ((60 * 2 ** 20) / 9) })
+  assert.deepEqual(
+    [fits(40_000, 30), fits(60_000, 15), fits(60_000, 30), fits(120_000, 15)],
+    [true, true, false, false],
+  )
 })

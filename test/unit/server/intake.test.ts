@@ -66,6 +66,7 @@ async function setUp(t: TestContext) {
     logger: null as never,
     messages: null,
     jobsInMemory: 1000,
+    extraDelayedJobs: 0,
     complain: assert.fail,
     clock,
     time: createTime(),

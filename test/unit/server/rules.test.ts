@@ -22,6 +22,7 @@ import { createBench } from '../queues/harness.ts'
 import { createHeldBench } from '../queues/held-state.ts'
 import { createLinkedBench } from '../queues/linked-state.ts'
 import { createPackedBench } from '../queues/packed-state.ts'
+import { createReceivedBench } from '../queues/received-state.ts'
 import { createRevivalBench } from '../queues/revival-state.ts'
 import { createFilledUploadBench } from '../queues/uploading.ts'
 import { createFilledWaitingBench } from '../queues/waiting-state.ts'
@@ -41,7 +42,7 @@ const KNOWN: Record<number, object> = {
   15: { effects: 'c17b38dd3dc8c18e', erasures: '7ed4aa897b8326bc' },
   16: { effects: '9c81f9bc7635536d', erasures: '44ff03e1e6f7873b' },
   17: { effects: 'bfa2c708cd05865e', erasures: '46588462d6a779c3' },
-  18: { effects: '843b2e3d4568d56d', erasures: '06ab40d23745fdac' },
+  18: { effects: '3ce29c47455696e5', erasures: '06ab40d23745fdac' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in docs/internals/levels.md'
 
@@ -58,7 +59,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '2d0d32216199c3aa',
+      requests: 'b7a6e7d7d9dfda51',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
@@ -138,6 +139,7 @@ function effects(level: number): unknown {
   if (level >= LEVELS.waits) outcomes.push(stateBytes(createFilledWaitingBench(level).state).toString('hex'))
   if (level >= LEVELS.revivals) outcomes.push(revivals(level))
   if (level >= LEVELS.postponing) outcomes.push(stateBytes(createHeldBench(level).state).toString('hex'))
+  if (level >= LEVELS.receivedErrors) outcomes.push(received(level))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
@@ -295,6 +297,12 @@ function revivals(level: number): unknown {
     retry(step)
     return [lines, stateBytes(state).toString('hex')]
   })
+}
+
+/** What a done parent drops, the retry of a revived parent, longer policies, and the channels of deleted queues. */
+function received(level: number): unknown {
+  const { lines, state } = createReceivedBench(level)
+  return [lines, stateBytes(state).toString('hex')]
 }
 
 /** Which jobs a busy worker gets after leases have run out. */

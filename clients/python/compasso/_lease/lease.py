@@ -109,7 +109,16 @@ class Lease:
         )
         on_hold = _weakly(self._hold)
         origin = Origin(
-            brokers, queue, progress, is_linked, _is_last(taken), holder.warn_of_last, host, on_hold, self.interruption
+            brokers,
+            queue,
+            progress,
+            is_linked,
+            _is_last(taken),
+            holder.warn_of_last,
+            host,
+            on_hold,
+            self.interruption,
+            knows_received=supports(stated_level(taken), "received"),
         )
         jobs = [holder.make_job(item, taken["lease"], self._signal, origin) for item in taken["jobs"]]
         self._states = AttemptStates(jobs, holder.batch)

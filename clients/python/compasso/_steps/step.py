@@ -17,6 +17,8 @@ from .._threads import Task
 
 # In UTF-16 code units, as the library for Node counts, so that both hash the same names. Servers count code points.
 DEDUPE_LENGTH = 128
+# These modules catch what the function of a thread raises.
+THREAD_RUNNERS = ("threading", "concurrent.futures.thread", "multiprocessing.pool")
 
 # The obstacles: why a job cannot park, however long it waits.
 LOCAL_TIMEOUT = "its handler waits with a local time-out, which parking would cancel; use timeout_ms of job.wait_for"
@@ -109,6 +111,14 @@ class Step:
 
     def is_error_seen(self) -> bool:
         return self.settled.is_set
+
+    def is_error_received(self) -> bool:
+        """False if its error has ended a thread, or lies in a future whose result nobody has asked for.
+
+        A traceback begins with the frame that has caught the error last.
+        """
+        traceback = None if self.error is None else self.error.__traceback__
+        return traceback is not None and traceback.tb_frame.f_globals.get("__name__") not in THREAD_RUNNERS
 
     def outcome(self) -> Any:
         if self.error is not None:

@@ -58,6 +58,7 @@ class Steps:
         self._is_resting = False
         self._rest_check = Timer()
         self._pending: dict[Step, None] = {}
+        self._dead: list[Step] = []
         self._reason: CallError | None = None
         """Why no step gets its result any more."""
         self._failure: BaseException | None = None
@@ -82,6 +83,10 @@ class Steps:
         self._loop.soon(partial(self._close, raised is None))
         yield Until(self._stored)
         return raised if self._failure is None else self._failure
+
+    def received(self) -> list[int]:
+        """The numbers of the dead steps whose errors the handler has received. Call this after `close`."""
+        return [step.n for step in self._dead if step.is_error_received()]
 
     def is_waiting(self) -> bool:
         """Whether the job waits for steps, or for room in their queues."""
@@ -210,6 +215,8 @@ class Steps:
         if self._closed_at is None and step in self._pending:
             del self._pending[step]
             step.result, step.error = result, error
+            if error is not None and error.code == "job_dead":
+                self._dead.append(step)
             step.settled.set()
             self._review()
 

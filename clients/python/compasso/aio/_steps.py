@@ -48,6 +48,9 @@ class LazyStep(Step):
     def is_error_seen(self) -> bool:
         return self.has_raised and not getattr(self.task, "_log_traceback", False)
 
+    def is_error_received(self) -> bool:
+        return self.is_error_seen()
+
     def may_run(self) -> bool:
         """False if the coroutine has run, was closed, or belongs to a task that was cancelled."""
         return inspect.getcoroutinestate(self.coroutine) == inspect.CORO_CREATED

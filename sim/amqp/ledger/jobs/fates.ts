@@ -4,7 +4,7 @@ import { LEVELS, RULES_LOG } from '../../../../src/protocol/levels.ts'
 import type { Line } from '../../cluster/log.ts'
 import { fail } from '../records.ts'
 import { type Count, JobRecord, type Moment, type QueueRecord, type Task } from './records.ts'
-import { checkOutcome } from './runs.ts'
+import { checkOutcome, checkReceived } from './runs.ts'
 import { checkTake } from './takes.ts'
 import { WaitLedger } from './waits.ts'
 
@@ -107,13 +107,14 @@ export class JobLedger {
     this.moment = { n, now: line.now as number }
     const named = ((line.jobs ?? []) as number[]).map((number) => this.jobs.get(number)!)
     for (const job of named)
-      if (!job.isOpen && !job.isErased) fail('wrong', `${job} is ${job.state}, and line ${n} has a ${op} for it`)
+      if (!job.isOpen && !job.isErased && !(op === 'retry' && job.isRevived))
+        fail('wrong', `${job} is ${job.state}, and line ${n} has a ${op} for it`)
     for (const job of queue.open) if (job.state === 'leased' && stillLeased?.has(job.lease) === false) this.#fail(job)
     if (op === 'set') Object.assign(queue.settings, line)
     else if (op === 'take') this.#lease(queue, line)
     else if (op === 'extend') this.#extend(queue, line.lease)
     else if (op === 'finish') this.#finish(line)
-    else if (op === 'retry') this.#retry(named)
+    else if (op === 'retry') this.#retry(named, (line.revived ?? []) as number[])
     else if (op === 'wait') this.waits.add(named[0]!, line)
     else if (op === 'signal') this.waits.signal(named[0]!, line)
     else if (op === 'expire') this.count('lease ended for a parked parent')
@@ -136,7 +137,16 @@ export class JobLedger {
     const isSerial = queue.settings.serial === true
     for (const job of jobs) {
       const attempt = ++job.attempt
-      job.runs.push({ job, lease: n, attempt, level: this.level, isSerial, isLast: !job.hasAttempts, begunSteps: [] })
+      job.runs.push({
+        job,
+        lease: n,
+        attempt,
+        level: this.level,
+        isSerial,
+        isLast: !job.hasAttempts,
+        begunSteps: [],
+        received: new Set(),
+      })
       if (job.isOpen) Object.assign(job, { state: 'leased', lease: n, due: 0, isParked: false, hasNews: false })
       this.waits.noteTake(job, this.moment)
     }
@@ -159,7 +169,7 @@ export class JobLedger {
         if (job.isErased && !job.isOpen) continue
         if (job.lease !== line.lease) fail('doubled', `${job} is ${job.state}, and ${outcome} by lease ${line.lease}`)
         checkOutcome(job.runs.at(-1)!, outcome, entry)
-        if (outcome === 'done') this.#complete(job, (line.expired_steps ?? []) as number[])
+        if (outcome === 'done') this.#complete(job, line)
         else if (outcome === 'failed') this.#reportFailure(job, entry)
         else this.#giveBack(job, outcome === 'parked', entry)
         job.lease = 0
@@ -178,11 +188,15 @@ export class JobLedger {
     this.count('job postponed')
   }
 
-  /** A done job's dead steps are dropped, and its open ones pass to its own owner. */
-  #complete(job: JobRecord, expired: readonly number[]): void {
+  /** A done job's dead steps are dropped if its handler has received their errors. The others pass to its own owner. */
+  #complete(job: JobRecord, { expired_steps: expired = [], received = [] }: Line): void {
+    checkReceived(job.runs.at(-1)!, received)
     for (const step of job.owned) {
+      const hasDied = step.state === 'dead' || ((expired as number[]).includes(step.n) && this.#isDead(step))
+      const mayGo = this.level < LEVELS.receivedErrors || received === true || (received as number[]).includes(step.n)
+      if (hasDied && !mayGo) this.count('dead step left by a done job')
       if (this.level < LEVELS.waits) this.#own(undefined, step)
-      else if (step.state === 'dead' || (expired.includes(step.n) && this.#isDead(step))) {
+      else if (hasDied && mayGo) {
         this.#dropStep(step)
         this.count('dead step dropped with a done job')
       } else {
@@ -224,12 +238,25 @@ export class JobLedger {
     return state === 'dead' || (state === 'leased' && !hasAttempts && this.#leases.get(lease)!.until <= this.moment.now)
   }
 
-  #retry(jobs: readonly JobRecord[]): void {
+  /** Q93: a revived parent keeps its lease, unless the retry changes one of its steps. */
+  #goesOn(job: JobRecord): boolean {
+    const isLost = (step: JobRecord): boolean => (step.state === 'dropped' || step.isErased) && !step.isVoid
+    const hasFailed = (step: JobRecord): boolean => isLost(step) || (step.parent === job && this.#isDead(step))
+    return job.isRevived && job.state === 'leased' && !this.#isDead(job) && !job.steps.some(hasFailed)
+  }
+
+  /** @param done the revived parents that its server has found done */
+  #retry(jobs: readonly JobRecord[], done: readonly number[]): void {
     this.retriedAt = this.moment.n
-    const retried = jobs.filter(({ isOpen }) => isOpen)
-    for (const job of retried) job.queue.holds.delete(job.key)
+    const open = jobs.filter(({ isOpen }) => isOpen)
+    const retried = open.filter((job) => !this.#goesOn(job))
+    if (retried.length < open.length) this.count('revived parent retried while it runs')
+    if (done.length > 0) this.count('revived parent retried when it is done')
+    for (const job of [...jobs, ...done.map((n) => this.jobs.get(n)!)]) job.isRevived = false
+    for (const job of open) job.queue.holds.delete(job.key)
     for (const job of retried) {
       this.#restart(job)
+      for (const step of job.steps) step.isVoid ||= step.state === 'dropped' || step.isErased
       for (const step of job.owned) {
         if (step.parent !== job || !this.#isDead(step)) continue
         if (step.state === 'leased') this.#noteDeath(step)
@@ -241,6 +268,7 @@ export class JobLedger {
 
   #revive(job: JobRecord): void {
     this.#restart(job)
+    job.isRevived = this.level >= LEVELS.revivedParents
     this.count('parent revived')
     if (job.parent?.diedOf.includes(job.n)) this.#revive(job.parent)
   }
@@ -256,6 +284,7 @@ export class JobLedger {
     const steps = [...job.owned]
     for (const step of steps) this.#dropStep(step)
     const wasLeased = job.state === 'leased' || steps.some(({ dropped }) => dropped!.wasLeased)
+    job.isRevived = false
     job.dropped = { at: performance.now(), wasLeased }
     job.isUnsteady = true
     if (job.isParked) this.count(job.isErased ? 'parked job erased' : 'parked job dropped')

@@ -25,6 +25,8 @@ export type Run = {
   isSerial: boolean
   isLast: boolean
   begunSteps: string[]
+  /** The steps for which its handler has got `job_dead`. */
+  received: Set<number>
   /** Whether its handler does work of its own now. */
   isWorking?: boolean
   hasReturned?: boolean
@@ -88,6 +90,10 @@ export class JobRecord {
   /** All steps that it has ever added. */
   readonly steps: JobRecord[] = []
   diedOf: number[] = []
+  /** Whether a step has revived it from level 18 on, and nobody has retried it since. */
+  isRevived = false
+  /** Whether a retry has let its parent add it again. */
+  isVoid = false
   /** Whether it may have had an end other than its result, or none in its parent's order of ends. */
   isUnsteady = false
 
@@ -168,11 +174,14 @@ export const JOB_CASES = [
   'running job of a serial lease dropped',
   'job dropped before its turn',
   'dead step dropped with a done job',
+  'dead step left by a done job',
   'step inherited',
   'inherited step dropped',
   'priority inherited',
   'urgent job overtakes its key',
   'parent revived',
+  'revived parent retried while it runs',
+  'revived parent retried when it is done',
   'lease ended for a parked parent',
   'deadlock of parked jobs shown',
   'death reported',

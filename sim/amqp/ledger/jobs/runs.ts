@@ -30,6 +30,17 @@ export function checkOutcome(run: Run, outcome: 'done' | 'failed' | 'released' |
   if (missing !== undefined) fail('lost', `${job} is ${outcome}, and its step ${missing} is not stored`)
 }
 
+/** Q78. @param received that field of the line that makes the job done */
+export function checkReceived({ job, level, received: seen }: Run, received: unknown): void {
+  if (level < LEVELS.receivedErrors) return
+  if (received === true) fail('lost', `${job} is done, and drops dead steps that it has not named`)
+  for (const step of job.steps) {
+    const isNamed = Array.isArray(received) && received.includes(step.n)
+    if (isNamed && !seen.has(step.n)) fail('lost', `${job} drops ${step}, whose error its handler has not received`)
+    if (!isNamed && seen.has(step.n)) fail('wrong', `${job} leaves ${step}, whose error its handler has received`)
+  }
+}
+
 /**
  * For a handler that begins while there is no fault.
  * @param retriedAt the position of the last retry, which may let a finished job run again

@@ -1,4 +1,5 @@
 /** What senders, an operator and an older worker do, again and again while the faults last. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { CallError, SendOptions } from '../../../../src/client/client.ts'
 import { LEVELS } from '../../../../src/protocol/levels.ts'
 import { askServer, installSnapshot } from '../../cluster/compaction.ts'
@@ -92,6 +93,25 @@ const operate: Act = async (scene, client) => {
   return askServer(cluster.servers[0]!, '(erase)', subject)
 }
 
+/** Q93: a program retries a step, waits, and retries its parent. */
+const retryBoth: Act = async ({ ledger, stage }, client) => {
+  const parent = ledger.open.find(({ state, diedOf }) => state === 'dead' && diedOf.length > 0)
+  const step = ledger.jobs.get(parent?.diedOf[0])
+  if (parent === undefined || step === undefined) return
+  await client.queue(step.queue.name).retry(step.n).catch(unless('not_found'))
+  await sleep(stage.random.pick([10, 30, 100, 1500]))
+  const { changedAt, isRevived } = parent
+  const isRefused = await client
+    .queue(parent.queue.name)
+    .retry(parent.n)
+    .then(
+      () => false,
+      (error) => unless('not_found')(error) ?? true,
+    )
+  const isSame = isRevived && parent.isRevived && parent.changedAt === changedAt && !parent.isErased
+  if (isRefused && isSame) fail('wrong', `the first retry of ${parent}, which its step has revived, is refused`)
+}
+
 const configure: Act = ({ stage: { random } }, client) =>
   client
     .queue(random.pick(['orders', ...QUEUES]))
@@ -138,6 +158,7 @@ export const ACTS: readonly [Act, number][] = [
   [send, 700],
   [answer, 700],
   [operate, 800],
+  [retryBoth, 1000],
   [configure, 3000],
   [older, 1000],
   [snapshot, 3000],

@@ -45,7 +45,14 @@ export class Witness {
   }
 
   async step(name: string, queue: string, kind = 'leaf', options: StepOptions = {}): Promise<void> {
-    const result = await this.begin(name, queue, kind, options)
+    let result: unknown
+    try {
+      result = await this.begin(name, queue, kind, options)
+    } catch (error) {
+      const isDeath = error instanceof CallError && error.code === 'job_dead'
+      if (isDeath) this.run.received.add(Number(/job (\d+) of queue/.exec(error.description)![1]))
+      throw error
+    }
     const step = this.run.job.stepOf(name)
     if (this.isCurrent && (step?.state !== 'done' || result !== step.n))
       fail('wrong', `${step} is ${step?.state}, and gives its parent ${result}`)

@@ -92,7 +92,7 @@ export function addSet(queue: Command): void {
     .option('--no-serial', 'run jobs with different keys at the same time')
     .option('--paused', 'give workers no jobs')
     .option('--no-paused', 'give workers jobs again')
-    .option('--keep <age>', 'how long a channel that this command creates keeps its messages, such as 7d')
+    .option('--keep <age>', 'how long the channel keeps its messages, such as 7d; for a new one, or to lengthen that')
     .option('--replace', 'reset the settings that you leave out, except for a pause')
     .option(...JSON_OPTION)
     .addHelpText('after', HELP)

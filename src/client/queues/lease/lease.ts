@@ -69,6 +69,7 @@ export class Lease {
     })
     this.#outbox = new Outbox(this.#states, {
       isSerial,
+      knowsReceived: supports(level, 'received'),
       finish: (fields) => holder.finish({ lease, ...fields }),
       isClosed: (job) => this.#checker.isClosed(job),
       onRefused: holder.onError,

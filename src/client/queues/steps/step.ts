@@ -57,10 +57,19 @@ export class StepPromise<Value> extends Promise<Value> {
     noteDerived(derived, this)
     this.#step.derived.push(derived)
     this.#step.isHandled ||= onError != null
+    this.#step.isCaught ||= onError != null
     // `await` and `Promise.all` pass both functions.
     const awaits = onValue != null && onError != null
     this.#step.isAwaited ||= awaits
     this.#step.onListener?.(this.#step, awaits)
+    return derived
+  }
+
+  /** It calls `then` with both functions, but its callback does not get the error. */
+  override finally(onEnd?: (() => void) | null): Promise<Value> {
+    const wasCaught = this.#step?.isCaught === true
+    const derived = super.finally(onEnd)
+    if (this.#step !== undefined) this.#step.isCaught = wasCaught
     return derived
   }
 }
@@ -78,6 +87,8 @@ export class Awaitable {
   /** Whether the handler would see its error, and whether the handler waits for it. */
   isHandled = false
   isAwaited = false
+  /** Whether its error would reach an `await` or a `catch` of the handler. */
+  isCaught = false
   resolve!: (result: unknown) => void
   reject!: (reason: unknown) => void
   readonly promise: Promise<unknown>

@@ -67,6 +67,8 @@ export class Steps {
   readonly #pending = new Set<Awaitable>()
   /** Those that were never stored, each with the reason. */
   readonly #refused = new Map<Awaitable, unknown>()
+  /** The steps whose promises are rejected because they are dead. */
+  readonly #dead: Step[] = []
   readonly #ended = new AbortController()
   #failure: Failure | null = null
   #isSuspended = false
@@ -138,6 +140,11 @@ export class Steps {
     for (const { isAwaited, hasListener } of this.#pending)
       if (isAwaited || (this.#isWithholding && hasListener)) return true
     return false
+  }
+
+  /** The numbers of the dead steps whose errors the handler has received. */
+  get received(): number[] {
+    return this.#dead.filter(({ isCaught }) => isCaught).map(({ n }) => n)
   }
 
   begin(
@@ -310,6 +317,7 @@ export class Steps {
     if ('result' in ending) return one.resolve(ending.result)
     // A step that was never stored must not fail unseen.
     if (this.#host.parking && !this.#refused.has(one)) ignoreRejections(this.#host.parking.run, 0)
+    if (one instanceof Step && (ending.error as CallError).code === 'job_dead') this.#dead.push(one)
     one.reject(ending.error)
   }
 

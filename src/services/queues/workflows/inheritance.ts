@@ -1,12 +1,15 @@
 /**
- * What becomes of the steps of a job that is done. Q78: its dead steps are dropped, because it has done without them.
- * Q79: its own parent *inherits* the open ones, so that the drop of any open ancestor still reaches them.
+ * What becomes of the steps of a job that is done. Q78: the dead steps whose errors its handler has received are
+ * dropped, because it has done without them. Q79: its own parent *inherits* the other dead ones and the open ones, so
+ * that the drop of any open ancestor still reaches them.
  */
+import type { Data } from '../../../protocol/envelope.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
 import { isDead } from '../attempts.ts'
-import type { Queue, QueueEvent, Queues, Step } from '../types.ts'
+import type { Lease, Queue, QueueEvent, Queues, Step } from '../types.ts'
 import { inheritedBy, isClosed, link } from './links.ts'
 
-function isDeadInLease({ byName }: Queues, step: Step, now: number, judge: 'server' | 'event'): boolean {
+export function isDeadInLease({ byName }: Queues, step: Step, now: number, judge: 'server' | 'event'): boolean {
   if (step.state !== 'open') return false
   const queue = byName.get(step.queue)!
   const job = queue.jobs.get(step.n)
@@ -23,8 +26,34 @@ export function expiredStepsOf(all: Queues, queue: Queue, done: readonly { n: nu
   return steps.filter((step) => isDeadInLease(all, step, now, 'server')).map(({ n }) => n)
 }
 
-/** Call this just before a job is closed as done. The dead steps go at the end of the event, as orphans do. */
-export function handOverSteps(all: Queues, queue: Queue, parent: number, { now, body }: QueueEvent): void {
+/**
+ * The field `received` of a `finish`, where `true` stands for all dead steps. A worker of version 0.4.0 names none, and
+ * its programs rely on the drop. Those of earlier workers rely on the opposite.
+ */
+export function receivedField(
+  named: number[] | null | undefined,
+  lease: Lease | undefined,
+): number[] | true | undefined {
+  if (named == null) return lease?.hasWaits || undefined
+  return named.length > 0 ? named : undefined
+}
+
+/** @returns a function that says whether a `finish` lets a dead step go with its done parent */
+export function droppableBy({ received }: Data, level: number): (step: Step) => boolean {
+  if (level < LEVELS.receivedErrors || received === true) return () => true
+  if (!Array.isArray(received)) return () => false
+  const named = new Set(received)
+  return ({ n }) => named.has(n)
+}
+
+/** Call this just before a job is closed as done. The dropped steps go at the end of the event, as orphans do. */
+export function handOverSteps(
+  all: Queues,
+  queue: Queue,
+  parent: number,
+  { now, body }: QueueEvent,
+  isDroppable: (step: Step) => boolean,
+): void {
   const workflow = queue.workflows.get(parent)
   if (workflow === undefined) return
   const heir = queue.steps.get(parent)?.workflow
@@ -35,7 +64,7 @@ export function handOverSteps(all: Queues, queue: Queue, parent: number, { now, 
   const dead = new Map<number, Step>()
   for (const step of workflow.steps.values()) {
     const hasDied = step.state === 'dead' || (expired.has(step.n) && isDeadInLease(all, step, now, 'event'))
-    if (hasDied) dead.set(step.name, step)
+    if (hasDied && isDroppable(step)) dead.set(step.name, step)
     else if (isHeirOpen && !isOwnHeir && !isClosed(step)) link(all, inheritedBy(heir, step))
     else continue
     workflow.steps.delete(step.name)

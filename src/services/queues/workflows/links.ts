@@ -3,11 +3,18 @@
 import { spellingOf } from '../../look-alikes.ts'
 import { nonEmptyQueues } from '../activity.ts'
 import type { Job, Queue, Queues, Step, Workflow, Workflows } from '../types.ts'
+import { forgetRevival } from './first-retry.ts'
 
 /** A parent's record takes as much memory as so many links. */
 const LINKS_PER_PARENT = 4
 
-export const createWorkflows = (): Workflows => ({ steps: new Map(), dropped: [], ended: [], firstStep: 0 })
+export const createWorkflows = (): Workflows => ({
+  steps: new Map(),
+  dropped: [],
+  ended: [],
+  firstStep: 0,
+  revived: new Set(),
+})
 
 export function countLinks(all: Queues): number {
   let count = all.workflows.steps.size
@@ -74,7 +81,7 @@ export const isNamedAfter = (queue: string, channel: string): boolean =>
 export const isClosed = ({ state }: Step): boolean => state !== 'open' && state !== 'dead'
 
 /** No hash is negative, so the heir's handler cannot ask for this name. */
-export const inheritedBy = (workflow: Workflow, step: Step): Step => ({ ...step, name: -step.n, workflow })
+export const inheritedBy = (workflow: Workflow, step: Step): Step => ({ ...step, name: -step.n, workflow, end: 0 })
 
 /** Q79: nobody waits for an inherited step. So it is in neither `open` nor `ends`, and its link ends with it. */
 export const isInherited = ({ name }: Step): boolean => name < 0
@@ -136,6 +143,7 @@ export function closeStep(all: Queues, queue: Queue, n: number, state: 'done' | 
 /** Call this for each job that is closed. @param doneAt the position of its result, or 0 if it is dropped */
 export function noteClosed(all: Queues, queue: Queue, n: number, doneAt: number): void {
   queue.waits?.forget(n)
+  if (doneAt === 0) forgetRevival(all, queue, n)
   if (all.workflows.steps.size === 0) return
   closeStep(all, queue, n, doneAt > 0 ? 'done' : 'dropped', doneAt)
   const workflow = queue.workflows.get(n)

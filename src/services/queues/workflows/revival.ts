@@ -6,9 +6,12 @@
  */
 
 import { splitError } from '../../../protocol/job-error.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
 import { isDead } from '../attempts.ts'
-import type { Job, Queue, QueueEvent, Queues, Step } from '../types.ts'
+import { type Job, LEASED, type Queue, type QueueEvent, type Queues, type Step } from '../types.ts'
 import { restartLinked } from './cascade.ts'
+import { noteRevival, wasRevived } from './first-retry.ts'
+import { isDeadInLease } from './inheritance.ts'
 import { isInherited } from './links.ts'
 
 /** Every release of both libraries, and of `compasso step`, describes `job_dead` in these words. */
@@ -21,7 +24,14 @@ export function deadStepsIn(error: string): number[] | undefined {
 }
 
 /** Call this when a `finish` has made a job dead, while the job still has the number of its lease. */
-export function noteCauses(all: Queues, queue: Queue, parent: Job, deadSteps: unknown, event: QueueEvent): void {
+export function noteCauses(
+  all: Queues,
+  queue: Queue,
+  parent: Job,
+  deadSteps: unknown,
+  event: QueueEvent,
+  level: number,
+): void {
   const workflow = queue.workflows.get(parent.n)
   if (workflow === undefined || !Array.isArray(deadSteps)) return
   const causes = deadSteps
@@ -31,7 +41,7 @@ export function noteCauses(all: Queues, queue: Queue, parent: Job, deadSteps: un
   workflow.diedOf = causes.map(({ n }) => n)
   // The retry may have overtaken the parent's failure.
   const retried = causes.find((step) => hasRecovered(all, step, parent.lease, event.now))
-  if (retried !== undefined) reviveAncestors(all, retried.n, event)
+  if (retried !== undefined) reviveAncestors(all, retried.n, event, level)
 }
 
 /** Only a change during the parent's attempt counts. So a handler that repeats an old error does not run for ever. */
@@ -43,12 +53,24 @@ function hasRecovered({ byName }: Queues, step: Step, takenAt: number, now: numb
 }
 
 /** Restarts the parent of a step if it has died of that step, and so on upwards. */
-export function reviveAncestors(all: Queues, n: number, event: QueueEvent): void {
+export function reviveAncestors(all: Queues, n: number, event: QueueEvent, level: number): void {
   let step = all.workflows.steps.get(n)
   while (step?.workflow.diedOf?.includes(step.n)) {
     const queue = all.byName.get(step.workflow.queue)!
     const parent = queue.jobs.get(step.workflow.parent)!
     restartLinked(all, queue, parent, event)
+    if (level >= LEVELS.revivedParents) noteRevival(all, queue, parent.n)
     step = queue.steps.get(parent.n)
   }
+}
+
+/**
+ * Q93: whether a job runs since its revival, so that a retry would only run it twice. That is not so if the retry would
+ * change one of its steps, whose error the handler may have received already.
+ */
+export function runsSinceRevival(all: Queues, queue: Queue, job: Job, now: number): boolean {
+  if (job.state !== LEASED || !wasRevived(all, queue, job.n) || isDead(queue, job, now, 'event')) return false
+  const hasFailed = (step: Step): boolean =>
+    step.state === 'open' ? isDeadInLease(all, step, now, 'event') : step.state !== 'done' && step.state !== 'void'
+  return ![...(queue.workflows.get(job.n)?.steps.values() ?? [])].some((step) => !isInherited(step) && hasFailed(step))
 }

@@ -6,8 +6,14 @@ const STATES: readonly Step['state'][] = ['open', 'done', 'dead', 'dropped', 'er
 
 /** Each queue that has any links, with the counts of what follows for it among the numbers. */
 type StoredQueue = [name: string, parents: number, unloaded: number, cancelled: number]
-/** `fatal` has the steps of which a parent has died. */
-export type StoredWorkflows = { firstStep: number; targets: string[]; queues: StoredQueue[]; fatal?: number[] }
+/** `fatal` has the steps of which a parent has died, and `revived` the entries of first-retry.ts. */
+export type StoredWorkflows = {
+  firstStep: number
+  targets: string[]
+  queues: StoredQueue[]
+  fatal?: number[]
+  revived?: string[]
+}
 
 export function storeWorkflows({ workflows, byName }: Queues): { head?: StoredWorkflows; numbers: Float64Array } {
   const queues: StoredQueue[] = []
@@ -32,13 +38,18 @@ export function storeWorkflows({ workflows, byName }: Queues): { head?: StoredWo
     targets: [...targets.keys()],
     queues,
     ...(fatal.length > 0 && { fatal }),
+    ...(workflows.revived.size > 0 && { revived: [...workflows.revived] }),
   }
-  return { ...(queues.length + head.firstStep > 0 && { head }), numbers: new Float64Array(numbers) }
+  return {
+    ...(queues.length + head.firstStep + workflows.revived.size > 0 && { head }),
+    numbers: new Float64Array(numbers),
+  }
 }
 
 /** Call this when all queues and jobs have been restored. */
 export function restoreWorkflows(all: Queues, stored: StoredWorkflows, next: () => number): void {
   all.workflows.firstStep = stored.firstStep
+  all.workflows.revived = new Set(stored.revived)
   for (const [name, parents, unloaded, cancelled] of stored.queues) {
     const own = all.byName.get(name)!
     for (let parent = 0; parent < parents; parent++) {
