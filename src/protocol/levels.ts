@@ -78,6 +78,8 @@ export const LEVELS = {
   publishedChannels: 18,
   /** A program may lengthen a retention policy that a program has set. */
   longerRetention: 18,
+  /** An AMQP message at the default delivery limit stays as a dead job. */
+  exhaustedJobs: 18,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))
