@@ -20,6 +20,7 @@ x-node: &node
     # How long a new cluster keeps data that has no policy. To change it later: compasso keep --fallback.
     KEEP_FALLBACK: ${KEEP_FALLBACK:-3d}
     AMQP_MANAGEMENT_PORT: 15672
+    AMQP_OUTAGE_TIMEOUT_MS: ${AMQP_OUTAGE_TIMEOUT_MS:-}
     AMQP_RABBITMQ_VERSION: ${AMQP_RABBITMQ_VERSION:-}
     AMQP_WITHOUT_TLS: ${AMQP_WITHOUT_TLS:-}
     RABBITMQ_DEFAULT_USER: ${RABBITMQ_DEFAULT_USER:-}

@@ -48,6 +48,7 @@ export type ClusterOptions = {
   /** With this, the listeners admit only the keys in that folder. The rest of the cluster stays open. */
   keysDir?: string
   consumerTimeoutMs?: number
+  outageTimeoutMs?: number
   hasManagement?: boolean
   definitions?: Cluster['definitions']
   amqpDefaults?: Config['amqpDefaults']
@@ -104,6 +105,7 @@ export class Cluster {
   async run(options: ClusterOptions, main: () => Promise<unknown>): Promise<void> {
     if (options.keysDir !== undefined) this.#forListeners = { access: 'keys', keysDir: options.keysDir }
     this.#forListeners.consumerTimeoutMs = options.consumerTimeoutMs ?? 0
+    this.#forListeners.outageTimeoutMs = options.outageTimeoutMs ?? CONFIG.outageTimeoutMs
     this.#hasManagement = options.hasManagement ?? false
     this.definitions = { ...options.definitions }
     this.amqpDefaults = options.amqpDefaults ?? {}

@@ -25,11 +25,8 @@ const PAUSE_MS = { challenging: 50, failed: 500, answered: 2500 }
 const DEADLINE_MS = 5000
 /** How long a new client waits for a listener to become active, ms. */
 const LOBBY_MS = 5000
-/**
- * D22: after so many seconds in which it cannot serve them, a listener sends its clients away. An active one counts as
- * cut off only after 3 s, so for both it is about ten.
- */
-const SEND_AWAY_SECONDS = { active: 7, waiting: 10 }
+/** D22: this part of an outage has passed when an active listener counts as cut off, ms. */
+const NOTICING_MS = 3000
 /** D23: of a challenger's wait for one answer of the cluster, at most this counts against the active listener. */
 const PROMPT_MS = 250
 /** D24: how much longer a listener that is heard may take to show that it belongs to this cluster, ms. */
@@ -54,6 +51,8 @@ export type ListenerOptions = TermOptions & {
   healthPort: number
   /** Whether the configuration names other hosts. Without any, other listeners are known once they are met. */
   hasPeers: boolean
+  /** D22: after this time in which it cannot serve them, a listener sends its clients away; with 0, it never does. */
+  outageTimeoutMs: number
   /** By this, the listeners of a cluster know each other. */
   secret: Buffer
   /** Adds TLS to a client's socket, if the listener has a certificate. */
@@ -101,7 +100,7 @@ export class Listener {
     const { standing } = this
     if (socket.destroyed || this.#stopping.signal.aborted) socket.destroy()
     else if (standing.is === 'standby') this.relays.add(socket, standing.active)
-    else if (standing.is === 'active' && !(this.#hasOthers && standing.term.isCutOff)) {
+    else if (standing.is === 'active' && !(this.#sendsAway && standing.term.isCutOff)) {
       const peer = addressOf(socket.remoteAddress, socket.remotePort)
       const connection = new Connection(this.#options.open(socket), standing.vhosts, this.#options.admit, peer)
       this.connections.add(connection)
@@ -141,12 +140,16 @@ export class Listener {
     if (standing.is !== 'waiting') this.#welcomeClients()
   }
 
+  get #sendsAway(): boolean {
+    return this.#hasOthers && this.#options.outageTimeoutMs > 0
+  }
+
   /** D22. A client tries another address only when its connection ends or is refused. */
   #reviewClients(): void {
     const isUseful = this.#term === null ? this.standing.is === 'standby' : !this.#term.isCutOff
     if (isUseful) return this.#welcomeClients()
-    const limit = SEND_AWAY_SECONDS[this.#term === null ? 'waiting' : 'active'] + slackMs() / 1000
-    if (++this.#uselessSeconds <= limit || !this.#hasOthers) return
+    const limitMs = this.#options.outageTimeoutMs - (this.#term === null ? 0 : NOTICING_MS) + slackMs()
+    if (++this.#uselessSeconds <= limitMs / 1000 || !this.#sendsAway) return
     this.#sendingAway.abort()
     this.relays.keepOnly(null)
     this.#emptyLobby()

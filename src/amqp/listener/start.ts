@@ -98,6 +98,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     address,
     healthPort: config.healthPort,
     hasPeers: config.peers.length > 1,
+    outageTimeoutMs: config.outageTimeoutMs,
     secret,
     defined,
     version,

@@ -79,6 +79,8 @@ export type Config = {
   amqpDefinitions: string | null
   /** The default time limit for an AMQP consumer's ack; 0 for none. */
   consumerTimeoutMs: number
+  /** How long a listener that has lost the cluster keeps its clients; 0 for no limit. */
+  outageTimeoutMs: number
   brokerUrls: string[]
   brokerBackUrls: string[]
   proxyInUrls: string[]
@@ -222,6 +224,12 @@ const whole = <F extends number | null>(least: number, most: number, fallback: F
     demand(isWithin, `a whole number from ${least} to ${most}`)
     return Number(text)
   }, fallback)
+/** A listener needs some seconds to notice an outage, and a shorter time would end its clients at each failover. */
+const outageTimeout: Variable<number> = variable((text) => {
+  const isAllowed = /^\d{1,9}$/.test(text) && (Number(text) === 0 || Number(text) >= 5000)
+  demand(isAllowed, '0, or a whole number from 5000 to 999999999')
+  return Number(text)
+}, 10_000)
 const port = (fallback: number): Variable<number> => whole(1, 65535, fallback)
 const portOrAny = (fallback: number): Variable<number> => whole(0, 65535, fallback)
 
@@ -371,6 +379,7 @@ const VARIABLES = {
   AMQP_DEFINITIONS: path,
   AMQP_RABBITMQ_VERSION: rabbitVersion,
   AMQP_CONSUMER_TIMEOUT_MS: whole(0, 999_999_999, 0),
+  AMQP_OUTAGE_TIMEOUT_MS: outageTimeout,
   BROKER_URL: urls,
   BROKER_BACK_URL: urls,
   PROXY_IN_URL: urls,
@@ -488,6 +497,7 @@ function assemble(given: Given): Config {
     },
     amqpDefinitions: given.AMQP_DEFINITIONS === undefined ? null : resolve(given.AMQP_DEFINITIONS),
     consumerTimeoutMs: given.AMQP_CONSUMER_TIMEOUT_MS,
+    outageTimeoutMs: given.AMQP_OUTAGE_TIMEOUT_MS,
     brokerUrls: given.BROKER_URL ?? given.KEY_FILE?.broker ?? [local(brokerPort)],
     brokerBackUrls: given.BROKER_BACK_URL ?? [local(brokerBackPort)],
     proxyInUrls: given.PROXY_IN_URL ?? [local(proxyInPort)],

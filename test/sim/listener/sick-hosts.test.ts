@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cluster } from '../../../sim/amqp/cluster/cluster.ts'
-import { IN_MEMORY, range, type Scene, virtualTest } from '../../support/virtual.ts'
+import { IN_MEMORY, range, type Scene, textsOf, virtualTest } from '../../support/virtual.ts'
 
 /** Runs the body when the listeners have met. */
 const withListeners = (listeners: number, title: string, body: (scene: Scene) => Promise<unknown>) =>
@@ -125,4 +125,59 @@ withListeners(2, 'a listener that starts passes no client to one that only prove
     assert.notEqual(cluster.listeners[1]!.listener?.standing.is, 'standby')
   }
   await (await open(1)).declare({ q: {} })
+})
+
+const withTimeout = (outageTimeoutMs: number, title: string, body: (scene: Scene) => Promise<unknown>) =>
+  virtualTest(title, { listeners: 3, outageTimeoutMs }, (scene) => sleep(1000).then(() => body(scene)))
+
+for (const timeoutMs of [5000, 60_000])
+  withTimeout(timeoutMs, `clients are sent away after a timeout of ${timeoutMs} ms`, async ({ cluster, open }) => {
+    const clients = [await open(0), await open(1)]
+    const from = performance.now()
+    cluster.log.stall(100_000)
+    const closings = clients.map(({ connection }) => new Promise((resolve) => connection.once('close', resolve)))
+    const times = await Promise.all(closings.map((closed) => closed.then(() => performance.now() - from)))
+    for (const ms of times) assert.ok(ms >= timeoutMs - 1000 && ms < timeoutMs + 3000, `${times}`)
+  })
+
+for (const [where, listener] of Object.entries({ 'the active listener': 0, 'a standby': 1 }))
+  withTimeout(0, `without a timeout, the clients of ${where} go on after a long outage`, async (scene) => {
+    const [publisher, consumer] = [await scene.open(listener), await scene.open(listener)]
+    await publisher.declare({ q: {}, memory: IN_MEMORY })
+    await publisher.send('memory', 'kept')
+    const got = await consumer.collect('q')
+    await publisher.send('q', 'before')
+    scene.cluster.log.stall(60_000)
+    await sleep(20_000)
+    const late = await scene.open(0)
+    await Promise.all([publisher.send('q', 'during'), late.channel.checkQueue('memory')])
+    await publisher.send('q', 'after')
+    await sleep(20_000)
+    assert.deepEqual(textsOf(got), ['before', 'during', 'after'])
+    assert.deepEqual(await publisher.drain('memory'), ['kept'])
+  })
+
+withTimeout(0, 'without a timeout, a listener that was replaced meanwhile loses and doubles nothing', async (scene) => {
+  const { cluster, connection, channel, declare, send, get, open } = scene
+  await declare({ q: {}, memory: IN_MEMORY })
+  await send('q', 'held', 'ready')
+  const held = await get('q')
+  let closedBy: unknown
+  connection.once('close', (error) => (closedBy = error))
+  cutOff(cluster, [0], 60_000)
+  await sleep(20_000)
+  const next = await open(1)
+  await next.send('q', 'new')
+  const again = await next.get('q')
+  channel.ack(held)
+  const confirms = ['q', 'memory'].map(
+    (queue) => new Promise((then) => channel.sendToQueue(queue, Buffer.from('late'), {}, (error) => then(!error))),
+  )
+  await sleep(30_000)
+  assert.equal(closedBy, undefined)
+  assert.deepEqual(await Promise.all(confirms), [false, false])
+  await sleep(5000)
+  assert.match(`${closedBy}`, /320.*another listener has taken over/)
+  next.channel.nack(again)
+  assert.deepEqual(await (await open(0)).drain('q'), ['held*', 'ready', 'new'])
 })

@@ -63,12 +63,15 @@ test('a clock error is one number for all servers, or one for each rank', () => 
 })
 
 const skew = 'CLOCK_SKEW_MS must be milliseconds from -86400000 to 86400000, or a list by rank like 1:+300,2:-200'
+const outage = 'AMQP_OUTAGE_TIMEOUT_MS must be 0, or a whole number from 5000 to 999999999'
 const drift = 'CLOCK_DRIFT_PPM must be parts per million from -400 to 400, or a list by rank like 1:+300,2:-200'
 
 const wrong: [name: string, value: string, line: string][] = [
   ['REPLICAS', '0', 'REPLICAS must be a whole number from 1 to 99, got "0"'],
   ['REPLICAS', 'abc', 'REPLICAS must be a whole number from 1 to 99, got "abc"'],
   ['REPLICAS', '1.5', 'REPLICAS must be a whole number from 1 to 99, got "1.5"'],
+  ['AMQP_OUTAGE_TIMEOUT_MS', '30', `${outage}, got "30"`],
+  ['AMQP_OUTAGE_TIMEOUT_MS', 'off', `${outage}, got "off"`],
   ['BOTS', '-1', 'BOTS must be a whole number from 0 to 99, got "-1"'],
   ['BROKER_PORT', '0', 'BROKER_PORT must be a whole number from 1 to 65535, got "0"'],
   ['BROKER_PORT', '99999', 'BROKER_PORT must be a whole number from 1 to 65535, got "99999"'],
