@@ -11,4 +11,12 @@ export type Exception = {
   reason: string
 }
 
-export const EXCEPTIONS: readonly Exception[] = []
+export const EXCEPTIONS: readonly Exception[] = [
+  {
+    file: 'e2e/backup/secret',
+    test: 'after the list of keys was deleted',
+    message: /true !== false/,
+    reason:
+      "It expects a nack for a message to a lost key's binding. That message is now confirmed, and its copy is stored. A nack only asks the publisher to send it again.",
+  },
+]

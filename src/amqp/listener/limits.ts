@@ -85,6 +85,11 @@ export const LISTENER_LIMITS = {
   /** Letters of one replicated queue that wait for a route in memory. Further ones wait behind them, on disk. */
   heldLetters: 10_000,
   /**
+   * Copies that wait for one queue, because a lost key has declared its route. Further messages for that route are
+   * refused. If the key was lost below level 17, the oldest copy is dropped instead.
+   */
+  lostKeyCopies: 10_000,
+  /**
    * Unacked messages of replicated queues with a dead-letter exchange. One channel may hold half of what the others
    * leave free. Its further deliveries wait, which is logged.
    */

@@ -18,6 +18,8 @@ export type Message = {
   oldDeaths?: number | undefined
   /** The exchanges at which its routing goes on after its delay. The routing sets this. */
   delayedBy?: readonly string[] | undefined
+  /** For a lost key's copy: the exchanges at which its routing goes on. The planning of copies sets this. */
+  orphanedAt?: readonly string[] | undefined
   /** Only a letter that is in a waiting queue, or on its way there, needs this. */
   waiting?: WaitingNote | undefined
   /** The payload of a native job whose body is beyond the limit. Its dead letter can be stored in the same form. */

@@ -27,6 +27,8 @@ type Route =
   | ({ kind: 'binding' } & Binding)
   /** The publications up to `n` are copied to this exchange. */
   | { kind: 'position'; name: string; n: number }
+  /** The owners that were lost below level 17 (lost-keys/early.ts). */
+  | { kind: 'lost'; name: 'keys'; keys: string[] }
 
 /** This virtual host always exists, and shares its names with native programs. */
 export const ROOT = '/'

@@ -15,12 +15,16 @@ import type { Open } from './definitions/open-choices.ts'
 import { alternateByPolicy, withPolicy } from './definitions/policies.ts'
 import type { LargeBodies } from './large/bodies.ts'
 import { LISTENER_LIMITS } from './limits.ts'
+import { type CopyPlan, LostKeyCopies } from './lost-keys/copies.ts'
 import type { Message } from './message.ts'
 import type { MessageMemory } from './message-memory.ts'
 import { EventCopier } from './own/events.ts'
 import { OWN_QUEUES, OwnRequests } from './own/requests.ts'
 import { ClusterStore } from './queues/cluster-store.ts'
+import { copiesRoleOf, copiesSettingsOf, isCopiesName } from './queues/copies-role.ts'
+import type { DeadLetter } from './queues/dead-letters.ts'
 import { DELAY_QUEUE, DELAY_SETTINGS, roleOf } from './queues/delays.ts'
+import type { Source } from './queues/letter-router.ts'
 import { MemoryStore } from './queues/memory-store.ts'
 import type { Native } from './queues/native.ts'
 import { Queue, type QueueHost } from './queues/queue.ts'
@@ -50,6 +54,7 @@ export class Vhost {
   readonly memory: MessageMemory
   readonly bodies: LargeBodies
   readonly requests: OwnRequests
+  readonly copies: LostKeyCopies
   readonly complain: Complain
   readonly term: Term
   readonly sendNames: SendNames = (name) => sendNamesOf(name, this.queues.get(name))
@@ -86,6 +91,16 @@ export class Vhost {
     this.#forwardings = isRoot ? owners && new Forwardings(this, owners, term.ended) : undefined
     this.#saved = common.saved
     this.#replicated = common.replicated
+    this.copies = new LostKeyCopies({
+      term,
+      memory,
+      exchanges: this.exchanges,
+      queues: this.queues,
+      complain: this.complain,
+      route: (...search) => this.route(...search),
+      mayLackRoutes: (entry) => this.#host.mayLackRoutes(entry),
+      declareHidden: (queue) => this.declareHidden(queue),
+    })
     this.requests = new OwnRequests(this, answers, term.ended)
     this.#events = isRoot ? new EventCopier(this, term, this.#saved, answers.client) : null
     if (isRoot) this.exchanges.addBuiltIn(EVENTS_EXCHANGE, 'topic')
@@ -99,20 +114,23 @@ export class Vhost {
       complain: this.complain,
       keepsQueues: false,
       waiting: this.#waiting,
-      targetsOf: ({ message, keys, exchanges, mayEnter }, source) =>
-        // A letter for a queue on the channel of its source enters the source too.
-        this.route(message, keys, exchanges).filter((queue) =>
-          mayEnter(channelOf(queue) === channelOf(source) ? source.name : queue.name),
-        ),
+      targetsOf: (letter, source) => [
+        ...this.route(letter.message, letter.keys, letter.exchanges).filter(mayEnterOf(letter, source)),
+        ...this.#planCopies(letter, source).copies.flatMap(({ queue }) => queue ?? []),
+      ],
       forget: (queue) => this.#forgetQueue(queue),
-      whyStopped: (source, { message, keys, exchanges }) =>
-        this.#forwardings?.whyNoDeadLetters(source) ??
-        (this.exchanges.meetsOrphan(message, keys, exchanges) ? LOST_KEY : null),
+      whyStopped: (source, letter) => {
+        const withoutRights = this.#forwardings?.whyNoDeadLetters(source) ?? null
+        if (withoutRights !== null) return withoutRights
+        const { copies, why } = this.#planCopies(letter, source)
+        return why ?? (copies.some(({ queue, failure }) => (queue ?? failure) === null) ? LOST_KEY : null)
+      },
       mayLackRoutes: ({ n }) => this.#host.keepsQueues || (n < term.n && common.awaitsClients),
       routingVersion: () =>
         (this.#forwardings?.changes ?? 0) +
         this.#queueChanges +
         this.exchanges.changes +
+        this.copies.changes +
         Number(term.hasFences) +
         Number(!common.awaitsClients),
     }
@@ -160,6 +178,7 @@ export class Vhost {
     // The queues are added last and in one tick, because a queue may begin with dead letters for others.
     for (const queue of queues) this.#addReplicated(queue, withPolicies.get(queue.name), choices.get(queue))
     for (const { name, settings } of inMemory) this.#addInMemory(name, settings, null, {}, withPolicies.get(name))
+    this.copies.resume()
     this.#forwardings?.watch()
     this.#events?.resume(all)
     return dangling
@@ -195,6 +214,10 @@ export class Vhost {
         byChannel.set(channelOf(queue), queue)
     }
     return [...byChannel.values()]
+  }
+
+  #planCopies(letter: DeadLetter, source: Source): CopyPlan {
+    return this.copies.plan(letter.message, letter.keys, letter.exchanges, mayEnterOf(letter, source))
   }
 
   /** The names of the queues for a message that Compasso answers itself. */
@@ -246,6 +269,7 @@ export class Vhost {
     this.#queueChanges++
     queue.close()
     this.#waiting.noteGone(queue)
+    this.copies.noteGone(queue)
     this.common.choices.forget(queue)
     if (owner !== null) this.#owned.get(owner)?.delete(queue)
     if (!store.isShared) this.common.totals.memoryQueues--
@@ -259,7 +283,7 @@ export class Vhost {
       await this.declareHidden(DELAY_QUEUE)
   }
 
-  /** For the delay queue and the waiting queues, which have the same settings. */
+  /** For the delay queue, the waiting queues and those of a lost key's copies, which have the same settings. */
   declareHidden(name: string): Promise<Queue> {
     return this.declareQueue(name, DELAY_SETTINGS, this)
   }
@@ -378,12 +402,14 @@ export class Vhost {
     )
     this.common.totals.memoryQueues++
     if (owner !== null) this.#owned.set(owner, (this.#owned.get(owner) ?? new Set<Queue>()).add(queue))
+    this.copies.noteAdded(queue)
     this.queues.set(name, queue)
     this.#queueChanges++
     return queue
   }
 
   #withPolicy(name: string, declared: QueueSettings): QueueSettings {
+    if (isCopiesName(name)) return copiesSettingsOf(name, declared)
     return takesPolicies(name) ? withPolicy(this.defined.policies, name, declared) : declared
   }
 
@@ -413,7 +439,7 @@ export class Vhost {
           (one) => one.kind === 'queue' && one.name === name && one.vhost === this.field.vhost,
         ),
       settings,
-      role: waitingRoleOf(name) ?? roleOf(name),
+      role: waitingRoleOf(name) ?? copiesRoleOf(name) ?? roleOf(name),
       readers,
     }
     const queue = new Queue(
@@ -424,6 +450,7 @@ export class Vhost {
     )
     this.#waiting.noteAdded(queue)
     if (choice !== null) this.common.choices.add(queue, choice)
+    this.copies.noteAdded(queue)
     this.queues.set(name, queue)
     this.#queueChanges++
     return queue
@@ -443,6 +470,12 @@ const routeOf = ({ name, settings, owners }: Exchange): Saved => ({
 /** A queue in memory has no channel, so its store stands for one. */
 const channelOf = ({ store }: Pick<Queue, 'store'>): unknown =>
   store instanceof ClusterStore ? store.native.channel : store
+
+/** A letter for a queue on the channel of its source enters the source too. */
+const mayEnterOf =
+  ({ mayEnter }: DeadLetter, source: Source) =>
+  (queue: Queue): boolean =>
+    mayEnter(channelOf(queue) === channelOf(source) ? source.name : queue.name)
 
 /** A limit of the cluster closes only the channel. */
 function asRefusal(error: unknown): never {

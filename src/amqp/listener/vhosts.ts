@@ -3,6 +3,7 @@
 import { type Login, mayOpen } from './access/logins.ts'
 import { Common, type TermOptions } from './common.ts'
 import { saveMissing } from './definitions/apply.ts'
+import { findLostEarly } from './lost-keys/early.ts'
 import { expireInheritedMessages } from './queues/inherited.ts'
 import { watchForNativeChanges } from './queues/native-changes.ts'
 import type { Queue } from './queues/queue.ts'
@@ -49,6 +50,8 @@ export class Vhosts {
     const all = await saved.read()
     const owners = all.flatMap((route) => ('owners' in route && route.owners) || [])
     await options.owners?.untilKnown(owners, term.ended)
+    if (options.owners !== undefined)
+      this.common.lostEarly = await findLostEarly(this.common, all, options.owners.findLost({ owners }))
     const [routes, queues] = [byVhost(all), byVhost(await replicated.load(all))]
     for (const name of [...routes.keys(), ...(options.defined?.keys() ?? [])])
       if (!this.byName.has(name)) this.#add(name)

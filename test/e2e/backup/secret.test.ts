@@ -75,7 +75,8 @@ test('a new secret loses no message, schedule or backup', async (t) => {
     env.CLUSTER_SECRET = newSecret()
     await start()
     const channel = await logIn('shop')
-    assert.equal(await isConfirmed(channel), false)
+    assert.ok(await isConfirmed(channel))
+    assert.equal((await channel.checkQueue('bills')).messageCount, 0)
     const lost: { id: string; owns: string[] }[] = (await run('keys', 'lost')).keys
     const idOf = (name: string): string => lost.find(({ owns }) => owns.join().includes(name))!.id
     await addCron('third.key')
@@ -83,7 +84,7 @@ test('a new secret loses no message, schedule or backup', async (t) => {
     await run('keys', 'lost', idOf('bills'), idOf('ticks'), '--adopt', 'shop')
     await run('keys', 'lost', idOf('stolen'), '--remove')
     await fails(['keys', 'lost', idOf('stolen'), '--adopt', 'shop'], env, /is no lost key/)
-    await waitFor(() => isConfirmed(channel), 'the listener to learn of the keys')
+    await waitFor(async () => (await channel.checkQueue('bills')).messageCount > 0, 'the copy for the adopted key')
     await checkEffects(channel)
   })
 

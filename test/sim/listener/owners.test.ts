@@ -1,100 +1,15 @@
 /** D11: bindings, alternate exchanges and dead letters work only while a key that has declared them has the rights. */
 import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { after, mock } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { KEY } from '../../../sim/amqp/cluster/cluster.ts'
-import { Owners } from '../../../src/amqp/listener/access/owners.ts'
-import { removeGrants, storeEntry } from '../../../src/platform/keys/client-keys.ts'
-import { asRetired, retireKeys } from '../../../src/platform/keys/retired.ts'
-import { credentialsOfToken } from '../../../src/platform/keys/tokens.ts'
-import { NO_RIGHTS, type Rights } from '../../../src/protocol/rights.ts'
-import { AT_LEAST_ONCE, deadTo, IN_MEMORY, KINDS, range, type Scene, virtualTest } from '../../support/virtual.ts'
+import type { Rights } from '../../../src/protocol/rights.ts'
+import { AT_LEAST_ONCE, deadTo, IN_MEMORY, KINDS, range, type Scene } from '../../support/virtual.ts'
+import { type Connected, keysTest, NOTICE_MS } from '../../support/virtual-keys.ts'
 
 const FIXTURE = join(import.meta.dirname, '../../../../test/vectors/listener-routes-5.jsonl')
-/** The listener reads its folder every second, and tries held letters again soon afterwards. */
-const NOTICE_MS = 1500
 const EVERYTHING = { send: ['*'], work: ['*'], read: ['*'], manage: ['*'] }
-
-const folder = mkdtempSync(join(tmpdir(), 'compasso-owners-'))
-after(() => rmSync(folder, { recursive: true }))
-
-function createKeys(keysDir: string) {
-  let version = 0
-  /** `app.2` is another key with the name `app`. */
-  const nameOf = (key: string) => key.split('.')[0]!
-  const entryOf = (key: string) => ({
-    name: nameOf(key),
-    publicKey: credentialsOfToken(KEY, `compasso_key_${key.replace('.', '')}`).publicKey,
-  })
-  return {
-    loginOf: (key: string) => `${nameOf(key)}:compasso_key_${key.replace('.', '')}`,
-    store: (key: string, rights?: Partial<Rights>) =>
-      storeEntry(keysDir, {
-        ...entryOf(key),
-        worker: null,
-        version: ++version,
-        ...(rights && { rights: { ...NO_RIGHTS, ...rights } }),
-      }),
-    retiredOf: (key: string) => asRetired({ ...entryOf(key), worker: null }),
-    remove: (key: string) => storeEntry(keysDir, { ...entryOf(key), removed: true }),
-  }
-}
-
-type Connected = Awaited<ReturnType<Scene['open']>>
-type Keys = {
-  /** Adds or changes a key, and connects with it. Without `rights`, it has all. */
-  set(key: string, rights?: Partial<Rights>): Promise<Connected>
-  remove(key: string): Promise<void>
-  /** Deletes the files of all limited keys on the listener's host. */
-  loseFiles(): Promise<void>
-  /** Restarts the listener with a list in which all keys but the scene's are retired, or missing. */
-  restartWith(keys: 'retired' | 'lost'): Promise<Connected>
-  /** As `keys lost` does. */
-  decide(key: string, fate: 'adopt' | 'remove'): Promise<void>
-}
-
-/** The scene's own connections have a key with all rights. */
-function keysTest(title: string, body: (scene: Scene, keys: Keys) => Promise<unknown>) {
-  const keysDir = mkdtempSync(join(folder, 'keys-'))
-  const { store, remove, loginOf, retiredOf } = createKeys(keysDir)
-  store('admin')
-  virtualTest(title, { keysDir, login: loginOf('admin') }, (scene) =>
-    body(scene, {
-      async set(key, rights) {
-        store(key, rights)
-        await sleep(NOTICE_MS)
-        return scene.open(0, loginOf(key))
-      },
-      restartWith(keys) {
-        // The simulated broker gives no list, so the listener would wait for one.
-        const waiting = mock.method(Owners.prototype, 'untilKnown', async () => {})
-        const change = async () => {
-          if (keys === 'retired') retireKeys(keysDir)
-          else rmSync(keysDir, { recursive: true })
-          removeGrants(keysDir, retiredOf('admin').publicKey.toString('hex'))
-          store('admin')
-        }
-        return scene.restart(change).finally(() => waiting.mock.restore())
-      },
-      async decide(key, fate) {
-        storeEntry(keysDir, { ...retiredOf(key), ...(fate === 'remove' && { removed: true }) })
-        await sleep(NOTICE_MS)
-      },
-      async loseFiles() {
-        rmSync(join(keysDir, 'limited'), { recursive: true })
-        await sleep(NOTICE_MS)
-      },
-      async remove(key) {
-        remove(key)
-        await sleep(NOTICE_MS)
-      },
-    }),
-  )
-}
 
 type Kind = {
   /** After this, a message for the exchange `from` passes on to the queue `out`. */
@@ -161,20 +76,25 @@ for (const [kind, { declare, needs }] of Object.entries(FORWARDINGS)) {
   })
 
   for (const remedy of ['adopt', 'remove', 'declare', 'delete'] as const)
-    keysTest(`${kind} of a lost key refuses its messages, and one remedy is: ${remedy}`, async (scene, keys) => {
-      await declareOut(scene)
-      await declare(await keys.set('app'))
-      const next = await keys.restartWith('lost')
-      await assert.rejects(passes(next), /nack/)
-      const unconfirmed = await next.connection.createChannel()
-      unconfirmed.publish('from', 'key', Buffer.from('x'))
-      assert.match(String(await new Promise((resolve) => unconfirmed.on('error', resolve))), /406.*keys lost/)
-      assert.deepEqual(await next.drain('out'), [])
-      if (remedy === 'delete') await next.channel.deleteExchange('from')
-      await (remedy === 'adopt' || remedy === 'remove' ? keys.decide('app', remedy) : declare(next))
-      assert.equal(await passes(next), remedy !== 'remove')
-      assert.equal(scene.vhost().exchanges.hasOrphans, false)
-    })
+    keysTest(
+      `${kind} of a lost key refuses messages beyond its copies, and one remedy is: ${remedy}`,
+      async (scene, keys) => {
+        await declareOut(scene)
+        await declare(await keys.set('app'))
+        const next = await keys.restartWith('lost')
+        assert.equal(await passes(next), false)
+        await assert.rejects(passes(next), /nack/)
+        const unconfirmed = await next.connection.createChannel()
+        unconfirmed.publish('from', 'key', Buffer.from('x'))
+        assert.match(String(await new Promise((resolve) => unconfirmed.on('error', resolve))), /406.*keys lost/)
+        assert.deepEqual(await next.drain('out'), [])
+        if (remedy === 'delete') await next.channel.deleteExchange('from')
+        await (remedy === 'adopt' || remedy === 'remove' ? keys.decide('app', remedy) : declare(next))
+        assert.equal(await passes(next), remedy !== 'remove')
+        assert.equal(scene.vhost().exchanges.hasOrphans, false)
+      },
+      { limits: { lostKeyCopies: 1 } },
+    )
 
   keysTest(`${kind} outlives its key only if another key with the rights has declared it`, async (scene, keys) => {
     await declareOut(scene)

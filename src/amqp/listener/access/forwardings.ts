@@ -18,7 +18,12 @@ import type { Declarer, Owners } from './owners.ts'
 const NO_RIGHTS = 'no key that has declared them has the rights; declare them with one that has'
 export const LOST_KEY = 'the key that has declared the route is not in the list of keys; see compasso keys lost'
 
-type Host = { exchanges: Exchanges; complain: Complain; sendNames: SendNames }
+type Host = {
+  exchanges: Exchanges
+  complain: Complain
+  sendNames: SendNames
+  common: { lostEarly: ReadonlySet<string> }
+}
 /** Stores the new owners. */
 type Save = () => Promise<unknown> | false
 
@@ -66,7 +71,7 @@ export class Forwardings {
     // Waiting letters may be older than a queue's settings.
     const forwarding = deadLetterForwarding(queue.name, queue.settings, this.#host.sendNames)
     if (forwarding === null || this.#owners.allow(queue, forwarding.needs)) return null
-    return this.#owners.hasLost(queue) ? LOST_KEY : NO_RIGHTS
+    return this.#owners.findLost(queue).length > 0 ? LOST_KEY : NO_RIGHTS
   }
 
   /** For a repeated declaration, like the next two. */
@@ -113,9 +118,11 @@ export class Forwardings {
 
   #review(owned: Binding | Exchange, { what, needs }: Forwarding): void {
     const isStopped = !this.#owners.allow(owned, needs)
-    const isOrphan = isStopped && this.#owners.hasLost(owned)
-    const { exchanges, complain } = this.#host
-    exchanges.setOrphan(owned, isOrphan)
+    const lost = isStopped ? this.#owners.findLost(owned) : []
+    const isOrphan = lost.length > 0
+    const { exchanges, complain, common } = this.#host
+    const loss = lost.every((owner) => common.lostEarly.has(owner)) ? 'early' : 'recent'
+    exchanges.setOrphan(owned, isOrphan ? loss : null)
     if (exchanges.setStopped(owned, isStopped) && isStopped)
       complain('stopped passing messages on', { why: `${what}: ${isOrphan ? LOST_KEY : NO_RIGHTS}` })
   }

@@ -46,9 +46,9 @@ export class Owners {
     else this.#keys.set(owner, entry)
   }
 
-  /** Whether an owner is neither listed nor removed. */
-  hasLost({ owners = [] }: Owned): boolean {
-    return owners.some((owner) => !this.#known.has(owner))
+  /** The owners that are neither listed nor removed. */
+  findLost({ owners = [] }: Owned): string[] {
+    return owners.filter((owner) => !this.#known.has(owner))
   }
 
   /** This host's folder may lack a new key, whose bindings would then miss messages. So that wait has no limit. */

@@ -13,10 +13,10 @@ import type { Large } from '../../../protocol/large.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { asExact } from '../../../protocol/msgpack/payload-values.ts'
 import { eventOf, POLL_MS } from '../../services/events.ts'
-import { LOST_KEY } from '../access/forwardings.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
 import { isFromListener } from '../queues/jobs.ts'
+import type { Queue } from '../queues/queue.ts'
 import type { Saved, SavedRoutes } from '../saved.ts'
 import type { Term } from '../term.ts'
 import { propertiesOf, writeProperties } from '../wire/properties.ts'
@@ -86,7 +86,7 @@ export class EventCopier {
       try {
         const page = await this.#read()
         checkFloor(page, this.#position)
-        if (this.#meetsOrphan(page)) throw new Error(LOST_KEY)
+        this.#checkLostKeys(page)
         const copies: Promise<unknown>[] = []
         for (const item of page.items.filter(isNative))
           if (item.large === undefined) copies.push(this.#publish(item))
@@ -108,10 +108,18 @@ export class EventCopier {
     this.#begun = null
   }
 
-  #meetsOrphan({ items }: Page): boolean {
-    const { exchanges } = this.#vhost
-    const messages = exchanges.hasOrphans ? items.filter(isNative).map(messageOf) : []
-    return messages.some((message) => exchanges.meetsOrphan(message, [message.routingKey]))
+  /** A page is copied whole, so it may take the copies of a lost key beyond their limit. @throws {Error} */
+  #checkLostKeys({ items }: Page): void {
+    const { exchanges, copies } = this.#vhost
+    for (const message of exchanges.hasOrphans ? items.filter(isNative).map(messageOf) : []) {
+      const { why } = copies.plan(message, [message.routingKey])
+      if (why !== null) throw new Error(why)
+    }
+  }
+
+  #targetsOf(message: Message): Pick<Queue, 'name' | 'put'>[] {
+    const keys = [message.routingKey]
+    return [...this.#vhost.route(message, keys), ...this.#vhost.copies.plan(message, keys).copies]
   }
 
   /** The next events are not known yet, so every queue counts that they may reach. */
@@ -149,7 +157,7 @@ export class EventCopier {
 
   async #publishLarge(item: Item): Promise<void> {
     const [{ bodies, memory }, bare] = [this.#vhost, messageOf(item)]
-    if (this.#vhost.route(bare, [bare.routingKey]).length === 0) return
+    if (this.#targetsOf(bare).length === 0) return
     await memory.untilRoom(this.#term.ended, () => this.#hasShare((item.large as Large).bytes))
     const message = await bodies.withRoomFor(item.large as Large, () => this.#fetch(item))
     if (message !== null) await this.#publish(item, message)
@@ -170,7 +178,7 @@ export class EventCopier {
   }
 
   #publish(item: Item, message: Message = messageOf(item)): Promise<unknown> {
-    const copies = this.#vhost.route(message, [message.routingKey]).map(async (queue) => {
+    const copies = this.#targetsOf(message).map(async (queue) => {
       const why = await new Promise<string | null>((resolve) => queue.put(message, resolve))
       if (why === null || this.#term.ended.aborted) return
       const fields = { queue: queue.name, first: item.n, last: item.n, why }

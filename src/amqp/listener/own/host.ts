@@ -1,6 +1,7 @@
 /** What Compasso's own queues and its exchange need of the virtual host. */
 import type { Complain } from '../../../platform/logger/complaints.ts'
 import type { LargeBodies } from '../large/bodies.ts'
+import type { LostKeyCopies } from '../lost-keys/copies.ts'
 import type { Message } from '../message.ts'
 import type { MessageMemory } from '../message-memory.ts'
 import type { Queue } from '../queues/queue.ts'
@@ -9,6 +10,7 @@ import type { Exchanges } from '../routing/exchanges.ts'
 export type OwnHost = {
   readonly exchanges: Exchanges
   readonly queues: ReadonlyMap<string, Queue>
+  readonly copies: LostKeyCopies
   readonly memory: MessageMemory
   readonly bodies: LargeBodies
   readonly complain: Complain

@@ -118,7 +118,7 @@ export function messageOf({ meta, payload, message, large }: Data, queue: string
   if (large !== undefined) return { ...headOf(meta, (large as Large).as === 'json', queue), body: Buffer.alloc(0) }
   const value = payload === undefined ? message : payload
   const isJson = typeof value !== 'string' && !(value instanceof Uint8Array || value instanceof Utf8Text)
-  const { exchange, routingKey, properties, raw, hiddenKeys, oldDeaths, delayedBy, waiting } = headOf(
+  const { exchange, routingKey, properties, raw, hiddenKeys, oldDeaths, delayedBy, orphanedAt, waiting } = headOf(
     meta,
     isJson,
     queue,
@@ -128,6 +128,7 @@ export function messageOf({ meta, payload, message, large }: Data, queue: string
   if (hiddenKeys !== undefined) made.hiddenKeys = hiddenKeys
   if (oldDeaths !== undefined) made.oldDeaths = oldDeaths
   if (delayedBy !== undefined) made.delayedBy = delayedBy
+  if (orphanedAt !== undefined) made.orphanedAt = orphanedAt
   if (waiting !== undefined) made.waiting = waiting
   if (isLargeBody(body.length)) made.payload = value
   return made
@@ -152,6 +153,7 @@ function headOf(meta: unknown, isJson: boolean, queue: string): Head {
     raw,
     hiddenKeys: hiddenKeysIn(meta),
     delayedBy: Array.isArray(meta.delayed_by) ? meta.delayed_by.filter(isShort) : undefined,
+    orphanedAt: Array.isArray(meta.orphaned_at) ? meta.orphaned_at.filter(isShort) : undefined,
     waiting: isMap(meta.waiting) ? waitingNoteOf(meta.waiting) : undefined,
     oldDeaths: typeof meta.old_deaths === 'number' && meta.old_deaths >= 1 ? meta.old_deaths : undefined,
   }

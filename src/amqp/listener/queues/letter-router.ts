@@ -79,15 +79,15 @@ export type Plan = {
   route: string
 }
 
-/** Queues that read one channel are one target. */
-export const keyOf = ({ store, name }: Target): string =>
-  store.isShared ? store.native.channel : `${name} (in memory)`
+/** Queues that read one channel are one target. A queue of a lost key's copies stands for its target. */
+export const keyOf = ({ store, name, role }: Target): string =>
+  role.copiesFor?.target ?? (store.isShared ? store.native.channel : `${name} (in memory)`)
 
 /** Stands for a target in a stored letter. */
 const markOf = (key: string): string => hashOf(key).toString(36)
 
 /** Such a queue cannot have had the letter of this job, unless it reads the channel of another queue. */
-const isMadeAfter = ({ store }: Target, { n }: Entry): boolean =>
+export const isMadeAfter = ({ store }: Target, { n }: Entry): boolean =>
   store.isShared && store.native.made > n && store.native.queue === store.native.channel
 
 const routeOf = (targets: readonly Target[]): string => `\n${targets.map(({ name }) => name).join('\n')}`

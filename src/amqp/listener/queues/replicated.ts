@@ -5,6 +5,8 @@
  * From level 17 on, the servers end the channel of a deleted queue (services/ends.ts). Below that, the listener
  * must erase it. That closes the name until a compaction has read all files, so channels are erased later, many
  * together. A channel stays if a native program has had it first, or has written its last message.
+ *
+ * The listener always erases the channel of a lost key's copies, and soon, so that none outlives the erasure of its target.
  */
 import { pause } from '../../../platform/base/waiting.ts'
 import type { Complain } from '../../../platform/logger/complaints.ts'
@@ -14,6 +16,7 @@ import { LIMITS } from '../../../protocol/limits.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { fullName, type Saved, type SavedRoutes, type VhostField } from '../saved.ts'
 import { isRefused, type Term } from '../term.ts'
+import { isCopiesName } from './copies-role.ts'
 import { isFromListener } from './jobs.ts'
 import { listNative, type Native, type NativeView, openNative } from './native.ts'
 import type { QueueSettings } from './settings.ts'
@@ -127,13 +130,17 @@ export class ReplicatedQueues {
       const deleted: Deleted = { kind: 'deleted', name: named.name, channel, ...(vhost !== undefined && { vhost }) }
       const isOwn = !this.#routes.get(name)?.keepsChannel && channel === queue
       this.#routes.delete(name)
-      const last = isOwn && !this.#term.endsChannels ? await this.#lastMessage(channel) : 'no channel'
+      const last = isOwn && this.#mustErase(deleted) ? await this.#lastMessage(channel) : 'no channel'
       // The name of a channel that was erased must not be written again.
       if (last === 'no channel') return this.#saved.remove([deleted])
       deleted.last = last === 'none' ? 0 : (last.n as number)
       await this.#saved.set(deleted, channel)
-      if (this.#deleted.set(name, deleted).size >= MOST_DELETED) this.#sweepNow()
+      if (this.#deleted.set(name, deleted).size >= MOST_DELETED || isCopiesName(name)) this.#sweepNow()
     })
+  }
+
+  #mustErase({ name }: Deleted): boolean {
+    return !this.#term.endsChannels || isCopiesName(name)
   }
 
   async #lastMessage(channel: string, before?: unknown): Promise<Last> {
@@ -158,7 +165,7 @@ export class ReplicatedQueues {
   async #sweepRegularly(): Promise<void> {
     const { ended } = this.#term
     while (!ended.aborted) {
-      const isBehind = this.#deleted.size >= MOST_DELETED
+      const isBehind = this.#deleted.size >= MOST_DELETED || [...this.#deleted.keys()].some(isCopiesName)
       await pause(isBehind ? BEHIND_MS : LISTENER_LIMITS.sweepMs, ended, (release) => {
         this.#sweepNow = release
       })
@@ -196,7 +203,7 @@ export class ReplicatedQueues {
 
   /** @returns whether the channel is now left to the servers, or to the native program that has written to it */
   async #leaveIfUsed(deleted: Deleted): Promise<boolean> {
-    if (!this.#term.endsChannels && !isNative(await this.#lastMessage(deleted.channel), deleted)) return false
+    if (this.#mustErase(deleted) && !isNative(await this.#lastMessage(deleted.channel), deleted)) return false
     await this.#saved.remove([deleted])
     return this.#deleted.delete(fullName(deleted))
   }

@@ -1,4 +1,4 @@
-/** All that differs between a client's queue and the hidden ones, whose roles are in delays.ts and waiting.ts. */
+/** All that differs between a client's queue and the hidden ones, such as those of delays.ts and waiting.ts. */
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { counts } from '../counts.ts'
@@ -13,6 +13,8 @@ export type Role = {
   readonly ordersByDue: boolean
   /** For a waiting queue: whose letters it has, and for whom. */
   readonly waits?: { source: string; target: string }
+  /** For a queue of a lost key's copies: for whom they wait, and what happens at its limit. */
+  readonly copiesFor?: { target: string; dropsOldest: boolean }
   /** The consumer that the queue has from its beginning. */
   readonly consumer?: Consumer
   /** What the log calls one of its letters. */

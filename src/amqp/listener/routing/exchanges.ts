@@ -6,7 +6,8 @@ import { askedDelayOf, DELAY_QUEUE } from '../queues/delays.ts'
 import { isHidden } from '../queues/role.ts'
 import { refuse } from '../wire/refusal.ts'
 import { Address, type Binding, EXCHANGE_TYPES, Exchange, type ExchangeSettings, idOf } from './exchange.ts'
-import { Orphans } from './orphans.ts'
+import { type End, type Loss, Orphans } from './orphans.ts'
+import type { Destination } from './trie.ts'
 
 /** Indexing all bindings at once could take so long that a standby takes over. */
 export const BINDINGS_PER_TICK = 1000
@@ -29,6 +30,22 @@ export const BUILT_IN: Omit<ExchangeSettings, 'type'> = {
 /** What a change has removed. An auto-delete exchange goes with its last binding, and takes its own bindings along. */
 export type Removed = { exchanges: Exchange[]; bindings: Binding[] }
 
+/** What orphans keep from a message. The queues are given by their names. */
+export type Withheld = {
+  /** The exchanges that it reaches, and in which an orphan matches. */
+  sources: string[]
+  /** The queues to which only orphans lead. */
+  queues: string[]
+  /** The queues that get it anyway. */
+  served: ReadonlySet<string>
+  isOfEarlyKeys: boolean
+  /** Whether it is delayed anyway, and an orphan leads to a further delayed exchange. */
+  isDelayedTwice: boolean
+}
+
+/** Gives further destinations for a message in one exchange. */
+type Extend = (exchange: Exchange, address: Address, found: ReadonlySet<Destination>) => End[]
+
 function firstOf(bindings: Iterable<Binding>, most: number): Binding[] {
   const first: Binding[] = []
   for (const binding of bindings) if (first.push(binding) === most) break
@@ -36,11 +53,14 @@ function firstOf(bindings: Iterable<Binding>, most: number): Binding[] {
 }
 
 export class Exchanges {
+  /** Called when an orphan resumes, is stopped for good, or is removed. The exchange stands for its alternate one. */
+  onOrphanGone = (_: Binding | Exchange): void => {}
   readonly #byName = new Map<string, Exchange>()
   readonly #incoming = { queue: new Map<string, Set<Binding>>(), exchange: new Map<string, Set<Binding>>() }
   readonly #totals: Totals
   readonly #alternateByPolicy: AlternateByPolicy
   readonly #orphans = new Orphans()
+  readonly #recentOrphans = new Orphans()
   #steps = 0
   #changes = 0
 
@@ -112,21 +132,41 @@ export class Exchanges {
     return true
   }
 
-  setOrphan(what: Binding | Exchange, isOrphan: boolean): void {
+  /** @param loss null if it is no orphan */
+  setOrphan(what: Binding | Exchange, loss: Loss | null): void {
     const source = what instanceof Exchange ? what : this.#byName.get(what.source)
-    if (source !== undefined && this.#orphans.set(source, what, isOrphan)) this.#changes++
+    if (source !== undefined) this.#setOrphan(source, what, loss)
+  }
+
+  #setOrphan(source: Exchange, what: Binding | Exchange, loss: Loss | null): void {
+    if (this.#recentOrphans.set(source, what, loss === 'recent')) this.#changes++
+    if (!this.#orphans.set(source, what, loss !== null)) return
+    this.#changes++
+    if (loss === null) this.onOrphanGone(what)
   }
 
   get hasOrphans(): boolean {
     return !this.#orphans.isEmpty
   }
 
-  /** Whether a message must be refused or held, because `route` would leave out where an orphan leads. */
-  meetsOrphan(message: Message, keys: readonly string[], from?: readonly string[]): boolean {
-    if (this.#orphans.isEmpty) return false
+  /** @returns null if no orphan matches the message */
+  findWithheld(message: Message, keys: readonly string[], from?: readonly string[]): Withheld | null {
+    if (this.#orphans.isEmpty) return null
     const sources: string[] = []
-    this.route({ ...message }, keys, from, sources)
-    return sources.length > 0
+    const passed: Message = { ...message, delayedBy: undefined }
+    const served = this.route(passed, keys, from, (exchange, ...search) => {
+      if (this.#orphans.search(exchange, ...search).length > 0) sources.push(exchange.name)
+      return []
+    })
+    if (sources.length === 0) return null
+    let isOfEarlyKeys = true
+    const copy: Message = { ...message, delayedBy: undefined }
+    const all = this.route(copy, keys, sources, (...search) => {
+      isOfEarlyKeys &&= this.#recentOrphans.search(...search).length === 0
+      return this.#orphans.search(...search)
+    })
+    const isDelayedTwice = copy.delayedBy?.some((name) => passed.delayedBy?.includes(name) === false) === true
+    return { sources, queues: [...all].filter((name) => !served.has(name)), served, isOfEarlyKeys, isDelayedTwice }
   }
 
   /** With the very object that `bind` has added, it undoes only that call. */
@@ -157,7 +197,7 @@ export class Exchanges {
       const others = incoming.get(binding.destination)!
       if (others.delete(binding) && others.size === 0) incoming.delete(binding.destination)
       source.remove(binding)
-      this.#orphans.set(source, binding, false)
+      this.#setOrphan(source, binding, null)
       bindings.add(binding)
       if (source.settings.auto_delete && source.bindings.size === 0) exchanges.add(source)
     }
@@ -167,7 +207,7 @@ export class Exchanges {
       for (const binding of new Set([...outgoing.values(), ...(this.#incoming.exchange.get(name) ?? [])]))
         remove(binding)
     for (const { name } of exchanges) this.#byName.delete(name)
-    for (const exchange of exchanges) this.#orphans.set(exchange, exchange, false)
+    for (const exchange of exchanges) this.#setOrphan(exchange, exchange, null)
     this.#totals.exchanges -= exchanges.size
     this.#totals.bindings -= bindings.size
     this.#changes += exchanges.size + bindings.size
@@ -177,13 +217,12 @@ export class Exchanges {
   /**
    * The names of the queues for a message. If the delay queue is among them, the message gets its `delayedBy`.
    * @param keys its routing key, and those of `CC` and `BCC`
-   * @param orphaned gets the names of the exchanges in which an orphan matches
    */
   route(
     message: Message,
     keys: readonly string[],
     from: readonly string[] = [message.exchange],
-    orphaned?: string[],
+    extend?: Extend,
   ): Set<string> {
     const [address, queues] = [new Address(message, keys), new Set<string>()]
     const reached = new Set(from)
@@ -201,7 +240,8 @@ export class Exchanges {
       }
       const { found, steps } = exchange.search(address)
       this.#steps += steps
-      if (orphaned !== undefined && this.#orphans.matches(exchange, address, found)) orphaned.push(name)
+      if (extend !== undefined)
+        for (const end of extend(exchange, address, found)) (end.to === 'queue' ? queues : reached).add(end.name)
       for (const destination of found) (destination.to === 'queue' ? queues : reached).add(destination.name)
       if (found.size === 0 && exchange.alternate !== null) reached.add(exchange.alternate)
     }

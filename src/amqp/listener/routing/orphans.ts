@@ -1,9 +1,14 @@
 /**
  * D11: an *orphan* is a stopped binding or alternate exchange with a lost owner. That key may have been removed, so no
- * message may pass. It may also have been in use, so none may be dropped.
+ * message may pass. It may also have been in use, so copies wait (lost-keys/copies.ts).
  */
 import { type Address, type Binding, Exchange, idOf } from './exchange.ts'
 import type { Destination } from './trie.ts'
+
+export type End = Pick<Destination, 'to' | 'name'>
+
+/** When the lost owners of an orphan were lost: all of them early (lost-keys/early.ts), or one of them later. */
+export type Loss = 'early' | 'recent'
 
 export class Orphans {
   /** For each source, an exchange that has only its orphans. */
@@ -31,12 +36,13 @@ export class Orphans {
     return true
   }
 
-  /** Whether an orphan would pass a message on to more than the destinations that its source has found. */
-  matches(source: Exchange, address: Address, found: ReadonlySet<Destination>): boolean {
-    if (found.size === 0 && this.#alternates.has(source)) return true
+  /** Where the orphans of a source would pass a message, besides the destinations that the source has found. */
+  search(source: Exchange, address: Address, found: ReadonlySet<Destination>): End[] {
+    const hasAlternate = found.size === 0 && this.#alternates.has(source)
+    const alternate: End[] = hasAlternate ? [{ to: 'exchange', name: source.settings.alternate! }] : []
     const wanted = this.#bindings.get(source)?.search(address).found
-    if (!wanted?.size) return false
+    if (!wanted?.size) return alternate
     const reached = new Set([...found].map(({ to, name }) => `${to} ${name}`))
-    return [...wanted].some(({ to, name }) => !reached.has(`${to} ${name}`))
+    return [...alternate, ...[...wanted].filter(({ to, name }) => !reached.has(`${to} ${name}`))]
   }
 }

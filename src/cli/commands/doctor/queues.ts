@@ -31,6 +31,8 @@ export async function checkQueues(client: Client): Promise<Finding[]> {
 
 function remedyFor({ kind, job }: Trouble, queue: string): string {
   const command = `${commandName()} queue`
+  const isOfLostKey = queue.includes('amqp.amq.rabbitmq.lost_')
+  if (kind === 'no_worker' && isOfLostKey) return `its messages wait for a lost key: ${commandName()} keys lost`
   if (kind === 'no_worker') return 'start a worker'
   if (kind === 'untaken_job')
     return `start another up-to-date worker for job ${job}; if waiting parents fill the workers, set their option park`

@@ -19,8 +19,8 @@ type Options = { adopt?: string; remove?: true; json?: true }
 type LostKey = { id: string; owns: Forwarding[] }
 
 const HELP = `
-If the folder of keys was deleted on all hosts, the old keys' schedules wait, and messages for their AMQP bindings are
-refused. This command lists those keys by their ids. Adopt those that were in use, and remove the others.
+If the folder of keys was deleted on all hosts, the old keys' schedules wait, and so do copies of the messages for their
+AMQP bindings. This command lists those keys by their ids. Adopt those that were in use, and remove the others.
 
 Examples:
   ./compasso keys lost
@@ -83,7 +83,7 @@ async function findLost(shared: SharedList): Promise<LostKey[]> {
 
 const removalOf = ({ id }: LostKey): Entry => ({ name: id, publicKey: retiredKeyOf(id), removed: true })
 
-/** A binding whose new owner lacks its rights would drop the messages that are refused now. @throws {Failure} */
+/** A binding whose new owner lacks its rights would drop the copies that wait for it. @throws {Failure} */
 function adoptionOf({ id, owns }: LostKey, name: string, shared: SharedList): Entry {
   const { rights } = shared.keysOf(name)[0]!
   for (const { what, needs } of owns) {
