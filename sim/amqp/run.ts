@@ -59,6 +59,7 @@ export const AMQP_CASES: readonly string[] = [
   ...['queue deleted by a client', 'queue deleted with its last consumer', 'step done', 'level has risen'],
   ...['listener takes ahead', 'worker takes ahead', 'direct connection closes'],
   ...['message stored in pieces', 'upload ended early', 'ack timed out'],
+  ...['message kept as a dead job', 'dead message retried'],
   ...['name used again', 'death reported', 'jobs of a key run together', 'job of a group changed'],
   ...['workers stopped', 'attempt failed: job_dead', 'attempt failed: step_changed'],
 ]

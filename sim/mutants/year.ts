@@ -16,7 +16,7 @@ const ROWS: readonly Row[] = [
     'dead jobs stop other queues',
     'defaults caps dead-jobs',
     'services/queues/shares.js',
-    'queue.dead >= mostIdle(all)',
+    'queue.dead - countExhausted(queue) >= mostIdle(all)',
     '[...all.byName.values()].some(({ dead }) => dead >= mostIdle(all))',
   ],
   [

@@ -1,6 +1,7 @@
 /** Judges each line of the log: a message leaves a queue only for a reason that AMQP gives, and that is true. */
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Line } from '../cluster/log.ts'
+import { ExhaustedJobs } from './exhausted.ts'
 import type { Ledger } from './ledger.ts'
 import { LetterOrder } from './letters.ts'
 import { bodyOf, Pieces } from './pieces.ts'
@@ -16,11 +17,13 @@ export class LineJudge {
   readonly #chats = new Set<string>()
   readonly #pieces = new Pieces()
   readonly #letters: LetterOrder
+  readonly #exhausted: ExhaustedJobs
   #active = { name: '', challengedAt: 0 }
 
   constructor(ledger: Ledger) {
     this.#ledger = ledger
     this.#letters = new LetterOrder(ledger)
+    this.#exhausted = new ExhaustedJobs(ledger)
   }
 
   take(line: Line): void {
@@ -44,6 +47,7 @@ export class LineJudge {
     }
     if (isOfListener && queue.channel !== queue.routedChannel)
       fail('lost', `the listener's ${line.op} reaches a native queue that has only the name of ${queue.plan.name}`)
+    this.#exhausted.take(queue, line)
     if (line.op === 'take') this.#lease(queue, line, isOfListener)
     else if (line.op === 'finish') this.#finish(queue, line)
     else if (line.op === 'purge') this.#purge(queue, line)

@@ -3,6 +3,7 @@
 import type { Program } from '../stage.ts'
 import * as definitions from './definitions.ts'
 import * as drains from './drains.ts'
+import { exhaustion } from './exhaustion.ts'
 import * as frameworks from './frameworks.ts'
 import * as largeValues from './large-values.ts'
 import { monitoring } from './monitoring.ts'
@@ -33,7 +34,8 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
   operator,
   tenants,
   rabbit4,
+  exhaustion,
 }
 
 /** These restart the listeners, so they begin before the others. */
-export const FIRST_PROGRAMS: readonly string[] = ['rabbit4', ...Object.keys(definitions)]
+export const FIRST_PROGRAMS: readonly string[] = ['exhaustion', 'rabbit4', ...Object.keys(definitions)]

@@ -17,6 +17,7 @@ import { findQueue, jobField, lacksQueue, listOf, noQueue, queueField } from './
 import { closeJob, restartJob } from './jobs.ts'
 import { leasedAtDrop, noteDrop } from './leased-drops.ts'
 import { DELETE_FENCES } from './listeners/fences.ts'
+import { countExhausted } from './listeners/lineup.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { endKeyHold } from './postpone.ts'
 import { endLeases } from './take.ts'
@@ -150,10 +151,13 @@ export function applyRetry(event: QueueEvent, queue: Queue, all: Queues, level: 
   return null
 }
 
+const expiresDeadJobs = (queue: Queue): boolean =>
+  queue.settings.dead_keep_ms !== undefined || countExhausted(queue) > 0
+
 /** Q60: the ages end with the last dead job that may expire. An overdue lease may have one. */
 function forgetUnusedAges(all: Queues, now: number): void {
-  const needsAges = ({ settings, dead, deadlines }: Queue): boolean =>
-    settings.dead_keep_ms !== undefined && (dead > 0 || (deadlines.first?.until ?? Infinity) <= now)
+  const needsAges = (queue: Queue): boolean =>
+    expiresDeadJobs(queue) && (queue.dead > 0 || (queue.deadlines.first?.until ?? Infinity) <= now)
   if (all.ages.length > 0 && ![...all.byName.values()].some(needsAges)) all.ages = []
 }
 
@@ -163,10 +167,11 @@ export function applyDrop(event: QueueEvent, queue: Queue, all: Queues, level: n
   const { jobs, backlog } = named
   endLeases(queue, event.body.ends, event.now, level)
   noteDrop(all, queue, jobs, event.n)
+  const mayExpire = expiresDeadJobs(queue)
   for (const n of backlog) markDropped(all, queue, n)
   for (const job of jobs) closeJob(all, queue, job, event.now)
   queue.dropped += jobs.length + backlog.length
-  if (queue.dead === 0 && queue.settings.dead_keep_ms !== undefined) forgetUnusedAges(all, event.now)
+  if (queue.dead === 0 && mayExpire) forgetUnusedAges(all, event.now)
   return null
 }
 

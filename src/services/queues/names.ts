@@ -51,6 +51,8 @@ export function holderOfName(state: Pick<QueueState, 'queues' | 'storage'>, chan
 }
 
 function stageOf(queue: Queue, n: number, isUrgent: boolean, storage: Storage): 'waiting' | 'taken' | 'closed' {
+  // Q94: an exhausted job blocks no name.
+  if (queue.lineup?.exhausted.sizes.has(n)) return 'closed'
   const job = queue.jobs.get(n)
   if (job !== undefined) return job.attempt === 0 && job.lastLine === 0 ? 'waiting' : 'taken'
   if (n <= queue.loaded || (isUrgent && n > queue.since) || isMarkedDropped(queue, n)) return 'closed'

@@ -3,6 +3,7 @@
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { EARLIER_CAPACITY } from '../capacity.ts'
+import { countExhausted } from './listeners/lineup.ts'
 import type { Job, Queue, QueueState, Queues } from './types.ts'
 
 export type MemoryState = Pick<QueueState, 'queues' | 'level'>
@@ -96,11 +97,12 @@ export function roomFor(state: MemoryState, queue: Queue): number {
 export const packedBudget = ({ sizes }: Queues): number => sizes.packed ?? PACKED
 
 /** Nothing refuses follow-ups and publications. So a queue leaves them in the files once it is far beyond its share. */
-export function hasRoomToPack(all: Queues, { jobs: { packed } }: Queue): boolean {
+export function hasRoomToPack(all: Queues, queue: Queue): boolean {
+  const { packed } = queue.jobs
+  if (packed === undefined) return true
   const budget = packedBudget(all)
-  return (
-    packed === undefined || packed.size < Math.max(budget / 10_000, SHARE_OF_FREE * (OVERDRAFT * budget - all.packed))
-  )
+  const share = Math.max(budget / 10_000, SHARE_OF_FREE * (OVERDRAFT * budget - all.packed))
+  return packed.size - countExhausted(queue) < share
 }
 
 /** Loads fill only half of this room, so they do not keep older jobs packed. */

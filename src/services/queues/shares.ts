@@ -7,6 +7,7 @@ import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { hasJobOfKey } from './key-order.ts'
+import { countExhausted } from './listeners/lineup.ts'
 import { isUrgentLine, keyOf, type LineFields } from './message.ts'
 import {
   hasRoomToPack,
@@ -107,7 +108,7 @@ function excessOf(
   isStep: boolean,
 ): string | null {
   const own = (): string => `queue ${quote(queue.name)}`
-  if (queue.dead >= mostIdle(all))
+  if (queue.dead - countExhausted(queue) >= mostIdle(all))
     return `another job in ${own()}: it has ${queue.dead} dead jobs; retry or drop them, or set dead_keep_ms`
   // Q72: the jobs that fill this share may need their steps to finish.
   if (!isStep && !isWithinShare(all, queue)) return `another job in ${own()}: ${TOO_MANY_WAITS}`

@@ -125,6 +125,7 @@ function leave(queue: Queue, job: Job): void {
       break
     case DEAD:
       queue.dead--
+      queue.lineup?.exhausted.delete(job.n)
   }
 }
 

@@ -59,7 +59,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: 'b7a6e7d7d9dfda51',
+      requests: 'fdb433bcfa69ea5c',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,

@@ -127,6 +127,7 @@ function fieldsOf(outcomes: readonly Outcome[]): Data {
   const [done, failed, send, released, held]: [Data[], Data[], Data[], number[], number[]] = [[], [], [], [], []]
   const uncounted: number[] = []
   const toBack: number[] = []
+  const exhausted: Data[] = []
   for (const { n, ending, followUps } of outcomes) {
     if (ending.how === 'done') done.push(ending.result === undefined ? { n } : { n, result: ending.result })
     else if (ending.how === 'requeued') failed.push({ n, error: 'requeued', delay_ms: 0 })
@@ -134,11 +135,14 @@ function fieldsOf(outcomes: readonly Outcome[]): Data {
     else (ending.how === 'held' ? held : released).push(n)
     if (ending.how === 'requeued' && ending.isUncounted) uncounted.push(n)
     if (ending.how === 'requeued' && ending.goesToBack) toBack.push(n)
+    if (ending.how === 'done' && ending.exhaustedBytes !== undefined)
+      exhausted.push({ n, bytes: ending.exhaustedBytes })
     if (followUps !== undefined) send.push(...followUps)
   }
   const fields: Data = { done, failed, released, send }
   if (held.length > 0) fields.held = held
   if (uncounted.length > 0) fields.uncounted = uncounted
   if (toBack.length > 0) fields.to_back = toBack
+  if (exhausted.length > 0) fields.exhausted = exhausted
   return fields
 }

@@ -37,8 +37,9 @@ export function withRules(declared: QueueSettings, rules: QuorumRules): QueueSet
 /** Of an argument and a policy, the lower limit applies. */
 export const lowerLimit = (a: number, b: number): number => (a < 0 || b < 0 ? Math.max(a, b) : Math.min(a, b))
 
+export const hasDefaultLimit = (settings: QueueSettings): boolean =>
+  settings.rules !== undefined && !('x-delivery-limit' in settings.arguments)
+
 /** @returns infinity if the queue has none */
-export function deliveryLimitOf(settings: QueueSettings): number {
-  const hasDefault = settings.rules !== undefined && !('x-delivery-limit' in settings.arguments)
-  return hasDefault ? DEFAULT_DELIVERY_LIMIT : limitOfTakes(settings)
-}
+export const deliveryLimitOf = (settings: QueueSettings): number =>
+  hasDefaultLimit(settings) ? DEFAULT_DELIVERY_LIMIT : limitOfTakes(settings)

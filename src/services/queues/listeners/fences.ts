@@ -19,7 +19,7 @@ import { isKeyHeld, keyHeldUntil } from '../key-holds.ts'
 import { hasRunOut } from '../outages.ts'
 import type { Job, Lease, Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 import type { ListenerView } from '../view.ts'
-import { LINEUP_KINDS } from './lineup.ts'
+import { countExhausted, LINEUP_KINDS } from './lineup.ts'
 
 const count = (description: string) => optional(0, Number.MAX_SAFE_INTEGER, `with term: ${description}`)
 
@@ -42,7 +42,7 @@ export const TAKE_FENCES = {
 export const DELETE_FENCES = {
   made: madeField,
   known: knownField,
-  if_empty: flag('with term: whether the queue stays if it has a job that is not leased'),
+  if_empty: flag('with term: whether the queue stays if it has a job that is neither leased nor exhausted'),
   if_unused: flag('with term: whether the queue stays if a native worker uses it'),
 }
 
@@ -140,7 +140,7 @@ function isUsedNatively({ watch, leases }: Queue, now: number): boolean {
 /** Q25: whether a `queue.delete` with these fields must leave the queue. */
 export function mustStay(queue: Queue, { known, if_empty, if_unused }: Data, now: number): boolean {
   if (strayLeaseOf(queue, known) !== undefined || (if_unused === true && isUsedNatively(queue, now))) return true
-  return if_empty === true && queue.jobs.size + queue.unloaded > queue.leased
+  return if_empty === true && queue.jobs.size + queue.unloaded > queue.leased + countExhausted(queue)
 }
 
 /** The jobs of native workers whose leases the next take would end. */

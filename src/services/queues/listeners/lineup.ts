@@ -29,11 +29,37 @@ export type StoredLineup = {
   turn?: number
   returns?: [n: number, Return][]
   lastLease?: { n: number; order: number[] } | undefined
+  exhausted?: [n: number, bytes: number][]
 }
+
+/** The dead jobs of exhausted.ts, with their sizes. */
+class ExhaustedJobs {
+  readonly sizes = new Map<number, number>()
+  bytes = 0
+
+  get size(): number {
+    return this.sizes.size
+  }
+
+  add(n: number, bytes: number): void {
+    this.delete(n)
+    this.sizes.set(n, bytes)
+    this.bytes += bytes
+  }
+
+  delete(n: number): void {
+    this.bytes -= this.sizes.get(n) ?? 0
+    this.sizes.delete(n)
+  }
+}
+
+/** Q94: no limit of a queue counts these jobs. */
+export const countExhausted = ({ lineup }: { lineup: Lineup | undefined }): number => lineup?.exhausted.size ?? 0
 
 const byPriority = (job: Job): number => 0 - job.priority
 
 export class Lineup implements Ranking<Job> {
+  exhausted = new ExhaustedJobs()
   readonly #kind: LineupKind
   /** An entry changes only while its job is not ready, because it decides the job's heap and key. */
   readonly #returns: Map<number, Return>
@@ -46,15 +72,17 @@ export class Lineup implements Ranking<Job> {
   /** A listener makes one take at a time, so it asks for no earlier lease again. */
   #lastLease: StoredLineup['lastLease']
 
-  constructor({ kind, turn = 0, returns, lastLease }: StoredLineup) {
+  constructor({ kind, turn = 0, returns, lastLease, exhausted = [] }: StoredLineup) {
     this.#kind = kind
     this.#turn = turn
     this.#returns = new Map(returns)
     this.#lastLease = lastLease
+    for (const [n, bytes] of exhausted) this.exhausted.add(n, bytes)
   }
 
   store(): StoredLineup {
-    return { kind: this.#kind, turn: this.#turn, returns: [...this.#returns], lastLease: this.#lastLease }
+    const stored = { kind: this.#kind, turn: this.#turn, returns: [...this.#returns], lastLease: this.#lastLease }
+    return this.exhausted.size === 0 ? stored : { ...stored, exhausted: [...this.exhausted.sizes] }
   }
 
   get size(): number {
@@ -93,6 +121,13 @@ export class Lineup implements Ranking<Job> {
 
   notePurge(): void {
     this.#turn = 0
+    this.exhausted = new ExhaustedJobs()
+  }
+
+  /** For a dead job. A retry gives it all its deliveries again. */
+  noteExhausted(job: Job, bytes: number): void {
+    this.forget(job)
+    this.exhausted.add(job.n, bytes)
   }
 
   /** @param jobs those of a listener's new lease, in the order in which it has chosen them */
