@@ -94,7 +94,7 @@ test('no spelling or twin of a hashed name is free, and other names with its pre
 })
 
 test("a channel stays declared under an operator's policy and without its queue, until it is erased", () => {
-  const { state, call, declare } = setUp()
+  const { state, call, declare } = setUp(LEVELS.declaredChannels)
   declare()
   call('(keep)', { channel: queue, unset: true })
   call('queue.delete', { queue })
