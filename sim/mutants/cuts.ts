@@ -164,9 +164,9 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K22: a channel ends that has had a message since',
-    file: 'compaction/channels.js',
-    find: ' && !isUsedAlone(calendar, last, published?.get(name) ?? 0)',
-    replace: '',
+    file: 'services/ends.js',
+    find: 'isFollowUp ||',
+    replace: 'true ||',
     profile: 'calm, cuts',
     seeds: 30,
   },
