@@ -65,7 +65,7 @@ export const LEVELS = {
   wholeSegments: 17,
   /** A listener's finish names its newest lease. */
   namedLeases: 17,
-  /** A queue that is made from this level on skips a policy with a key for another type, without an operator's consent. */
+  /** A queue made from this level on skips a policy with a key for another type, without an operator's consent. */
   skippedPolicies: 17,
   /**
    * A done parent drops only the dead steps whose errors its handler has received. All new rules of version 0.5.0 share

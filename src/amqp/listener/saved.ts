@@ -9,8 +9,8 @@ import type { Term } from './term.ts'
 /**
  * `queue` and `channel` are the native names. With `keepsChannel`, native programs had the channel first. A queue that
  * is `deleted` has left its channel behind, whose messages then ended at the position `last`. The owners of an exchange
- * are those of its alternate exchange, and the owners of a queue are those of its dead letters. Only a queue from before
- * level 17 can have `policyAccepted` (D32).
+ * are those of its alternate exchange, and the owners of a queue are those of its dead letters. Only a queue from
+ * before level 17 can have `policyAccepted` (D32).
  */
 type Route =
   | ({ kind: 'exchange'; name: string; settings: ExchangeSettings } & Owned)

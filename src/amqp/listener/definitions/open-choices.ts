@@ -15,7 +15,7 @@ import type { Policy } from './policies.ts'
 /** The pause between two questions for the beginning of level 17. */
 const ASK_MS = 1000
 
-/** `made` is the position at which the native queue was made, and `ifAccepted` are the settings of the current choice. */
+/** `made` is the position at which the native queue was made, and `ifAccepted` the current choice's settings. */
 export type Open = OpenChoice & { made: number; ifAccepted: QueueSettings }
 
 type Host = {

@@ -15,7 +15,7 @@ export type QueuePreview = {
   ties: string[]
   /** With those of its policies. */
   arguments: QueueArguments
-  /** Only if a queue from before level 17 would differ: the policy that it had, and its arguments until the acceptance. */
+  /** Only if a queue from before level 17 would differ: its earlier policy, and its arguments until the acceptance. */
   if_older?: { policy: string; arguments: QueueArguments }
 }
 

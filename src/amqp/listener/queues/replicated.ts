@@ -6,7 +6,8 @@
  * must erase it. That closes the name until a compaction has read all files, so channels are erased later, many
  * together. A channel stays if a native program has had it first, or has written its last message.
  *
- * The listener always erases the channel of a lost key's copies, and soon, so that none outlives the erasure of its target.
+ * The listener always erases the channel of a lost key's copies, and soon, so that none outlives the erasure of its
+ * target.
  */
 import { pause } from '../../../platform/base/waiting.ts'
 import type { Complain } from '../../../platform/logger/complaints.ts'
