@@ -1,4 +1,4 @@
-/** D34: the route of a lost key stops no publisher, and its copies wait until the operator decides. */
+/** D33: the route of a lost key stops no publisher, and its copies wait until the operator decides. */
 import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * D34: a message that an orphan (routing/orphans.ts) would pass on goes to its other queues at once. For each queue
+ * D33: a message that an orphan (routing/orphans.ts) would pass on goes to its other queues at once. For each queue
  * that only orphans lead to, a *copy* waits in a hidden replicated queue until the operator has decided about the key.
  */
 import { LOST_KEY } from '../access/forwardings.ts'

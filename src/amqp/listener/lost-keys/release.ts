@@ -25,7 +25,7 @@ export type ReleaseHost = {
   mayLackRoutes(entry: Entry): boolean
 }
 
-/** D34: the copy is routed again, so only routes whose owners have the rights now can deliver it. */
+/** D33: the copy is routed again, so only routes whose owners have the rights now can deliver it. */
 function fateOf(host: ReleaseHost, key: string, entry: Entry): Queue | 'undecided' | 'unrouted' {
   const { message } = entry
   const { routingKey, hiddenKeys = [], orphanedAt = [] } = message
