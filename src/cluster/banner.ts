@@ -4,8 +4,8 @@ import { relative, resolve } from 'node:path'
 import { commandName, packageFile } from '../platform/base/installation.ts'
 import { type Config, withoutPassword } from '../platform/config/config.ts'
 import { addressRows, block, listenerRow, managementUrl } from '../platform/process/banner.ts'
-import { shellWord } from '../platform/text/shell.ts'
 import { table } from '../platform/text/table.ts'
+import { shellWord } from '../protocol/shell.ts'
 import { type ProcessPlan, reachable } from './plan.ts'
 
 /** The addresses, as fields of a log record. */

@@ -1,9 +1,9 @@
 /** Shows a queue or channel with a hashed name by its virtual host and its name in AMQP. */
 
 import { readBack } from '../../platform/text/amqp-names.ts'
-import { shellWord } from '../../platform/text/shell.ts'
 import type { AmqpName } from '../../protocol/console/amqp.ts'
 import { quote } from '../../protocol/errors.ts'
+import { shellWord } from '../../protocol/shell.ts'
 
 /** By native name. cluster/amqp-names.ts fills it. A hash stands for one name, so no entry gets out of date. */
 export const amqpNames = new Map<string, AmqpName>()

@@ -4,8 +4,8 @@ import { LISTENER_LIMITS } from '../../../amqp/listener/limits.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
-import { shellWord } from '../../../platform/text/shell.ts'
 import type { AmqpOpenChoice } from '../../../protocol/console/amqp.ts'
+import { shellWord } from '../../../protocol/shell.ts'
 import { print, printJson } from '../../terminal/output.ts'
 
 const HELP = `
