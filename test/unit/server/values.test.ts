@@ -111,6 +111,7 @@ const NEEDED: Record<string, Data> = {
   enqueue: { payload: 1 },
   history: { channel: 'samba' },
   'listener.hold': { name: 'a' },
+  'listener:rise': { level: 17 },
   'routes.set': { routes: [] },
   'queue.finish': { lease: 1, released: [1] },
   'queue.job': { n: 1 },
