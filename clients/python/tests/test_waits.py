@@ -11,9 +11,10 @@ import warnings
 import weakref
 from collections.abc import AsyncIterator, Callable
 from concurrent import futures
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from datetime import timedelta
 from functools import partial
+from importlib.util import find_spec
 from typing import Any
 from unittest.mock import patch
 
@@ -351,6 +352,120 @@ class Tasks(Waiting):
                 await job.wait_for("a")
 
         self.check_asked_first(handle)
+
+    def check_asked_within(self, manager: Callable[[], Any]) -> None:
+        async def handle(job: aio.Job) -> None:
+            async with manager():
+                await job.wait_for("a")
+
+        self.check_asked_first(handle)
+
+    def check_hidden_group(self, make_group: Callable[[], Any], start: Callable[[Any], object]) -> None:
+        @asynccontextmanager
+        async def asking() -> AsyncIterator[None]:
+            async with make_group() as group:
+                start(group)
+                yield
+
+        self.check_asked_within(asking)
+
+    @needs_3_11
+    def test_own_work_in_the_task_group_of_a_context_manager_ends_first(self) -> None:
+        self.check_hidden_group(ASYNCIO.TaskGroup, lambda group: group.create_task(self.ask()))
+
+    @unittest.skipUnless(find_spec("anyio"), "it needs anyio")
+    def test_own_work_in_a_task_group_of_anyio_ends_first(self) -> None:
+        anyio = importlib.import_module("anyio")
+        self.check_hidden_group(anyio.create_task_group, lambda group: group.start_soon(self.ask))
+
+    @needs_3_11
+    def test_own_work_in_the_task_group_of_an_object_ends_first(self) -> None:
+        ask = self.ask
+
+        class Asking:
+            async def __aenter__(self) -> None:
+                self.group = await ASYNCIO.TaskGroup().__aenter__()
+                self.group.create_task(ask())
+
+            async def __aexit__(self, *error: object) -> None:
+                await self.group.__aexit__(*error)
+
+        self.check_asked_within(Asking)
+
+    def test_own_work_in_a_gather_that_is_awaited_later_ends_first(self) -> None:
+        async def handle(job: aio.Job) -> None:
+            asking = asyncio.gather(self.ask())
+            await job.wait_for("a")
+            await asking
+
+        self.check_asked_first(handle)
+
+    def test_own_work_that_an_ended_task_has_started_ends_first(self) -> None:
+        tasks: dict[str, asyncio.Task[None]] = {}
+
+        async def start() -> None:
+            tasks["ask"] = asyncio.create_task(self.ask())
+
+        async def handle(job: aio.Job) -> None:
+            await asyncio.create_task(start())
+            await job.wait_for("a")
+
+        self.check_asked_first(handle)
+
+    def test_own_work_that_waits_for_the_lock_of_another_job_ends_first(self) -> None:
+        async def ask(lock: asyncio.Lock) -> None:
+            async with lock:
+                self.notes.append("asked")
+
+        async def handle(job: aio.Job) -> None:
+            lock = asyncio.Lock()
+            await lock.acquire()
+            asyncio.get_running_loop().call_later(0.5, lock.release)
+            asking = asyncio.create_task(ask(lock))
+            await job.wait_for("a")
+            await asking
+
+        self.check_asked_first(handle)
+
+    @patch("compasso.aio._activity.LOOSE_WORK_SECONDS", 3)
+    def test_an_endless_heartbeat_only_delays_parking(self) -> None:
+        async def beat() -> None:
+            await self.ask()
+            await asyncio.Event().wait()
+
+        @asynccontextmanager
+        async def beating() -> AsyncIterator[None]:
+            task = asyncio.create_task(beat())
+            try:
+                yield
+            finally:
+                task.cancel()
+
+        self.check_asked_within(beating)
+
+    @patch("compasso.aio._activity.LOOSE_WORK_SECONDS", math.inf)
+    def test_the_tasks_of_another_job_do_not_delay_parking(self) -> None:
+        async def handle(job: aio.Job) -> None:
+            if not self.notes:
+                self.notes.append(asyncio.create_task(asyncio.Event().wait()))
+            else:
+                await job.wait_for("a")
+
+        work_in_background(self, handle)
+        self.result(self.n)
+        self.n = self.own.add(None).n
+        self.until_parked("a")
+
+    @never_late
+    @patch("compasso.aio._activity.PROBE", Probe())
+    @patch("asyncio.all_tasks", lambda *_: set())
+    def test_a_job_keeps_its_slot_if_python_hides_its_tasks(self) -> None:
+        async def handle(job: aio.Job) -> Any:
+            self.notes.append("begun")
+            return await job.wait_for("a")
+
+        work_in_background(self, handle)
+        self.check_named("does not recognise the internals of Python 3.")
 
     def test_a_time_out_around_work_or_a_step_beside_a_wait_causes_no_warning(self) -> None:
         def handle(job: aio.Job) -> Any:

@@ -100,6 +100,26 @@ class DeadSteps(Case):
         asyncio.run(main())
         self.assertEqual(self.left(), ["discarded", "unread"])
 
+    def test_a_dead_step_stays_if_its_task_hides_whether_the_error_was_read(self) -> None:
+        [n] = self.fill(None, attempts=1)
+
+        class Hiding(asyncio.Task[Any]):
+            def __getattribute__(self, name: str) -> Any:
+                if name == "_log_traceback":
+                    raise AttributeError(name)
+                return super().__getattribute__(name)
+
+        async def handle(job: aio.Job) -> None:
+            await asyncio.wait([Hiding(job.step("unread", self.steps, "unread"))])
+
+        async def main() -> None:
+            async with aio.Client(key=KEY) as client:
+                client.work(self.name, handle)
+                await asyncio.to_thread(self.result, n)
+
+        asyncio.run(main())
+        self.assertEqual(self.left(), ["unread"])
+
 
 class Coroutines(Case):
     def run_parent(self, handler: Callable[[MakeStep], Awaitable[Any]], gate: Gate | None = None) -> Any:

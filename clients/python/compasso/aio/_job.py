@@ -14,6 +14,7 @@ from .._options import Duration, StepOptions
 from .._plans import Plan
 from .._steps.step import Activity
 from ._activity import TaskActivity
+from ._started import mark_handler
 from ._steps import LazySteps
 
 if TYPE_CHECKING:
@@ -61,6 +62,7 @@ class Job(BaseJob[Payload]):
 
     def _note_root(self) -> None:
         self._task = asyncio.current_task()
+        mark_handler()
 
     def _watch_handler(self) -> Activity:
         assert self._activity is not None, "only the handler of a job that a worker has taken begins steps"

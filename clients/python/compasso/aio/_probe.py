@@ -9,6 +9,7 @@ from typing import Any
 
 from .._steps.step import Busy, Step
 from ._plans import resolve
+from ._started import StartedTasks, mark_handler
 from ._survey import TASK_GROUP, Survey
 
 # No handler below needs more ticks of the event loop to come to a halt.
@@ -47,11 +48,15 @@ async def _await_later(wait: Future, work: Future) -> None:
     await task
 
 
+async def _hide_task(wait: Future, work: Future) -> None:
+    hidden = {"task": asyncio.Task(_await(work))}
+    await wait
+    await hidden["task"]
+
+
 async def _work_in_group(wait: Future, work: Future) -> None:
     async with TASK_GROUP() as group:
         group.create_task(_await(work))
-        # Only the stack must show the group.
-        del group
         await wait
 
 
@@ -64,11 +69,17 @@ if TASK_GROUP:
     WORKING.append(_work_in_group)
 
 
-async def _seems_busy(handler: Handler) -> bool:
+async def _handle(handler: Handler, wait: Future, work: Future) -> None:
+    mark_handler()
+    await handler(wait, work)
+
+
+async def _seems_busy(handler: Handler, lists_tasks: bool) -> bool:
+    """Without the list of tasks, the stacks alone must show the work."""
     loop = asyncio.get_running_loop()
     wait: Future = loop.create_future()
     work: Future = loop.create_future()
-    task = asyncio.Task(handler(wait, work))
+    task = asyncio.Task(_handle(handler, wait, work))
     try:
         for _ in range(TICKS):
             # A program's tests may have replaced `asyncio.sleep`.
@@ -77,7 +88,7 @@ async def _seems_busy(handler: Handler) -> bool:
             await tick
         survey = Survey({wait: Step("probe")})
         awaited = survey.awaited_by(task, ())
-        survey.visit_loose_tasks()
+        survey.visit_loose_tasks(StartedTasks().of(task) if lists_tasks else ())
         return not awaited
     except (Busy, KeyError, AttributeError):
         return True
@@ -102,8 +113,9 @@ class Probe:
 
     async def _run(self) -> None:
         try:
-            are_busy = [await _seems_busy(handler) for handler in WORKING]
-            self.has_passed = all(are_busy) and not await _seems_busy(_only_wait)
+            are_busy = [await _seems_busy(handler, False) for handler in WORKING]
+            are_busy.append(await _seems_busy(_hide_task, True))
+            self.has_passed = all(are_busy) and not await _seems_busy(_only_wait, True)
         except Exception:
             self.has_passed = False
 

@@ -49,7 +49,8 @@ class LazyStep(Step):
         return self.has_raised and not getattr(self.task, "_log_traceback", False)
 
     def is_error_received(self) -> bool:
-        return self.is_error_seen()
+        # In doubt, the dead step stays.
+        return self.has_raised and not getattr(self.task, "_log_traceback", True)
 
     def may_run(self) -> bool:
         """False if the coroutine has run, was closed, or belongs to a task that was cancelled."""

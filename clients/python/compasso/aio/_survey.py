@@ -36,14 +36,19 @@ class Survey:
         self._visit(root)
         awaited = self._awaited.copy()
         self._visit_unfinished(branches)
+        self._check_locks()
+        return awaited
+
+    def visit_loose_tasks(self, started: "Iterable[asyncio.Task[Any]]") -> None:
+        """Also visits those in the variables of the coroutines that were visited. That list grows meanwhile."""
+        self._visit_unfinished(started)
+        self._visit_unfinished(self._loose)
+        self._check_locks()
+
+    def _check_locks(self) -> None:
         # Another job may free any other lock.
         if not self._wanted_locks <= self._held_locks:
             raise Busy
-        return awaited
-
-    def visit_loose_tasks(self) -> None:
-        """Those in the variables of the coroutines that were visited. The list grows meanwhile."""
-        self._visit_unfinished(self._loose)
 
     def _visit_unfinished(self, futures: Iterable[Any]) -> None:
         for future in futures:
@@ -141,9 +146,6 @@ def _tasks_in_variables(coroutine: Any) -> "Iterator[asyncio.Task[Any]]":
     if module.partition(".")[0] in ("asyncio", "compasso") and module != PROBE_MODULE:
         return
     for value in frame.f_locals.values():
-        # The `async with` of this group may be out of sight, in an `AsyncExitStack` or an `asynccontextmanager`.
-        if issubclass(type(value), TASK_GROUP):
-            yield from value._tasks
         members = tuple(value) if type(value) in (list, set, tuple) else (value,)
         yield from (one for one in members if issubclass(type(one), asyncio.Task))
 
