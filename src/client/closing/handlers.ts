@@ -1,11 +1,17 @@
 /** The running handlers of all workers of one client, as `close()` sees them. */
 import { pause } from '../../platform/base/waiting.ts'
+import type { Warn } from '../warnings.ts'
+import { seesRejections } from './probe.ts'
 import { currentRun, type HandlerRun } from './run.ts'
+import { canWatchSignals } from './watch-signal.ts'
 
 export type RunningHandler = { readonly handlerRun: HandlerRun; interrupt(): void }
 
 /** How often a `close()` inside a handler looks whether the other handlers have ended. */
 const LOOK_MS = 100
+
+const UNKNOWN_RUNTIME =
+  'the library does not recognise the promises or signals of this runtime, so jobs that close() interrupts may run again'
 
 export class RunningHandlers {
   readonly #workers = new Set<() => RunningHandler[]>()
@@ -16,8 +22,13 @@ export class RunningHandlers {
     return () => void this.#workers.delete(list)
   }
 
-  interrupt(): void {
-    for (const handler of this.#list()) handler.interrupt()
+  async interrupt(warn: Warn): Promise<void> {
+    const areRejectionsSeen = await seesRejections().catch(() => false)
+    if (!areRejectionsSeen || !canWatchSignals()) warn(UNKNOWN_RUNTIME)
+    for (const handler of this.#list()) {
+      handler.handlerRun.mayShareWaits = !areRejectionsSeen
+      handler.interrupt()
+    }
   }
 
   /**

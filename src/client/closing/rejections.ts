@@ -1,5 +1,5 @@
 /** Finds the handlers that a rejected wait reaches. They may share its promise, as through a cache. */
-import v8 from 'node:v8'
+import { createHook } from './create-hook.ts'
 
 export class Rejections {
   readonly #onReached: () => void
@@ -27,20 +27,15 @@ export class Rejections {
   }
 
   #hook(): () => void {
-    try {
-      // From Node 24 on, `before` misses an `await` that began without a hook. But its function soon awaits or ends.
-      return v8.promiseHooks.createHook({
-        init: (_, parent) => void ((this.#isSpreading || this.#settled.has(parent)) && this.#onReached()),
-        before: () => void (this.#isSpreading && this.#onReached()),
-        settled: (promise) => {
-          if (!this.#isSpreading) return
-          this.#settled.add(promise)
-          this.#onReached()
-        },
-      }) as () => void
-    } catch {
-      // Other runtimes than Node lack these hooks.
-      return () => {}
-    }
+    // From Node 24 on, `before` misses an `await` that began without a hook. But its function soon awaits or ends.
+    return createHook({
+      init: (_, parent) => void ((this.#isSpreading || this.#settled.has(parent)) && this.#onReached()),
+      before: () => void (this.#isSpreading && this.#onReached()),
+      settled: (promise) => {
+        if (!this.#isSpreading) return
+        this.#settled.add(promise)
+        this.#onReached()
+      },
+    })
   }
 }

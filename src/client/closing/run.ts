@@ -36,6 +36,8 @@ export class HandlerRun {
   isCutShort = false
   hasCalledClose = false
   openFetches = 0
+  /** Set if the runtime hides whom a rejection reaches. Any rejected wait then cuts this run short. */
+  mayShareWaits = false
   #hasEnded = false
   #waits: AbortController | null = null
 
@@ -79,7 +81,11 @@ export class HandlerRun {
       this.#notice()
       if (rejections === null) ended.abort(CLOSING)
       // The context may be that of a handler which has called `close`, and which this rejection does not reach.
-      else rejections.spread(() => outsideRuns(() => ended.abort(CLOSING)))
+      else
+        rejections.spread(() => {
+          for (const run of interrupted) if (run.mayShareWaits) run.#notice()
+          outsideRuns(() => ended.abort(CLOSING))
+        })
     }
     const forgetSignal = onAbort(signal, () => (signal!.reason === CLOSING ? reject() : ended.abort(signal!.reason)))
     const forgetRun = onAbort(this.#waits.signal, reject)

@@ -45,6 +45,9 @@ function hidesReads(): boolean {
   return isHidden
 }
 
+/** If not, every handler whose signal is aborted counts as having noticed that. */
+export const canWatchSignals = (): boolean => dependantsOf(new AbortController().signal) !== null && !hidesReads()
+
 /** @param onNoticed called at once if anything listens to the signal, and whenever its state is read later */
 export function abortAndWatch(controller: AbortController, reason: unknown, onNoticed: () => void): void {
   const dependants = dependantsOf(controller.signal)

@@ -48,11 +48,12 @@ export function watchPromises(): void {
   if (handlers.isHooked) return
   handlers.isHooked = true
   try {
+    // Other runtimes than Node may accept the hook, and return nothing.
     const unhook = v8.promiseHooks.onBefore(() => void betweenHandlers(true))
     const timer = setInterval(() => {
       if (handlers.openLeases.size > 0) return
       clearInterval(timer)
-      unhook()
+      unhook?.()
       handlers.isHooked = false
     }, UNHOOK_MS).unref()
   } catch {

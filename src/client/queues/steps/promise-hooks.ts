@@ -1,5 +1,6 @@
 /** Follows the promises that a handler makes. All handlers share one hook of V8, which exists only while it is used. */
-import v8 from 'node:v8'
+import type v8 from 'node:v8'
+import { createHook } from '../../closing/create-hook.ts'
 import { currentRun, type HandlerRun, outsideRuns } from '../../closing/run.ts'
 import { type Maker, makerOf } from './origin.ts'
 
@@ -24,14 +25,6 @@ let unhook = (): void => {}
 let hasHooks: boolean | undefined
 
 const ignore = (): void => {}
-
-function createHook(callbacks: v8.HookCallbacks): () => void {
-  try {
-    return (v8.promiseHooks.createHook(callbacks) as (() => void) | undefined) ?? ignore
-  } catch {
-    return ignore
-  }
-}
 
 /** Other runtimes than Node lack these hooks, or never call them. */
 export function canWatchPromises(): boolean {
