@@ -48,7 +48,7 @@ class DeadSteps(Case):
 
     def left(self) -> list[Any]:
         dead = self.client.call("queue.jobs", {"queue": self.steps.name, "state": "dead"})["jobs"]
-        return sorted(self.steps.get(job["n"])["payload"] for job in dead)
+        return sorted(status["payload"] for job in dead if (status := self.steps.get(job["n"])))
 
     def test_an_error_that_stays_in_a_future_or_ends_a_thread_is_not_received(self) -> None:
         [n] = self.fill(None, attempts=1)
