@@ -139,6 +139,7 @@ export class Attempt implements WorkflowJob {
   /** Set when the attempt is aborted. An interruption aborts only the signal. */
   #aborted: { reason: unknown } | null = null
   #send: FollowUp[] | null = null
+  #receivedElsewhere: readonly number[] = NONE
   /** Why a follow-up cannot be stored. The handler is not interrupted for that, because it will not run again. */
   #unsendable: Unstorable | null = null
   #hasEnded = false
@@ -332,6 +333,11 @@ export class Attempt implements WorkflowJob {
     this.#steps?.abort(reason)
   }
 
+  /** For a handler whose steps run in other processes: the dead steps whose errors it has received. */
+  noteReceived(steps: readonly number[]): void {
+    this.#receivedElsewhere = steps
+  }
+
   /** @throws {Unstorable} if the result or a follow-up cannot be encoded */
   done(returned: unknown): Outcome {
     this.#hasEnded = true
@@ -339,7 +345,7 @@ export class Attempt implements WorkflowJob {
     const send: readonly FollowUp[] = this.#send ?? NONE
     try {
       const result = captureValue(returned, 'result')
-      const received = this.#steps?.received ?? NONE
+      const received = this.#steps?.received ?? this.#receivedElsewhere
       let bytes = ENTRY_BYTES + (result?.length ?? 0) + NUMBER_BYTES * received.length
       for (const { payload, ...fields } of send)
         bytes += LINE_BYTES + encodeExactly(fields).length + (payload?.length ?? 0)

@@ -172,6 +172,26 @@ test("a command gets its job's meta, reports progress, and does not repeat a ste
   assert.deepEqual([JSON.parse(await done(`job children ${step.n} --json`)).payload, others], [21, []])
 })
 
+test('a done script drops the dead step that it has waited for, and keeps one that has died in the background', async (t) => {
+  for (const queue of ['purchases', 'cards', 'receipts']) await done(`queue set ${queue}`)
+  const script = `"$@" step receipt receipts 1 &
+    "$@" step card cards 1 || echo '"paid in cash"'
+    wait`
+  const workers = [
+    startCommand(['work', 'purchases', '--', 'sh', '-c', script, 'sh', process.execPath, PROGRAM], env),
+    ...['cards', 'receipts'].map((queue) => startCommand(['work', queue, '--', 'sh', '-c', 'exit 65'], env)),
+  ]
+  for (const worker of workers) t.after(() => worker.child.kill('SIGKILL'))
+  assert.equal(await done('enqueue purchases 1 --wait'), '"paid in cash"')
+  const countsOf = async (queue: string) => {
+    const { queues } = JSON.parse(await done('queues --json'))
+    const { dead, dropped } = queues.find((one: { queue: string }) => one.queue === queue)
+    return { dead, dropped }
+  }
+  assert.deepEqual(await countsOf('cards'), { dead: 0, dropped: 1 })
+  assert.deepEqual(await countsOf('receipts'), { dead: 1, dropped: 0 })
+})
+
 test('a mistake is explained', async () => {
   const cases: [string, number, RegExp][] = [
     ['work nothing -- cat', 1, /no queue "nothing"; --wait-for-queue .* queue set NAME/],

@@ -10,6 +10,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import { hasOutlivedCommand } from '../../child/processes.ts'
+import { noteReceived } from '../../child/received.ts'
 import { STEP_TITLES } from '../../child/step-processes.ts'
 import { withClient } from '../../cluster/session.ts'
 import { Failure, misuse } from '../../failure.ts'
@@ -121,7 +122,10 @@ async function runStep(parent: Parent, name: string, queue: string, payload: unk
       })
       const result = steps.begin(name, queue, payload, {})
       if (await steps.stored()) process.title = STEP_TITLES.waiting
-      return result
+      return result.catch((error: unknown) => {
+        noteReceived(process.env.COMPASSO_RECEIVED, steps.received)
+        throw error
+      })
     },
     { ...IN_BACKGROUND, whole: true },
   )

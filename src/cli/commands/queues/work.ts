@@ -3,12 +3,14 @@
 import type { Command } from 'commander'
 import { CallError, type Client, type Job, JobError } from '../../../client/client.ts'
 import { prepareValue } from '../../../client/large/value.ts'
+import type { Attempt } from '../../../client/queues/job.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { parsePayload } from '../../../protocol/msgpack/json-input.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import { firstLine } from '../../../protocol/service.ts'
 import { wholeBetween } from '../../arguments/numbers.ts'
+import { newReceivedFile, takeReceived } from '../../child/received.ts'
 import { ChildError, TooMuchOutput } from '../../child/run.ts'
 import { Runner } from '../../child/runner.ts'
 import { mayRead, ownRights } from '../../cluster/rights.ts'
@@ -78,7 +80,9 @@ async function work(
     if (rights !== null) await checkRightToSend(client, queue, send)
   })
   const handle = async (job: Job): Promise<unknown> => {
-    const result = await run(runner, job, environmentOf(queue, job, strictSteps === true))
+    const file = newReceivedFile()
+    const env = { ...environmentOf(queue, job, strictSteps === true), COMPASSO_RECEIVED: file }
+    const result = await run(runner, job, env).finally(() => (job as Attempt).noteReceived(takeReceived(file)))
     if (send !== undefined && result !== undefined) job.send(send, result, { key: job.key })
     say(`job ${job.n} has ended well`)
     return result
