@@ -6,6 +6,7 @@ import { mock } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Options } from 'amqplib'
 import { Owners } from '../../../src/amqp/listener/access/owners.ts'
+import { ClusterStore } from '../../../src/amqp/listener/queues/cluster-store.ts'
 import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { IN_MEMORY, range, type Scene, textsOf } from '../../support/virtual.ts'
 import { type Connected, type Keys, keysTest } from '../../support/virtual-keys.ts'
@@ -200,6 +201,26 @@ keysTest('dead letters, delayed messages and events reach the live queues at onc
   assert.deepEqual([live.length, live.slice(0, 4), await next.drain('old')], [5, [...range(3), 'delayed'], []])
   await keys.decide('app', 'adopt')
   assert.deepEqual(await next.drain('old'), live)
+})
+
+keysTest("a dead letter that waits long for a live queue's length still leaves its copy", async (scene, keys) => {
+  const app = await keys.set('app')
+  const live = { maxLength: 1, overflow: 'reject-publish' }
+  await scene.declare({ live, old: {}, source: { deadLetterExchange: 'amq.fanout' } })
+  await scene.channel.bindQueue('live', 'amq.fanout', '')
+  await app.channel.bindQueue('old', 'amq.fanout', '')
+  const next = await keys.restartWith('lost')
+  await next.send('live', 'fills it')
+  await next.send('source', 'rejected')
+  const message = await next.channel.get('source')
+  assert.ok(message)
+  await sleep(1000)
+  const recount = mock.method(ClusterStore.prototype, 'confirmLength', () => sleep(30_000), { times: 1 })
+  next.channel.reject(message, false)
+  await sleep(60_000)
+  assert.equal(recount.mock.callCount(), 1)
+  await keys.decide('app', 'adopt')
+  assert.deepEqual(await next.drain('old'), ['rejected'])
 })
 
 keysTest('copies wait for a queue that is full', async (scene, keys) => {

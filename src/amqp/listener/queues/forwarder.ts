@@ -260,6 +260,8 @@ export class Forwarder {
     const recounts = routed.flatMap((target) => (target.isFull() && target.store.confirmLength()) || [])
     if (recounts.length > 0) await Promise.all(recounts)
     while (routed.some(({ deletion }) => deletion !== null)) await Promise.all(routed.map(({ deletion }) => deletion))
+    // An empty queue of copies may have ended during these waits. The next attempt makes a new one.
+    if (routed.some(({ isGone, role }) => isGone && role.copiesFor !== undefined)) return false
     const targets = routed.filter((target) => !target.isFull() && !target.isGone)
     if (isAtLeastOnce(this.#source.settings) && targets.length < routed.length) return false
     const { store } = this.#source
