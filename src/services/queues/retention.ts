@@ -4,7 +4,8 @@
  */
 import { LEVELS } from '../../protocol/levels.ts'
 import { shellWord } from '../../protocol/shell.ts'
-import { isLikeListenerPolicy, type RetentionPolicy } from '../../protocol/storage.ts'
+import { isLikeListenerPolicy, isOutweighed, type RetentionPolicy } from '../../protocol/storage.ts'
+import type { QueueState } from './types.ts'
 
 /** A policy remembers the first request, and the latest ones before its own. Events depend on this. */
 const MOST_EARLIER = 16
@@ -25,13 +26,27 @@ export function isRepeat(policy: RetentionPolicy, asked: RetentionPolicy): boole
 }
 
 /** Whether a request keeps at least as much by age and by size, and may replace the policy from level 18 on. */
-export function isLonger(policy: RetentionPolicy, asked: RetentionPolicy): boolean {
+export function isLonger(policy: RetentionPolicy, asked: RetentionPolicy, byDefault: RetentionPolicy | null): boolean {
   if (!policy.asked || isRepeat(policy, asked) || !isBetweenPrograms(policy, asked)) return false
+  // While the default applies, no size removes a line that is younger than the program's age. Its own size would.
+  const endsDefault = isOutweighed(policy, byDefault) && !isOutweighed(lengthened(policy, asked), byDefault)
+  if (endsDefault && asked.bytes > 0) return false
   return asked.ms >= policy.ms && (asked.bytes === 0 || (policy.bytes > 0 && asked.bytes >= policy.bytes))
 }
 
-export const lengthens = (policy: RetentionPolicy | undefined, asked: RetentionPolicy | null, level: number): boolean =>
-  level >= LEVELS.longerRetention && policy !== undefined && asked !== null && isLonger(policy, asked)
+export function lengthens(
+  { level, storage: { policies } }: QueueState,
+  channel: string,
+  asked: RetentionPolicy | null,
+): boolean {
+  const policy = policies.channels.get(channel)
+  return (
+    level >= LEVELS.longerRetention &&
+    policy !== undefined &&
+    asked !== null &&
+    isLonger(policy, asked, policies.default)
+  )
+}
 
 /** The flags stay: with `countsJobs`, the size of an older policy would keep less. */
 export function lengthened(policy: RetentionPolicy, { ms, bytes }: RetentionPolicy): RetentionPolicy {

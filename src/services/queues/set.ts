@@ -112,10 +112,11 @@ type Request = z.output<typeof schema>
 const ONLY_OPERATOR = 'keep_ms: the channel exists already, so only an operator can set or change its rule'
 
 /** @param policy the channel's */
-function describeKeep(channel: string, asked: RetentionPolicy, policy: RetentionPolicy | undefined): string {
+function describeKeep({ storage: { policies } }: QueueState, channel: string, asked: RetentionPolicy): string {
+  const policy = policies.channels.get(channel)
   const command = keepCommand(channel, asked.ms, asked.bytes)
   if (policy === undefined || !isBetweenPrograms(policy, asked)) return `${ONLY_OPERATOR}, with ${command}`
-  if (isLonger(policy, asked))
+  if (isLonger(policy, asked, policies.default))
     return `${ONLY_OPERATOR} until level ${LEVELS.longerRetention} of the rules is in force, with ${command}`
   const limits = `${policy.ms} ms${policy.bytes > 0 ? ` and ${policy.bytes} bytes` : ''}`
   return `keep_ms: the channel exists already with a retention of ${limits}, and only an operator can shorten that, with ${command}`
@@ -156,15 +157,13 @@ function askedBy({ keep_ms: ms, keep_bytes: bytes, deletable, term }: Request, l
 }
 
 /** Why a policy is refused, or null. An operator's policy outweighs it, so a program can repeat its request. */
-function checkKeep(
-  { channels, queues, level, storage: { policies } }: QueueState,
-  channel: string,
-  asked: RetentionPolicy | null,
-): ErrorCode | null {
+function checkKeep(state: QueueState, channel: string, asked: RetentionPolicy | null): ErrorCode | null {
   if (asked === null) return null
+  const { channels, queues, level } = state
+  const { policies } = state.storage
   const policy = policies.channels.get(channel)
   if (policy !== undefined)
-    return !policy.asked || isRepeat(policy, asked) || lengthens(policy, asked, level) ? null : 'bad_request'
+    return !policy.asked || isRepeat(policy, asked) || lengthens(state, channel, asked) ? null : 'bad_request'
   if (channels.has(channel) || queues.channels.has(channel)) return 'bad_request'
   return policies.channels.size >= capacityOf({ level }).askedPolicies ? 'too_large' : null
 }
@@ -210,21 +209,15 @@ export const setQueue = orderedService({
     const channel = channelOf(request, state)
     if (isClosed(state.storage, QUEUES_LOG, { channel })) return CLOSED
     const asked = askedBy(request, state.level)
-    const policy = state.storage.policies.channels.get(channel)
     const code = check(state, existing, channel) ?? checkKeep(state, channel, asked)
-    if (code === 'bad_request') return { refusal: refuse(code, describeKeep(channel, asked!, policy)) }
+    if (code === 'bad_request') return { refusal: refuse(code, describeKeep(state, channel, asked!)) }
     if (code !== null) return { refusal: refuse(code, describe(code, request)) }
     const settings = { ...(request.replace && resetsAt(state.level)), ...settingsOf(request) }
     if (settings.dead_to) settings.dead_to = state.channels.spelt(settings.dead_to)
     const refusal = checkSettings(state, channel, merged(existing?.settings ?? DEFAULTS, settings))
     if (refusal !== null) return { refusal }
     // F2: producers that start again and again must not use up the reserve.
-    if (
-      disk === 'full' &&
-      existing !== undefined &&
-      state.channels.has(channel) &&
-      !lengthens(policy, asked, state.level)
-    )
+    if (disk === 'full' && existing !== undefined && state.channels.has(channel) && !lengthens(state, channel, asked))
       if (JSON.stringify(merged(existing.settings, settings)) === JSON.stringify(merged(existing.settings, {})))
         return { data: replyTo(request, state) }
     const { from } = request
@@ -275,9 +268,9 @@ export function withoutPolicies<State>(service: Service<State>): Service<State> 
 }
 
 /** K13: a compaction that is under way goes on. It removes only what had expired at its proposal. */
-function lengthen({ storage: { policies }, level }: QueueState, channel: string, asked: RetentionPolicy | null): void {
-  const policy = policies.channels.get(channel)
-  if (lengthens(policy, asked, level)) policies.channels.set(channel, lengthened(policy!, asked!))
+function lengthen(state: QueueState, channel: string, asked: RetentionPolicy | null): void {
+  const { channels } = state.storage.policies
+  if (lengthens(state, channel, asked)) channels.set(channel, lengthened(channels.get(channel)!, asked!))
 }
 
 export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState): Queue | ErrorCode {

@@ -46,6 +46,14 @@ test('a request that would keep less changes nothing, and is told the command', 
   assert.ok(set({ queue: 'new', channel: "-it's", keep_ms: HOUR }).description.endsWith(`keep -- '-it'\\''s' 1h`))
 })
 
+test('under a default that guarantees its age, a program cannot lengthen its way to a size that removes younger messages', () => {
+  const { call, set } = setUp({ keep_ms: 7 * HOUR, keep_bytes: MIB })
+  call('(keep)', { default: true, ms: 30 * HOUR, bytes: 100 * MIB })
+  assert.equal(set({ keep_ms: 60 * HOUR, keep_bytes: 100 * MIB }).code, 'bad_request')
+  assert.equal(set({ keep_ms: 60 * HOUR, keep_bytes: 2 * MIB }).status, 'OK')
+  assert.equal(set({ keep_ms: 60 * HOUR }).status, 'OK')
+})
+
 test('a request that is refused for another reason lengthens nothing', () => {
   const { apply, policy, now } = setUp({ keep_ms: HOUR })
   for (const fields of [
