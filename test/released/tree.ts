@@ -48,5 +48,7 @@ async function takeNewestLevel(folder: string, build: string): Promise<void> {
   const path = 'dist/src/protocol/levels.js'
   const { NEWEST_LEVEL } = await import(pathToFileURL(join(build, path)).href)
   const code = readFileSync(join(folder, path), 'utf8')
-  writeFileSync(join(folder, path), code.replace(/(?<=const NEWEST_LEVEL = ).*/, NEWEST_LEVEL))
+  const value = /(?<=const NEWEST_LEVEL = ).*/
+  if (!value.test(code)) throw new Error(`the release's ${path} does not define NEWEST_LEVEL`)
+  writeFileSync(join(folder, path), code.replace(value, NEWEST_LEVEL))
 }
