@@ -109,7 +109,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'K13: keep_ms outweighs the default',
     file: 'protocol/storage.js',
-    find: 'own?.yields &&',
+    find: 'own.yields === true &&',
     replace: 'false &&',
     profile: 'calm, cuts',
     seeds: 100,
