@@ -116,6 +116,7 @@ export type AmqpOpenChoice = {
   queue: string
   earlier_policy: string
   policy: string | null
+  earlier_arguments: Record<string, unknown>
   arguments: Record<string, unknown>
   arguments_if_accepted: Record<string, unknown>
 }

@@ -17,7 +17,12 @@ import { type Policy, rankPolicies, targetOf, withPolicy } from './policies.ts'
 const NEVER = Number.POSITIVE_INFINITY
 
 /** The names of the two policies, and the settings by which the queue runs until the current one is accepted. */
-export type OpenChoice = { earlier: string; current: string | null; settings: RunningSettings }
+export type OpenChoice = {
+  earlier: string
+  earlierArguments: QueueArguments
+  current: string | null
+  settings: RunningSettings
+}
 
 /**
  * @param ackTimeoutMs the default time limit for acks; 0 is none
@@ -40,6 +45,7 @@ export function compareChoices(
   if (isDeepStrictEqual(earlier.arguments, current.arguments)) return null
   return {
     earlier: rankPolicies(unskipped, queue, target)[0]!.name,
+    earlierArguments: earlier.arguments,
     current: rankPolicies(policies, queue, target)[0]?.name ?? null,
     settings: keepMost(earlier, current, ackTimeoutMs || NEVER),
   }

@@ -78,12 +78,13 @@ export class OpenChoices {
   }
 
   describe(queue: Queue): AmqpOpenChoice {
-    const { earlier, current, settings, ifAccepted } = this.#open.get(queue)!
+    const { earlier, earlierArguments, current, settings, ifAccepted } = this.#open.get(queue)!
     return {
       vhost: queue.vhost,
       queue: queue.name,
       earlier_policy: earlier,
       policy: current,
+      earlier_arguments: earlierArguments,
       arguments: settings.arguments,
       arguments_if_accepted: ifAccepted.arguments,
     }

@@ -59,6 +59,7 @@ export const acceptCommandOf = ({ vhost, queue }: AmqpOpenChoice): string =>
 
 const describeOpen = (choice: AmqpOpenChoice): string[] => [
   `"${choice.queue}" in "${choice.vhost}" skips ${describePolicy(choice.earlier_policy)}, and gets ${describePolicy(choice.policy)}`,
+  `  in 0.3.0     ${describeArguments(choice.earlier_arguments)}`,
   `  in force     ${describeArguments(choice.arguments)}`,
   `  if accepted  ${describeArguments(choice.arguments_if_accepted)}`,
   `  to accept    ${acceptCommandOf(choice)}`,

@@ -19,10 +19,23 @@ function judgeChoice(choice: AmqpOpenChoice): Finding {
   const { queue, vhost, earlier_policy: earlier, policy } = choice
   const found = [
     `"${queue}" in "${vhost}" is from before level 17, and now skips ${describePolicy(earlier)}.`,
+    `Under that policy, it had ${describeArguments(choice.earlier_arguments)}.`,
     `It runs with ${describeArguments(choice.arguments)}.`,
+    ...describeStop(choice),
     `With ${describePolicy(policy)}, it would have ${describeArguments(choice.arguments_if_accepted)}`,
   ]
-  const keep = `to keep "${earlier}", add a copy of it without the keys that amqp check names, and restart the listeners`
+  const copy = `add a copy of it under another name, without the keys that ${commandName()} amqp check FILE names`
+  const keep = `to keep "${earlier}", ${copy}, and restart the listeners`
   const accept = `to accept the change, which may delete messages, run ${acceptCommandOf(choice)}`
   return warning('policies', found.join(' '), `${keep}; ${accept}`)
+}
+
+const expiresIntoLetters = (all: object): boolean => 'x-message-ttl' in all && 'x-dead-letter-exchange' in all
+
+/** A retry queue without its TTL looks like a queue that lacks a worker, but a worker would take the retries away. */
+function describeStop(choice: AmqpOpenChoice): string[] {
+  const resumes = expiresIntoLetters(choice.arguments_if_accepted)
+  if (expiresIntoLetters(choice.arguments) || !(resumes || expiresIntoLetters(choice.earlier_arguments))) return []
+  const end = resumes ? 'until you accept the change' : 'now, nor after accepting the change'
+  return [`So no message expires into its dead-letter exchange ${end}. If it is a retry queue, start no worker for it.`]
 }
