@@ -100,6 +100,23 @@ class DeadSteps(Case):
         asyncio.run(main())
         self.assertEqual(self.left(), ["discarded", "unread"])
 
+    def test_gather_passes_on_only_its_first_error(self) -> None:
+        [n] = self.fill(None, attempts=1)
+
+        async def handle(job: aio.Job) -> None:
+            with suppress(CallError):
+                await asyncio.gather(*(job.step(name, self.steps, "gathered") for name in "abc"))
+            await until(lambda: self.steps.counts()["dead"] == 3)
+            await job.sleep("until all errors have arrived", 1)
+
+        async def main() -> None:
+            async with aio.Client(key=KEY) as client:
+                client.work(self.name, handle)
+                await asyncio.to_thread(self.result, n)
+
+        asyncio.run(main())
+        self.assertEqual(self.left(), ["gathered", "gathered"])
+
     def test_a_dead_step_stays_if_its_task_hides_whether_the_error_was_read(self) -> None:
         [n] = self.fill(None, attempts=1)
 

@@ -228,6 +228,13 @@ const USES: Record<string, [use: (step: Promise<unknown>) => unknown, isReceived
   catches: [(step) => step.catch(() => null), true],
   'catches after finally': [(step) => step.finally(() => null).catch(() => null), true],
   'later awaits': [(step) => sleep(1000).then(() => Promise.allSettled([step])), true],
+  'catches Promise.all of': [(step) => Promise.all([step, sleep(9000)]).catch(() => null), true],
+  'catches another error of Promise.all of': [(step) => Promise.all([step, Promise.reject()]).catch(() => null), false],
+  'catches a race that is won by': [(step) => Promise.race([step, sleep(9000)]).catch(() => null), true],
+  'awaits a race that is lost by': [(step) => Promise.race([step, 'won']), false],
+  'awaits, after it has lost a race,': [(step) => Promise.race([step, 'won']).then(() => step.catch(() => null)), true],
+  'catches Promise.any of': [(step) => Promise.any([step, Promise.reject()]).catch(() => null), true],
+  'gets another value from Promise.any of': [(step) => Promise.any([step, sleep(500)]), false],
 }
 for (const [name, [use, isReceived]] of Object.entries(USES))
   for (const isReplayed of [false, true])
@@ -245,6 +252,20 @@ for (const [name, [use, isReceived]] of Object.entries(USES))
         assert.deepEqual([dead, dropped], isReceived ? [0, 1] : [1, 0])
       },
     )
+
+workflowTest('of the steps that die together, each combinator passes on its own errors', async ({ queue, counts }) => {
+  const [orders, mails] = [await queue('orders'), await queue('mails')]
+  mails.work({ concurrency: 20, onError() {} }, () => Promise.reject(new JobError('no', { final: true })))
+  orders.work(async (job) => {
+    const pair = (name: string) => [1, 2].map((i) => job.step(`${name} ${i}`, mails, null))
+    const fans = ['a', 'b', 'c'].map((name) => Promise.all(pair(name)))
+    await Promise.allSettled([...fans, Promise.any(pair('any'))])
+    await sleep(1000)
+  })
+  await (await orders.add(null)).result()
+  const { dead, dropped } = await counts('mails')
+  assert.deepEqual([dead, dropped], [3, 3 + 2])
+})
 
 workflowTest('a dead step stays if the attempt that is done has not asked for it', async ({ queue, counts }) => {
   const [orders, mails] = [await queue('orders'), await queue('mails', { attempts: 1 })]

@@ -39,6 +39,7 @@ class LazyStep(Step):
         self.is_running = False
         self.is_invalid = False
         self.has_raised = False
+        self.is_only_gathered = False
         self._unshared = object()
 
     def is_awaited(self) -> bool:
@@ -49,6 +50,10 @@ class LazyStep(Step):
         return self.has_raised and not getattr(self.task, "_log_traceback", False)
 
     def is_error_received(self) -> bool:
+        # `gather` reads all errors, but raises only the first. The traceback of the others begins in this module.
+        traceback = None if self.error is None else self.error.__traceback__
+        if self.is_only_gathered and (traceback is None or traceback.tb_frame.f_globals is globals()):
+            return False
         # In doubt, the dead step stays.
         return self.has_raised and not getattr(self.task, "_log_traceback", True)
 
@@ -173,6 +178,7 @@ class LazySteps:
         finally:
             step.is_running = False
         step.has_raised = step.error is not None
+        step.is_only_gathered = step.has_raised and _is_only_gathered(step.task)
         return step.outcome()
 
     async def _run_wait(self, step: LazyStep) -> Any:
@@ -195,6 +201,13 @@ class LazySteps:
         await (woken if self._activity is None else self._activity.block(woken, step))
         if self._job._over.is_set or isinstance(step.error, GivenBack):
             raise asyncio.CancelledError
+
+
+def _is_only_gathered(task: "asyncio.Task[Any] | None") -> bool:
+    """Whether a `gather` waits for this task, and none that returns its errors as values."""
+    callbacks = [callback for callback, _ in getattr(task, "_callbacks", None) or () if inspect.isfunction(callback)]
+    choices = [inspect.getclosurevars(callback).nonlocals.get("return_exceptions") for callback in callbacks]
+    return False in choices and True not in choices
 
 
 def _resolve_all(futures: "list[asyncio.Future[None]]") -> None:

@@ -51,6 +51,14 @@ function originOf(builtin: string, caller: NodeJS.CallSite | undefined): Origin 
   return caller?.getFileName()?.startsWith('node:') ? 'node' : 'other'
 }
 
+/** Whether `Promise.all`, `race` or `any` is what reads this running getter, perhaps through `Promise.resolve`. */
+export function isReadByCombinator(getter: Hook): boolean {
+  const reader = framesBelow(getter, 2)
+    .map(builtinOf)
+    .find((name) => name !== 'resolve')
+  return reader !== 'allSettled' && COMBINATORS.includes(reader)
+}
+
 /** The wrapper within which the caller runs, if the stack shows one. */
 export function currentWrapper(): Wrapper | null {
   const frames = framesBelow(currentWrapper, WRAPPER_FRAMES)

@@ -6,6 +6,8 @@ import type { Inherited } from '../../../protocol/lineage.ts'
 import type { EndedStep } from '../../../protocol/steps.ts'
 import { CallError } from '../../error.ts'
 import type { Packed } from '../parts.ts'
+import { rejectMember } from './combinators.ts'
+import { isReadByCombinator } from './origin.ts'
 import { noteDerived } from './promise-hooks.ts'
 
 /** A running job, as its steps name it. `inherit` is null if the cluster knows steps only by their `dedupe`. */
@@ -34,9 +36,36 @@ export const isFinalStepError = (thrown: unknown): boolean =>
   thrown instanceof FinalStepError ||
   (thrown instanceof AggregateError && thrown.errors.length > 0 && thrown.errors.every(isFinalStepError))
 
+/** The steps whose errors a combinator has got, and may pass on. */
+const stepsByError = new WeakMap<object, Awaitable>()
+
+function notePassed(error: unknown): void {
+  const step = stepsByError.get(error as object)
+  if (step !== undefined) step.isCaught = true
+}
+
 /** Tells its step how the handler uses it, and so do the promises that are derived from it. */
 export class StepPromise<Value> extends Promise<Value> {
   #step: Awaitable | undefined
+
+  // A combinator calls `then` in a later microtask, as `await` does. Only its reading of `then` tells them apart.
+  static {
+    const { then } = StepPromise.prototype
+    function thenOfMember(this: StepPromise<unknown>, onValue: () => void, onError: (error: unknown) => void): unknown {
+      const step = this.#step!
+      const { isCaught } = step
+      const derived = then.call(this, onValue, (error) => {
+        if (error instanceof FinalStepError) stepsByError.set(error, step)
+        rejectMember(() => onError(error), notePassed)
+      })
+      step.isCaught = isCaught
+      return derived
+    }
+    function get(this: StepPromise<unknown>): unknown {
+      return #step in this && this.#step instanceof Step && isReadByCombinator(get) ? thenOfMember : then
+    }
+    Object.defineProperty(StepPromise.prototype, 'then', { get })
+  }
 
   static of(step: Awaitable): Promise<unknown> {
     const promise = new StepPromise((resolve, reject) => Object.assign(step, { resolve, reject }))
