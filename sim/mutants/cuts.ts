@@ -29,8 +29,8 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'K3: deleting before agreement',
     file: 'compaction/scheduler.js',
-    find: 'const { isErased, erasures, kept, ending } =',
-    replace: "return { type: 'switch', to: staged }; const { isErased, erasures, kept, ending } =",
+    find: 'const { isErased, erasures, kept } =',
+    replace: "return { type: 'switch', to: staged }; const { isErased, erasures, kept } =",
     profile: 'calm, cuts',
     seeds: 3,
   },

@@ -21,7 +21,12 @@ const ROWS: readonly Row[] = [
     '',
   ],
   ['a parent that has lost its lease adds steps', `${SERVER}/line.js`, 'jobs.get(parent)?.lease === lease', 'true'],
-  ['the steps of a dropped parent run on', `${SERVER}/links.js`, 'if (doneAt === 0)', 'if (false)'],
+  [
+    'the steps of a dropped parent run on',
+    `${SERVER}/links.js`,
+    'all.workflows.dropped.push(workflow)',
+    'unlink(all, workflow)',
+  ],
   ['a dropped step in the backlog runs', `${SERVER}/cascade.js`, 'queue.cancelled.add(step.n)', 'void 0'],
   ['a dropped job gets no signal', `${CLIENT}/lease/lease.js`, 'job.abort(refusal)', 'void 0'],
   ['a stop waits for a parent that waits', `${CLIENT}/worker.js`, 'lease.releaseParents(STOPPED)', 'void 0'],
