@@ -19,4 +19,11 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason:
       "It expects a nack for a message to a lost key's binding. That message is now confirmed, and its copy is stored. A nack only asks the publisher to send it again.",
   },
+  {
+    file: 'e2e/commands/text',
+    test: 'the command that keys add suggests can be pasted, whatever the name of the file',
+    message: /try it: KEY_FILE='ana'\\''s \$key' .+\/compasso'? channels\n$/,
+    reason:
+      'It expects the command to print the path of the checkout that has the test, but the command is in another.',
+  },
 ]
