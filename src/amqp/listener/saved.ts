@@ -90,12 +90,16 @@ function nameOf(saved: Saved): string {
  * Changes are written one after the other, in the order of the calls. Only the routes of queues may overtake each
  * other, so that they share commits. Their caller makes one change at a time for each name.
  */
+export const hasOwner = (saved: Saved): boolean => 'owners' in saved && Boolean(saved.owners?.length)
+
 export class SavedRoutes {
   readonly #term: Term
   #last: Promise<unknown> = Promise.resolve()
   #isOrdered = true
   /** The last change that nothing may overtake. */
   #barrier = this.#last
+  /** Called once, before the next route with an owner is written. */
+  beforeOwned: (() => void) | null = null
 
   constructor(term: Term) {
     this.#term = term
@@ -112,6 +116,11 @@ export class SavedRoutes {
 
   /** @param channel the route goes when this channel is erased  @throws {CallError} */
   set(saved: Saved, channel?: string): Promise<unknown> {
+    const { beforeOwned } = this
+    if (beforeOwned !== null && hasOwner(saved)) {
+      this.beforeOwned = null
+      beforeOwned()
+    }
     const isOfQueue = saved.kind === 'queue' || saved.kind === 'deleted'
     return this.#write({ channel, routes: [{ name: nameOf(saved), value: wrap(saved) }] }, isOfQueue)
   }

@@ -4,7 +4,7 @@
  * the listener records the keys that are missing below that level, or in its first term directly after the rise.
  */
 import type { Common } from '../common.ts'
-import type { Saved } from '../saved.ts'
+import { hasOwner, type Saved } from '../saved.ts'
 import { isRefused, type Term } from '../term.ts'
 
 /** No confirmed message is dropped for the routes of a key that is lost at this level or above. */
@@ -34,10 +34,14 @@ export async function findLostEarly(
   const { level } = await term.readFresh('listener', {})
   const isEarly = Number(level) < KEEPING_LEVEL || (recorded === undefined && (await hasJustRisen(term)))
   const keys = [...new Set(lost)].filter((key) => isEarly || recorded?.includes(key)).sort()
-  // An empty record shows that the first term is over.
-  if (recorded === undefined ? isEarly : recorded.join() !== keys.join())
-    saved.set({ kind: 'lost', name: 'keys', keys }).catch(({ message: why }: Error) => {
+  const record = (): void =>
+    void saved.set({ kind: 'lost', name: 'keys', keys }).catch(({ message: why }: Error) => {
       if (!term.ended.aborted) options.complain('cannot record the lost keys', { why })
     })
+  // An empty record shows that the first term is over. It is not needed until a key owns a route.
+  if (recorded === undefined ? isEarly : recorded.join() !== keys.join()) {
+    if (recorded !== undefined || routes.some(hasOwner)) record()
+    else saved.beforeOwned = record
+  }
   return new Set(keys)
 }
