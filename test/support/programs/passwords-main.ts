@@ -237,7 +237,7 @@ async function namesake(): Promise<void> {
   const channel = await open('app:secret')
   for (const queue of ['mails', 'letters', SECRET]) await send(channel, queue)
   assert.deepEqual(await readTroubles(), ['letters hidden_namesake', 'mails hidden_namesake'])
-  const remedy = /hidden.*set ACCESS=open or use keys, then delete that AMQP queue.* and declare it again/
+  const remedy = /hidden.*that AMQP queue, delete it, and declare it again .* ACCESS=keys or ACCESS=open/
   await waitFor(() => remedy.test(warnings.join()) && remedy.test(pythonLog), 'the warnings of both workers')
   assert.match(await command('doctor'), remedy)
   assert.match(await command('queues'), /mails .*hidden namesake/)

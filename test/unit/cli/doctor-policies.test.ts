@@ -1,14 +1,15 @@
 /** What `doctor` says of a queue whose policy an upgrade has changed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { judgeChoices } from '../../../src/cli/commands/doctor/policies.ts'
+import { START_A_WORKER, warning } from '../../../src/cli/commands/doctor/finding.ts'
+import { exceptRetryQueues, judgeChoices } from '../../../src/cli/commands/doctor/policies.ts'
 
 const LETTERS = { 'x-dead-letter-exchange': 'work' }
 const RETRIES = { ...LETTERS, 'x-message-ttl': 4000 }
 
 type Arguments = Record<string, unknown>
 
-function judge(earlier: Arguments, inForce: Arguments, ifAccepted: Arguments): string {
+function findingsOf(earlier: Arguments, inForce: Arguments, ifAccepted: Arguments) {
   const choice = {
     vhost: '/',
     queue: 'later',
@@ -18,8 +19,10 @@ function judge(earlier: Arguments, inForce: Arguments, ifAccepted: Arguments): s
     arguments: inForce,
     arguments_if_accepted: ifAccepted,
   }
-  return JSON.stringify(judgeChoices({ total: 1, items: [choice] }))
+  return judgeChoices({ total: 1, items: [choice] })
 }
+
+const judge = (...choice: Parameters<typeof findingsOf>): string => JSON.stringify(findingsOf(...choice))
 
 test('doctor says that a retry queue has stopped, whichever choice has the TTL', () => {
   assert.match(judge(RETRIES, LETTERS, {}), /it had x-dead-letter-exchange=\S+ x-message-ttl=4000/)
@@ -34,4 +37,12 @@ test('doctor reports no stop if messages still expire, or would only have been d
 
 test('the remedy gives the copy of a policy another name, without which the listener does not start', () => {
   assert.match(judge(RETRIES, LETTERS, {}), /add a copy of it under another name/)
+})
+
+test('the remedy for a queue without a worker excepts retry queues only while one has stopped', () => {
+  const noWorker = warning('queues', 'queue later: no worker', START_A_WORKER)
+  const [excepted] = exceptRetryQueues([noWorker, ...findingsOf({}, LETTERS, RETRIES)])
+  assert.match(excepted!.next, /^start a worker, unless it is a retry queue that .* amqp policies lists$/)
+  const [unchanged] = exceptRetryQueues([noWorker, ...findingsOf({ 'x-message-ttl': 4000 }, {}, {})])
+  assert.deepEqual(unchanged, noWorker)
 })

@@ -49,6 +49,7 @@ async function examine(): Promise<Finding[]> {
   const { checkStorage } = await import('./storage.ts')
   const { checkListeners } = await import('./listeners.ts')
   const { checkStrangers } = await import('./strangers.ts')
+  const { exceptRetryQueues } = await import('./policies.ts')
   const { config, findings } = checkConfig()
   const first = [checkNode(), ...findings]
   if (config === null) return first
@@ -67,7 +68,7 @@ async function examine(): Promise<Finding[]> {
     const report = ({ message }: Error): Finding[] => [wrong(name, message, `${commandName()} status`)]
     first.push(...(await check(config, present).catch(report)))
   }
-  return first
+  return exceptRetryQueues(first)
 }
 
 const MARKS: Readonly<Record<State, string>> = { ok: '✓', warning: '!', wrong: '✗' }

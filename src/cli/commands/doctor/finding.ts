@@ -13,6 +13,9 @@ export type Finding = {
 /** The advice for a disk that fills. */
 export const MAKE_ROOM = `limit the largest channels of ${commandName()} storage with ${commandName()} keep`
 
+/** The advice for a queue whose jobs nobody takes. */
+export const START_A_WORKER = 'start a worker'
+
 export const fine = (check: string, found: string): Finding => ({ check, state: 'ok', found, next: '' })
 export const warning = (check: string, found: string, next: string): Finding => ({
   check,

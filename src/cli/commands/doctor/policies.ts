@@ -2,9 +2,10 @@
 import { commandName } from '../../../platform/base/installation.ts'
 import type { AmqpOpenChoice, AmqpOpenChoices } from '../../../protocol/console/amqp.ts'
 import { acceptCommandOf, describeArguments, describePolicy } from '../amqp/policies.ts'
-import { type Finding, warning } from './finding.ts'
+import { type Finding, START_A_WORKER, warning } from './finding.ts'
 
 const MOST_NAMED = 5
+const START_NO_WORKER = 'If it is a retry queue, start no worker for it.'
 
 export function judgeChoices({ total, items }: AmqpOpenChoices): Finding[] {
   const findings = items.slice(0, MOST_NAMED).map(judgeChoice)
@@ -37,5 +38,15 @@ function describeStop(choice: AmqpOpenChoice): string[] {
   const resumes = expiresIntoLetters(choice.arguments_if_accepted)
   if (expiresIntoLetters(choice.arguments) || !(resumes || expiresIntoLetters(choice.earlier_arguments))) return []
   const end = resumes ? 'until you accept the change' : 'now, nor after accepting the change'
-  return [`So no message expires into its dead-letter exchange ${end}. If it is a retry queue, start no worker for it.`]
+  return [`So no message expires into its dead-letter exchange ${end}. ${START_NO_WORKER}`]
+}
+
+/** The check of queues does not know which of them are retry queues, so this adds the exception to its remedy. */
+export function exceptRetryQueues(findings: readonly Finding[]): Finding[] {
+  const warnsOfRetryQueue = findings.some(({ check, found }) => check === 'policies' && found.includes(START_NO_WORKER))
+  if (!warnsOfRetryQueue) return [...findings]
+  const remedy = `${START_A_WORKER}, unless it is a retry queue that ${commandName()} amqp policies lists`
+  return findings.map((finding) =>
+    finding.check === 'queues' ? { ...finding, next: finding.next.replace(START_A_WORKER, remedy) } : finding,
+  )
 }

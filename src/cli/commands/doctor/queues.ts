@@ -5,7 +5,7 @@ import { byNeed, NAMESAKE_REMEDY } from '../../../services/queues/troubles/list.
 import type { Trouble } from '../../../services/queues/view.ts'
 import { shownName, typedName } from '../../terminal/queue-names.ts'
 import { describeTrouble, readTroubles } from '../queues/list.ts'
-import { type Finding, firstOf, warning } from './finding.ts'
+import { type Finding, firstOf, START_A_WORKER, warning } from './finding.ts'
 
 export async function checkQueues(client: Client): Promise<Finding[]> {
   // A plug-in may have taken the service's name, and the other checks say why the servers do not answer.
@@ -33,7 +33,7 @@ function remedyFor({ kind, job }: Trouble, queue: string): string {
   const command = `${commandName()} queue`
   const isOfLostKey = queue.includes('amqp.amq.rabbitmq.lost_')
   if (kind === 'no_worker' && isOfLostKey) return `its messages wait for a lost key: ${commandName()} keys lost`
-  if (kind === 'no_worker') return 'start a worker'
+  if (kind === 'no_worker') return START_A_WORKER
   if (kind === 'untaken_job')
     return `start another up-to-date worker for job ${job}; if waiting parents fill the workers, set their option park`
   if (kind === 'deadlock')

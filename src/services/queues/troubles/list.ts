@@ -7,7 +7,7 @@ export const UNTAKEN_MS = 5000
 export const LASTING_MS = 60_000
 
 export const NAMESAKE_REMEDY =
-  'to share the queue, set ACCESS=open or use keys, then delete that AMQP queue only after you have consumed its messages, and declare it again'
+  'to share the queue, consume the messages of that AMQP queue, delete it, and declare it again while the cluster runs with ACCESS=keys or ACCESS=open'
 
 export type JudgedQueue = QueueView & QueueDetails & { troubles: Trouble[] }
 
