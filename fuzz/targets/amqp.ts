@@ -11,7 +11,7 @@ import { contentFrames, PROTOCOL_HEADER } from '../../src/amqp/listener/wire/fra
 import { methodFrame } from '../../src/amqp/listener/wire/methods.ts'
 import { propertiesOf, readProperties, writeProperties } from '../../src/amqp/listener/wire/properties.ts'
 import { Refusal } from '../../src/amqp/listener/wire/refusal.ts'
-import type { Complain } from '../../src/platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../src/platform/logger/throttled-warnings.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
 import { BYTES } from '../formats.ts'
@@ -77,10 +77,10 @@ export const AMQP: Targets = {
         throw new Refusal('PRECONDITION_FAILED', 'no cluster')
       }, 1)
       await term.readStanding()
-      const complaints: string[] = []
-      const complain: Complain = (kind, fields) => complaints.push(`${kind} ${fields?.why}`)
+      const warnings: string[] = []
+      const warn: ThrottledWarn = (kind, fields) => warnings.push(`${kind} ${fields?.why}`)
       const answers = { client: null!, idSecret: body, handlerOf: () => async () => ({ text: 'reply' }) }
-      const vhosts = new Vhosts(term, { name: 'fuzz', complain, answers })
+      const vhosts = new Vhosts(term, { name: 'fuzz', warn, answers })
       const socket = new Duplex({ read() {}, write: (_, __, done) => done() })
       const { ended } = new Connection(socket, vhosts, async (user) => ({ user, guard: null, client: null! }))
       for (const part of [input.subarray(0, input.length >> 1), input.subarray(input.length >> 1)]) socket.push(part)
@@ -90,12 +90,12 @@ export const AMQP: Targets = {
       await ended
       vhosts.close()
       await term.release()
-      assert.doesNotMatch(complaints.join('\n'), /INTERNAL_ERROR|has failed/)
+      assert.doesNotMatch(warnings.join('\n'), /INTERNAL_ERROR|has failed/)
       assert.ok(
         [...vhosts.root.queues.values()].every(({ owner }) => owner === null),
         'an exclusive queue is left',
       )
-      return complaints.length === 0
+      return warnings.length === 0
     },
   }),
 }

@@ -121,7 +121,7 @@ export function createCheck(note: (text: string) => void, failures: string[] = [
       views = createViews(orderedOf)
     },
     asked: (id) => asked.add(id),
-    complained: (rank, text) => fail(`server ${rank} logs an error: ${text}`),
+    loggedError: (rank, text) => fail(`server ${rank} logs an error: ${text}`),
     written: (rank, log, file, bytes) => compare(rank, log, offsetOf(log, file) + file.length, bytes),
     copied,
     stepped(rank, replica, effects) {

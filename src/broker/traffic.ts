@@ -5,9 +5,9 @@
  * clocks, because the broker has a clock like every other process (protocol/msgpack/carried.ts).
  */
 
-import { type Complain, createComplaints } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
+import { createThrottledWarn, type ThrottledWarn } from '../platform/logger/throttled-warnings.ts'
 import { createHistogram, observe } from '../platform/metrics/histogram.ts'
 import type { Readings } from '../platform/metrics/measure.ts'
 import { noWorkerFor, type Refusal, refuse } from '../protocol/errors.ts'
@@ -120,7 +120,7 @@ export class Traffic {
   readonly #dispatch: Dispatch
   readonly #logger: Logger
   readonly #messages: MessageLog | null
-  readonly #complain: Complain
+  readonly #warn: ThrottledWarn
   readonly #toClient: (frames: Uint8Array[]) => void
   #clock = 0
 
@@ -159,7 +159,7 @@ export class Traffic {
     this.#dispatch = new Dispatch(limits)
     this.#logger = logger
     this.#messages = createMessageLog(logger)
-    this.#complain = createComplaints(logger)
+    this.#warn = createThrottledWarn(logger)
     this.#toClient = toClient
   }
 
@@ -226,7 +226,7 @@ export class Traffic {
     }
     const refusal = this.#callers.whyNotCall(request.publicKey, outlet.name) ?? whyNotQueued(outlet, route)
     if (refusal === null) return outlet.send(request)
-    if (refusal.reason === 'no_worker') this.#complain(...noWorker(outlet.name))
+    if (refusal.reason === 'no_worker') this.#warn(...noWorker(outlet.name))
     this.#dispatch.remove(request)
     this.#refuse(request, refusal, now)
   }
@@ -336,7 +336,7 @@ export class Traffic {
   /** Answers a body that begins like JSON, but cannot be passed on. */
   #refuseJson(route: Buffer[], refusal: Refusal, now: number): void {
     this.counts.malformed++
-    this.#complain('a request could not be read', { wrong: refusal.description })
+    this.#warn('a request could not be read', { wrong: refusal.description })
     this.#clock = tick(this.#clock)
     const reply = refusalReply(EMPTY, refusal, this.#timestamp(now), this.#clock)
     this.#answer({ route, body: EMPTY, isJson: true }, reply, now)
@@ -371,7 +371,7 @@ export class Traffic {
     this.#sendAgain(again)
     for (const request of givenUp) {
       const outlet = this.outlets[request.backEnd]!
-      if (outlet.workers === 0) this.#complain(...noWorker(outlet.name))
+      if (outlet.workers === 0) this.#warn(...noWorker(outlet.name))
       this.#refuse(request, whyGivenUp(outlet, request.backEnd === MAIN), now)
     }
   }
@@ -413,6 +413,6 @@ export class Traffic {
 
   #drop(frames: Buffer[], sender: 'client' | 'worker', why: string): void {
     this.counts.malformed++
-    this.#complain(`dropped a message from a ${sender}: ${why}`, { frames: frames.length, bytes: bytesIn(frames) })
+    this.#warn(`dropped a message from a ${sender}: ${why}`, { frames: frames.length, bytes: bytesIn(frames) })
   }
 }

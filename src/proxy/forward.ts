@@ -6,9 +6,9 @@
  * reads and replaces in place (protocol/msgpack/carried.ts). A publication without it is forwarded unchanged.
  */
 
-import { type Complain, createComplaints } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
+import { createThrottledWarn, type ThrottledWarn } from '../platform/logger/throttled-warnings.ts'
 import { ownCluster } from '../platform/net/own-cluster.ts'
 import { isAt } from '../protocol/bytes.ts'
 import { mergeClient, mergeTrusted, tick } from '../protocol/lamport.ts'
@@ -45,7 +45,7 @@ export class Forward {
   readonly naming = new Naming((topic, subscribe) => this.#tell(topic, subscribe))
   readonly #inboxes = new Inboxes((topic, subscribe) => this.#tell(topic, subscribe))
   readonly #options: ForwardOptions
-  readonly #complain: Complain
+  readonly #warn: ThrottledWarn
   readonly #messages: MessageLog | null
   readonly #topics: Topics
   #counts = { ...NOTHING }
@@ -53,14 +53,14 @@ export class Forward {
 
   constructor(options: ForwardOptions) {
     this.#options = options
-    this.#complain = createComplaints(options.logger)
+    this.#warn = createThrottledWarn(options.logger)
     this.#messages = createMessageLog(options.logger)
     this.#topics = createTopics(
       (topic, subscribe) => {
         if (subscribe) this.rollCall.noteNews()
         this.#tell(topic, subscribe)
       },
-      () => this.#complain('too many topics to count: all are served, but each takes memory', { topics: MAX_TOPICS }),
+      () => this.#warn('too many topics to count: all are served, but each takes memory', { topics: MAX_TOPICS }),
     )
   }
 
@@ -77,7 +77,7 @@ export class Forward {
     const toLocal = frames.length === 3 && frames[2]!.equals(ONLY_LOCAL) ? this.#options.toLocal : undefined
     if (frames.length !== 2 && toLocal === undefined) {
       this.#counts.malformed++
-      this.#complain('dropped a publication: a topic and a body were expected', { frames: frames.length })
+      this.#warn('dropped a publication: a topic and a body were expected', { frames: frames.length })
       return
     }
     const topic = frames[0]!
@@ -122,7 +122,7 @@ export class Forward {
     const [frame] = frames
     if (frames.length !== 1 || frame!.length === 0 || frame![0]! > SUBSCRIBE || frame!.length > TOPIC_BYTES + 1) {
       this.#counts.malformed++
-      this.#complain('dropped a subscription', { frames: frames.length, bytes: frame?.length ?? 0 })
+      this.#warn('dropped a subscription', { frames: frames.length, bytes: frame?.length ?? 0 })
       return
     }
     const subscribe = frame![0] === SUBSCRIBE

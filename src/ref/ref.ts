@@ -8,9 +8,9 @@ import { type RefEffect, type RefInput, refStep } from '../core/ref/ref.ts'
 import type { Persisted, RefState } from '../core/ref/state.ts'
 import { slackMs } from '../platform/base/own-slack.ts'
 import type { Audit } from '../platform/logger/audit.ts'
-import { type Complain, createComplaints } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
+import { createThrottledWarn, type ThrottledWarn } from '../platform/logger/throttled-warnings.ts'
 import { type Data, type Envelope, errorReply, type Request, readBody, replyEnvelope } from '../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../protocol/errors.ts'
 import { fromJson, isJson, toJson } from '../protocol/json.ts'
@@ -42,7 +42,7 @@ export type RefOptions = {
 
 export class Ref {
   readonly #options: RefOptions
-  readonly #complain: Complain
+  readonly #warn: ThrottledWarn
   readonly #messages: MessageLog | null
   readonly #plain = createPlainServers()
   /** The servers present at the last check, to detect changes. Instance → name. */
@@ -56,7 +56,7 @@ export class Ref {
 
   constructor(options: RefOptions) {
     this.#options = options
-    this.#complain = createComplaints(options.logger)
+    this.#warn = createThrottledWarn(options.logger)
     this.#messages = createMessageLog(options.logger)
   }
 
@@ -68,7 +68,7 @@ export class Ref {
   receive(frames: Buffer[], now: number, hasKey: boolean): void {
     const body = frames.at(-1)
     if (body === undefined || frames.length < 3 || frames.at(-2)!.length !== 0) {
-      this.#complain('dropped a message: an empty frame and a body were expected', { frames: frames.length })
+      this.#warn('dropped a message: an empty frame and a body were expected', { frames: frames.length })
       return
     }
     const { requests, batch } = this.#read(body, hasKey)
@@ -127,7 +127,7 @@ export class Ref {
       return read
     } catch (error) {
       const wrong = (error as Error).message
-      this.#complain('a request could not be read', { wrong })
+      this.#warn('a request could not be read', { wrong })
       const request = { service: '', id: null, data: {}, clock: 0, wrong: refuse('bad_request', wrong) }
       return { requests: [request], batch: false }
     }

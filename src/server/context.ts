@@ -3,9 +3,9 @@
 import type { ClusterKey } from '../platform/keys/cluster-key.ts'
 import type { KeyList } from '../platform/keys/list.ts'
 import type { Audit } from '../platform/logger/audit.ts'
-import type { Complain } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import type { MessageLog } from '../platform/logger/message-log.ts'
+import type { ThrottledWarn } from '../platform/logger/throttled-warnings.ts'
 import { isMismatch, PORT_NAMES, type Port } from '../platform/net/ports.ts'
 import type { Clock } from '../protocol/lamport.ts'
 import type { Instance } from '../protocol/replica.ts'
@@ -17,7 +17,7 @@ export type ServerContext = {
   readonly logger: Logger
   /** Null if messages are not logged. */
   readonly messages: MessageLog | null
-  readonly complain: Complain
+  readonly warn: ThrottledWarn
   readonly audit: Audit
   readonly clusterKey: ClusterKey
   /** The process's Lamport clock. */
@@ -33,10 +33,10 @@ const WRONG_PORT = 'an address leads to the wrong port'
 const WRONG_KEY = 'another process refused this one; all need the same keys/cluster.json'
 
 /** The options of `dial` for a connection to another process of the cluster. */
-export const withClusterKey = ({ clusterKey, complain }: ServerContext, url: string, port: Port) => ({
+export const withClusterKey = ({ clusterKey, warn }: ServerContext, url: string, port: Port) => ({
   port,
   credentials: clusterKey.credentials,
-  onRefused: (why: string) => complain(isMismatch(why) ? WRONG_PORT : WRONG_KEY, { url, why }),
-  onStray: () => complain(`dropped a message that does not come from ${PORT_NAMES[port]}`, { url }),
-  onFailed: (why: string) => complain(`closed a connection to another process: ${why}`, { url }),
+  onRefused: (why: string) => warn(isMismatch(why) ? WRONG_PORT : WRONG_KEY, { url, why }),
+  onStray: () => warn(`dropped a message that does not come from ${PORT_NAMES[port]}`, { url }),
+  onFailed: (why: string) => warn(`closed a connection to another process: ${why}`, { url }),
 })

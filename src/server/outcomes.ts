@@ -27,7 +27,7 @@ import { joinResends } from './clients/resends.ts'
 import type { ServerContext } from './context.ts'
 import type { ServerParts } from './engine.ts'
 import { Refused } from './own-request.ts'
-import { complainOfDamage } from './peers/file-service.ts'
+import { warnOfDamage } from './peers/file-service.ts'
 import { createQueueReplies, type QueueReplies, type QueueRepliesOptions } from './queues/replies.ts'
 import { createVisibleFiles, type VisibleFiles } from './visible-files.ts'
 
@@ -121,7 +121,7 @@ export function createOutcomes(
         found === null ? answer(replyTo, { refusal: BUSY }) : answerFound(replyTo, found, stale || found.stale),
       (error: Error) => {
         if (error instanceof Refused) return answer(replyTo, { refusal: error.refusal })
-        complainOfDamage(context.complain, error)
+        warnOfDamage(context.warn, error)
         answer(replyTo, { refusal: refuse('unavailable', 'this server cannot read the history; try again') })
       },
     )

@@ -8,7 +8,7 @@ import { open, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { syncPath } from '../platform/disk/atomic.ts'
 import { privateFolder } from '../platform/disk/private-folder.ts'
-import type { Complain } from '../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../platform/logger/throttled-warnings.ts'
 import { escapeJson } from '../protocol/escape.ts'
 import type { Names } from '../services/names.ts'
 
@@ -27,7 +27,7 @@ export type RegistryOptions = {
   state(): Registered | null
   /** Nothing is written while the disk is full. */
   isFull?(): boolean
-  complain: Complain
+  warn: ThrottledWarn
 }
 
 export class RegistryFile {
@@ -111,7 +111,7 @@ export class RegistryFile {
       return true
     } catch (error) {
       await rm(temporary, { force: true }).catch(() => {})
-      this.#options.complain(`${REGISTRY_FILE} could not be written`, { reason: (error as Error).message })
+      this.#options.warn(`${REGISTRY_FILE} could not be written`, { reason: (error as Error).message })
       return false
     }
   }

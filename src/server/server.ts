@@ -8,7 +8,7 @@ import { StartError } from '../platform/base/start-error.ts'
 import { readCompose } from '../platform/config/compose.ts'
 import type { Config } from '../platform/config/config.ts'
 import { createTokens } from '../platform/keys/tokens.ts'
-import { createComplaints } from '../platform/logger/complaints.ts'
+import { createThrottledWarn } from '../platform/logger/throttled-warnings.ts'
 import { trace } from '../platform/logger/trace.ts'
 import { watchCaps } from '../platform/metrics/caps.ts'
 import { measure } from '../platform/metrics/measure.ts'
@@ -99,7 +99,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   const clock = createClock(() => lamport)
   role.setClock(() => clock.now)
   const time = createTime()
-  const complain = createComplaints(logger)
+  const warn = createThrottledWarn(logger)
   const keepClockIn = (holder: { clock: number }): void => {
     holder.clock = merge(holder.clock, clock.now)
     lamport = holder
@@ -108,7 +108,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
     ...role,
     name,
     instance,
-    complain,
+    warn,
     clock,
     time,
     jobsInMemory: config.jobsInMemory,
@@ -171,7 +171,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   const changes = createChanges(logger)
   let guard: Guard | null = null
   const files = {
-    file: createFileService(readable, complain),
+    file: createFileService(readable, warn),
     ...createInspection(readable, () => tools.visibleFiles?.() ?? null),
     changes: changes.list,
     look: (limitMs: number) => guard?.look(limitMs),
@@ -263,7 +263,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
     checkBeginning(running),
   ])
   tools = running
-  const registry = new RegistryFile({ directory, state: () => running.state(), isFull: () => space.isFull, complain })
+  const registry = new RegistryFile({ directory, state: () => running.state(), isFull: () => space.isFull, warn })
   const stopTicking = everySecond(() => void registry.tick())
   storage = startStorage({ context, config, app, rank, space, disks, engine: running, registry, others: otherServers })
   onStop(async () => {

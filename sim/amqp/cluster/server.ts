@@ -71,8 +71,8 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
   )
   // As with LOG_URL, nothing corrects a wrong clock.
   const time = { now: () => Date.now(), agreed: () => Date.now() }
-  const [clock, complain] = [createClock(() => follower), (text: string): void => role.logger.warn(text)]
-  const context = { ...role, time, clock, complain, jobsInMemory: LIMITS.jobsInMemory } as unknown as ServerContext
+  const [clock, warn] = [createClock(() => follower), (text: string): void => role.logger.warn(text)]
+  const context = { ...role, time, clock, warn, jobsInMemory: LIMITS.jobsInMemory } as unknown as ServerContext
   const onRequests = (requests: readonly ClientRequest[]): void =>
     steps.request(requests.filter((request) => !answerAsStale(follower, request, carryOut)))
   const intake = createIntake(context, { urls: options.brokerUrls, own, app, onRequests, onExchange() {} })

@@ -1,7 +1,7 @@
 /** Takes the requests of one queue. Each is carried out, then answered, and only then acknowledged. */
 import type { ChannelModel, ConfirmChannel, ConsumeMessage } from 'amqplib'
 import { aborted, endedBy } from '../../platform/base/waiting.ts'
-import type { Complain } from '../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { type Handler, keyOf } from '../services/request.ts'
 import { withChannel } from './channels.ts'
 import type { SendReply } from './replies.ts'
@@ -11,7 +11,7 @@ export type ConsumerOptions = {
   idSecret: Buffer
   handler: Handler
   sendReply: SendReply
-  complain: Complain
+  warn: ThrottledWarn
   /** When it is aborted, the consumer takes no more requests and finishes those that it has. */
   stopping: AbortSignal
   onReady(): void
@@ -48,7 +48,7 @@ async function serve(
   message: ConsumeMessage,
   options: ConsumerOptions,
 ): Promise<void> {
-  const { queue, handler, sendReply, complain } = options
+  const { queue, handler, sendReply, warn } = options
   const { content: body, properties } = message
   const key = keyOf(options.idSecret, properties.correlationId || properties.messageId, queue, body)
   const wantsReply = Boolean(properties.replyTo)
@@ -63,7 +63,7 @@ async function serve(
   } catch (error) {
     // It would fail again, so it does not go back to the queue. A dead-letter exchange gets it, if the queue has one.
     channel.reject(message, false)
-    complain('rejected a request that cannot be answered', { queue, id: key, why: String(error) })
+    warn('rejected a request that cannot be answered', { queue, id: key, why: String(error) })
   } finally {
     onSent()
   }

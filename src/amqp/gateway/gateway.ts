@@ -4,8 +4,8 @@ import type { Client } from '../../client/client.ts'
 import { endedBy, pause } from '../../platform/base/waiting.ts'
 import { withoutPassword } from '../../platform/config/config.ts'
 import type { TlsFiles } from '../../platform/config/tls.ts'
-import { createComplaints } from '../../platform/logger/complaints.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
+import { createThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { EVENTS_EXCHANGE } from '../../protocol/forwarding.ts'
 import type { Methods } from '../../rpc/methods.ts'
 import { createDialectHandlers } from '../services/dialects/handlers.ts'
@@ -40,8 +40,8 @@ const SHORT_PAUSE_MS = 250
 /** Runs until `stopping`, and until the requests in progress are answered. */
 export function runAmqpGateway(options: AmqpGatewayOptions): Promise<void> {
   const { idSecret, client, methods, logger, stopping, setProblem } = options
-  const complain = createComplaints(logger)
-  const handlers = createDialectHandlers(client, complain).set(RPC_QUEUE, createRpcHandler(client, methods, complain))
+  const warn = createThrottledWarn(logger)
+  const handlers = createDialectHandlers(client, warn).set(RPC_QUEUE, createRpcHandler(client, methods, warn))
   const sendReply = createSendReply(idSecret)
   const unanswered = new Map<number, number>()
   const url = withoutPassword(options.url)
@@ -52,7 +52,7 @@ export function runAmqpGateway(options: AmqpGatewayOptions): Promise<void> {
     const consumers = [...handlers].map(([queue, handler]) =>
       keepRunning(options, `the queue ${queue}`, ended, async (onReady) => {
         await declareQueue(connection, queue, allDurable || queue === RPC_QUEUE, logger)
-        await consume(connection, { queue, idSecret, handler, sendReply, complain, stopping, onReady })
+        await consume(connection, { queue, idSecret, handler, sendReply, warn, stopping, onReady })
       }),
     )
     const events = keepRunning(options, `the exchange ${EVENTS_EXCHANGE}`, ended, (onReady) =>

@@ -20,7 +20,7 @@ export class Blocked {
   begin(cause: Cause, reason: string): void {
     if (this.#causes.has(cause) || this.#causes.add(cause).size > 1) return
     counts.now.blocked++
-    this.#link.vhost.complain('publishers are blocked', { reason })
+    this.#link.vhost.warn('publishers are blocked', { reason })
     if (this.#isHeard()) this.#link.send(0, 'ConnectionBlocked', { reason })
   }
 

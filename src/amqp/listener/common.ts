@@ -1,7 +1,7 @@
 /** What all virtual hosts of a term have in common: the budgets, the counts for limits, and the stored routes. */
 
 import { fitMemory } from '../../platform/base/memory.ts'
-import type { Complain } from '../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import type { Owners } from './access/owners.ts'
 import { Budget } from './budget.ts'
 import { Buffers } from './buffers.ts'
@@ -22,7 +22,7 @@ import { Unread } from './unread.ts'
 export type TermOptions = {
   /** The listener takes jobs under this name. */
   name: string
-  complain: Complain
+  warn: ThrottledWarn
   logUnknown?: LogUnknown
   answers: Answers
   /** Missing if clients need no keys. */
@@ -64,7 +64,7 @@ export class Common {
     this.rules = rulesOfVersion(options.version)
     this.bodies = new LargeBodies(term, this.memory, this.buffers)
     this.saved = new SavedRoutes(term)
-    this.replicated = new ReplicatedQueues(term, this.saved, options.complain, options.hasOutsiders)
+    this.replicated = new ReplicatedQueues(term, this.saved, options.warn, options.hasOutsiders)
   }
 
   /** Whether the clients of the previous term may still be connecting again. */

@@ -206,7 +206,7 @@ export class Connection implements Link, Holder {
 
   evict(bytes: number): void {
     const why = `it holds ${bytes} bytes that are incomplete or unread, and all together have too many`
-    this.vhost.complain('closed a connection', { why, user: this.#handshake.claimedUser })
+    this.vhost.warn('closed a connection', { why, user: this.#handshake.claimedUser })
     if (this.#state === 'open') this.send(0, 'ConnectionClose', closing(new Refusal('RESOURCE_ERROR', why), 0))
     this.#state = 'closed'
     this.#outlet.flush()
@@ -287,7 +287,7 @@ export class Connection implements Link, Holder {
       const header = this.#frames.take(PROTOCOL_HEADER.length)
       if (header === null) return null
       if (!header.equals(PROTOCOL_HEADER)) {
-        this.vhost.complain('refused a client that does not speak AMQP 0-9-1')
+        this.vhost.warn('refused a client that does not speak AMQP 0-9-1')
         this.#outlet.add(PROTOCOL_HEADER)
         this.#hangUp()
         return null
@@ -524,7 +524,7 @@ export class Connection implements Link, Holder {
     if (heartbeatSeconds === 0) return
     this.#timer = setInterval(() => {
       if (this.#isHeldUp || ++this.#silentBeats <= 4) return this.#outlet.add(HEARTBEAT_FRAME)
-      this.vhost.complain('closed a connection that has missed its heartbeats', { user: this.login.user })
+      this.vhost.warn('closed a connection that has missed its heartbeats', { user: this.login.user })
       this.#socket.destroy()
     }, heartbeatSeconds * 500)
   }
@@ -534,7 +534,7 @@ export class Connection implements Link, Holder {
     const refusal = error instanceof Refusal ? error : new Refusal('INTERNAL_ERROR', String(error))
     const channel = refusal.closesChannel ? this.#channels.get(id) : undefined
     const fields = { why: refusal.message, user: this.#handshake.claimedUser }
-    this.vhost.complain(`closed a ${channel ? 'channel' : 'connection'} with ${refusal.code}`, fields)
+    this.vhost.warn(`closed a ${channel ? 'channel' : 'connection'} with ${refusal.code}`, fields)
     if (channel === undefined) return void this.close(refusal, this.#methodId)
     if (channel.isClosed) return
     channel.close().catch(() => {})

@@ -112,7 +112,7 @@ export class Listener {
       const why = standing.is === 'waiting' ? standing.why : CUT_OFF
       const turnAway = (): void => {
         this.#lobby.delete(socket.destroy())
-        this.#options.complain('refused a client, because no listener is active', { why })
+        this.#options.warn('refused a client, because no listener is active', { why })
       }
       if (this.#sendingAway.signal.aborted) turnAway()
       else this.#lobby.set(socket, setTimeout(turnAway, LOBBY_MS))
@@ -248,7 +248,7 @@ export class Listener {
   }
 
   #rename(): void {
-    this.#options.complain('another listener has this name; give each its own SERVER_NAME', { name: this.#name })
+    this.#options.warn('another listener has this name; give each its own SERVER_NAME', { name: this.#name })
     this.#name = `${this.#name.slice(0, LIMITS.nameLength - 9)}~${randomBytes(4).toString('hex')}`
   }
 

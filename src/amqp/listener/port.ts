@@ -4,7 +4,7 @@ import { createServer, type Server, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { TLSSocket } from 'node:tls'
 import type { TlsFiles } from '../../platform/config/tls.ts'
-import type { Complain } from '../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { readTlsFiles } from '../../platform/net/tls-files.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 
@@ -21,7 +21,7 @@ export type PortOptions = {
   /** What a standby sends first. No client begins with its first byte. */
   greeting: Buffer
   httpPrefix: Buffer
-  complain: Complain
+  warn: ThrottledWarn
   /** These get a paused socket. A client's first bytes can still be read from it. */
   onClient(socket: Socket): void
   onStandby(socket: Socket): void
@@ -30,7 +30,7 @@ export type PortOptions = {
 
 /** @throws any error from listening */
 export async function openPort(options: PortOptions): Promise<Server> {
-  const { scheme, hasTls, greeting, httpPrefix, complain } = options
+  const { scheme, hasTls, greeting, httpPrefix, warn } = options
   const sort = (socket: Socket, first: Buffer): void => {
     if (first.equals(greeting)) return options.onStandby(socket)
     if (first.subarray(0, httpPrefix.length).equals(httpPrefix)) {
@@ -41,7 +41,7 @@ export async function openPort(options: PortOptions): Promise<Server> {
       socket.unshift(first)
       return options.onClient(socket)
     }
-    complain(
+    warn(
       hasTls
         ? `refused a client without TLS; it must use ${scheme}s://`
         : `refused a client with TLS; set LISTENER_CERT_FILE, or let it use ${scheme}://`,
@@ -62,15 +62,15 @@ export async function openPort(options: PortOptions): Promise<Server> {
     socket.once('close', () => clearTimeout(timer))
   })
   server.maxConnections = LISTENER_LIMITS.connections
-  server.on('drop', () => complain(`refused a connection: the listener takes at most ${LISTENER_LIMITS.connections}`))
+  server.on('drop', () => warn(`refused a connection: the listener takes at most ${LISTENER_LIMITS.connections}`))
   await once(server.listen({ host: options.host, port: options.port, backlog: 1024 }), 'listening')
   // The usual cause is the system's limit on open files.
-  server.on('error', ({ message }) => complain('cannot accept a connection', { why: message }))
+  server.on('error', ({ message }) => warn('cannot accept a connection', { why: message }))
   return server
 }
 
 /** @returns a function that speaks TLS on a client's socket  @throws {TlsFileError} */
-export function createTls(files: TlsFiles, complain: Complain): (socket: Socket) => Duplex {
+export function createTls(files: TlsFiles, warn: ThrottledWarn): (socket: Socket) => Duplex {
   let { secureContext } = readTlsFiles(files)
   let readAt = performance.now()
   return (socket) => {
@@ -79,12 +79,12 @@ export function createTls(files: TlsFiles, complain: Complain): (socket: Socket)
       try {
         secureContext = readTlsFiles(files).secureContext
       } catch (error) {
-        complain('keeps the certificate that it has', { why: (error as Error).message })
+        warn('keeps the certificate that it has', { why: (error as Error).message })
       }
     }
     const secure = new TLSSocket(socket, { isServer: true, secureContext })
     return secure.on('error', ({ reason }: { reason?: string }) => {
-      if (reason !== undefined) complain("a client's TLS has failed", { why: reason })
+      if (reason !== undefined) warn("a client's TLS has failed", { why: reason })
     })
   }
 }

@@ -1,8 +1,8 @@
 /** What the listener tells of itself, in its log, its health and its metrics. */
 
 import { everySecond } from '../../platform/base/every-second.ts'
-import { createComplaints } from '../../platform/logger/complaints.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
+import { createThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { watchCaps } from '../../platform/metrics/caps.ts'
 import { measure, type Readings } from '../../platform/metrics/measure.ts'
 import { inspectCertificate } from '../../platform/net/tls-files.ts'
@@ -58,7 +58,7 @@ export function createReport(
 }
 
 function createStandingLog(logger: Logger, first: Standing): (standing: Standing) => void {
-  const complain = createComplaints(logger)
+  const warn = createThrottledWarn(logger)
   let last = first
   return (standing) => {
     if (standing.is === 'active')
@@ -67,7 +67,7 @@ function createStandingLog(logger: Logger, first: Standing): (standing: Standing
       logger.tell('info', 'the listener stands by', { active: standing.active.name, address: standing.active.address })
     else if (last.is === 'active') logger.tell('info', 'the term has ended', { term: last.term.n, why: standing.why })
     else if (last.is === 'standby' || last.why !== standing.why)
-      complain('the listener takes no new clients', { why: standing.why })
+      warn('the listener takes no new clients', { why: standing.why })
     last = standing
   }
 }

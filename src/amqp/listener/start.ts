@@ -5,7 +5,7 @@ import { type Client, connect } from '../../client/client.ts'
 import { PAYLOAD_READER } from '../../client/payload-reader.ts'
 import { SHARED_CLOCK } from '../../client/shared-clock.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
-import { createComplaints } from '../../platform/logger/complaints.ts'
+import { createThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { ownClock } from '../../platform/net/ask.ts'
 import { shareKeys } from '../../platform/net/share-keys.ts'
 import { IN_USE_BY_RABBITMQ, isLoopback, listenerVariableOf } from '../../platform/process/open-ports.ts'
@@ -48,8 +48,8 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     fatal('AMQP_WITHOUT_TLS=1 admits only defined users; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS')
   const isUnprotected = users.size > 0 && config.access === 'open' && !isLoopback(host)
   if (isUnprotected) logger.warn(`${UNPROTECTED.found}; ${UNPROTECTED.next}`)
-  const complain = createComplaints(logger, MOST_REASONS)
-  const open = listenerTls ? createTls(listenerTls, complain) : (socket: Socket) => socket
+  const warn = createThrottledWarn(logger, MOST_REASONS)
+  const open = listenerTls ? createTls(listenerTls, warn) : (socket: Socket) => socket
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const options = { broker: config.brokerUrls, log: logger, [SHARED_CLOCK]: ownClock }
   const forQueues = { ...options, key: clientKey, [PAYLOAD_READER]: readJobPayload }
@@ -78,7 +78,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
       hasTls: listenerTls !== undefined,
       greeting: greetingOf(secret),
       httpPrefix,
-      complain,
+      warn,
       onClient,
       onStandby: (socket) => listener.acceptStandby(socket),
       onPassedOnHttp: (socket) => management.accept(socket, true),
@@ -107,8 +107,8 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     open,
     admit,
     ...(keys && { owners: new Owners(keys) }),
-    answers: createAnswers(forUsers, createMethods(app.services), clusterKey.secretFor('amqp ids'), complain),
-    complain,
+    answers: createAnswers(forUsers, createMethods(app.services), clusterKey.secretFor('amqp ids'), warn),
+    warn,
     logUnknown: createUnknownLog((text, fields = {}) => logger.warn(fields, text)),
     onChange: (standing) => report(standing),
   })
@@ -130,11 +130,11 @@ export async function startListener(context: RoleContext, onBound?: (url: string
       clusterKey,
       audit,
       admit,
-      complain,
+      warn,
     }),
     open,
     admit,
-    complain,
+    warn,
   })
   const http =
     managementPort === null ? null : await listen('http', managementPort, (socket) => management.accept(socket, false))

@@ -1,5 +1,5 @@
 /** RabbitMQ ignores the arguments that it does not know, and so does the listener. It logs each name once. */
-import type { Complain } from '../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { closest } from '../../protocol/closest.ts'
 import { quote } from '../../protocol/errors.ts'
 import { isHint, type Subject } from './arguments.ts'
@@ -36,7 +36,7 @@ type Place = { vhost: string; queue?: string; exchange?: string; type?: string }
 export type LogUnknown = (subject: Subject, given: Arguments, place: Place) => void
 
 /** @param warn must log every line, because none is repeated */
-export function createUnknownLog(warn: Complain): LogUnknown {
+export function createUnknownLog(warn: ThrottledWarn): LogUnknown {
   const logged = new Set<string>()
   return (subject, given, place) => {
     for (const name of ignoredIn(subject, given, place.type)) {

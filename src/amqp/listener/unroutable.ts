@@ -1,6 +1,6 @@
 /** Counts the messages that reach no queue, by their exchange, and logs those that are dropped. */
 import { perProcess } from '../../platform/base/per-process.ts'
-import type { Complain } from '../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import type { AmqpUnroutable } from '../../protocol/console/amqp.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 import type { Message } from './message.ts'
@@ -24,22 +24,22 @@ function countOf(vhost: string, exchange: string): Count {
   return count
 }
 
-/** @param complain given if the message is worth a line in the log */
+/** @param warn given if the message is worth a line in the log */
 export function countUnroutable(
   vhost: string,
   message: Message,
   fate: 'dropped' | 'returned',
-  complain?: Complain,
+  warn?: ThrottledWarn,
 ): void {
   const { exchange, routingKey } = message
   const count = countOf(vhost, exchange)
   count[fate]++
   count.last_key = routingKey
   count.lastAt = performance.now()
-  if (complain === undefined || count.lastAt < count.quietUntil) return
+  if (warn === undefined || count.lastAt < count.quietUntil) return
   count.quietUntil = count.lastAt + QUIET_MS
   const why = `exchange '${exchange}' has no queue for the key '${routingKey}'`
-  complain('dropped an unroutable message', { why, total: count.dropped })
+  warn('dropped an unroutable message', { why, total: count.dropped })
 }
 
 export const listUnroutable = (): AmqpUnroutable[] =>

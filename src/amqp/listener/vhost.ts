@@ -4,7 +4,7 @@
  */
 
 import { setImmediate as tick } from 'node:timers/promises'
-import type { Complain } from '../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { EVENTS_EXCHANGE, type Owned, type SendNames, sendNameOf } from '../../protocol/forwarding.ts'
 import { Forwardings, LOST_KEY } from './access/forwardings.ts'
 import { type Declarer, ownedBy } from './access/owners.ts'
@@ -55,7 +55,7 @@ export class Vhost {
   readonly bodies: LargeBodies
   readonly requests: OwnRequests
   readonly copies: LostKeyCopies
-  readonly complain: Complain
+  readonly warn: ThrottledWarn
   readonly term: Term
   readonly sendNames: SendNames = (name) => sendNamesOf(name, this.queues.get(name))
   readonly #forwardings: Forwardings | undefined
@@ -77,14 +77,14 @@ export class Vhost {
 
   constructor(name: string, common: Common) {
     const { term, options, memory, unacked, unread, totals } = common
-    const { complain, answers, owners } = options
+    const { warn, answers, owners } = options
     const isRoot = name === ROOT
     this.name = name
     this.field = isRoot ? {} : { vhost: name }
     this.defined = options.defined?.get(name) ?? emptyVhost()
     this.common = common
     this.exchanges = new Exchanges(totals, (exchange) => alternateByPolicy(this.defined.policies, exchange))
-    this.complain = (kind, fields) => complain(kind, { ...this.field, ...fields })
+    this.warn = (kind, fields) => warn(kind, { ...this.field, ...fields })
     this.term = term
     this.memory = memory
     this.bodies = common.bodies
@@ -96,7 +96,7 @@ export class Vhost {
       memory,
       exchanges: this.exchanges,
       queues: this.queues,
-      complain: this.complain,
+      warn: this.warn,
       route: (...search) => this.route(...search),
       mayLackRoutes: (entry) => this.#host.mayLackRoutes(entry),
       declareHidden: (queue) => this.declareHidden(queue),
@@ -111,7 +111,7 @@ export class Vhost {
       unacked,
       unread,
       totals,
-      complain: this.complain,
+      warn: this.warn,
       keepsQueues: false,
       waiting: this.#waiting,
       targetsOf: (letter, source) => [
@@ -202,9 +202,7 @@ export class Vhost {
   route(message: Message, keys: readonly string[], from?: readonly string[]): Queue[] {
     const names = this.exchanges.route(message, keys, from)
     if (names.has(DELAY_QUEUE) && !this.queues.has(DELAY_QUEUE))
-      this.declareHidden(DELAY_QUEUE).catch(({ message: why }: Error) =>
-        this.complain('cannot delay messages', { why }),
-      )
+      this.declareHidden(DELAY_QUEUE).catch(({ message: why }: Error) => this.warn('cannot delay messages', { why }))
     const queues = [...names].flatMap((name) => this.queues.get(name) ?? [])
     if (queues.length < 2) return queues
     const byChannel = new Map<unknown, Queue>()
@@ -430,7 +428,7 @@ export class Vhost {
       term: this.term,
       budget: this.memory,
       bodies: this.bodies,
-      complain: this.complain,
+      warn: this.warn,
       worker: this.common.options.name,
       name,
       view,

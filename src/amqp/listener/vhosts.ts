@@ -109,7 +109,7 @@ export class Vhosts {
     const names = others
       .slice(0, MOST_NAMED)
       .map(({ name, vhost, declared }) => `'${name}' in vhost '${vhost}' (${describeRules(rulesOf(declared))})`)
-    options.complain('quorum queues keep the rules of another version until they are deleted', {
+    options.warn('quorum queues keep the rules of another version until they are deleted', {
       chosen: describeRules(rules),
       queues: others.length,
       first: names.join(', '),

@@ -3,7 +3,7 @@ import { CallError, type Client } from '../../client/client.ts'
 import { perProcess } from '../../platform/base/per-process.ts'
 import { version } from '../../platform/base/version.ts'
 import { endedBy } from '../../platform/base/waiting.ts'
-import type { Complain } from '../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { LARGE_JSON_BYTES } from '../../protocol/payload/large-json.ts'
 import { createInvoke, refusal } from '../../rpc/calls.ts'
@@ -35,7 +35,7 @@ const ROOM_WAIT_MS = 10_000
 
 type HoldFor = (bytes: number, waitMs?: number) => Promise<void>
 
-export function createRpcHandler(cluster: Client, methods: Methods, complain: Complain): Handler {
+export function createRpcHandler(cluster: Client, methods: Methods, warn: ThrottledWarn): Handler {
   const allMethods = followServed(cluster, methods)
   const discover = async (): Promise<object> => openRpcOf(await allMethods(), version())
   const semaphore = createSemaphore(LARGE_CALLS)
@@ -61,7 +61,7 @@ export function createRpcHandler(cluster: Client, methods: Methods, complain: Co
       // An aborted request is not refused: RabbitMQ delivers it again.
       if (signal.aborted || (wantsReply && message.entries[index]!.id !== undefined)) return
       const why = String(error.data?.description ?? error.message).slice(0, MAX_LOGGED)
-      complain(wantsReply ? 'refused a notification' : 'refused a request without reply_to', { queue: RPC_QUEUE, why })
+      warn(wantsReply ? 'refused a notification' : 'refused a request without reply_to', { queue: RPC_QUEUE, why })
     }
     for (const [index, entry] of message.entries.entries()) if ('wrong' in entry) logIfUnreported(index, entry.wrong)
     const invokeAndLog: Invoke = async (invocation) => {

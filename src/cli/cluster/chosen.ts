@@ -43,7 +43,7 @@ export async function chooseCluster(config: Config, mayBeUnclear: boolean): Prom
     onMeeting({ cluster }) {
       if (!isLooking && name !== '' && isFounded(cluster) && cluster !== name) void lookAgain()
     },
-    complain(_, { why } = {}) {
+    warn(_, { why } = {}) {
       if (!said.has(why)) say(`${why}, so it is left out`)
       said.add(why)
     },

@@ -2,8 +2,8 @@
 
 import { onAbort } from '../../platform/base/waiting.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
-import type { Complain } from '../../platform/logger/complaints.ts'
 import type { MessageLog } from '../../platform/logger/message-log.ts'
+import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { Clock } from '../../protocol/lamport.ts'
 import { firstClock, lastClock } from '../../protocol/msgpack/carried.ts'
@@ -58,7 +58,7 @@ export const closedError = (): CallError => new CallError('unavailable', 'the cl
 export type Shared = {
   credentials: Credentials | undefined
   clock: Clock
-  complain: Complain
+  warn: ThrottledWarn
   messages: MessageLog | null
   readPayload: ReadPayload
   keepsLarge: boolean
@@ -69,7 +69,7 @@ export function createRequests<Large extends LargeCalls>(
   shared: Shared,
   createLarge: (send: Requests['call'], shared: Shared) => Large,
 ): Requests & { large: Large } {
-  const { credentials, clock, complain, messages, readPayload } = shared
+  const { credentials, clock, warn, messages, readPayload } = shared
   const nextUlid = createUlids()
   const large = createLarge(
     (service, data, options) => start(service, data, { ...options, isCopy: true, keepsLarge: true }),
@@ -92,7 +92,7 @@ export function createRequests<Large extends LargeCalls>(
     timestamp: () => Date.now(),
     random: Math.random,
     onLateTake: releaseJobs,
-    onFailover: (from, to) => complain('a broker is silent, trying another', { from: urls[from], to: urls[to] }),
+    onFailover: (from, to) => warn('a broker is silent, trying another', { from: urls[from], to: urls[to] }),
   })
   const links = urls.map((url, broker) =>
     connectBroker(url, {
@@ -111,7 +111,7 @@ export function createRequests<Large extends LargeCalls>(
   /** If all brokers refuse the key, waiting for the deadline would only hide the reason. */
   function noteHandshake(broker: number, refusal: string | null): void {
     if (refusal === null) return void refusing.delete(broker)
-    complain('a broker refused the connection', { broker: urls[broker], why: refusal })
+    warn('a broker refused the connection', { broker: urls[broker], why: refusal })
     if (refusing.add(broker).size < urls.length) return
     table.abort(keyRefused(urls[broker]!, refusal))
     schedule.settled()
@@ -128,7 +128,7 @@ export function createRequests<Large extends LargeCalls>(
     } catch (error) {
       wrong = error instanceof Error ? error.message : String(error)
     }
-    if (wrong !== null) complain('a reply could not be read', { broker: urls[broker], wrong })
+    if (wrong !== null) warn('a reply could not be read', { broker: urls[broker], wrong })
     schedule.settled()
   }
   let closed = false

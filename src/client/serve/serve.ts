@@ -4,7 +4,7 @@
  */
 import { onAbort, pause } from '../../platform/base/waiting.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
-import { createComplaints } from '../../platform/logger/complaints.ts'
+import { createThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { capturePlain, captureReply } from '../../protocol/capture.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
@@ -53,7 +53,7 @@ export function startServing(
   const { summary, concurrency = 1 } = options
   const schema = capturePlain(options.schema, 'schema')
   // A refusal comes again twice a second.
-  const complain = createComplaints({ warn: (fields, text) => warn(text, fields) })
+  const warnThrottled = createThrottledWarn({ warn: (fields, text) => warn(text, fields) })
   const withSlot = createSemaphore(concurrency)
   const stopping = new AbortController()
   /** The sessions whose broker has accepted the worker. */
@@ -74,7 +74,8 @@ export function startServing(
 
   /** A worker that has once been accepted goes on trying, because the operator may be changing something. */
   const refused = (error: CallError, broker: string, isFinal: boolean): void => {
-    if (isReady || !isFinal) return complain(`a broker refused the worker of ${name}`, { broker, why: error.message })
+    if (isReady || !isFinal)
+      return warnThrottled(`a broker refused the worker of ${name}`, { broker, why: error.message })
     settle.reject(error)
     void stop(0)
   }

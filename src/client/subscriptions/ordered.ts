@@ -12,7 +12,7 @@
  * The next page is requested only when the last one has been read, so at most one page is in memory.
  */
 import { createBell, pause } from '../../platform/base/waiting.ts'
-import type { Complain } from '../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { CallError } from '../error.ts'
 import type { OfUser, Subscription } from '../types.ts'
@@ -25,10 +25,10 @@ export type OrderedContext = {
   listen(topic: string, signal: AbortSignal, heard: () => void): void
   /** Whether no publication will be heard, so that polls must stay frequent. */
   hasNoProxy?(): boolean
-  complain: Complain
+  warn: ThrottledWarn
 }
 
-type Reading = Pick<OrderedContext, 'ask' | 'complain'>
+type Reading = Pick<OrderedContext, 'ask' | 'warn'>
 
 /** The deadline for a page. It is longer than for other calls, because a failed page would only be requested again. */
 export const HISTORY_DEADLINE_MS = 30_000
@@ -128,7 +128,7 @@ export async function read(
       return readPage(await context.ask(question(of, after), signal), after)
     } catch (error) {
       if (!(error instanceof CallError && error.retriable)) throw error
-      context.complain('no answer to a request for the history, trying again', {
+      context.warn('no answer to a request for the history, trying again', {
         code: error.code,
         description: error.description,
       })

@@ -63,14 +63,14 @@ export function createSubscriptions(
   refusal: ProxyRefusal,
   fetchLarge: FetchLarge,
 ): Subscriptions {
-  const { credentials, clock, complain, messages, readPayload } = shared
+  const { credentials, clock, warn, messages, readPayload } = shared
   const topics = new Map<string, Topic>()
   const closed = new AbortController()
   const socket = createSocket('sub', { receiveHighWaterMark: READ_AHEAD })
   const confirmations = createConfirmations(socket, closed.signal)
   const onRefused = async (proxy: string): Promise<void> => {
     if (credentials === undefined || (await refusal.isForLimits()) || closed.signal.aborted) return
-    complain('a proxy refused the key', { proxy })
+    warn('a proxy refused the key', { proxy })
   }
   // The cluster's own processes and commands may have a stranger in their list.
   const isChecked = hasOwnCluster() && urls.length > 1
@@ -99,7 +99,7 @@ export function createSubscriptions(
         ? decodeAround(frames[1]!, PUBLICATIONS, readPayload, decode)
         : (readSimilar(frames[1]!) ?? decode(frames[1]!))
     } catch (error) {
-      complain('a publication could not be read', { topic: name, error: String(error) })
+      warn('a publication could not be read', { topic: name, error: String(error) })
       return
     }
     const bytes = frames[1]!.length
@@ -155,15 +155,14 @@ export function createSubscriptions(
       const load = (map: Data): Promise<Data | null> =>
         completePublication(fetchLarge, map, ended.signal).catch((error) => {
           missed++
-          if (!ended.signal.aborted) complain('a large publication could not be fetched', { error: String(error) })
+          if (!ended.signal.aborted) warn('a large publication could not be fetched', { error: String(error) })
           return null
         })
       const read: Reader = (map, bytes) => {
         if (wanted !== undefined && !wanted(map)) return
         const dropped = stream.push(map, bytes, hasLarge(map) && !shared.keepsLarge ? load : undefined)
         missed += dropped
-        if (dropped > 0)
-          complain('a subscription is read too slowly, so its oldest publications are dropped', { dropped })
+        if (dropped > 0) warn('a subscription is read too slowly, so its oldest publications are dropped', { dropped })
       }
       const close = (): void => ended.abort()
       const ready = add(name, read, ended.signal)

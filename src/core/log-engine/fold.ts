@@ -89,7 +89,7 @@ function foldBatch(f: Follower, batch: Batch): void {
   if (events === null) {
     if (isOwn) return end(f, 'stop', 'this server has made an event that no server can read; its batch has no effect')
     return void f.effects.push({
-      type: 'complain',
+      type: 'warn',
       text: 'ignored an invalid batch in the log',
       fields: { from: batch.rank },
     })

@@ -44,7 +44,7 @@ function takeNext(f: Follower, { offset, cursor, bytes }: Entry, record: LogReco
   }
   if (record === null || isForeign(f, record)) {
     const text = 'ignored an entry of the log that another cluster or program has appended'
-    f.effects.push({ type: 'complain', text, fields: { offset, cluster: record?.cluster } })
+    f.effects.push({ type: 'warn', text, fields: { offset, cluster: record?.cluster } })
   } else {
     // The entry that completes an erasure is passed over, so that no batch of that time stays in the log.
     const cut = f.app.compactable?.storage(f.state).receipts.at(-1)?.cut

@@ -55,7 +55,7 @@ export type FollowerInput =
   | { type: 'checkpointed'; offset: number }
 
 export type FollowerEffect =
-  | Extract<Effect, { type: 'notify' | 'stop' | 'complain' | 'pledge' }>
+  | Extract<Effect, { type: 'notify' | 'stop' | 'warn' | 'pledge' }>
   /** A query may read up to `position`. Later lines of this step are not in the files yet. */
   | (Extract<Effect, { type: 'reply' }> & { position: Position })
   /** For the trace: a record of another server has carried a clock, and this server's clock is now `clock`. */

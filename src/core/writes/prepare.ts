@@ -4,7 +4,7 @@ import { refuse } from '../../protocol/errors.ts'
 import { firstLine, type Occasion, type Prepared, type WriteService } from '../../protocol/service.ts'
 import type { Effect } from '../types.ts'
 
-type Engine = { state: unknown; effects: { push(effect: Extract<Effect, { type: 'complain' }>): unknown } }
+type Engine = { state: unknown; effects: { push(effect: Extract<Effect, { type: 'warn' }>): unknown } }
 
 /** `prepare` changes nothing, so an exception in it need only refuse its request. */
 export function prepareWrite(
@@ -17,7 +17,7 @@ export function prepareWrite(
     return service.prepare(request, engine.state, occasion)
   } catch (error) {
     const fields = { service: service.name, why: firstLine(error), stack: (error as Error | null)?.stack }
-    engine.effects.push({ type: 'complain', text: 'refused a request because its service failed', fields })
+    engine.effects.push({ type: 'warn', text: 'refused a request because its service failed', fields })
     return { refusal: refuse('internal', `service ${service.name} failed: ${fields.why}`) }
   }
 }

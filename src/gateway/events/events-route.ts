@@ -6,8 +6,8 @@ import { HISTORY_DEADLINE_MS, read } from '../../client/subscriptions/ordered.ts
 import { type Page, toPublished, topicOf } from '../../client/subscriptions/pages.ts'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { aborted, endedBy, pause } from '../../platform/base/waiting.ts'
-import { type Complain, createComplaints } from '../../platform/logger/complaints.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
+import { createThrottledWarn, type ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { valueToJson } from '../../protocol/json.ts'
 import { checkName } from '../../protocol/names.ts'
 import type { Room } from '../../rpc/large/room.ts'
@@ -44,7 +44,7 @@ export type EventsRoute = {
 export function addEventsRoute(app: FastifyInstance, own: Client, logger: Logger, room: Room): EventsRoute {
   const feeds = createFeeds()
   const semaphore = createSemaphore(HTTP_LIMITS.streamPages)
-  const complain = createComplaints(logger)
+  const warn = createThrottledWarn(logger)
   const largeSenders = new Map<Client, SendLarge>()
   const share = shareReads<Page>()
   const stopping = new AbortController()
@@ -53,7 +53,7 @@ export function addEventsRoute(app: FastifyInstance, own: Client, logger: Logger
   app.get('/events', async (request, reply) => {
     const { of, from } = readQuestion(request)
     const client = visitors.get(request)?.subscriber ?? own
-    const readPage = createPages(client, complain)
+    const readPage = createPages(client, warn)
     const sendLarge = largeSenders.get(client) ?? createSendLarge(client.call, room)
     largeSenders.set(client, sendLarge)
     if (!findRoom(reply.raw, callerOf(request)))
@@ -112,10 +112,10 @@ const feedOptions = (client: Client, of: Of, logger: Logger, response: ServerRes
 
 /** Reads pages of the history, with the same fields as the items of a subscription. */
 const createPages =
-  (client: Client, complain: Complain) =>
+  (client: Client, warn: ThrottledWarn) =>
   async (of: Of, after: number, signal: AbortSignal): Promise<Page> => {
     const ask = (data: Data) => client.call<string>('history', data, { signal, deadlineMs: HISTORY_DEADLINE_MS })
-    const page = await read({ ask, complain }, of, after, signal)
+    const page = await read({ ask, warn }, of, after, signal)
     return { ...page, items: page.items.map((item) => toPublished(of, item)).filter((item) => item !== null) }
   }
 

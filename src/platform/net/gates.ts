@@ -14,8 +14,8 @@ import type { ClusterKey } from '../keys/cluster-key.ts'
 import type { KeyList } from '../keys/list.ts'
 import { fingerprint, type KeyPair } from '../keys/pair.ts'
 import type { Audit } from '../logger/audit.ts'
-import { createComplaints } from '../logger/complaints.ts'
 import type { Logger } from '../logger/logger.ts'
+import { createThrottledWarn } from '../logger/throttled-warnings.ts'
 import { PORT_NAMES, type Port } from './ports.ts'
 
 export type Gate = {
@@ -70,7 +70,7 @@ export function clientGate(
   list.onChange((key, change) => {
     if (change === 'removed' || whyNot(key) !== null) for (const disconnect of listeners) disconnect(key.publicKey)
   })
-  const mention = createComplaints({ warn: (fields, text) => owner.logger.info(fields, text) })
+  const mention = createThrottledWarn({ warn: (fields, text) => owner.logger.info(fields, text) })
   return {
     ...gate,
     // The libraries try the proxy with every key, so that refusal is no event for the audit log.

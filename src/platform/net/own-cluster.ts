@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto'
 import { areStrangers, describeStranger, mayConnect, UNDECIDED } from '../../protocol/belonging.ts'
 import type { Cluster } from '../../protocol/replica.ts'
-import type { Complain } from '../logger/complaints.ts'
+import type { ThrottledWarn } from '../logger/throttled-warnings.ts'
 import type { Port } from './ports.ts'
 
 /** The other side of a connection. `cluster` is empty if it names none. */
@@ -17,7 +17,7 @@ export type Belonging = {
   onMeeting?(other: Meeting): void
   /** Takes the identity from the server of this process, which knows best. */
   settle?(cluster: Cluster): void
-  complain: Complain
+  warn: ThrottledWarn
 }
 
 /** In requests to health ports. */
@@ -59,7 +59,7 @@ export function meet(other: Meeting, named?: Cluster): string | null {
   const name = own.name()
   if (areStrangers(name, cluster)) {
     const why = describeStranger(address, cluster, name)
-    own.complain(REFUSED, { why })
+    own.warn(REFUSED, { why })
     if (recentStrangers().length < MAX_STRANGERS) refusedAt.set(why, performance.now())
     return why
   }

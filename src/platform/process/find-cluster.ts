@@ -10,7 +10,7 @@ import type { Config } from '../config/config.ts'
 import { holderOf } from '../disk/lock.ts'
 import { awaitsFounding, clusterOfFolder, clustersIn, serverFolders, unfoundedIn } from '../disk/marks.ts'
 import type { ClusterKey } from '../keys/cluster-key.ts'
-import type { Complain } from '../logger/complaints.ts'
+import type { ThrottledWarn } from '../logger/throttled-warnings.ts'
 import { ask } from '../net/ask.ts'
 import { type Belonging, undecidedAt } from '../net/own-cluster.ts'
 import type { Port } from '../net/ports.ts'
@@ -29,7 +29,7 @@ export async function findCluster(
   role: Role,
   { dataDir, refUrl, brokerUrls, replicas }: Pick<Config, 'dataDir' | 'refUrl' | 'brokerUrls' | 'replicas'>,
   { credentials }: ClusterKey,
-  complain: Complain,
+  warn: ThrottledWarn,
 ): Promise<Belonging> {
   const undecided = undecidedAt(refUrl)
   const hearsServers = role in WITNESSES
@@ -109,10 +109,10 @@ export async function findCluster(
   if (known() === undefined ? isNeeded : clues.noted !== undefined && clues.folder !== undefined) await look()
   return {
     name,
-    complain(text, fields) {
+    warn(text, fields) {
       const own = name()
       const file = own === clues.noted ? clusterNoteIn(dataDir) : own === clues.folder ? dataDir : undefined
-      complain(text, { ...fields, identityFrom: file ?? (own === clues.ref ? refUrl : 'its connections') })
+      warn(text, { ...fields, identityFrom: file ?? (own === clues.ref ? refUrl : 'its connections') })
     },
     settle(cluster) {
       if (isFounded(cluster)) ofServer = cluster

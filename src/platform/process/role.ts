@@ -14,9 +14,9 @@ import { ignoreClusterKey } from '../keys/git.ts'
 import type { Credentials } from '../keys/pair.ts'
 import { monitoringToken } from '../keys/tokens.ts'
 import { type Audit, createAudit } from '../logger/audit.ts'
-import { createComplaints } from '../logger/complaints.ts'
 import { createLogger, type Logger, type LogStream } from '../logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../logger/message-log.ts'
+import { createThrottledWarn } from '../logger/throttled-warnings.ts'
 import { type Metrics, measure, processReadings } from '../metrics/measure.ts'
 import { belongTo } from '../net/own-cluster.ts'
 import { endOnErrors, type Stopper, stopOnRequest, unwind } from './ending.ts'
@@ -94,7 +94,7 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<unk
     })
     // In a cluster started by the launcher, the launcher gives this warning once for all processes.
     if (!process.connected) warnIfOpen(logger, config)
-    if (role !== 'ref') belongTo(await findCluster(role, config, context.clusterKey, createComplaints(logger)))
+    if (role !== 'ref') belongTo(await findCluster(role, config, context.clusterKey, createThrottledWarn(logger)))
     await start(context)
   }
   run().catch(fail)

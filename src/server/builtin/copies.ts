@@ -6,7 +6,7 @@ import type { Instance } from '../../protocol/replica.ts'
 import type { Store } from '../../store/directory/store.ts'
 import type { CopiedLines } from '../../store/files/copy.ts'
 import type { ServerContext } from '../context.ts'
-import { complainOfDamage } from '../peers/file-service.ts'
+import { warnOfDamage } from '../peers/file-service.ts'
 import type { Peers } from '../peers/peers.ts'
 
 /** The number of bytes of public lines in one piece. A message must stay below 1 MiB. */
@@ -19,7 +19,7 @@ const AHEAD_MS = 1000
 type CopyEffect = Extract<Effect, { type: 'copy' }>
 
 export function createCopySender(
-  { messages, complain }: Pick<ServerContext, 'messages' | 'complain'>,
+  { messages, warn }: Pick<ServerContext, 'messages' | 'warn'>,
   { replica, store, peers }: { replica: Replica; store: Pick<Store, 'copy'>; peers: Pick<Peers, 'send'> },
 ): (effect: CopyEffect) => Promise<void> {
   let giving = 0
@@ -53,7 +53,7 @@ export function createCopySender(
       peers.send(effect.to, message)
       if (lines.to > effect.from && lines.to < effect.upTo) readAhead(effect.to, lines.to, effect.upTo)
     } catch (error) {
-      complainOfDamage(complain, error as Error)
+      warnOfDamage(warn, error as Error)
     } finally {
       giving--
     }

@@ -32,7 +32,7 @@ export function createEffects(
   parts: ServerParts,
   options: EffectsOptions,
 ): Effects<Input, Effect> {
-  const { time, logger, complain } = context
+  const { time, logger, warn } = context
   const { peers, publisher, intake, fatal } = parts
   const { replica, store, outcomes, post } = options
   const topic = replicaTopic(replica.rank)
@@ -92,8 +92,8 @@ export function createEffects(
         return options.report()
       case 'stop':
         return fatal(effect.why)
-      case 'complain':
-        return complain(effect.text, effect.fields)
+      case 'warn':
+        return warn(effect.text, effect.fields)
       case 'log':
         return logger[effect.level](effect.fields, effect.text)
       default:

@@ -39,7 +39,7 @@ type Events = {
   onStrangerGone(): void
 }
 
-export function connectProxy({ complain, clusterKey }: ServerContext, url: string, events: Events): ProxyLink {
+export function connectProxy({ warn, clusterKey }: ServerContext, url: string, events: Events): ProxyLink {
   const socket = createSocket('xpub', { sendHighWaterMark: QUEUE, maxMessageSize: LONGEST_FRAME, linger: LINGER_MS })
   const writer = new SocketWriter(socket)
   let naming = { topic: '', cluster: '' }
@@ -49,7 +49,7 @@ export function connectProxy({ complain, clusterKey }: ServerContext, url: strin
     !isOwn && naming.cluster !== '' && !mayPublish(ownCluster(), naming.cluster, events.atOwnRef())
   const send = (topic: string, body: Uint8Array, isOnlyLocal = false): void => {
     if (!writer.send(isOnlyLocal ? [topic, body, ONLY_LOCAL] : [topic, body]))
-      complain('dropped a publication: the queue is full')
+      warn('dropped a publication: the queue is full')
   }
   const compare = (): void => {
     const { topic, cluster } = naming
@@ -70,7 +70,7 @@ export function connectProxy({ complain, clusterKey }: ServerContext, url: strin
   }
   // The pauses between attempts do not grow, so a proxy that starts has its servers before it confirms subscriptions.
   socket.reconnectMaxInterval = 0
-  keepConnected(socket, clusterKey.credentials, () => complain(REFUSED, { url }), onProxies)([url])
+  keepConnected(socket, clusterKey.credentials, () => warn(REFUSED, { url }), onProxies)([url])
   void readLoop(socket, (frames) => take(frames[0]!))
   const stopComparing = everySecond(compare)
   return {

@@ -48,7 +48,7 @@ export async function findCheckpoint(copier: Copier): Promise<Saved | null> {
     const { taken } = await askAround(copier, cutOf(copier.directory.snapshots.archive))
     if (taken !== null) return taken
     const { offset } = copier.own.ledger.last
-    copier.context.complain(`waiting for a server whose checkpoint is beyond entry ${offset} of the log`)
+    copier.context.warn(`waiting for a server whose checkpoint is beyond entry ${offset} of the log`)
   }
   return null
 }
@@ -120,7 +120,7 @@ async function prepare(copier: Copier, saved: Saved, connect: () => PeerLink): P
   } catch (error) {
     if (signal.aborted) return false
     if (error instanceof StartError || snapshot === undefined) throw error
-    context.complain(`the files of cut ${snapshot.cut} cannot be fetched yet: ${firstLine(error)}`)
+    context.warn(`the files of cut ${snapshot.cut} cannot be fetched yet: ${firstLine(error)}`)
     return false
   } finally {
     source.close()

@@ -49,7 +49,7 @@ export type SessionOptions = Pick<OpenDirectory, 'ranks'> & {
 }
 
 export function startSession(context: ServerContext, parts: ServerParts, options: SessionOptions): Session {
-  const { logger, complain, time } = context
+  const { logger, warn, time } = context
   const { app, rank, config, disk, space, intake, fatal } = parts
   const { address, directory } = options
   const { files, snapshots } = directory
@@ -101,8 +101,8 @@ export function startSession(context: ServerContext, parts: ServerParts, options
         return options.onBehind(effect.why)
       case 'stop':
         return fatal(effect.why)
-      case 'complain':
-        return complain(effect.text, effect.fields)
+      case 'warn':
+        return warn(effect.text, effect.fields)
       case 'received':
         return
     }

@@ -3,7 +3,7 @@
  * checksums, so it need not trust the sender.
  */
 import { DamageError } from '../../platform/disk/damage.ts'
-import type { Complain } from '../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Readable } from '../../store/files/lines.ts'
@@ -16,7 +16,7 @@ const MAX_BYTES = 512 * 1024
 const MAX_READS = 4
 
 /** Creates the service. @param readable finds the readable part of a public file; null if there is none */
-export function createFileService(readable: (log: string) => Readable | null, complain: Complain): FileService {
+export function createFileService(readable: (log: string) => Readable | null, warn: ThrottledWarn): FileService {
   let reading = 0
   return async ({ log, from, to }) => {
     if (typeof log !== 'string' || !isCount(from) || !isCount(to))
@@ -30,7 +30,7 @@ export function createFileService(readable: (log: string) => Readable | null, co
       return { log, from, length: file.length, bytes }
     } catch (error) {
       // If the file is no longer available, it was closed during the read. That is not damage.
-      if (readable(log) !== null) complainOfDamage(complain, error as Error)
+      if (readable(log) !== null) warnOfDamage(warn, error as Error)
       return refuse('unavailable', 'this server cannot read that part of the file')
     } finally {
       reading--
@@ -39,7 +39,7 @@ export function createFileService(readable: (log: string) => Readable | null, co
 }
 
 /** Warns that a public file could not be read. Damage is left out, because its repair reports it once. */
-export function complainOfDamage(complain: Complain, error: Error): void {
+export function warnOfDamage(warn: ThrottledWarn, error: Error): void {
   if (!(error instanceof DamageError || error instanceof MovedError))
-    complain('a public file cannot be read', { why: error.message })
+    warn('a public file cannot be read', { why: error.message })
 }

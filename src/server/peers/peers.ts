@@ -75,8 +75,8 @@ const LISTENING = [Buffer.alloc(0)]
 type Channel = { url: string; connection: Connection }
 
 export async function createPeers(context: ServerContext, options: PeersOptions): Promise<Peers> {
-  const { instance, time, complain } = context
-  const receiveBody = overNetwork((body) => receiveMessage(body, options, complain))
+  const { instance, time, warn } = context
+  const receiveBody = overNetwork((body) => receiveMessage(body, options, warn))
   const receive = (frames: Buffer[]): void => receiveBody(frames[0]!)
   const isOnlyRoute = options.proxies?.isOnlyRoute ?? false
   const isDirect = (): boolean => !isOnlyRoute && !hasNoLinks()
@@ -85,7 +85,7 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
     isOnlyRoute,
     ping: (to) => isDirect() && put(channels.get(to)?.connection, LISTENING),
     onReach: (server, isReached) => options.onReach?.(server, isReached),
-    onBody: overNetwork((body) => trace.throughProxy(() => receiveMessage(body, options, complain))),
+    onBody: overNetwork((body) => trace.throughProxy(() => receiveMessage(body, options, warn))),
   })
   /** The connections made by others, by identity, and those of them that want broadcasts. */
   const callers = new Map<string, Peer>()
@@ -107,7 +107,7 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
       else if (frames.length === 1 && !isDirect()) return
       else if (isEmpty) put(peer, LISTENING)
       else if (frames.length === 1) receive(frames)
-      else if (frames.at(-2)!.length !== 0) complain('dropped a message on the peer channel')
+      else if (frames.at(-2)!.length !== 0) warn('dropped a message on the peer channel')
       else void options.onRequest(frames.at(-1)!).then((reply) => put(peer, [...frames.slice(0, -1), reply]))
     },
   })

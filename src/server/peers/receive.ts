@@ -1,5 +1,5 @@
 /** Reads and checks messages from other servers. */
-import type { Complain } from '../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { decode } from '../../protocol/msgpack/codec.ts'
 import { type ReplicaMessage, readReplicaMessage } from '../../protocol/replica.ts'
 import { readTimekeeping, type TimekeepingEnvelope } from '../../protocol/timekeeping.ts'
@@ -13,18 +13,18 @@ export type Receivers = {
 }
 
 /** Reads a message and passes it to its receiver. Logs a warning if it is invalid. */
-export function receiveMessage(body: Buffer, { onMessage, onTimekeeping }: Receivers, complain: Complain): void {
+export function receiveMessage(body: Buffer, { onMessage, onTimekeeping }: Receivers, warn: ThrottledWarn): void {
   let value: unknown
   try {
     value = decode(body)
   } catch (error) {
-    return complain('a message between servers could not be read', { wrong: (error as Error).message })
+    return warn('a message between servers could not be read', { wrong: (error as Error).message })
   }
   const message = readReplicaMessage(value)
   if (message === null) {
     const envelope = readTimekeeping(value)
     if (envelope !== null) return onTimekeeping(envelope)
-    return complain('dropped an invalid message between servers', { bytes: body.length })
+    return warn('dropped an invalid message between servers', { bytes: body.length })
   }
   // Events stay in memory until every member has them. The copy lets the rest of the message be released.
   if (message.type === 'events' && 2 * message.lines.length < message.lines.buffer.byteLength)

@@ -37,7 +37,7 @@ const LONGER_APPLIES =
   'a longer retention applies in place of keep_ms, because a program has asked for it since; compasso keep can shorten it'
 
 export function createWriteReplies(
-  { time, complain }: ServerContext,
+  { time, warn }: ServerContext,
   host: TaskHost,
   { loader, sweeper, namesakes }: QueueTasks,
   { complete, lookUp }: Answering,
@@ -143,9 +143,9 @@ export function createWriteReplies(
 
   const replyToSet: Completer<{ keeps?: Keeps }> = (replyTo, data, stale) => {
     const { queue, keep_ms, keep_bytes, paused } = fieldsOf(replyTo)
-    if (data.keeps?.by === 'default') complain(DEFAULT_APPLIES, { queue, keep_ms })
+    if (data.keeps?.by === 'default') warn(DEFAULT_APPLIES, { queue, keep_ms })
     if (data.keeps?.by === 'request' && (data.keeps.ms !== keep_ms || data.keeps.bytes !== (keep_bytes ?? 0)))
-      complain(LONGER_APPLIES, { queue, keep_ms })
+      warn(LONGER_APPLIES, { queue, keep_ms })
     return paused === true && replyAfterStock(replyTo, data, stale)
   }
 

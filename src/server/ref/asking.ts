@@ -51,13 +51,13 @@ export type LinkOptions = {
 }
 
 export function connectLink(context: ServerContext, { url, identity, peer, accepts, onAnswer }: LinkOptions): PeerLink {
-  const { logger, messages, complain, clock, time } = context
+  const { logger, messages, warn, clock, time } = context
   const asked = new Map<string, (data: Data) => void>()
   let lastId = 0
   const contact = peer === 'ref' ? createContact(logger, url) : null
   const receive = overNetwork((body) => {
     const envelope = tryDecode(body)
-    if (!isMap(envelope) || !isMap(envelope.data)) return complain(`discarded an invalid message from ${peer}`)
+    if (!isMap(envelope) || !isMap(envelope.data)) return warn(`discarded an invalid message from ${peer}`)
     const { service, id, data } = envelope
     if (accepts?.(service, data) === false) return
     clock.merge(data.clock)

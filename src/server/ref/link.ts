@@ -26,7 +26,7 @@ export type RefLink = PeerLink & {
 }
 
 export function connectRef(context: ServerContext, options: RefLinkOptions): RefLink {
-  const { instance, complain } = context
+  const { instance, warn } = context
   const { config, fatal, engineAdvice, onAnswer } = options
   let settled: (RankedDirectory & { trust: Trust }) | null = null
   let isBelieved = true
@@ -45,10 +45,10 @@ export function connectRef(context: ServerContext, options: RefLinkOptions): Ref
     if (settled === null) return true
     const own = standing(settled)
     if (service !== 'heartbeat') return !isOfOtherCluster(own.cluster, data)
-    if (data.code === 'unavailable') complain(String(data.description))
+    if (data.code === 'unavailable') warn(String(data.description))
     const verdict = judgeAnswer(settled.trust, own, data, performance.now())
     if (verdict.type === 'stop') fatal(verdict.why)
-    if (verdict.type === 'ignore') complain(verdict.why)
+    if (verdict.type === 'ignore') warn(verdict.why)
     isBelieved = verdict.type === 'take'
     return isBelieved
   }

@@ -99,7 +99,7 @@ export function startCompactor(host: StorageHost): Compactor {
     } catch (error) {
       // An event is refused during a view change, or while no quorum is there. Other lines tell of that.
       const isExpected = signal.aborted || (error instanceof Refused && isRetriable(error.refusal.code))
-      if (!isExpected) context.complain(`${FAILED[task.type]}; trying again`, { why: firstLine(error) })
+      if (!isExpected) context.warn(`${FAILED[task.type]}; trying again`, { why: firstLine(error) })
     }
     endTask(scheduler, performance.now(), result)
     running = null

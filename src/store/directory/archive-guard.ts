@@ -54,7 +54,7 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
   let failure = ''
   const isKept = (name: string): boolean => archive.readable(name) !== null
   const statOf = (name: string): Stats | undefined => lstatSync(archivePath(directory, name), { throwIfNoEntry: false })
-  const complain = ({ message }: Error): void => {
+  const warn = ({ message }: Error): void => {
     if (message !== failure) logger.error(`${archiveFolder(directory)} cannot be checked or repaired yet: ${message}`)
     failure = message
   }
@@ -137,7 +137,7 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
     await readAll(archive.suspects)
     for (const name of [...damaged.keys()]) {
       if (signal.aborted) return
-      if (isKept(name) && watch.isSettled()) await repair(name).catch(complain)
+      if (isKept(name) && watch.isSettled()) await repair(name).catch(warn)
       if (isKept(name) || !damaged.delete(name)) continue
       await rm(mendedPath(directory, name), { force: true })
       changes.repaired(shownName(name))
@@ -158,15 +158,15 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
         for (let left = Math.min(names.length, isAll ? Infinity : FILES_PER_LOOK); left > 0; left--)
           lookAt(names[turn++ % names.length]!)
       } catch (error) {
-        complain(error as Error)
+        warn(error as Error)
       }
       reading ??= readAll(unread)
-        .catch(complain)
+        .catch(warn)
         .finally(() => {
           reading = null
         })
       checking ??= check()
-        .catch(complain)
+        .catch(warn)
         .finally(() => {
           checking = null
         })

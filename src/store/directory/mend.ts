@@ -200,18 +200,18 @@ function fileRepair({ directory, logger, changes, onFull }: MendOptions, { log, 
   }
   const fill = 'sha256' in state ? fillByDigest(log, state) : fillByBlocks(wantedFile(log, state, [path]), onBytes)
   const attempt = async (source: RepairSource): Promise<boolean> => {
-    let hasComplained = false
+    let hasWarned = false
     const supply: BlockSupply = {
       source,
       onBytes,
       onWrongBytes() {
         // With only a digest, the file begins again, and what has come so far is worth nothing.
         if ('sha256' in state) repair.progress = 0
-        if (!hasComplained)
+        if (!hasWarned)
           logger.error(
             `the bytes of ${log}.jsonl from ${source.name} do not match the checkpoint; asking another server`,
           )
-        hasComplained = true
+        hasWarned = true
       },
     }
     const file = await open(mended, constants.O_RDWR | constants.O_CREAT)

@@ -142,7 +142,7 @@ export async function startStateCache(
   let drops = 0
   let closing = new AbortController()
 
-  const complain = (error: unknown): void =>
+  const warn = (error: unknown): void =>
     logger.warn(`no snapshot was written, so the next start folds more lines: ${firstLine(error)}`)
   const release = (): void => {
     capture?.release()
@@ -168,11 +168,11 @@ export async function startStateCache(
       try {
         capture = app.stateCodec.capture(state)
       } catch (error) {
-        complain(error)
+        warn(error)
         return () => {}
       }
       const { signal } = closing
-      const failed = (error: unknown): void => (signal.reason === DROPPED ? undefined : complain(error))
+      const failed = (error: unknown): void => (signal.reason === DROPPED ? undefined : warn(error))
       return () => {
         if (capture !== null && signal.reason !== DROPPED)
           writing = write(position, capture, signal).catch(failed).finally(release)

@@ -103,8 +103,8 @@ test('the broker drops or forwards garbage at the front end, and keeps running',
     const ask = plainClient(ports.front, atEnd)
     await ask(request('sum'))
     await until(() => broker.output().includes('dropped a message from a client'), 'a log line about it')
-    const complaints = broker.output().split('dropped a message').length - 1
-    assert.ok(complaints < 6, `${complaints} lines`)
+    const warnings = broker.output().split('dropped a message').length - 1
+    assert.ok(warnings < 6, `${warnings} lines`)
     assert.equal(broker.child.exitCode, null)
   })
 })

@@ -21,7 +21,7 @@ before(async () => {
 })
 after(() => target?.cluster.stop())
 
-const complaints = (name: string): unknown[] =>
+const warnings = (name: string): unknown[] =>
   target.cluster.records().filter(({ process, level }) => process === name && level === 40)
 
 const ALL_SERVICES = [...createApplication().services.keys()].sort().join(', ')
@@ -57,7 +57,7 @@ test('the cluster survives thousands of invalid messages to every socket that ta
   // ref also takes requests without a key.
   await sendTo(target.cluster.config.refUrl, 99, COUNT)
   for (const name of ['ref', 'server-1', 'server-2', 'server-3'])
-    assert.ok(complaints(name).length > 0, `${name} says what it dropped`)
+    assert.ok(warnings(name).length > 0, `${name} says what it dropped`)
   await target.assertUnharmed((line) => t.diagnostic(line))
 })
 

@@ -52,12 +52,12 @@ async function startLink(t: TestContext, endpoint: string): Promise<{ peer: stri
 
 async function startServer(t: TestContext, rank: Rank, isOnlyRoute: boolean) {
   const instance = `server-${rank}-${randomBytes(8).toString('hex')}` as Instance
-  const seen = { texts: [] as string[], reach: [] as boolean[], complaints: [] as string[] }
+  const seen = { texts: [] as string[], reach: [] as boolean[], warnings: [] as string[] }
   const context = {
     instance,
     logger: withTell(pino({ level: 'silent' })),
     messages: null,
-    complain: (text: string) => seen.complaints.push(text),
+    warn: (text: string) => seen.warnings.push(text),
     audit: ignore,
     clusterKey: TEST_KEY,
     clock: createClock(),
@@ -143,7 +143,7 @@ test('the largest messages arrive once and in order through two proxies', async 
     arrived.map(({ length }) => length),
     texts.map(({ length }) => length),
   )
-  assert.deepEqual(b.complaints, [])
+  assert.deepEqual(b.warnings, [])
 })
 
 test('forged and replayed messages change nothing', async (t) => {
@@ -163,7 +163,7 @@ test('forged and replayed messages change nothing', async (t) => {
   await publishUntil(
     socket,
     () => [inbox, 'noise'],
-    () => b.complaints.length > 0,
+    () => b.warnings.length > 0,
   )
   const last = encode(replicaEnvelope(a.hello('last'), 1))
   const insider = createSealer(TEST_KEY, 'insider' as Instance, 'message').seal(b.instance, ...cutUp(last)[0]!)
@@ -176,7 +176,7 @@ test('forged and replayed messages change nothing', async (t) => {
     b.texts.slice(from).filter((text) => text !== 'before' && text !== 'after'),
     ['last'],
   )
-  assert.match(b.complaints[0]!, /no server of this cluster has sealed/)
+  assert.match(b.warnings[0]!, /no server of this cluster has sealed/)
 })
 
 test('closed links lose nobody, but a server that has ended is lost, even with a proxy', async (t) => {

@@ -117,7 +117,7 @@ virtualTest('a new term checks its queues in turn, and a check that hangs stops 
   }
   const term = new Term(call, (await client.call('listener.hold', { name: 'next' })).term as number)
   const answers = { client, idSecret: Buffer.alloc(32), handlerOf: () => assert.fail('nobody has sent a request') }
-  const vhosts = new Vhosts(term, { name: 'next', complain: () => {}, answers })
+  const vhosts = new Vhosts(term, { name: 'next', warn: () => {}, answers })
   const vhost = vhosts.root
   await vhosts.load()
   await sleep(900)

@@ -34,7 +34,7 @@ function fakeHistory(isOurs: (n: number) => boolean, fates: readonly Fate[] = [G
       bells.set(signal, heard)
       signal.addEventListener('abort', () => bells.delete(signal))
     },
-    complain: () => {},
+    warn: () => {},
   }
   function page(data: Data, position: number, size: number, stale: boolean): Data {
     const after = data.after as number | undefined
@@ -187,7 +187,7 @@ test('a user receives the messages of others in the form of live publications', 
     { n: 9, src: 'ana', dst: 'ana', message: 'a note' },
   ]
   const ask = async (data: Data) => ({ items: written.filter(({ n }) => n > (data.after as number)), next: null })
-  const context: OrderedContext = { ask, listen: () => {}, complain: () => {} }
+  const context: OrderedContext = { ask, listen: () => {}, warn: () => {} }
   const subscription = subscribeOrdered(context, { user: 'ana' }, 4, endedBy())
   const iterator = subscription[Symbol.asyncIterator]()
   const got = [(await iterator.next()).value, (await iterator.next()).value]
@@ -209,7 +209,7 @@ test('a permanent refusal reaches every waiter and reader, and leaks nothing', a
     () => ({ items: [{ n: '1' }], next: null }),
   ]
   for (const reply of replies) {
-    const context: OrderedContext = { ask: async () => reply(), listen: () => {}, complain: () => {} }
+    const context: OrderedContext = { ask: async () => reply(), listen: () => {}, warn: () => {} }
     const ended = endedBy()
     const subscription = subscribeOrdered(context, 'x', 0, ended)
     await assert.rejects(subscription.ready, CallError)

@@ -24,7 +24,7 @@ test('on the built-in engine, an exception in prepare is logged and refuses only
   const replyTo = (id: string) => JSON.stringify(effects.find((one) => one.type === 'reply' && one.replyTo === id))
   assert.match(replyTo('a'), FAILED)
   assert.match(replyTo('b'), /"data"/)
-  assert.match(JSON.stringify(effects.find(({ type }) => type === 'complain')), /RangeError: no such zone/)
+  assert.match(JSON.stringify(effects.find(({ type }) => type === 'warn')), /RangeError: no such zone/)
 })
 
 test('on a log, an exception in prepare refuses only its request', (t) => {

@@ -50,7 +50,7 @@ export function startReplicas(count: number, options: Partial<Options> = {}) {
       const to = Math.min(effect.upTo, effect.from + PIECE)
       const piece = { to, files: linesBetween(files, effect.from, to) }
       send(rank, rankOf(effect.to), makeCopied(replica, effect.from, piece, effect.view))
-    } else if (effect.type === 'complain' || effect.type === 'stop') assert.fail(JSON.stringify(effect))
+    } else if (effect.type === 'warn' || effect.type === 'stop') assert.fail(JSON.stringify(effect))
   }
   /** @returns the effects of this step */
   const feed = (rank: number, input: Input): Effect[] => {

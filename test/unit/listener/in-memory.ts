@@ -23,7 +23,7 @@ export async function connectInMemory(t: TestContext, { admit = admitAll, channe
   const answers = { client: null!, idSecret: Buffer.of(0), handlerOf: () => async () => ({ text: '' }) }
   const unknown: string[] = []
   const logUnknown = createUnknownLog((text, fields) => unknown.push(`${text}: ${fields?.why}`))
-  const vhosts = new Vhosts(term, { name: 'test', complain() {}, logUnknown, answers })
+  const vhosts = new Vhosts(term, { name: 'test', warn() {}, logUnknown, answers })
   const [frames, got] = [new FrameReader(), [] as string[]]
   const socket = new Duplex({
     read() {},

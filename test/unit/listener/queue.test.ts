@@ -29,7 +29,7 @@ function inMemory(budget = new MessageMemory(1 << 20), given = {}, retire = asyn
     },
     unread: new Unread(),
     forget: retire,
-    complain() {},
+    warn() {},
     memory: budget,
     unacked: budget,
     keepsQueues: false,

@@ -26,7 +26,7 @@ const ignore = (): void => {}
 const context = {
   instance: 'own',
   messages: null,
-  complain: ignore,
+  warn: ignore,
   audit: ignore,
   clusterKey: new ClusterKey(),
   clock: createClock(),
@@ -87,8 +87,8 @@ test('a server whose connections reach the port for servers by mistake says so, 
   })
   t.after(() => close())
   const lines = new Set<string>()
-  const complain: ServerContext['complain'] = (text, fields) => lines.add(`${text}: ${fields?.why ?? fields?.url}`)
-  const server = { ...context, complain }
+  const warn: ServerContext['warn'] = (text, fields) => lines.add(`${text}: ${fields?.why ?? fields?.url}`)
+  const server = { ...context, warn }
   const link = connectLink(server, { url, identity: 'own', peer: 'ref' })
   const publisher = createPublisher(server, [url], { publicationEnvelope: false, publicationSeconds: false })
   const events = { onMessage: ignore, onTimekeeping: ignore, onRequest: async () => EMPTY }
@@ -96,7 +96,7 @@ test('a server whose connections reach the port for servers by mistake says so, 
   t.after(() => Promise.all([link.close(), publisher.close(), peers.close()]))
   peers.update(new Map([['other' as Instance, { peer: url }]]))
   await waitFor(() => refusals.filter((text) => text.includes('publishers')).length > 1, 'a second attempt')
-  await waitFor(() => lines.size >= 3, 'three complaints')
+  await waitFor(() => lines.size >= 3, 'three warnings')
   assert.deepEqual([...lines].sort(), [
     `a connection for publications was refused: it did not reach the port for publishers, or the keys differ: ${url}`,
     'an address leads to the wrong port: meant for the peer channel, but reached the port for servers',

@@ -67,7 +67,7 @@ async function setUp(t: TestContext) {
     messages: null,
     jobsInMemory: 1000,
     extraDelayedJobs: 0,
-    complain: assert.fail,
+    warn: assert.fail,
     clock,
     time: createTime(),
   }

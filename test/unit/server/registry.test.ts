@@ -12,11 +12,11 @@ function setUp(t: TestContext, users = 0) {
   mkdirSync(join(directory, 'private'))
   const state = { users: new Names(), channels: new Names() }
   for (let index = 0; index < users; index++) state.users.add(`user-${index}`)
-  const complaints: string[] = []
-  const file = new RegistryFile({ directory, state: () => state, complain: (text) => complaints.push(text) })
+  const warnings: string[] = []
+  const file = new RegistryFile({ directory, state: () => state, warn: (text) => warnings.push(text) })
   const path = join(directory, 'registry.json')
   const text = () => readFileSync(path, 'utf8')
-  return { directory, state, file, path, complaints, text, read: () => JSON.parse(text()) }
+  return { directory, state, file, path, warnings, text, read: () => JSON.parse(text()) }
 }
 
 test('the registry is ordinary JSON with one name on each line, in the order of registration', async (t) => {
@@ -72,10 +72,10 @@ test('a large registry is written in pieces, shows one position, and is written 
 })
 
 test('a failed write of the registry logs a warning, and is retried', async (t) => {
-  const { directory, file, path, complaints, read } = setUp(t, 1)
+  const { directory, file, path, warnings, read } = setUp(t, 1)
   mkdirSync(path)
   await file.tick()
-  assert.deepEqual(complaints, ['registry.json could not be written'])
+  assert.deepEqual(warnings, ['registry.json could not be written'])
   assert.ok(!readdirSync(directory, { recursive: true }).some((name) => String(name).endsWith('.new')))
   rmSync(path, { recursive: true })
   await file.tick()
@@ -103,7 +103,7 @@ test('a purge waits for a write that began before the erasure, and then leaves n
 test('on a full disk, a registry with an erased name is removed, and written again when there is room', async (t) => {
   const { directory, state, path, read } = setUp(t, 2)
   let isFull = false
-  const file = new RegistryFile({ directory, state: () => state, isFull: () => isFull, complain: assert.fail })
+  const file = new RegistryFile({ directory, state: () => state, isFull: () => isFull, warn: assert.fail })
   await file.tick()
   isFull = true
   state.users.add('late')

@@ -1,7 +1,7 @@
 /** Stops and resumes the forwardings of one term as the rights of their owners change (D11). */
 import { setImmediate as tick } from 'node:timers/promises'
 import { onAbort } from '../../../platform/base/waiting.ts'
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import {
   alternateForwarding,
   bindingForwarding,
@@ -20,7 +20,7 @@ export const LOST_KEY = 'the key that has declared the route is not in the list 
 
 type Host = {
   exchanges: Exchanges
-  complain: Complain
+  warn: ThrottledWarn
   sendNames: SendNames
   common: { lostEarly: ReadonlySet<string> }
 }
@@ -120,11 +120,11 @@ export class Forwardings {
     const isStopped = !this.#owners.allow(owned, needs)
     const lost = isStopped ? this.#owners.findLost(owned) : []
     const isOrphan = lost.length > 0
-    const { exchanges, complain, common } = this.#host
+    const { exchanges, warn, common } = this.#host
     const loss = lost.every((owner) => common.lostEarly.has(owner)) ? 'early' : 'recent'
     exchanges.setOrphan(owned, isOrphan ? loss : null)
     if (exchanges.setStopped(owned, isStopped) && isStopped)
-      complain('stopped passing messages on', { why: `${what}: ${isOrphan ? LOST_KEY : NO_RIGHTS}` })
+      warn('stopped passing messages on', { why: `${what}: ${isOrphan ? LOST_KEY : NO_RIGHTS}` })
   }
 
   async #reviewAll(): Promise<void> {

@@ -125,7 +125,7 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
     checkSame(`queue '${queue.name}' in vhost '${vhost.name}'`, comparable(queue.declared), comparable(repeated))
     const timeout = settings.arguments['x-consumer-timeout']
     if (timeout !== undefined && timeout !== queue.declared.arguments['x-consumer-timeout'])
-      vhost.complain('x-consumer-timeout has no effect on a queue that exists; give it to the consumer', {
+      vhost.warn('x-consumer-timeout has no effect on a queue that exists; give it to the consumer', {
         queue: name,
       })
     vhost.common.options.logUnknown?.('queue', fields.arguments, { vhost: vhost.name, queue: name })

@@ -34,7 +34,7 @@ export async function saveMissing(common: Common, hosts: readonly Host[]): Promi
   }
   const missing = hosts.reduce((sum, host) => sum + countMissingQueues(host), 0)
   if (missing > AT_ONCE)
-    common.options.complain('clients wait until the new queues of AMQP_DEFINITIONS exist', { queues: missing })
+    common.options.warn('clients wait until the new queues of AMQP_DEFINITIONS exist', { queues: missing })
   for (const stepsOf of [exchangeSteps, queueSteps, bindingSteps]) {
     const runs = hosts.flatMap((host) => stepsOf(host, common, reserve).map((step) => () => run(host.vhost, step)))
     while (runs.length > 0) await Promise.all([tick(), ...runs.splice(0, AT_ONCE).map((start) => start())])
@@ -46,10 +46,10 @@ function countMissingQueues({ vhost, queues }: Host): number {
   return [...vhost.defined.queues].filter(([name, settings]) => isReplicated(settings) && !known.has(name)).length
 }
 
-const run = ({ term, complain }: Vhost, [what, work]: Step): Promise<unknown> =>
+const run = ({ term, warn }: Vhost, [what, work]: Step): Promise<unknown> =>
   work().catch(({ message }: Error) => {
     term.ended.throwIfAborted()
-    complain('a part of AMQP_DEFINITIONS is not applied', { why: `${what}: ${message}` })
+    warn('a part of AMQP_DEFINITIONS is not applied', { why: `${what}: ${message}` })
   })
 
 const exchangesIn = (routes: readonly Saved[]): Map<string, Extract<Saved, { kind: 'exchange' }>> =>

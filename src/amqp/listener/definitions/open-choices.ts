@@ -1,6 +1,6 @@
 /** The queues of one term for which the operator has yet to accept the current choice of policy (D32). */
 import { pause } from '../../../platform/base/waiting.ts'
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import type { AmqpOpenChoice, AmqpOpenChoices } from '../../../protocol/console/amqp.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import type { Queue } from '../queues/queue.ts'
@@ -21,7 +21,7 @@ export type Open = OpenChoice & { made: number; ifAccepted: QueueSettings }
 type Host = {
   readonly term: Term
   readonly replicated: ReplicatedQueues
-  readonly options: { complain: Complain; defined?: ReadonlyMap<string, VhostDefinition>; consumerTimeoutMs?: number }
+  readonly options: { warn: ThrottledWarn; defined?: ReadonlyMap<string, VhostDefinition>; consumerTimeoutMs?: number }
 }
 
 export class OpenChoices {
@@ -57,7 +57,7 @@ export class OpenChoices {
     if (open.made > this.#lastOld) return this.#close(queue)
     const { vhost, name } = queue
     const text = 'a queue keeps what its earlier policy kept until you accept the current one; see compasso doctor'
-    this.#host.options.complain(text, { vhost, queue: name, earlier: open.earlier, current: open.current })
+    this.#host.options.warn(text, { vhost, queue: name, earlier: open.earlier, current: open.current })
   }
 
   has(queue: Queue): boolean {

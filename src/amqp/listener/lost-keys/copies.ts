@@ -97,8 +97,8 @@ export class LostKeyCopies {
     const { target, dropsOldest } = copiesFor
     for (const known of this.#all.get(target) ?? [])
       if (known.for.dropsOldest === dropsOldest && !known.queue?.isGone) return known
-    const { term, complain, declareHidden } = this.#host
-    complain('copies of messages wait', { queue: target, why: LOST_KEY })
+    const { term, warn, declareHidden } = this.#host
+    warn('copies of messages wait', { queue: target, why: LOST_KEY })
     return this.#add(copiesFor, declareHidden(copiesNameOf(copiesFor, `${term.n}.${++this.#made}`)))
   }
 

@@ -1,6 +1,6 @@
 /** One queue of copies (copies.ts), from before its native queue is made until that is deleted. */
 import { pause } from '../../../platform/base/waiting.ts'
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { type Message, sizeOf } from '../message.ts'
 import type { CopiesFor } from '../queues/copies-role.ts'
@@ -18,7 +18,7 @@ const REFUSED_MS = 5000
 
 export type CopyQueueHost = ReleaseHost & {
   readonly term: Term
-  readonly complain: Complain
+  readonly warn: ThrottledWarn
   findTargets(key: string): Queue[]
   /** Runs one piece of work at a time, which bounds the memory of all releases together. */
   inTurn<Result>(work: () => Promise<Result>): Promise<Result>
@@ -98,7 +98,7 @@ export class CopyQueue {
       this.queue = await opening
     } catch (error) {
       this.failure = (error as Error).message
-      this.#complainOf(error)
+      this.#warnOf(error)
     }
     for (const [message, then, sender] of this.#unsent.splice(0)) {
       this.put(message, then, sender)
@@ -118,7 +118,7 @@ export class CopyQueue {
       this.#isBlocked = againMs === AGAIN_MS
       this.#reviewIn(againMs)
     } catch (error) {
-      this.#complainOf(error)
+      this.#warnOf(error)
       this.#reviewIn(AGAIN_MS)
     }
   }
@@ -147,7 +147,7 @@ export class CopyQueue {
 
   /** An operator may have removed copies. */
   async #recount(queue: Queue): Promise<void> {
-    await queue.count().catch((error) => this.#complainOf(error))
+    await queue.count().catch((error) => this.#warnOf(error))
     this.#hasRefused = queue.store.unfinished >= LISTENER_LIMITS.lostKeyCopies
     if (!this.#hasRefused) this.#host.onChange()
   }
@@ -156,11 +156,11 @@ export class CopyQueue {
   #end(): void {
     this.#hasEnded = true
     this.#host.onEnd(this)
-    this.queue?.delete().catch((error) => this.#complainOf(error))
+    this.queue?.delete().catch((error) => this.#warnOf(error))
   }
 
-  #complainOf(error: unknown): void {
-    const { term, complain } = this.#host
-    if (!term.ended.aborted) complain("a queue for a lost key's copies has failed", { why: (error as Error).message })
+  #warnOf(error: unknown): void {
+    const { term, warn } = this.#host
+    if (!term.ended.aborted) warn("a queue for a lost key's copies has failed", { why: (error as Error).message })
   }
 }

@@ -36,7 +36,7 @@ export async function findLostEarly(
   const keys = [...new Set(lost)].filter((key) => isEarly || recorded?.includes(key)).sort()
   const record = (): void =>
     void saved.set({ kind: 'lost', name: 'keys', keys }).catch(({ message: why }: Error) => {
-      if (!term.ended.aborted) options.complain('cannot record the lost keys', { why })
+      if (!term.ended.aborted) options.warn('cannot record the lost keys', { why })
     })
   // An empty record shows that the first term is over. It is not needed until a key owns a route.
   if (recorded === undefined ? isEarly : recorded.join() !== keys.join()) {

@@ -6,7 +6,7 @@ import { request as httpRequest, type IncomingMessage, type ServerResponse } fro
 import { pipeline } from 'node:stream/promises'
 import { createPassSeal, PASS_HEADER, type Pass } from '../../../platform/keys/pass.ts'
 import type { Seal } from '../../../platform/keys/seal.ts'
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import { sharedLookup } from '../../../platform/net/names.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
@@ -23,7 +23,7 @@ const OWN_HEADERS = { host: 'management.invalid', via: '1.1 compasso' }
 const PASS_MS = 600_000
 const RECHECK_MS = 5000
 
-export type RelayOptions = SessionOptions & { host: string; port: number; complain: Complain }
+export type RelayOptions = SessionOptions & { host: string; port: number; warn: ThrottledWarn }
 
 const pathOf = ({ url = '' }: IncomingMessage): string => url.split('?')[0]!
 const isRead = ({ method }: IncomingMessage): boolean => method === 'GET' || method === 'HEAD'
@@ -103,7 +103,7 @@ export class ConsoleRelay {
   }
 
   async #relay(request: IncomingMessage, response: ServerResponse, user: Pass['user']): Promise<void> {
-    const { host, port, complain } = this.#options
+    const { host, port, warn } = this.#options
     const { method, url: path, socket } = request
     if (socket.destroyed) return
     // The body of a GET would go out without a length, and the console would take it for a second request.
@@ -126,7 +126,7 @@ export class ConsoleRelay {
     const isRefusedFile = !(answer instanceof Error) && user === null && answer.statusCode === 403
     if (answer instanceof Error || isRefusedFile) {
       const problem = `no console of this cluster and release answers at ${host}:${port}; check the listener's CONSOLE_HOST and HTTP_PORT`
-      complain(problem)
+      warn(problem)
       throw pageError(503, problem)
     }
     const { 'transfer-encoding': _, 'keep-alive': __, ...kept } = answer.headers

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net'
 import { type Duplex, Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { isDoneWithin } from '../../../platform/base/done-within.ts'
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import type { Admit, Login } from '../access/logins.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Listener } from '../listener.ts'
@@ -25,7 +25,7 @@ export type ManagementOptions = Pick<Request, 'ports'> & {
   consoleRelay: ConsoleRelay
   open(socket: Socket): Duplex
   admit: Admit
-  complain: Complain
+  warn: ThrottledWarn
 }
 
 type Unread = { rows: number }
@@ -46,10 +46,10 @@ export class Management {
 
   /** @param isPassedOn whether it comes from a standby, and so must not be passed on again */
   accept(socket: Socket, isPassedOn: boolean): void {
-    const { listener, prefix, open, complain } = this.#options
+    const { listener, prefix, open, warn } = this.#options
     const { connections, connectionMs } = LISTENER_LIMITS.management
     if (Math.max(this.#sockets, this.#answers) >= connections) {
-      complain(`refused a connection: the management API takes at most ${connections}`)
+      warn(`refused a connection: the management API takes at most ${connections}`)
       return void socket.destroy()
     }
     const { standing, relays } = listener
@@ -91,7 +91,7 @@ export class Management {
       body = await answer
     } catch (thrown) {
       const error = thrown instanceof HttpError ? thrown : unavailable((thrown as Error).message)
-      if (error.status !== 404) this.#options.complain('refused a management request', { why: error.message })
+      if (error.status !== 404) this.#options.warn('refused a management request', { why: error.message })
       if (error.status === 401) response.setHeader('www-authenticate', 'Basic realm="Compasso"')
       response.statusCode = error.status
       body = [JSON.stringify(error.body)]

@@ -77,9 +77,9 @@ export class EventCopier {
   }
 
   async #copy(): Promise<void> {
-    const [{ ended }, { complain }] = [this.#term, this.#vhost]
+    const [{ ended }, { warn }] = [this.#term, this.#vhost]
     const checkFloor = watchFloor((after, floor) =>
-      complain(`some publications have expired before they were copied to ${EVENTS_EXCHANGE}`, { after, floor }),
+      warn(`some publications have expired before they were copied to ${EVENTS_EXCHANGE}`, { after, floor }),
     )
     let [pollMs, savedAt, isBehind]: [number, number, boolean] = [POLL_MS.soonest, 0, false]
     while (!ended.aborted && (this.#isWanted || this.#isSaved)) {
@@ -101,7 +101,7 @@ export class EventCopier {
         pollMs = page.items.length > 0 ? POLL_MS.soonest : Math.min(2 * pollMs, POLL_MS.latest)
         if (!page.more) await pause(pollMs, ended)
       } catch (error) {
-        if (!ended.aborted) complain(`cannot copy to ${EVENTS_EXCHANGE}`, { why: (error as Error).message })
+        if (!ended.aborted) warn(`cannot copy to ${EVENTS_EXCHANGE}`, { why: (error as Error).message })
         await pause(POLL_MS.latest, ended)
       }
     }
@@ -182,7 +182,7 @@ export class EventCopier {
       const why = await new Promise<string | null>((resolve) => queue.put(message, resolve))
       if (why === null || this.#term.ended.aborted) return
       const fields = { queue: queue.name, first: item.n, last: item.n, why }
-      this.#vhost.complain(`a queue that is bound to ${EVENTS_EXCHANGE} has refused events`, fields)
+      this.#vhost.warn(`a queue that is bound to ${EVENTS_EXCHANGE} has refused events`, fields)
     })
     return Promise.all(copies)
   }

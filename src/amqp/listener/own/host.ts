@@ -1,5 +1,5 @@
 /** What Compasso's own queues and its exchange need of the virtual host. */
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import type { LargeBodies } from '../large/bodies.ts'
 import type { LostKeyCopies } from '../lost-keys/copies.ts'
 import type { Message } from '../message.ts'
@@ -13,7 +13,7 @@ export type OwnHost = {
   readonly copies: LostKeyCopies
   readonly memory: MessageMemory
   readonly bodies: LargeBodies
-  readonly complain: Complain
+  readonly warn: ThrottledWarn
   route(message: Message, keys: readonly string[]): Queue[]
   /** Whether a binding of this exchange outlives the term. */
   hasSavedBinding(source: string): boolean

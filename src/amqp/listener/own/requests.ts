@@ -5,7 +5,7 @@
 
 import type { Client } from '../../../client/client.ts'
 import { endedBy } from '../../../platform/base/waiting.ts'
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import type { Methods } from '../../../rpc/methods.ts'
 import { createSemaphore, type Semaphore } from '../../../rpc/semaphore.ts'
 import { createDialectHandlers } from '../../services/dialects/handlers.ts'
@@ -38,15 +38,15 @@ export type Answers = {
   handlerOf(client: Client, queue: string): Handler
 }
 
-export function createAnswers(own: Client, methods: Methods, idSecret: Buffer, complain: Complain): Answers {
+export function createAnswers(own: Client, methods: Methods, idSecret: Buffer, warn: ThrottledWarn): Answers {
   const handlers = new WeakMap<Client, Map<string, Handler>>()
   return {
     client: own,
     idSecret,
     handlerOf(client, queue) {
       if (!handlers.has(client)) {
-        const dialects = createDialectHandlers(client, complain)
-        handlers.set(client, dialects.set(RPC_QUEUE, createRpcHandler(client, methods, complain)))
+        const dialects = createDialectHandlers(client, warn)
+        handlers.set(client, dialects.set(RPC_QUEUE, createRpcHandler(client, methods, warn)))
       }
       return handlers.get(client)!.get(queue)!
     },
@@ -85,7 +85,7 @@ export class OwnRequests {
       .then(
         () => null,
         ({ message: why }: Error) => {
-          if (!this.#ended.aborted) this.#vhost.complain('rejected a request that cannot be answered', { queue, why })
+          if (!this.#ended.aborted) this.#vhost.warn('rejected a request that cannot be answered', { queue, why })
           return why
         },
       )

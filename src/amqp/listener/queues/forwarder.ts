@@ -5,7 +5,7 @@
  */
 
 import { setImmediate as tick } from 'node:timers/promises'
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import type { Budget } from '../budget.ts'
 import { counts } from '../counts.ts'
 import { isLargeBody, LISTENER_LIMITS } from '../limits.ts'
@@ -30,7 +30,7 @@ const FULL_OR_DELETED = 'its queue is full or deleted'
 export type ForwarderHost = RouterHost & {
   readonly vhost: string
   readonly unacked: Budget
-  readonly complain: Complain
+  readonly warn: ThrottledWarn
 }
 
 /** `route` is its key in `#held`. */
@@ -237,7 +237,7 @@ export class Forwarder {
 
   /** @returns false if the message must be held, on the route that it has now */
   #trySend(dead: Dead, { letter, targets, why, route }: Plan, isBehindHeld: boolean): boolean {
-    if (why !== null && why !== dead.loggedWhy) this.#complain((what) => `${what}s wait in their queue`, why)
+    if (why !== null && why !== dead.loggedWhy) this.#warn((what) => `${what}s wait in their queue`, why)
     dead.loggedWhy = why
     dead.route = route
     const isSent = why === null && !isBehindHeld
@@ -314,12 +314,12 @@ export class Forwarder {
 
   #noteDropped(count: number, why: string): void {
     this.#source.role.countDropped(count)
-    if (count > 0) this.#complain((what) => `dropped a ${what}`, why)
+    if (count > 0) this.#warn((what) => `dropped a ${what}`, why)
   }
 
-  #complain(textOf: (what: string) => string, why: string): void {
+  #warn(textOf: (what: string) => string, why: string): void {
     const { name, role } = this.#source
-    this.#host.complain(textOf(role.noun), { ...role.logFields(name), why })
+    this.#host.warn(textOf(role.noun), { ...role.logFields(name), why })
   }
 
   #hold(dead: Dead): void {

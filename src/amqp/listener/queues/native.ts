@@ -1,5 +1,5 @@
 /** Finds or makes the native queue of a replicated one. */
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import { hashed, keepsName } from '../../../platform/text/amqp-names.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -19,13 +19,13 @@ const NO_POLICY =
   'an AMQP queue has no retention policy of its own, because the cluster has too many; compasso keep --fallback covers it'
 
 /** If the policies have run out, a queue without one serves its clients better than a refusal. */
-async function makeQueue(term: Term, queue: string, complain: Complain): Promise<Data> {
+async function makeQueue(term: Term, queue: string, warn: ThrottledWarn): Promise<Data> {
   try {
     return await term.write('queue.set', { queue, ...SETTINGS, ...LISTENER_POLICY })
   } catch (error) {
     if (!isRefused(error, 'too_large')) throw error
     const reply = await term.write('queue.set', { queue, ...SETTINGS })
-    complain(NO_POLICY, { queue })
+    warn(NO_POLICY, { queue })
     return reply
   }
 }
@@ -59,12 +59,17 @@ export async function findNative(term: Term, queue: string): Promise<NativeView 
  * @throws {CallError} if the cluster has no room for another queue
  * @throws {Refusal} if a queue on another channel has the hashed name
  */
-export async function openNative(term: Term, name: string, complain: Complain, hasOutsiders: boolean): Promise<Opened> {
-  const own = keepsName(name) ? await (hasOutsiders ? tryFreeName : tryName)(term, name, complain) : null
+export async function openNative(
+  term: Term,
+  name: string,
+  warn: ThrottledWarn,
+  hasOutsiders: boolean,
+): Promise<Opened> {
+  const own = keepsName(name) ? await (hasOutsiders ? tryFreeName : tryName)(term, name, warn) : null
   if (own !== null) return own
   const queue = hashed(name)
   const existing = await findNative(term, queue)
-  if (existing === undefined) await makeQueue(term, queue, complain)
+  if (existing === undefined) await makeQueue(term, queue, warn)
   return { view: await findOnOwnChannel(term, queue), isNew: existing === undefined }
 }
 
@@ -78,11 +83,11 @@ async function findOnOwnChannel(term: Term, queue: string): Promise<NativeView> 
 }
 
 /** @returns null if the name belongs to a channel without this queue, so that a chat never turns into jobs */
-async function tryName(term: Term, queue: string, complain: Complain): Promise<Opened | null> {
+async function tryName(term: Term, queue: string, warn: ThrottledWarn): Promise<Opened | null> {
   const existing = await findNative(term, queue)
   if (existing !== undefined) return { view: existing, isNew: false }
   try {
-    const { keeps } = await makeQueue(term, queue, complain)
+    const { keeps } = await makeQueue(term, queue, warn)
     const view = await findOnOwnChannel(term, queue)
     // A request for a policy succeeds on a channel for which an operator has set one.
     if ((keeps as Keeps | undefined)?.by !== 'operator') return { view, isNew: true }
@@ -100,7 +105,7 @@ const NOT_SHARED =
  * A11 of server/accounts. The servers decide whether a native queue that is there first becomes a declared one.
  * @returns null unless the queue's channel is declared
  */
-async function tryFreeName(term: Term, queue: string, complain: Complain): Promise<Opened | null> {
+async function tryFreeName(term: Term, queue: string, warn: ThrottledWarn): Promise<Opened | null> {
   const write = (service: string, fields: Data): Promise<boolean> =>
     term.write(service, { queue, ...fields }).then(
       () => true,
@@ -121,6 +126,6 @@ async function tryFreeName(term: Term, queue: string, complain: Complain): Promi
   if (!view.declared && (await write('queue.set', { channel: view.channel, from: 'last' })))
     view = await findNative(term, queue)
   if (view?.declared) return { view, isNew: false }
-  complain(NOT_SHARED, { queue })
+  warn(NOT_SHARED, { queue })
   return null
 }

@@ -21,7 +21,7 @@ type Enqueue = (jobs: Data[], bytes: number) => Promise<number>
 
 export class Outbox {
   readonly #enqueue: Enqueue
-  readonly #complain: (text: string) => void
+  readonly #warn: (text: string) => void
   readonly #delays = new DelayClock()
   #gathered: Outgoing[] = []
   #sending: Promise<void> | null = null
@@ -31,9 +31,9 @@ export class Outbox {
    */
   #demoted = { priority: 0, last: 0 }
 
-  constructor(enqueue: Enqueue, complain: (text: string) => void) {
+  constructor(enqueue: Enqueue, warn: (text: string) => void) {
     this.#enqueue = enqueue
-    this.#complain = complain
+    this.#warn = warn
   }
 
   /** Says that the jobs without a priority up to this number have been taken. */
@@ -98,6 +98,6 @@ export class Outbox {
     if (!list.some(isDemoted)) return
     this.#demoted.last = last
     counts.demoted += list.filter(isDemoted).length
-    this.#complain('messages wait without their priority, because the servers have too many with one')
+    this.#warn('messages wait without their priority, because the servers have too many with one')
   }
 }

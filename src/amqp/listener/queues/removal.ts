@@ -1,6 +1,6 @@
 /** Purges or deletes a queue, without taking a message that is on its way in, or that should be a dead letter. */
 import { pause } from '../../../platform/base/waiting.ts'
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import { counts } from '../counts.ts'
 import type { Consumers } from './consumers.ts'
 import type { Deaths } from './deaths.ts'
@@ -15,7 +15,7 @@ import type { Trimmer } from './trimmer.ts'
 export type RemovalHost = {
   /** Aborted when the listener's term ends. */
   readonly ended: AbortSignal
-  readonly complain: Complain
+  readonly warn: ThrottledWarn
   readonly waiting: Waiting
   /** Set before the listener closes its connections, so that no durable queue goes with its last consumer. */
   keepsQueues: boolean
@@ -88,7 +88,7 @@ export class Removal {
       if (isGone() || !(await mayGo()) || this.#host.keepsQueues) return
       const messages = store.length
       if ((await this.#destroy({ ifUnused: true })) && messages > 0 && store.isShared)
-        this.#host.complain('deleted an unused queue with its messages', { queue: name, messages })
+        this.#host.warn('deleted an unused queue with its messages', { queue: name, messages })
     })
   }
 

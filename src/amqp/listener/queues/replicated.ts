@@ -10,7 +10,7 @@
  * target.
  */
 import { pause } from '../../../platform/base/waiting.ts'
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Owned } from '../../../protocol/forwarding.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -45,7 +45,7 @@ function isNative(last: Last, deleted: Deleted | undefined): boolean {
 export class ReplicatedQueues {
   readonly #term: Term
   readonly #saved: SavedRoutes
-  readonly #complain: Complain
+  readonly #warn: ThrottledWarn
   readonly #hasOutsiders: boolean
   /** These three have full names as keys. */
   readonly #changes = new Map<string, Promise<unknown>>()
@@ -53,11 +53,11 @@ export class ReplicatedQueues {
   readonly #routes = new Map<string, Route>()
   #sweepNow = (): void => {}
 
-  constructor(term: Term, saved: SavedRoutes, complain: Complain, hasOutsiders = false) {
+  constructor(term: Term, saved: SavedRoutes, warn: ThrottledWarn, hasOutsiders = false) {
     this.#hasOutsiders = hasOutsiders
     this.#term = term
     this.#saved = saved
-    this.#complain = complain
+    this.#warn = warn
   }
 
   /** Takes what an earlier term has saved. @returns the queues whose native ones still exist */
@@ -80,7 +80,7 @@ export class ReplicatedQueues {
   create(named: Named, settings: QueueSettings, owned: Owned): Promise<Loaded> {
     const name = fullName(named)
     return this.#inTurn(name, async () => {
-      const { view, isNew } = await openNative(this.#term, name, this.#complain, this.#hasOutsiders)
+      const { view, isNew } = await openNative(this.#term, name, this.#warn, this.#hasOutsiders)
       const { queue, channel } = view
       const isOwn =
         isNew &&
@@ -172,8 +172,7 @@ export class ReplicatedQueues {
       })
       if (!this.#term.hasFences) continue
       await this.#sweep([...this.#deleted.values()].slice(0, LIMITS.leaseJobs)).catch(
-        ({ message }: Error) =>
-          ended.aborted || this.#complain('cannot delete the channel of a queue', { why: message }),
+        ({ message }: Error) => ended.aborted || this.#warn('cannot delete the channel of a queue', { why: message }),
       )
     }
   }
@@ -216,8 +215,7 @@ export class ReplicatedQueues {
     } catch (error) {
       // The channel is somebody else's, or an operator wants to keep it.
       if (!isRefused(error, 'unauthorised', 'already_exists', 'unknown_channel')) throw error
-      if (error.code === 'unauthorised')
-        this.#complain('the channel of a deleted queue stays', { why: error.description })
+      if (error.code === 'unauthorised') this.#warn('the channel of a deleted queue stays', { why: error.description })
       await this.#saved.remove([deleted])
     }
     this.#deleted.delete(fullName(deleted))

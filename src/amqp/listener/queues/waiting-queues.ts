@@ -1,6 +1,6 @@
 /** The waiting queues (waiting.ts) of a virtual host. Each ends when it is unused, or with its source. */
 import { pause } from '../../../platform/base/waiting.ts'
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import { hashOf } from '../../../protocol/hash.ts'
 import type { Message } from '../message.ts'
 import type { Term } from '../term.ts'
@@ -18,7 +18,7 @@ const MOST_CLAIMS = 400_000
 type Host = {
   readonly term: Term
   readonly queues: ReadonlyMap<string, Queue>
-  readonly complain: Complain
+  readonly warn: ThrottledWarn
   declareHidden(name: string): Promise<unknown>
 }
 
@@ -122,12 +122,12 @@ export class WaitingQueues implements Waiting {
   }
 
   #change(name: string, work: () => Promise<unknown>): void {
-    const { term, complain } = this.#host
+    const { term, warn } = this.#host
     const change: Promise<unknown> = Promise.resolve(this.#changes.get(name))
       .then(work)
       .catch(({ message: why }: Error) => {
         this.#refusedAt = performance.now()
-        if (!term.ended.aborted) complain('cannot make or delete a queue for waiting letters', { why })
+        if (!term.ended.aborted) warn('cannot make or delete a queue for waiting letters', { why })
       })
       .then(() => this.#changes.get(name) === change && this.#changes.delete(name))
     this.#changes.set(name, change)

@@ -1,7 +1,7 @@
 /** Answers the queues of table.ts. */
 import { CallError, type Client, type Data } from '../../../client/client.ts'
 import { pause } from '../../../platform/base/waiting.ts'
-import type { Complain } from '../../../platform/logger/complaints.ts'
+import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import { decodeBody } from '../../../protocol/body-text.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -13,7 +13,7 @@ import { DIALECTS, type Dialect } from './table.ts'
 const STALE_PAUSE_MS = 100
 
 /** @returns queue → its handler */
-export function createDialectHandlers(client: Client, complain: Complain): Map<string, Handler> {
+export function createDialectHandlers(client: Client, warn: ThrottledWarn): Map<string, Handler> {
   const inOrder = createOrder()
   const handlerOf =
     (queue: string, { rows, error }: Dialect): Handler =>
@@ -31,8 +31,7 @@ export function createDialectHandlers(client: Client, complain: Complain): Map<s
       } catch (failure) {
         if (!(failure instanceof Refused || failure instanceof CallError)) throw failure
         const why = failure instanceof CallError ? failure.description : failure.message
-        if (!request.wantsReply)
-          complain('refused a request without reply_to', { queue, why: why.slice(0, MAX_LOGGED) })
+        if (!request.wantsReply) warn('refused a request without reply_to', { queue, why: why.slice(0, MAX_LOGGED) })
         return reply(error(why))
       }
     }

@@ -23,7 +23,7 @@ export async function followAllOrdered(
 ): Promise<void> {
   const ask = ({ channel: _, ...page }: Data): Promise<Data> =>
     client.call('publications', page, { signal, deadlineMs: HISTORY_DEADLINE_MS })
-  const reading = { ask, complain: () => {} }
+  const reading = { ask, warn: () => {} }
   const checkFloor = watchFloor((after, floor) =>
     say(`some messages after #${after} and up to #${floor} have expired, and are not shown`),
   )

@@ -42,7 +42,7 @@ export type Carrier = {
 const CALL_BYTES = 3
 
 export function openCarrier(context: ServerContext, access: ProxyAccess, events: CarrierEvents): Carrier {
-  const { instance, clusterKey, complain, clock, time } = context
+  const { instance, clusterKey, warn, clock, time } = context
   const { rank, publisher } = access
   const messages = createSealer(clusterKey, instance, 'message')
   const calls = createSealer(clusterKey, instance, 'call')
@@ -55,8 +55,7 @@ export function openCarrier(context: ServerContext, access: ProxyAccess, events:
     const sealed = body === undefined ? null : readSealed(tryDecode(body))
     const piece = sealed === null ? 'forged' : messages.open(sealed)
     if (piece === 'old') return
-    if (piece === 'forged')
-      return complain('dropped a message from the proxy that no server of this cluster has sealed')
+    if (piece === 'forged') return warn('dropped a message from the proxy that no server of this cluster has sealed')
     const whole = joiner.take(sealed!.instance, sealed!.number, piece)
     if (whole !== null) events.onBody(whole)
   })
@@ -75,7 +74,7 @@ export function openCarrier(context: ServerContext, access: ProxyAccess, events:
 
   return {
     send(to, body) {
-      if (body.length > MESSAGE_BYTES) return complain('dropped a message that is too large', { bytes: body.length })
+      if (body.length > MESSAGE_BYTES) return warn('dropped a message that is too large', { bytes: body.length })
       for (const piece of cutUp(body)) {
         const data = { rank, timestamp: time.now(), clock: clock.now, ...messages.seal(to, ...piece) }
         publisher.publish(inboxOf(to), encode({ service: 'sealed', data }))

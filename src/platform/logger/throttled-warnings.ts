@@ -3,18 +3,18 @@
  * seconds, however much invalid input arrives.
  */
 /** The part of a logger that is used here. */
-type Warn = { warn(fields: Record<string, unknown>, text: string): void }
+type WarningLog = { warn(fields: Record<string, unknown>, text: string): void }
 
-export type Complain = (kind: string, fields?: Record<string, unknown>) => void
+export type ThrottledWarn = (kind: string, fields?: Record<string, unknown>) => void
 
 const QUIET_MS = 5000
 
 /**
  * @param log where to write; without it, nothing is written
- * @param mostReasons so many warnings of a kind are logged in that time, if they differ in their fields `why` or `queue`
+ * @param mostReasons how many warnings of one kind are logged in that time, if their fields `why` or `queue` differ
  * @returns a function that logs a warning, or counts it for the next line of the same kind
  */
-export function createComplaints(log: Warn | undefined, mostReasons = 1): Complain {
+export function createThrottledWarn(log: WarningLog | undefined, mostReasons = 1): ThrottledWarn {
   const kinds = new Map<string, { until: number; suppressed: number; reasons: unknown[] }>()
   return (kind, fields = {}) => {
     const now = Date.now()
