@@ -1,6 +1,6 @@
 /** What clients send, in each of the three ways: ZeroMQ, JSON-RPC and RabbitMQ. */
 import assert from 'node:assert/strict'
-import { createDialectHandlers } from '../../src/amqp/services/dialects/handlers.ts'
+import { createDialectHandlers } from '../../src/amqp/services/course/handlers.ts'
 import { CallError, type Client } from '../../src/client/client.ts'
 import { createEventReader } from '../../src/core/records/event.ts'
 import { makeLine } from '../../src/core/records/lines.ts'

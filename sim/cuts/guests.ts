@@ -6,7 +6,7 @@
 import type { Data } from '../../src/protocol/envelope.ts'
 import { LEVELS } from '../../src/protocol/levels.ts'
 import { stepPrefix } from '../../src/protocol/steps.ts'
-import { CATALOGUE } from '../../src/services/music/tracks.ts'
+import { CATALOGUE } from '../../src/services/course/music/tracks.ts'
 import type { Callers } from '../queues/callers.ts'
 import type { World } from '../world.ts'
 import type { History } from './history.ts'

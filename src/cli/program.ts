@@ -76,7 +76,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     }),
     one('status', async () => (await import('./commands/status/status.ts')).addStatus),
     one('top', async () => (await import('./commands/top/top.ts')).addTop),
-    one('clocks', async () => (await import('./commands/clocks/clocks.ts')).addClocks),
+    one('clocks', async () => (await import('./commands/course/clocks/clocks.ts')).addClocks),
     one('verify', async () => (await import('./commands/verify.ts')).addVerify),
     one('forget', async () => (await import('./commands/forget.ts')).addForget),
     one('reset', async () => (await import('./commands/reset/reset.ts')).addReset),
@@ -85,9 +85,9 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     one('amqp', async () => (await import('./commands/amqp/amqp.ts')).addAmqp),
     one('doctor', async () => (await import('./commands/doctor/doctor.ts')).addDoctor),
     one('logs', async () => (await import('./commands/logs/logs.ts')).addLogs),
-    one('conformance', async () => (await import('./commands/conformance/conformance.ts')).addConformance),
+    one('conformance', async () => (await import('./commands/course/conformance.ts')).addConformance),
     one('monitoring-token', async () => (await import('./commands/monitoring-token.ts')).addMonitoringToken),
-    one('lamport', async () => (await import('./commands/lamport/lamport.ts')).addLamport),
+    one('lamport', async () => (await import('./commands/course/lamport/lamport.ts')).addLamport),
   ],
   'Storage:': [
     {
@@ -99,10 +99,10 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
   'Chat:': [
     {
       names: ['publish', 'message', 'channels', 'channel', 'users'],
-      load: async () => (await import('./commands/chat.ts')).addChat,
+      load: async () => (await import('./commands/channels.ts')).addChat,
     },
     { names: ['login', 'logout', 'password'], load: async () => (await import('./commands/login.ts')).addLogin },
-    one('who', async () => (await import('./commands/who.ts')).addWho),
+    one('who', async () => (await import('./commands/course/who.ts')).addWho),
     one('history', async () => (await import('./commands/history.ts')).addHistory),
     one('tail', async () => (await import('./commands/tail/tail.ts')).addTail),
   ],
@@ -113,11 +113,14 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     },
   ],
   'Music:': [
-    { names: ['catalog', 'play', 'plays', 'hits'], load: async () => (await import('./commands/music.ts')).addMusic },
-    one('playlist', async () => (await import('./commands/playlist.ts')).addPlaylist),
+    {
+      names: ['catalog', 'play', 'plays', 'hits'],
+      load: async () => (await import('./commands/course/music.ts')).addMusic,
+    },
+    one('playlist', async () => (await import('./commands/course/playlist.ts')).addPlaylist),
   ],
   'Everything else:': [
-    one('menu', async () => (await import('./commands/menu/menu.ts')).addMenu),
+    one('menu', async () => (await import('./commands/course/menu/menu.ts')).addMenu),
     one('call', async () => (await import('./commands/call.ts')).addCall),
     one('serve', async () => (await import('./commands/serve.ts')).addServe),
     one('completion', async () => (await import('./commands/completion.ts')).addCompletion),

@@ -1,8 +1,8 @@
 /** The process of one automatic client (bot). */
 import { runRole } from '../platform/process/role.ts'
-import { runBot } from './bot/bot.ts'
-import { botName, numberAt } from './bot/names.ts'
 import { connect } from './client.ts'
+import { runBot } from './course/bot.ts'
+import { botName, numberAt } from './course/names.ts'
 import { KEEPS_LARGE } from './payload-reader.ts'
 
 /** When the process stops, calls in flight may take this long. */

@@ -1,12 +1,12 @@
 /** Says as whom a request acts, and whether it may. The files also hold names that never logged in. */
 
 import type { Refusal } from '../protocol/errors.ts'
-import { login } from './chat/login.ts'
-import { checkLook } from './chat/user-names.ts'
+import { login } from './accounts/login.ts'
+import { checkLook } from './accounts/user-names.ts'
+import { MUSIC_LOGS } from './course/music/logs.ts'
+import { hasWritten } from './course/music/state.ts'
 import type { State } from './index.ts'
 import { isPlain, skeletonOf, visible } from './look-alikes.ts'
-import { MUSIC_LOGS } from './music/logs.ts'
-import { hasWritten } from './music/state.ts'
 
 /** Why a request may not write to this public file under this name, or null. */
 export function checkActor(name: string, log: string, state: State): Refusal | null {

@@ -2,11 +2,11 @@
 
 import { FROZEN } from '../protocol/frozen.ts'
 import { BELONGINGS, type Belonging, type Subject } from '../protocol/storage.ts'
-import type { ChatState } from './chat/state.ts'
+import type { ChatState } from './accounts/state.ts'
+import type { MusicState } from './course/music/state.ts'
 import { forgetDeclared } from './declared.ts'
 import { forgetEnd } from './ends.ts'
 import { isAscii, skeletonOf } from './look-alikes.ts'
-import type { MusicState } from './music/state.ts'
 import { trimTail } from './queues/feed.ts'
 import { forgetChannel, forgetKey, forgetMessage } from './queues/forget.ts'
 import { forgetRoutes } from './queues/listeners/state.ts'

@@ -1,8 +1,8 @@
 /** The declarations of all logs. This file loads no service, so tools and threads can import it cheaply. */
 import { RULES_LOG } from '../protocol/levels.ts'
 import { CUSTOMARY, type LogCatalog, type LogDeclaration } from '../protocol/logs.ts'
-import { CHAT_LOGS } from './chat/logs.ts'
-import { MUSIC_LOGS } from './music/logs.ts'
+import { CHAT_LOGS } from './channels/logs.ts'
+import { MUSIC_LOGS } from './course/music/logs.ts'
 import { PUBLICATIONS } from './publication.ts'
 import { LISTENER_LOGS } from './queues/listeners/logs.ts'
 import { JOB_LINES, PIECE_LINES, QUEUE_LOGS, QUEUES_LOG } from './queues/logs.ts'

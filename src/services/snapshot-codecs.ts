@@ -1,6 +1,7 @@
 /** How each kind of field of the state becomes pieces of bytes, and back. */
+
+import { type Playlists, type Profiles, readLists } from './course/music/state.ts'
 import type { SpeltNames } from './look-alikes.ts'
-import { type Playlists, type Profiles, readLists } from './music/state.ts'
 import type { Names } from './names.ts'
 
 export type Codec<T> = {

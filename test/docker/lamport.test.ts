@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { before, test } from 'node:test'
-import type { Clocks } from '../../src/cli/commands/clocks/read.ts'
-import { LamportChecker, REQUIRED } from '../../src/cli/commands/lamport/check.ts'
-import { readLog } from '../../src/cli/commands/lamport/lamport.ts'
+import type { Clocks } from '../../src/cli/commands/course/clocks/read.ts'
+import { LamportChecker, REQUIRED } from '../../src/cli/commands/course/lamport/check.ts'
+import { readLog } from '../../src/cli/commands/course/lamport/lamport.ts'
 import { waitFor } from '../support/wait.ts'
 import { createProject, MINUTE_MS } from './project.ts'
 

@@ -10,7 +10,7 @@ const FOLDERS = readdirSync(root, { withFileTypes: true })
   .map((entry) => entry.name)
 const MAX_COLUMNS = 120
 /** The file that docs/reference/plug-ins.md lets its reader write. */
-const EXAMPLE = 'src/services/compute/double.ts'
+const EXAMPLE = 'src/services/course/double.ts'
 
 const exists = (path: string): boolean => existsSync(join(root, path))
 const read = (path: string): string => readFileSync(join(root, path), 'utf8')

@@ -31,10 +31,10 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   cluster: [...SHARED, 'core'],
   node: [...SHARED, 'cluster', 'ref', 'broker', 'proxy', 'server', 'console', 'amqp'],
   testing: [...SHARED, 'client', 'cluster', 'node', 'amqp'],
-  conformance: SHARED,
+  course: SHARED,
   'new-log': [...SHARED, ...STORAGE, 'server', 'ref'],
   backup: [...SHARED, ...STORAGE, 'server', 'new-log'],
-  cli: [...SHARED, ...STORAGE, 'client', 'services', 'cluster', 'node', 'conformance', 'new-log', 'backup', 'amqp'],
+  cli: [...SHARED, ...STORAGE, 'client', 'services', 'cluster', 'node', 'course', 'new-log', 'backup', 'amqp'],
   // The broker's rules (broker/traffic.ts) take time and sockets as arguments, as the core does.
   sim: ['core', 'compaction', 'protocol', 'services', 'broker'],
 }
@@ -124,11 +124,18 @@ test('no folders of src import each other in a cycle, at any depth', () => {
   assertNoCycle(edges)
 })
 
-test('a group of services imports no other group', () => {
-  const groupOf = (file: string) => /^src\/services\/([^/]+)\//.exec(file)?.[1]
-  const wrong = files
-    .filter(groupOf)
-    .flatMap((file) => targetsOf(file).filter((target) => ![undefined, groupOf(file)].includes(groupOf(target))))
+test('a module of services imports only the modules that it builds on', () => {
+  const buildsOn: Readonly<Record<string, readonly string[]>> = {
+    channels: ['accounts'],
+    course: ['accounts', 'channels'],
+  }
+  const moduleOf = (file: string): string | undefined => /^src\/services\/([^/]+)\//.exec(file)?.[1]
+  const wrong = files.flatMap((file) => {
+    const importer = moduleOf(file)
+    if (importer === undefined) return []
+    const allowed = [undefined, importer, ...(buildsOn[importer] ?? [])]
+    return targetsOf(file).flatMap((target) => (allowed.includes(moduleOf(target)) ? [] : `${file} imports ${target}`))
+  })
   assert.deepEqual(wrong, [])
 })
 

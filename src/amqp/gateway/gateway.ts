@@ -8,8 +8,8 @@ import type { Logger } from '../../platform/logger/logger.ts'
 import { createThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { EVENTS_EXCHANGE } from '../../protocol/forwarding.ts'
 import type { Methods } from '../../rpc/methods.ts'
-import { createDialectHandlers } from '../services/dialects/handlers.ts'
-import { createRpcHandler, RPC_QUEUE } from '../services/rpc-handler.ts'
+import { createHandlers } from '../services/index.ts'
+import { RPC_QUEUE } from '../services/rpc-handler.ts'
 import { reasonOf, whileOpen } from './channels.ts'
 import { connectRabbit } from './connect.ts'
 import { consume } from './consumer.ts'
@@ -41,7 +41,7 @@ const SHORT_PAUSE_MS = 250
 export function runAmqpGateway(options: AmqpGatewayOptions): Promise<void> {
   const { idSecret, client, methods, logger, stopping, setProblem } = options
   const warn = createThrottledWarn(logger)
-  const handlers = createDialectHandlers(client, warn).set(RPC_QUEUE, createRpcHandler(client, methods, warn))
+  const handlers = createHandlers(client, methods, warn)
   const sendReply = createSendReply(idSecret)
   const unanswered = new Map<number, number>()
   const url = withoutPassword(options.url)

@@ -2,9 +2,9 @@
 
 import { effect } from '@preact/signals'
 import { render } from 'preact'
+import { Countdown } from './course/faults.tsx'
+import { acceptDroppedFiles } from './course/recording.ts'
 import { escapeAllTexts } from './escaping.ts'
-import { Countdown } from './lab/faults.tsx'
-import { acceptDroppedFiles } from './lab/recording.ts'
 import { later } from './later.tsx'
 import { startLive } from './live.ts'
 import { Now } from './now/now.tsx'
@@ -22,7 +22,7 @@ const Storage = later(async () => (await import('./storage/storage.tsx')).Storag
 const Servers = later(async () => (await import('./servers/servers.tsx')).Servers)
 const Clocks = later(async () => (await import('./clocks/clocks.tsx')).Clocks)
 const History = later(async () => (await import('./history/history.tsx')).History)
-const Lab = later(async () => (await import('./lab/lab.tsx')).Lab)
+const Lab = later(async () => (await import('./course/lab.tsx')).Lab)
 
 const PAGES = [
   { name: 'now', title: () => t('Now', 'Agora'), Page: Now },

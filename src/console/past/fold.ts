@@ -9,8 +9,8 @@
 import { parseLine, spans, textOf } from '../../core/records/lines.ts'
 import type { Listing, PastName, PastPlaylist, PastState } from '../../protocol/console/past.ts'
 import type { Application } from '../../protocol/service.ts'
+import { describeTrack } from '../../services/course/music/tracks.ts'
 import type { State } from '../../services/index.ts'
-import { describeTrack } from '../../services/music/tracks.ts'
 import type { ReadLines } from './source.ts'
 
 const MAX_NAMES = 40

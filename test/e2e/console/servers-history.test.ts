@@ -4,7 +4,7 @@ import { after, before, test } from 'node:test'
 import type { Browser } from 'playwright-core'
 import { type Client, connect } from '../../../src/client/client.ts'
 import type { Summary } from '../../../src/protocol/console/summary.ts'
-import { CATALOGUE } from '../../../src/services/music/tracks.ts'
+import { CATALOGUE } from '../../../src/services/course/music/tracks.ts'
 import {
   assertAccessible,
   consoleUrl,

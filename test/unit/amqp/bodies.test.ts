@@ -1,7 +1,7 @@
 /** The bytes of requests and replies in the queues. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { createDialectHandlers } from '../../../src/amqp/services/dialects/handlers.ts'
+import { createDialectHandlers } from '../../../src/amqp/services/course/handlers.ts'
 import type { Handler } from '../../../src/amqp/services/request.ts'
 import { createRpcHandler } from '../../../src/amqp/services/rpc-handler.ts'
 import { type Client, connect } from '../../../src/client/client.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { dumps, loads } from '../../../src/amqp/services/dialects/python.ts'
+import { dumps, loads } from '../../../src/amqp/services/course/python.ts'
 
 const again = (text: string): string => dumps(loads(Buffer.from(text)))
 

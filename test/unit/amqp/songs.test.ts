@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
-import { storeSong } from '../../../src/amqp/services/dialects/songs.ts'
+import { storeSong } from '../../../src/amqp/services/course/songs.ts'
 
 const KNOWN = { songs: 77, digest: '56fdccc2a52ab0d4' }
 
@@ -11,7 +11,7 @@ test('every song keeps its id', () => {
   assert.equal(
     createHash('sha256').update(tracks.join()).digest('hex').slice(0, 16),
     KNOWN.digest,
-    'clients have stored these ids: move new tracks to the end of NUMBERED in src/amqp/services/dialects/songs.ts',
+    'clients have stored these ids: move new tracks to the end of NUMBERED in src/amqp/services/course/songs.ts',
   )
   assert.match(next, /^external:/, 'there are new songs: update KNOWN')
 })

@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ProcessClocks, summarise } from '../../../src/cli/commands/clocks/read.ts'
-import { type Course, describeClocks, drawClocks, follow, plotCourses } from '../../../src/cli/commands/clocks/view.ts'
+import { type ProcessClocks, summarise } from '../../../src/cli/commands/course/clocks/read.ts'
+import {
+  type Course,
+  describeClocks,
+  drawClocks,
+  follow,
+  plotCourses,
+} from '../../../src/cli/commands/course/clocks/view.ts'
 import type { ClockStatus } from '../../../src/protocol/clock-status.ts'
 
 const time = (status: Partial<ClockStatus> = {}): ClockStatus => ({

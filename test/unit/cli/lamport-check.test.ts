@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import { LamportChecker, type LamportReport, REQUIRED } from '../../../src/cli/commands/lamport/check.ts'
-import { readLog } from '../../../src/cli/commands/lamport/lamport.ts'
+import { LamportChecker, type LamportReport, REQUIRED } from '../../../src/cli/commands/course/lamport/check.ts'
+import { readLog } from '../../../src/cli/commands/course/lamport/lamport.ts'
 import type { LogRecord } from '../../../src/platform/logger/phrases.ts'
 
 type Line = [process: string, record: LogRecord]

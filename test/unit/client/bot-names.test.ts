@@ -1,7 +1,7 @@
 /** The names, channels and texts of the bots. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BOT_CHANNELS, botName, isBotName, numberAt, randomText, sample } from '../../../src/client/bot/names.ts'
+import { BOT_CHANNELS, botName, isBotName, numberAt, randomText, sample } from '../../../src/client/course/names.ts'
 import { checkName } from '../../../src/protocol/names.ts'
 
 test('every bot has a valid, unique name that follows from its number or its place', () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import pino from 'pino'
-import { runBot } from '../../../src/client/bot/bot.ts'
 import { CallError, type Client, type Data, type Subscription } from '../../../src/client/client.ts'
+import { runBot } from '../../../src/client/course/bot.ts'
 import { createStream, type Stream } from '../../../src/client/subscriptions/stream.ts'
 import { withTell } from '../../../src/platform/logger/logger.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { remoteFiles } from '../../../src/console/lab/remote-files.ts'
+import { remoteFiles } from '../../../src/console/course/remote-files.ts'
 import type { KeptRoster } from '../../../src/console/watch/roster.ts'
 import { listen } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { encode } from '../../../src/protocol/msgpack/codec.ts'

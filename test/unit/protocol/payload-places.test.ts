@@ -11,7 +11,7 @@ import { decode, decodeRequest, encode } from '../../../src/protocol/msgpack/cod
 import { Payload, PayloadBytes } from '../../../src/protocol/payload/payload.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
-import { publish } from '../../../src/services/chat/publish.ts'
+import { publish } from '../../../src/services/channels/publish.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
 import { readItem } from '../../../src/store/files/item.ts'
 import { AWKWARD, AWKWARD_BYTES, HERE, received, withBytes } from '../../support/payloads.ts'

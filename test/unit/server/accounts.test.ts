@@ -13,7 +13,7 @@ import { createLogin } from '../../../src/server/accounts/login.ts'
 import { checkSelfErasure } from '../../../src/server/accounts/self-erasure.ts'
 import { type Answer, answer, type ReplyTo } from '../../../src/server/clients/replies.ts'
 import { createOutcomes } from '../../../src/server/outcomes.ts'
-import { createChat } from '../../../src/services/chat/state.ts'
+import { createChat } from '../../../src/services/accounts/state.ts'
 import { createApplication } from '../../../src/services/index.ts'
 
 const clusterKey = new ClusterKey()

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
-import { PEOPLE } from '../../../src/services/compute/people.ts'
+import { PEOPLE } from '../../../src/services/course/compute/people.ts'
 import { createApplication } from '../../../src/services/index.ts'
 
 const host = { server: 'one', version: '1.2.3', node: 'v20', os: 'Linux 6', uptimeSeconds: () => 17 }

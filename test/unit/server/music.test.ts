@@ -4,8 +4,8 @@ import fc from 'fast-check'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
+import { CATALOGUE, GENRES, TRACKS } from '../../../src/services/course/music/tracks.ts'
 import { createApplication, type State } from '../../../src/services/index.ts'
-import { CATALOGUE, GENRES, TRACKS } from '../../../src/services/music/tracks.ts'
 import { OCCASION, PLACED } from '../../support/occasion.ts'
 
 const app = createApplication()

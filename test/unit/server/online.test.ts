@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { findOnline, ONLINE_MS } from '../../../src/services/chat/online.ts'
+import { findOnline, ONLINE_MS } from '../../../src/services/accounts/online.ts'
 import { queryLines } from '../../../src/store/files/query.ts'
 import { declared } from '../../support/declared.ts'
 

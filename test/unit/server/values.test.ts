@@ -11,10 +11,10 @@ import { Payload } from '../../../src/protocol/payload/payload.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
 import { readRequest } from '../../../src/ref/requests.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
+import { TRACKS } from '../../../src/services/course/music/tracks.ts'
 import { guard } from '../../../src/services/guard.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import type { PluginService } from '../../../src/services/kit.ts'
-import { TRACKS } from '../../../src/services/music/tracks.ts'
 
 const { services } = createApplication()
 

@@ -3,8 +3,8 @@ import type { Random } from '../../../sim/random.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { STORE_HASH } from '../../../src/protocol/names.ts'
+import { CATALOGUE } from '../../../src/services/course/music/tracks.ts'
 import type { State } from '../../../src/services/index.ts'
-import { CATALOGUE } from '../../../src/services/music/tracks.ts'
 
 /** Plain names, two spellings of one name, twins, and texts that JSON must escape. */
 const NAMES = ['ana', 'rui', 'josé', 'jose\u0301', 'сосо', 'coco', 'a "b" \\', '__proto__', '🎻 viola']

@@ -8,10 +8,9 @@ import { endedBy } from '../../../platform/base/waiting.ts'
 import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import type { Methods } from '../../../rpc/methods.ts'
 import { createSemaphore, type Semaphore } from '../../../rpc/semaphore.ts'
-import { createDialectHandlers } from '../../services/dialects/handlers.ts'
-import { DIALECTS } from '../../services/dialects/table.ts'
+import { createHandlers, SERVICE_QUEUES } from '../../services/index.ts'
 import { type Handler, keyOf, type Reply } from '../../services/request.ts'
-import { createRpcHandler, RPC_QUEUE } from '../../services/rpc-handler.ts'
+import { RPC_QUEUE } from '../../services/rpc-handler.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { type Message, sizeOf } from '../message.ts'
 import type { Queue } from '../queues/queue.ts'
@@ -24,10 +23,7 @@ import type { OwnHost } from './host.ts'
 const AT_ONCE = 32
 const MOST = LISTENER_LIMITS.requests
 
-export const OWN_QUEUES: ReadonlySet<string> = new Set([
-  RPC_QUEUE,
-  ...DIALECTS.flatMap(({ rows }) => rows.map(([queue]) => queue)),
-])
+export const OWN_QUEUES: ReadonlySet<string> = new Set(SERVICE_QUEUES)
 
 export type Answers = {
   /** It has all rights, and gives payloads as they are stored. */
@@ -44,10 +40,7 @@ export function createAnswers(own: Client, methods: Methods, idSecret: Buffer, w
     client: own,
     idSecret,
     handlerOf(client, queue) {
-      if (!handlers.has(client)) {
-        const dialects = createDialectHandlers(client, warn)
-        handlers.set(client, dialects.set(RPC_QUEUE, createRpcHandler(client, methods, warn)))
-      }
+      if (!handlers.has(client)) handlers.set(client, createHandlers(client, methods, warn))
       return handlers.get(client)!.get(queue)!
     },
   }

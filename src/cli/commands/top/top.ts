@@ -12,7 +12,7 @@ import { findMonitoringToken } from '../../cluster/tokens.ts'
 import { EXIT, Failure, misuse } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
-import { readHitsLimit, showHits } from '../music.ts'
+import { readHitsLimit, showHits } from '../course/music.ts'
 import { describeSummary } from './view.ts'
 
 type Options = { interval: number; once?: true; json?: true; url?: string; limit?: number }

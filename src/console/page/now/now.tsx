@@ -1,7 +1,7 @@
 /** The first screen: the last half minute of every server, the jobs, and the story of one message. */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { lab } from '../lab/state.ts'
-import { Strip } from '../lab/strip.tsx'
+import { lab } from '../course/state.ts'
+import { Strip } from '../course/strip.tsx'
 import { isBusy, isServing, now, status } from '../live.ts'
 import { Composer } from '../messages/composer.tsx'
 import { linkTo, route } from '../route.ts'

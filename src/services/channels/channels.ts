@@ -1,0 +1,26 @@
+import { z } from 'zod'
+import { quote, refuse } from '../../protocol/errors.ts'
+import { allows } from '../../protocol/rights.ts'
+import type { ChatState } from '../accounts/state.ts'
+import { NOTHING, readService } from '../define.ts'
+import { pageOfNames, readNames } from '../name-pages.ts'
+
+/**
+ * Course rule ◆.
+ *
+ * @contract channels
+ * The reply has the same list as `channels` and as `users`, because clients of the course read either. Pages work as in
+ * [`users`](#users), and hold about 30,000 names. A limited key sees only the channels that it may read.
+ */
+export const channels = readService({
+  name: 'channels',
+  summary: 'The names of all channels.',
+  schema: z.object(pageOfNames),
+  needs: NOTHING,
+  read(request, state: ChatState, _, rights) {
+    const page = readNames(state.channels, request, 2, rights && ((name) => allows(rights, 'read', name)))
+    if (page === null)
+      return { refusal: refuse('unknown_channel', `after: there is no channel ${quote(request.after)}`) }
+    return { data: { channels: page.names, users: page.names, next: page.next } }
+  },
+})

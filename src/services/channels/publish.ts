@@ -1,0 +1,71 @@
+import { z } from 'zod'
+import { quote, refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { customSchema } from '../../protocol/service.ts'
+import type { ChatState } from '../accounts/state.ts'
+import { writeService } from '../define.ts'
+import { PUBLICATIONS, publicationOf } from '../publication.ts'
+import { name, optionalText, payloadField, text } from '../schema.ts'
+
+const missing = (channel: string): string => `there is no channel ${quote(channel)}`
+
+const withMessage = z.object({
+  user: name('user', 'the user who publishes'),
+  channel: name('channel', 'the channel'),
+  message: text('message', 'the text of the message'),
+})
+
+const PAYLOAD = 'any value, instead of message; in JSON, bytes are {"$bin": Base64}'
+const withPayload = z.object({
+  user: withMessage.shape.user.nullish(),
+  channel: withMessage.shape.channel,
+  key: optionalText(LIMITS.keyLength, 'only with a payload: jobs with the same key run one at a time, in order'),
+  payload: payloadField('payload', PAYLOAD),
+})
+
+type Forms = typeof withMessage | typeof withPayload
+
+/** Parameters by position need this order, and none that is optional may come first. So `message` may be nil. */
+const described = z.object({
+  user: withMessage.shape.user.describe('the user who publishes; with a payload, it may be left out'),
+  channel: withMessage.shape.channel,
+  message: withMessage.shape.message.nullable().describe('the text of the message; with a payload, nil or left out'),
+  payload: withPayload.shape.payload.optional().describe(PAYLOAD),
+  key: withPayload.shape.key,
+})
+
+/** A request has one of two forms, and each has its own errors. */
+const schema = customSchema<z.input<Forms>, z.output<Forms>>(described, (data) =>
+  (data.message == null && data.payload !== undefined ? withPayload : withMessage).safeParse(data),
+)
+
+/**
+ * Course rule ◆.
+ *
+ * @contract publish
+ * The message goes to the channel's subscribers and into `publications.jsonl`. If a queue of the channel is at its
+ * `limit`, the answer is `full`.
+ *
+ * Send either `user` and `message`, or a [`payload`](protocol.md#payloads). Readers get `""` for a missing `message` or
+ * `user`. If the request has a `message`, its `payload` and `key` are ignored.
+ */
+export const publish = writeService({
+  name: 'publish',
+  summary: 'Publishes a message in a channel.',
+  schema,
+  actor: ['user'],
+  ack: 'durable',
+  log: PUBLICATIONS,
+  needs: ({ channel }, { channels }: ChatState) => ({ send: [channels.spelt(channel)] }),
+  prepare(request, state: ChatState) {
+    const channel = state.channels.find(request.channel)
+    if (channel === undefined) return { refusal: refuse('unknown_channel', missing(request.channel)) }
+    if ('message' in request) return { body: channel === request.channel ? request : { ...request, channel } }
+    const { user, key, payload } = request
+    return { body: { user: user ?? undefined, channel, key: key ?? undefined, payload } }
+  },
+  describe: (_, { channel }) => missing(channel),
+  success: { status: 'OK' },
+  verbatim: 'message',
+  publication: { topic: ({ channel }) => channel, map: publicationOf },
+})

@@ -1,0 +1,27 @@
+import { z } from 'zod'
+import { writeService } from '../../define.ts'
+import { note, noted, track, user } from './fields.ts'
+import { type MusicState, noteWriter } from './state.ts'
+import { EXTERNAL } from './tracks.ts'
+
+/**
+ * @contract play
+ * The reply is the same for every play, so a client need not wait for it.
+ */
+export const play = writeService({
+  name: 'play',
+  summary: 'Records that a user plays a track, and counts it.',
+  schema: z.object({ user, track, note }),
+  actor: ['user'],
+  ack: 'durable',
+  log: 'plays',
+  prepare: ({ user, track, note }, _: MusicState) => ({ body: { user, track, ...noted(note) } }),
+  apply({ body: { user, track } }, state) {
+    const { plays } = state
+    if (typeof track !== 'string') return 'bad_request'
+    noteWriter(state, user)
+    if (!track.startsWith(EXTERNAL)) plays.set(track, (plays.get(track) ?? 0) + 1)
+    return null
+  },
+  success: { status: 'OK' },
+})

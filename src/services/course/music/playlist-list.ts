@@ -1,0 +1,23 @@
+import { readService } from '../../define.ts'
+import { ofUser } from './fields.ts'
+import { findOwner, type OwnedMusic, type Playlist, sorted } from './state.ts'
+
+/**
+ * @contract playlist.list
+ * The `number` of a user's playlists counts from 1, never changes, and is not reused.
+ */
+export const listPlaylists = readService({
+  name: 'playlist.list',
+  summary: 'The playlists of a user, and how many tracks each has.',
+  schema: ofUser,
+  read({ user }, state: OwnedMusic) {
+    const lists = state.playlists.get(findOwner(state, user)) ?? new Map<string, Playlist>()
+    const playlists = sorted(lists).map(([name, { number, created, tracks }]) => ({
+      name,
+      number,
+      created,
+      tracks: tracks.size,
+    }))
+    return { data: { playlists } }
+  },
+})
