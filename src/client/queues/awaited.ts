@@ -1,8 +1,12 @@
 /**
- * Waits for the ends of jobs. Those of one queue that are awaited in one tick of the event loop share a long poll.
+ * Waits until jobs have ended, which means that they are done, dead or dropped. `client.result` uses this, and so do
+ * the steps of workflows. Each call of `endOf` creates a *reader*, and the readers that are created for one queue in
+ * one turn of the event loop share a long poll (`queue:results`). On a cluster without that service, each reader polls
+ * by itself with `queue.job`.
  *
- * Q41: a reader never joins a poll that is under way, because its answer may be older than an erasure that the reader
- * knows of. A job with two readers is named twice, so each gets a value of its own.
+ * A reader never joins a poll that is already under way, because that poll's answer may be older than an erasure that
+ * the reader knows of (Q41). If two readers wait for one job, the request names the job twice, so that each reader gets
+ * its own copy of the result.
  */
 import { onAbort, pause } from '../../platform/base/waiting.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -13,9 +17,9 @@ import { isEarly, pauseAfter } from './polling.ts'
 
 /** A cluster without `queue:results` is asked again after this time, because it may have been upgraded. */
 const ASK_AGAIN_MS = 60_000
-/** The wait of a poll while others wait for their turn. */
+/** How long a poll waits while other polls are queued behind it, so that all of them get their turn. */
 const SHORT_POLL_MS = 1000
-const ENDS: readonly unknown[] = ['done', 'dead', 'dropped']
+const FINAL_STATES: readonly unknown[] = ['done', 'dead', 'dropped']
 
 /** Makes a request, and repeats it until it is answered or the signal is aborted. */
 type Ask = (service: string, fields: Data, signal: AbortSignal) => Promise<Data>
@@ -25,11 +29,11 @@ export type JobEnd = EndedJob & { state: 'done' | 'dead' | 'dropped' }
 type Reader = {
   queue: string
   n: number
-  /** Whether it polls with `queue.job`. */
+  /** Whether the reader polls by itself with `queue.job`, instead of sharing a poll. */
   isAlone: boolean
   isSettled: boolean
-  /** How many answers in a row were empty and early. */
-  early: number
+  /** How many consecutive polls were answered at once and without any job. The pause between polls grows with it. */
+  earlyAnswers: number
   poll: Poll | null
   resolve(end: JobEnd): void
   reject(reason: unknown): void
@@ -40,21 +44,25 @@ type Poll = { readers: Reader[]; ended: AbortController }
 
 export class AwaitedJobs {
   readonly #ask: Ask
-  readonly #mostPolls: number
-  /** The readers of each poll that is not sent yet, and by queue those that others may still join. */
+  readonly #maxPolls: number
+  /** The readers of each poll that is not sent yet. */
   readonly #unsent: Reader[][] = []
-  readonly #gathering = new Map<string, Reader[]>()
-  #polls = 0
+  /** For each queue, the entry of `#unsent` that further readers may still join. */
+  readonly #joinable = new Map<string, Reader[]>()
+  #activePolls = 0
   #isScheduled = false
+  /** Until this time, the cluster is assumed to lack `queue:results`. */
   #aloneUntil = Number.NEGATIVE_INFINITY
 
-  /** @param mostPolls further polls take turns */
-  constructor(ask: Ask, mostPolls: number = Number.POSITIVE_INFINITY) {
+  /** @param maxPolls how many polls may be under way at a time; further ones wait for their turn */
+  constructor(ask: Ask, maxPolls: number = Number.POSITIVE_INFINITY) {
     this.#ask = ask
-    this.#mostPolls = mostPolls
+    this.#maxPolls = maxPolls
   }
 
-  /** Rejects with the signal's reason, or with the error that `queue.job` would give. */
+  /**
+   * Resolves when job `n` has ended. Rejects with the signal's reason, or with the error that `queue.job` would give.
+   */
   endOf(queue: string, n: number, signal: AbortSignal | undefined): Promise<JobEnd> {
     return new Promise((resolve, reject) => {
       // The servers would refuse a whole poll for one invalid number.
@@ -64,7 +72,7 @@ export class AwaitedJobs {
         n,
         isAlone,
         isSettled: false,
-        early: 0,
+        earlyAnswers: 0,
         poll: null,
         resolve,
         reject,
@@ -74,53 +82,55 @@ export class AwaitedJobs {
         settle(reader).reject(signal!.reason)
         if (reader.poll?.readers.every(({ isSettled }) => isSettled)) reader.poll.ended.abort()
       })
-      this.#gather(reader)
+      this.#enlist(reader)
       this.#schedule()
     })
   }
 
-  #gather(reader: Reader): void {
+  /** Puts a reader that still waits into the next poll for its queue, or into a new one. */
+  #enlist(reader: Reader): void {
     if (reader.isSettled) return
     reader.poll = null
     reader.isAlone ||= performance.now() < this.#aloneUntil
-    const others = reader.isAlone ? undefined : this.#gathering.get(reader.queue)
+    const others = reader.isAlone ? undefined : this.#joinable.get(reader.queue)
     if (others !== undefined && others.length < LIMITS.awaitedJobs) return void others.push(reader)
     this.#unsent.push([reader])
-    if (!reader.isAlone) this.#gathering.set(reader.queue, this.#unsent.at(-1)!)
+    if (!reader.isAlone) this.#joinable.set(reader.queue, this.#unsent.at(-1)!)
   }
 
+  /** Starts the unsent polls at the end of this turn of the event loop. */
   #schedule(): void {
     if (this.#isScheduled || this.#unsent.length === 0) return
     this.#isScheduled = true
     setImmediate(() => {
       this.#isScheduled = false
-      this.#gathering.clear()
-      const waitMs = this.#polls + this.#unsent.length >= this.#mostPolls ? SHORT_POLL_MS : LIMITS.waitMs
-      for (const gathered of this.#unsent.splice(0, this.#mostPolls - this.#polls)) {
+      this.#joinable.clear()
+      const waitMs = this.#activePolls + this.#unsent.length >= this.#maxPolls ? SHORT_POLL_MS : LIMITS.waitMs
+      for (const gathered of this.#unsent.splice(0, this.#maxPolls - this.#activePolls)) {
         const readers = gathered.filter(({ isSettled }) => !isSettled)
-        if (readers.length > 0) void this.#run({ readers, ended: new AbortController() }, waitMs)
+        if (readers.length > 0) void this.#runPoll({ readers, ended: new AbortController() }, waitMs)
         else this.#schedule()
       }
     })
   }
 
-  async #run(poll: Poll, waitMs: number): Promise<void> {
+  async #runPoll(poll: Poll, waitMs: number): Promise<void> {
     const { readers } = poll
     const { signal } = poll.ended
     const sentAt = performance.now()
     for (const reader of readers) reader.poll = poll
-    this.#polls++
+    this.#activePolls++
     try {
       const ended = await this.#request(readers, waitMs, signal)
-      for (const job of ended) give(job, readers)
-      const early = ended.length === 0 && isEarly(sentAt) ? readers[0]!.early + 1 : 0
-      for (const reader of readers) reader.early = early
-      if (pauseAfter(early) > 0) await pause(pauseAfter(early), signal)
+      for (const job of ended) deliver(job, readers)
+      const earlyAnswers = ended.length === 0 && isEarly(sentAt) ? readers[0]!.earlyAnswers + 1 : 0
+      for (const reader of readers) reader.earlyAnswers = earlyAnswers
+      if (pauseAfter(earlyAnswers) > 0) await pause(pauseAfter(earlyAnswers), signal)
     } catch (error) {
       this.#fail(readers, error)
     }
-    this.#polls--
-    for (const reader of readers) this.#gather(reader)
+    this.#activePolls--
+    for (const reader of readers) this.#enlist(reader)
     this.#schedule()
   }
 
@@ -128,13 +138,14 @@ export class AwaitedJobs {
     const { queue, n, isAlone } = readers[0]!
     if (isAlone) {
       const job = await this.#ask('queue.job', { queue, n, wait_ms: waitMs }, signal)
-      // An old state may lack an erasure, or the retry of a dead job.
-      return ENDS.includes(job.state) && job.stale !== true ? [{ ...job, n } as EndedJob] : []
+      // A `stale` answer comes from a server that may not know yet of an erasure, or of the retry of a dead job.
+      return FINAL_STATES.includes(job.state) && job.stale !== true ? [{ ...job, n } as EndedJob] : []
     }
     const jobs = readers.map((reader) => reader.n)
     return (await this.#ask('queue:results', { queue, jobs, wait_ms: waitMs }, signal)).ended as EndedJob[]
   }
 
+  /** If the cluster lacks `queue:results`, the readers go on one by one. Any other error rejects them all. */
   #fail(readers: readonly Reader[], error: unknown): void {
     const refusal = error instanceof CallError && !readers[0]!.isAlone ? error : null
     if (refusal?.code === 'unknown_service') this.#aloneUntil = performance.now() + ASK_AGAIN_MS
@@ -145,13 +156,15 @@ export class AwaitedJobs {
 const copyOf = ({ code, description, retriable, reason }: CallError): CallError =>
   new CallError(code, description, retriable, reason)
 
+/** Marks a reader as settled. The caller must then resolve or reject it. */
 function settle(reader: Reader): Reader {
   reader.isSettled = true
   reader.forgetSignal()
   return reader
 }
 
-function give(job: EndedJob, readers: readonly Reader[]): void {
+/** Settles the first reader that still waits for this job. */
+function deliver(job: EndedJob, readers: readonly Reader[]): void {
   const reader = readers.find(({ n, isSettled }) => n === job.n && !isSettled)
   if (reader === undefined) return
   if (job.state === 'missing') settle(reader).reject(new CallError(job.code!, job.error!, false))

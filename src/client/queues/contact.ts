@@ -1,32 +1,45 @@
-/** Tells when the workers of a client cannot reach the cluster, and when they can again: once for all of them. */
+/**
+ * Tracks whether the queue workers of one client can reach the cluster. Workers report each failure and each answer
+ * here. If the cluster stays unreachable for some seconds, the client logs one warning for all its workers, and another
+ * one when the cluster answers again.
+ */
 import { everySecond } from '../../platform/base/every-second.ts'
 import type { Warn } from '../warnings.ts'
 
-/** A change of view is over sooner, and is not worth a warning. */
+/** When a server fails, the others take over in less than this time, which is not worth a warning. */
 const WARN_AFTER_SECONDS = 4
+/** After this time without an answer, the workers end their long polls, and ask again without waiting. */
+const END_POLLS_AFTER_SECONDS = 2
 const NO_CONNECTION = 'there is no connection to a broker'
 
 export type Contact = {
-  /** Whether something has failed since the last answer. A take must not wait then: only an answer ends the doubt. */
+  /**
+   * Whether a request or the connection has failed since the last answer. Only an answer resets this, so meanwhile a
+   * worker must ask for jobs without a long poll.
+   */
   readonly isInDoubt: boolean
   failed(why: string): void
   answered(): void
-  /** @param onDoubt called when a doubt has lasted a moment  @returns a function that removes the worker */
+  /**
+   * @param onDoubt called once when the cluster has been unreachable for two seconds
+   * @returns a function that removes the worker
+   */
   addWorker(onDoubt: () => void): () => void
 }
 
 export function createContact(isConnected: () => boolean, warn: Warn): Contact {
   const workers = new Set<() => void>()
+  /** Why the cluster seems unreachable, or null if it does not. */
   let why: string | null = null
-  let seconds = 0
-  let stop = (): void => {}
+  let secondsInDoubt = 0
+  let stopChecking = (): void => {}
 
   const checkContact = (): void => {
     if (!isConnected()) why = NO_CONNECTION
-    // A busy worker may have nothing to ask after it has reconnected.
+    // The time after a reconnection does not count, because a busy worker may have no request to make.
     else if (why === null || why === NO_CONNECTION) return
-    if (++seconds === 2) for (const onDoubt of workers) onDoubt()
-    if (seconds === WARN_AFTER_SECONDS) warn('the cluster does not answer, and the workers keep trying', { why })
+    if (++secondsInDoubt === END_POLLS_AFTER_SECONDS) for (const onDoubt of workers) onDoubt()
+    if (secondsInDoubt === WARN_AFTER_SECONDS) warn('the cluster does not answer, and the workers keep trying', { why })
   }
   return {
     get isInDoubt() {
@@ -36,14 +49,14 @@ export function createContact(isConnected: () => boolean, warn: Warn): Contact {
       why = cause
     },
     answered() {
-      if (seconds >= WARN_AFTER_SECONDS) warn('the cluster answers again', { after: `${seconds} s` })
+      if (secondsInDoubt >= WARN_AFTER_SECONDS) warn('the cluster answers again', { after: `${secondsInDoubt} s` })
       why = null
-      seconds = 0
+      secondsInDoubt = 0
     },
     addWorker(onDoubt) {
-      if (workers.add(onDoubt).size === 1) stop = everySecond(checkContact)
+      if (workers.add(onDoubt).size === 1) stopChecking = everySecond(checkContact)
       return () => {
-        if (workers.delete(onDoubt) && workers.size === 0) stop()
+        if (workers.delete(onDoubt) && workers.size === 0) stopChecking()
       }
     },
   }

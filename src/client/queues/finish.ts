@@ -1,6 +1,11 @@
 /**
- * Sends the outcomes of a lease's jobs. A `queue.finish` is all or nothing, so one bad result or one lost job would
- * spoil the work of all others. So a refused request is halved until the jobs at fault stand alone.
+ * Reports the outcomes of a lease's jobs (done, failed, released, parked or postponed) to the cluster, with
+ * `queue.finish`. The servers accept or refuse such a request as a whole, so one bad result or one job whose lease has
+ * ended would spoil the work of all the others. A refused request is therefore halved again and again, until each job
+ * at fault has a request of its own.
+ *
+ * In a *serial* queue, jobs must be done strictly in order. There, the jobs after a refused one are released, which
+ * returns them to the queue.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -8,21 +13,22 @@ import { CallError } from '../error.ts'
 import { type Attempt, type Outcome, Unstorable, withSparePriority } from './job.ts'
 import { hasAddedTrace, withoutTrace } from './tracing/carrier.ts'
 
-/** The limit is for JSON, which is longer than MessagePack. */
+/** The servers' limit applies to JSON, which is longer than the MessagePack that is measured here. */
 const MAX_BYTES = 0.6 * LIMITS.chainBytes
 /** These refusals are not about any one job. */
 const WHOLE_REQUEST_CODES = ['not_found', 'key_refused', 'unauthorised']
 
-/** The key may lack only the right for one job's follow-up. */
+/** `no_right` may mean only that the access key may not send one job's follow-up message. */
 const concernsWholeRequest = ({ retriable, code, reason }: CallError): boolean =>
   retriable || (WHOLE_REQUEST_CODES.includes(code) && reason !== 'no_right')
 
+/** What this file needs from the lease whose outcomes it sends. */
 export type Finishing = {
-  /** Makes one request, and repeats it through any outage. */
+  /** Sends one `queue.finish`, and repeats it through any outage. */
   finish(fields: Data): Promise<unknown>
-  /** Whether no job may be done after an earlier one that is not. */
+  /** Whether the queue is serial, so that a job may be done only after all earlier jobs are. */
   isSerial: boolean
-  /** Whether the cluster knows the field `received`. */
+  /** Whether the cluster knows the field `received`, which lists the dead steps whose errors the handlers got. */
   knowsReceived: boolean
   /** Whether the job is known to be closed for good, as after a drop. */
   isClosed(job: Attempt): Promise<boolean>
@@ -47,66 +53,82 @@ export function countFitting(outcomes: readonly Outcome[], isSerial = false): nu
 }
 
 /**
- * An erasure removes the whole line that has an erased job's result. So the steps of each parent get a request of their
- * own, and no other workflow loses a result. For a serial queue, `countFitting` has parted them.
+ * Sends the outcomes, with a separate request for the steps of each parent job. The results of a request are stored in
+ * one line, and erasing one of the jobs removes that whole line, so workflows must not share a request. For a serial
+ * queue, `countFitting` has already separated the parents.
+ * @returns the same as `finishAll`
  */
 export function finishByParent(outcomes: readonly Outcome[], finishing: Finishing): Promise<boolean> {
   const { parent } = outcomes[0]!.job
   if (outcomes.every(({ job }) => job.parent === parent)) return finishAll(outcomes, finishing)
   const groups = new Map<number | undefined, Outcome[]>(outcomes.map(({ job }) => [job.parent, []]))
   for (const outcome of outcomes) groups.get(outcome.job.parent)!.push(outcome)
-  return Promise.all([...groups.values()].map((group) => finishAll(group, finishing))).then((all) => all.every(Boolean))
+  return Promise.all([...groups.values()].map((group) => finishAll(group, finishing))).then((accepted) =>
+    accepted.every(Boolean),
+  )
 }
 
-/** @returns false if a refusal means that the later jobs of a serial queue must run again */
+/**
+ * Sends the outcomes in one request, and halves the list if that is refused.
+ * @returns false if a refusal means that the later jobs of a serial queue must run again
+ */
 export async function finishAll(outcomes: readonly Outcome[], finishing: Finishing): Promise<boolean> {
-  const refusal = await attempt(outcomes, finishing)
+  const refusal = await tryFinish(outcomes, finishing)
   if (refusal === null) return true
   if (concernsWholeRequest(refusal)) {
     for (const { kind, job } of outcomes) if (kind !== 'released') finishing.onRefused(refusal, job)
   } else if (outcomes.length === 1) {
     const only = outcomes[0]!
+    // Follow-ups are first tried again without their optional parts: an added trace, or a priority beside a key.
     if (refusal.code === 'too_large' && only.kind === 'done' && only.send.some(hasAddedTrace))
       return finishAll([{ ...only, send: only.send.map(withoutTrace) }], finishing)
-    if (refusal.code === 'bad_request' && only.kind === 'done' && only.send.some((one) => withSparePriority.has(one)))
-      return finishAll([{ ...only, send: only.send.map(withoutSparePriority) }], finishing)
+    if (
+      refusal.code === 'bad_request' &&
+      only.kind === 'done' &&
+      only.send.some((followUp) => withSparePriority.has(followUp))
+    )
+      return finishAll([{ ...only, send: only.send.map(withoutOptionalPriority) }], finishing)
     await failAlone(only, refusal, finishing)
-    // No later job has begun before a released one, and a closed job has left the order.
+    // The later jobs need not run again if this job never began, or if it is closed and so no longer precedes them.
     if (finishing.isSerial && refusal.code === 'lease_lost')
       return only.kind === 'released' || finishing.isClosed(only.job)
   } else {
-    const first = outcomes.slice(0, outcomes.length >> 1)
-    const second = outcomes.slice(first.length)
+    const firstHalf = outcomes.slice(0, outcomes.length >> 1)
+    const secondHalf = outcomes.slice(firstHalf.length)
     if (!finishing.isSerial)
-      return (await Promise.all([finishAll(first, finishing), finishAll(second, finishing)])).every(Boolean)
-    if (await finishAll(first, finishing)) return finishAll(second, finishing)
+      return (await Promise.all([finishAll(firstHalf, finishing), finishAll(secondHalf, finishing)])).every(Boolean)
+    if (await finishAll(firstHalf, finishing)) return finishAll(secondHalf, finishing)
     await finishAll(
-      second.map(({ job }) => job.released()),
+      secondHalf.map(({ job }) => job.released()),
       finishing,
     )
   }
   return false
 }
 
-const withoutSparePriority = (followUp: Data): Data =>
+const withoutOptionalPriority = (followUp: Data): Data =>
   withSparePriority.has(followUp) ? { ...followUp, priority: undefined } : followUp
 
-/** Records the refusal of a job's result as its failure, if the job is still ours. */
+/** Handles the refusal of a single outcome. If a result was refused and the lease still exists, the job fails. */
 async function failAlone(outcome: Outcome, refusal: CallError, finishing: Finishing): Promise<void> {
   if (outcome.kind === 'released') return
   if (outcome.kind !== 'done' || refusal.code === 'lease_lost') return finishing.onRefused(refusal, outcome.job)
   const error = new Unstorable('its result or a follow-up', refusal)
   finishing.onRefused(error, outcome.job)
-  await attempt([outcome.job.failed(error)], finishing)
+  await tryFinish([outcome.job.failed(error)], finishing)
 }
 
-async function attempt(
+/**
+ * Sends one request.
+ * @returns the refusal, or null if the outcomes are stored
+ */
+async function tryFinish(
   outcomes: readonly Outcome[],
   { finish, onDone, knowsReceived }: Finishing,
 ): Promise<CallError | null> {
   try {
     const fields = fieldsOf(outcomes)
-    // Even an empty list counts: without one, the cluster drops all dead steps.
+    // An empty list must be sent too, because without the field the cluster drops all dead steps of these jobs.
     if (knowsReceived && fields.done !== undefined) fields.received = receivedBy(outcomes)
     await finish(fields)
     for (const outcome of outcomes) if (outcome.kind === 'done') onDone(outcome.returned, outcome.job)

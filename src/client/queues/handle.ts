@@ -1,4 +1,9 @@
-/** `client.queue(name)`: one declaration that types the sender, the worker and the result. It only makes calls. */
+/**
+ * Builds the object that `client.queue(name)` returns, with methods such as `add`, `work`, `get` and `schedule`. The
+ * object has no state of its own. Each method checks its options, translates them into the protocol's fields, and calls
+ * a service of the cluster or another part of the client. Its type parameters give the sender, the worker and the
+ * reader of results the same types.
+ */
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import { asRefusal } from '../calls/fields.ts'
@@ -59,17 +64,18 @@ const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
   'park',
 ]
 
+/** The parts of the client that a queue's methods use. */
 type Calls = Pick<Requests, 'call'> &
   Pick<WorkflowClient, 'work' | 'result'> & { adding: Adding; warn: Warn; fetchLarge: FetchLarge }
 
 export function createQueue<Payload, Result>(
   client: Calls,
   name: string,
-  more?: unknown,
+  extraArgument?: unknown,
 ): WorkflowQueue<Payload, Result> {
   if (typeof name !== 'string') throw new TypeError(`queue needs a name, as in queue('emails'), got ${quote(name)}`)
-  // `names.map(client.queue)` passes an index.
-  if (typeof more === 'object' && more !== null)
+  // A number is tolerated as the second argument, because `names.map(client.queue)` passes an index.
+  if (typeof extraArgument === 'object' && extraArgument !== null)
     throw new TypeError("queue takes only a name; give settings to the queue's set()")
   const result = async (n: number, options: ResultOptions = {}): Promise<Result> => {
     checkOptions(options, ['signal'])
@@ -88,7 +94,7 @@ export function createQueue<Payload, Result>(
     }
     return jobOf(await adding.add(name, job))
   }
-  /** A part that is too long as JSON is halved. */
+  /** Adds one part of a list, and appends its jobs to `added`. If the servers find it too large, it is halved. */
   const addHalving = async (jobs: readonly Packed[], added: AddedJob<Result>[]): Promise<void> => {
     try {
       for (const job of await addPart(call, name, jobs)) added.push(jobOf(job))
@@ -100,20 +106,20 @@ export function createQueue<Payload, Result>(
   }
   const addMany = async (jobs: readonly NewJob<Payload>[], trace: Carrier | null): Promise<AddedJob<Result>[]> => {
     const added: AddedJob<Result>[] = []
-    // The adds of this tick come first.
+    // Earlier `add` calls that still wait for their batch are sent first.
     adding.flush()
     try {
       for (const part of partsOf(jobs.map((job, index) => packNew(job, index, trace)))) await addHalving(part, added)
     } catch (error) {
       if (added.length === 0 || !(error instanceof CallError)) throw error
-      // The servers count from the start of the part that they got.
+      // The servers' error has an index within the refused part. The caller needs the index within the whole list.
       const why = error.description.replace(/(?<=^jobs\.)\d+/, (index) => String(added.length + Number(index)))
       const description = `the first ${added.length} jobs were added; among the next ones: ${why}`
       throw Object.assign(new CallError(error.code, description, error.retriable, error.reason), { added })
     }
     return added
   }
-  const change = async (service: string, numbers: number | readonly number[]): Promise<Data | null> => {
+  const callForJobs = async (service: string, numbers: number | readonly number[]): Promise<Data | null> => {
     const jobs = [numbers].flat()
     for (const job of jobs) checkIsNotJob(job)
     return jobs.length > 0 ? call(service, { queue: name, jobs }) : null
@@ -172,11 +178,11 @@ export function createQueue<Payload, Result>(
       return { duplicate: duplicate === true }
     },
     async drop(jobs) {
-      const { leased } = (await change('queue.drop', jobs)) ?? { leased: [] }
+      const { leased } = (await callForJobs('queue.drop', jobs)) ?? { leased: [] }
       return { leased } as DroppedJobs
     },
     async retry(jobs) {
-      await change('queue.retry', jobs)
+      await callForJobs('queue.retry', jobs)
     },
     async purge() {
       await call('queue.purge', { queue: name })
@@ -192,7 +198,7 @@ function fieldsOfSettings(settings: QueueSettings): Data {
   return { ...Object.fromEntries(fields), rate: { max: settings.rate.max, per_ms: settings.rate.perMs } }
 }
 
-/** It copies the job now, so that nothing is sent if any job has no form in MessagePack. */
+/** Checks and copies one job of `addMany`. All jobs are copied first, so nothing is sent if one cannot be encoded. */
 function packNew(job: NewJob<unknown>, index: number, trace: Carrier | null): Packed {
   checkOptions(job, NEW_JOB)
   return pack(job.payload, job, `jobs.${index}.`, trace)

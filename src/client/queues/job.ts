@@ -1,4 +1,12 @@
-/** One attempt at a job: what its handler sees, and what comes of it. */
+/**
+ * `Attempt` is the `job` object that a worker passes to a handler, for one attempt at one job. It collects what the
+ * handler does: *follow-ups* (messages that are stored together with the result), *steps* (jobs of other queues that
+ * the handler adds and awaits), and *waits* (sleeps, and waits for signals).
+ *
+ * When the attempt is over, the worker calls `done`, `failed`, `released`, `parked` or `postponed`, which return the
+ * `Outcome` that is reported to the cluster. The last three return the job to its queue without using up an attempt: at
+ * once, when a step or wait has ended, or after a delay.
+ */
 
 import { types } from 'node:util'
 import { recogniseInCopies } from '../../platform/base/copies.ts'
@@ -29,14 +37,14 @@ import { carrierWithin, endSpan, isTracing, runInSpan, type SpanOutcome, startAt
 import type { Job, SendOptions, WorkflowHandler, WorkflowJob } from './types.ts'
 
 export type JobErrorOptions = {
-  /** The job is dead at once, however many attempts it has left. */
+  /** With true, the job is dead at once: it is not retried, however many attempts it has left. */
   final?: boolean | undefined
   /** The wait before the next attempt, in place of the queue's back-off. */
   delayMs?: number | undefined
   cause?: unknown
 }
 
-/** A handler throws this to say what happens after the failure. */
+/** A handler throws this to fail its attempt and to say whether or when the job is retried. */
 export class JobError extends Error {
   readonly final: boolean
   readonly delayMs: number | undefined
@@ -45,15 +53,16 @@ export class JobError extends Error {
     super(message, cause === undefined ? {} : { cause })
     this.name = 'JobError'
     this.final = final
-    // A refusal of the protocol's spelling would hide the error itself.
+    // The protocol's spelling `delay_ms` is accepted too, because a TypeError here would hide the handler's error.
     this.delayMs = delayMs ?? (others as { delay_ms?: number }).delay_ms
   }
 }
 recogniseInCopies(JobError, 'JobError', ['final', 'delayMs'])
 
 /**
- * The handler has done its work, so its job is dead at once: another attempt would repeat that work, and end in the
- * same way. Only a follow-up's missing channel, or an upload that has ended early, may differ the next time.
+ * The handler has succeeded, but its result or a follow-up cannot be stored. The job is dead at once, because another
+ * attempt would repeat the work and end in the same way. Two causes may go away, and so allow a retry: a follow-up's
+ * channel does not exist yet, or the upload of a large value has expired.
  */
 export class Unstorable extends CallError {
   readonly final = this.code !== 'unknown_channel' && this.code !== 'expired'
@@ -65,11 +74,14 @@ export class Unstorable extends CallError {
   }
 }
 
-/** A handler throws this to give its job back without using up an attempt. @internal */
+/**
+ * A handler throws this to release its job, which returns to the queue without using up an attempt.
+ * @internal
+ */
 export const GIVE_BACK = new Error('the job is given back')
 
 /**
- * `bytes` estimates what the outcome adds to the lines of a `queue.finish`.
+ * How an attempt has ended. `bytes` estimates how much the outcome adds to a stored `queue.finish` request.
  * @internal
  */
 export type Outcome = { job: Attempt; bytes: number } & (
@@ -88,37 +100,46 @@ export type Outcome = { job: Attempt; bytes: number } & (
 
 type FollowUp = Data & { payload: ReturnType<typeof captureValue> }
 
-/** When a job tries again after it has begun a wait on a cluster that is not upgraded yet. */
-const UPGRADE_MS = 60_000
+/** The delay of a job that has begun a wait on a cluster that is too old for waits. */
+const UPGRADE_DELAY_MS = 60_000
+/** The estimated size of one job's entry in a `queue.finish`, without its result or error. */
 const ENTRY_BYTES = 32
-/** A follow-up is a line of its own. */
-const LINE_BYTES = 256
-const NUMBER_BYTES = 16
+/** The estimated overhead of a follow-up, which the servers store as a line of its own. */
+const FOLLOW_UP_BYTES = 256
+const STEP_NUMBER_BYTES = 16
 const NONE: readonly never[] = []
 
 /**
- * The follow-ups of `send` with a priority beside a key. They do without it if their queue has no `perKey`.
+ * The follow-ups of `job.send` that have both a key and a priority. Only a queue with `perKey` accepts that, so after a
+ * refusal they are sent again without the priority.
  * @internal
  */
 export const withSparePriority = new WeakSet<Data>()
 
-/** @internal */
+/**
+ * What an attempt needs from its lease, and what it must know about the cluster's features.
+ * @internal
+ */
 export type AttemptHost = {
+  /** Reports the progress of job `n`. */
   report(n: number, value: unknown): void
   /** Whether the cluster links steps to their parents. */
   isLinked: boolean
-  /** Whether it can park and postpone jobs. */
+  /** Whether the cluster can park and postpone jobs. */
   hasWaits: boolean
+  /** Decides whether a handler's promises are watched, which parking needs. Null if the cluster cannot park. */
   watching: Watching | null
-  /** Undefined if the cluster does not say it. */
+  /** Whether this is the job's last attempt. Undefined if the cluster is too old to say so. */
   isLast: boolean | undefined
   onLastUnknown(): void
   createSteps(parent: Attempt): Steps
+  /** Called when code begins a step or wait after its handler has ended. */
   onLateStep(error: Error): void
 }
 
 /**
- * Signal and follow-ups are made when a handler asks for them, because they cost more than all the rest.
+ * The abort signal, the list of follow-ups and the handler's functions are created only when a handler uses them,
+ * because they cost more than the rest of the object.
  * @internal
  */
 export class Attempt implements WorkflowJob {
@@ -136,19 +157,20 @@ export class Attempt implements WorkflowJob {
   readonly user: string
   readonly handlerRun = new HandlerRun()
   #controller: AbortController | null = null
-  /** Set when the attempt is aborted. An interruption aborts only the signal. */
+  /** Set by `abort`. It is not set by `interrupt`, which aborts only the handler's signal. */
   #aborted: { reason: unknown } | null = null
-  #send: FollowUp[] | null = null
+  #followUps: FollowUp[] | null = null
+  /** See `noteReceived`. */
   #receivedElsewhere: readonly number[] = NONE
-  /** Why a follow-up cannot be stored. The handler is not interrupted for that, because it will not run again. */
-  #unsendable: Unstorable | null = null
+  /** Why a follow-up cannot be stored. `done` throws this later, so that the handler first completes its work. */
+  #followUpError: Unstorable | null = null
   #hasEnded = false
-  /** Once this is set, it is the attempt's outcome, whatever happens. `error` is what `postpone` has thrown. */
+  /** Once this is set, the job is postponed whatever the handler does next. `error` is what `postpone` has thrown. */
   #postponement: { delayMs: number; wholeKey: boolean; error: Error } | null = null
   readonly #host: AttemptHost
   #steps: Steps | null = null
   #activity: Activity | null = null
-  /** Set from the start of its handler until its first outcome, if the application traces. */
+  /** The OpenTelemetry span, from the start of the handler until the first outcome. Null without tracing. */
   #span: Span | null = null
   readonly #item: Data
 
@@ -179,23 +201,23 @@ export class Attempt implements WorkflowJob {
     return this.#host.isLast !== undefined
   }
 
-  /** Set while its payload has yet to be fetched. */
+  /** The reference to a large payload, until that payload has been fetched. */
   get unfetched(): Large | undefined {
     return this.payload === undefined ? (this.#item.large as Large | undefined) : undefined
   }
 
-  /** For a step: the number of its parent. */
+  /** If this job is a step of a workflow: the number of the job that has added it. */
   get parent(): number | undefined {
     return this.#item.parent as number | undefined
   }
 
-  /** What its steps inherit, or null if the cluster cannot link them yet. */
+  /** The fields that this job's steps inherit, or null if the cluster cannot link steps to their parents yet. */
   get inherit(): Inherited | null {
     const { user, schedule, lineage } = this.#item as Inherited
     return this.#host.isLinked ? { user, schedule, lineage } : null
   }
 
-  /** Null until the handler begins one. */
+  /** Null until the handler begins a step or wait. */
   get steps(): Steps | null {
     return this.#steps
   }
@@ -205,11 +227,11 @@ export class Attempt implements WorkflowJob {
     return this.#controller.signal
   }
 
-  /** It ignores the options that it cannot use, because programs pass wider objects to it. */
+  /** Unlike `sendTo`, this ignores options that it cannot use, because programs pass objects with further fields. */
   get send(): Job['send'] {
     return (channel, payload, options) =>
-      this.#add(() => {
-        const followUp = followUpOf(channel, payload, usable(options ?? {}, this.#host.hasWaits))
+      this.#addFollowUp(() => {
+        const followUp = followUpOf(channel, payload, usableOptions(options ?? {}, this.#host.hasWaits))
         if (followUp.key != null && followUp.priority !== undefined) withSparePriority.add(followUp)
         return followUp
       })
@@ -217,22 +239,22 @@ export class Attempt implements WorkflowJob {
 
   get sendTo(): Job['sendTo'] {
     return (queue, payload, options = {}) =>
-      this.#add(() => {
+      this.#addFollowUp(() => {
         checkOptions(options, JOB_OPTIONS)
         return followUpOf(queue.name, payload, options)
       })
   }
 
-  #add(makeFollowUp: () => FollowUp): void {
+  #addFollowUp(makeFollowUp: () => FollowUp): void {
     if (this.#hasEnded) throw new TypeError(`job ${this.n} cannot send anything after its handler has ended`)
-    this.#send ??= []
+    this.#followUps ??= []
     try {
       const followUp = makeFollowUp()
       const trace = this.#trace
       if (trace !== null) addTrace(followUp, trace)
-      this.#send.push(followUp)
+      this.#followUps.push(followUp)
     } catch (error) {
-      this.#unsendable ??= new Unstorable('a follow-up', error as Error)
+      this.#followUpError ??= new Unstorable('a follow-up', error as Error)
     }
   }
 
@@ -249,10 +271,11 @@ export class Attempt implements WorkflowJob {
     return (name, options = {}) => this.#begin('wait', name, (steps) => steps.beginWait('signal', name, options))
   }
 
+  /** Begins a step or wait, unless the job is postponed or its handler has ended. */
   #begin(what: 'step' | 'sleep' | 'wait', name: string, begin: (steps: Steps) => Promise<unknown>): Promise<never> {
     if (what !== 'step' && !this.#host.hasWaits) {
-      const error = new JobError(needsLevel(`a ${what}`, LEVELS.waits), { delayMs: UPGRADE_MS })
-      this.#postponement ??= { delayMs: UPGRADE_MS, wholeKey: false, error }
+      const error = new JobError(needsLevel(`a ${what}`, LEVELS.waits), { delayMs: UPGRADE_DELAY_MS })
+      this.#postponement ??= { delayMs: UPGRADE_DELAY_MS, wholeKey: false, error }
     }
     if (this.#postponement !== null) return rejected(this.#unwind())
     if (this.#hasEnded && this.#aborted === null) {
@@ -286,7 +309,9 @@ export class Attempt implements WorkflowJob {
     return this.#postponement?.error
   }
 
-  /** @returns the error that ends the handler of a postponed job */
+  /**
+   * @returns the error that ends the handler of a postponed job. The rejections that it causes do not end the process.
+   */
   #unwind(): Error {
     ignoreRejections(this.handlerRun, 0)
     return this.#postponement!.error
@@ -296,7 +321,7 @@ export class Attempt implements WorkflowJob {
     return (value) => void (this.#hasEnded || this.#host.report(this.n, value))
   }
 
-  /** Null if its handler is not watched. */
+  /** Tells whether the handler works or only waits. Null if its promises are not watched. */
   get activity(): Activity | null {
     return this.#activity
   }
@@ -320,12 +345,13 @@ export class Attempt implements WorkflowJob {
     this.#span = null
   }
 
-  /** Asks the handler to end. Its lease and its steps go on. */
+  /** Asks the handler to end, because the client is closing. The lease and the steps go on. */
   interrupt(): void {
     this.#controller ??= new AbortController()
     this.handlerRun.interrupt(this.#controller)
   }
 
+  /** Aborts the handler's signal, and rejects its pending steps and waits. */
   abort(reason: unknown): void {
     this.#aborted ??= { reason }
     this.#controller ??= new AbortController()
@@ -333,7 +359,7 @@ export class Attempt implements WorkflowJob {
     this.#steps?.abort(reason)
   }
 
-  /** For a handler whose steps run in other processes: the dead steps whose errors it has received. */
+  /** Records the dead steps whose errors the handler has received, if it runs its steps through other processes. */
   noteReceived(steps: readonly number[]): void {
     this.#receivedElsewhere = steps
   }
@@ -341,14 +367,14 @@ export class Attempt implements WorkflowJob {
   /** @throws {Unstorable} if the result or a follow-up cannot be encoded */
   done(returned: unknown): Outcome {
     this.#hasEnded = true
-    if (this.#unsendable !== null) throw this.#unsendable
-    const send: readonly FollowUp[] = this.#send ?? NONE
+    if (this.#followUpError !== null) throw this.#followUpError
+    const send: readonly FollowUp[] = this.#followUps ?? NONE
     try {
       const result = captureValue(returned, 'result')
       const received = this.#steps?.received ?? this.#receivedElsewhere
-      let bytes = ENTRY_BYTES + (result?.length ?? 0) + NUMBER_BYTES * received.length
+      let bytes = ENTRY_BYTES + (result?.length ?? 0) + STEP_NUMBER_BYTES * received.length
       for (const { payload, ...fields } of send)
-        bytes += LINE_BYTES + encodeExactly(fields).length + (payload?.length ?? 0)
+        bytes += FOLLOW_UP_BYTES + encodeExactly(fields).length + (payload?.length ?? 0)
       this.#endSpan()
       return { job: this, bytes, kind: 'done', returned, result, send, received }
     } catch (error) {
@@ -361,20 +387,22 @@ export class Attempt implements WorkflowJob {
     if (this.#isPostponed || this.awaitsUpgrade) return this.released()
     this.#endSpan({ error: thrown })
     const text = thrown instanceof Unstorable ? textOf(thrown.description) : textOf(thrown)
-    // A `JobError` is thrown on purpose, and the stack of a `CallError` shows only this library.
-    const traced = thrown instanceof JobError ? thrown.cause : thrown
-    const error = withStack(text, traced instanceof CallError ? null : traced)
+    // No stack is sent for a `JobError`, which is thrown on purpose, or for a `CallError`, whose stack shows only this
+    // library.
+    const stackSource = thrown instanceof JobError ? thrown.cause : thrown
+    const error = withStack(text, stackSource instanceof CallError ? null : stackSource)
     const bytes = ENTRY_BYTES + Buffer.byteLength(error)
     const outcome = { job: this, bytes, kind: 'failed', error, timedOut: timeoutBehind(thrown) } as const
     if (thrown instanceof Unstorable) return { ...outcome, final: thrown.final || undefined }
     if (isFinalStepError(thrown)) return { ...outcome, final: true }
     if (!(thrown instanceof JobError)) return outcome
-    // A delay that the servers would refuse must not cost the job its error.
-    const wanted = Math.ceil(Number(thrown.delayMs ?? Number.NaN))
-    const delayMs = Number.isNaN(wanted) ? undefined : Math.min(Math.max(wanted, 0), LIMITS.delayMs)
+    // An invalid delay is corrected or left out, because a refusal of the request would lose the job's error.
+    const requestedMs = Math.ceil(Number(thrown.delayMs ?? Number.NaN))
+    const delayMs = Number.isNaN(requestedMs) ? undefined : Math.min(Math.max(requestedMs, 0), LIMITS.delayMs)
     return { ...outcome, final: thrown.final ? true : undefined, delayMs }
   }
 
+  /** @param after how many of the job's steps and waits the attempt knows to have ended */
   parked(after: number): Outcome {
     if (this.#isPostponed) return this.released()
     this.#endSpan('parked')
@@ -386,12 +414,15 @@ export class Attempt implements WorkflowJob {
     return { job: this, bytes: 2 * ENTRY_BYTES, kind: 'postponed', delayMs, wholeKey }
   }
 
-  /** On a cluster that cannot postpone, the attempt fails with the same delay. */
+  /** False on a cluster that is too old to postpone jobs. There, the attempt fails with the same delay instead. */
   get #isPostponed(): boolean {
     return this.#postponement !== null && this.#host.hasWaits
   }
 
-  /** Whether that failure might kill the job, which is therefore released instead. */
+  /**
+   * True if the cluster is too old to postpone the job, and this may be its last attempt. A failure could then make the
+   * job dead, so it is released instead.
+   */
   get awaitsUpgrade(): boolean {
     return this.#postponement !== null && !this.#host.hasWaits && this.#host.isLast !== false
   }
@@ -403,7 +434,7 @@ export class Attempt implements WorkflowJob {
   }
 }
 
-/** The handler may never await it. */
+/** Returns a rejected promise that causes no unhandled rejection, because the handler may never await it. */
 function rejected(error: Error): Promise<never> {
   const promise = Promise.reject(error)
   promise.catch(() => {})
@@ -413,7 +444,11 @@ function rejected(error: Error): Promise<never> {
 const followUpOf = (channel: string, payload: unknown, options: SendOptions): FollowUp =>
   Object.assign(capture({ channel, ...jobFieldsOf(options) }) as Data, { payload: captureValue(payload, 'payload') })
 
-function usable(options: SendOptions, keysHavePriorities: boolean): SendOptions {
+/**
+ * Returns the options of `job.send` without those that it ignores.
+ * @throws {TypeError} if one looks misspelt
+ */
+function usableOptions(options: SendOptions, keysHavePriorities: boolean): SendOptions {
   if (typeof options !== 'object') throw new TypeError(`its options must be an object, got ${quote(options)}`)
   if (types.isDate(options)) throw new TypeError('its options must be an object with delayMs, due or key, got a Date')
   const isMisspelt = (name: string): boolean =>

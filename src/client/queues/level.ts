@@ -1,4 +1,8 @@
-/** Asks the cluster for its level of rules, to find out whether it supports a feature. */
+/**
+ * Finds out whether the cluster supports a feature. Each feature needs a certain *feature level*, a number that the
+ * cluster raises when all its servers have been upgraded. The level is read from the reply to a minimal `queues`
+ * request, which is repeated at most once a minute until the level is high enough.
+ */
 import type { Data } from '../../protocol/envelope.ts'
 import { type Feature, statedLevel, supports } from '../features.ts'
 
@@ -8,11 +12,14 @@ const ASK_AGAIN_MS = 60_000
 export type Ask = (service: string, fields: Data) => Promise<Data>
 
 export type LevelCheck = {
-  /** A level never falls. */
+  /** Whether the cluster is known to support the feature. Once true, it stays true, because a level never falls. */
   readonly isReached: boolean
   /** The level in the last answer, or 0. */
   readonly stated: number
-  /** Asks the cluster, unless it has answered lately. @returns the question that is under way, if one is */
+  /**
+   * Asks the cluster, unless the level is reached or the cluster was asked less than a minute ago.
+   * @returns the request that is under way, if there is one
+   */
   refresh(): Promise<void> | null
 }
 

@@ -1,4 +1,7 @@
-/** The options of a job, in the library's spelling and in the protocol's. */
+/**
+ * Checks the options that programs pass to the methods of queues and jobs, and throws a `TypeError` that names the
+ * mistake. It also translates a new job's options, such as `delayMs`, into the protocol's fields, such as `delay_ms`.
+ */
 import { types } from 'node:util'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
@@ -15,7 +18,10 @@ export const JOB_OPTIONS: readonly (keyof SendOptions)[] = [
   'meta',
 ]
 
-/** A misspelt option would silently change what happens to a job. @throws {TypeError} */
+/**
+ * Refuses unknown options, because a misspelt one would silently change what happens to a job.
+ * @throws {TypeError}
+ */
 export function checkOptions(options: unknown, known: readonly string[]): void {
   if (typeof options !== 'object' || options === null || types.isDate(options))
     throw new TypeError(`expected an object with any of ${known.join(', ')}, got ${quote(options)}`)
@@ -23,11 +29,15 @@ export function checkOptions(options: unknown, known: readonly string[]): void {
   if (unknown !== undefined) throw new TypeError(`there is no option ${quote(unknown)}; there are ${known.join(', ')}`)
 }
 
-/** A time in the past counts as 0. @throws {TypeError} */
-export function wholeMs(ms: unknown, what: string): number {
+/**
+ * Rounds a duration up to whole milliseconds. A negative one counts as 0.
+ * @param label names the value in the error
+ * @throws {TypeError} if it is no number, or too long
+ */
+export function wholeMs(ms: unknown, label: string): number {
   if (typeof ms === 'number' && ms <= LIMITS.delayMs) return Math.max(0, Math.ceil(ms))
   const given = typeof ms === 'number' ? ms : quote(ms)
-  throw new TypeError(`${what} must be a number of milliseconds up to ${LIMITS.delayMs}, got ${given}`)
+  throw new TypeError(`${label} must be a number of milliseconds up to ${LIMITS.delayMs}, got ${given}`)
 }
 
 /** @throws {TypeError} if the arguments of `job.postpone` are invalid */
@@ -49,7 +59,7 @@ export function jobFieldsOf({ key, delayMs, due, dedupe, dedupeUntil, priority, 
   return fields
 }
 
-/** Names a common mistake, which would otherwise be reported as an unknown option or a value that cannot be sent. */
+/** Reports the common mistake of passing a job instead of its number, which would otherwise give a confusing error. */
 export function checkIsNotJob(given: unknown): void {
   if (typeof given === 'object' && given !== null && 'n' in given)
     throw new TypeError("give the job's number, job.n, and not the job itself")

@@ -1,4 +1,8 @@
-/** A handle's `get` and `counts`. */
+/**
+ * Implements two read-only methods of `client.queue(name)`. `readJob` is `get`, which returns the state and content of
+ * one job, and fetches its payload separately if that is large. `readCounts` is `counts`, which returns the numbers of
+ * the queue's jobs in each state.
+ */
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import { CallError } from '../error.ts'
@@ -24,14 +28,14 @@ export async function readJob(
   if (typeof job === 'object') checkOptions(job, ['dedupe'])
   const content = wantsContent(options) ? { content: true } : {}
   try {
-    const which = typeof job === 'object' ? { dedupe: job.dedupe } : { n: job }
+    const selector = typeof job === 'object' ? { dedupe: job.dedupe } : { n: job }
     const {
       status: _status,
       timestamp: _timestamp,
       clock: _clock,
       item,
       ...found
-    } = await ask('queue.job', { queue, ...which, ...content })
+    } = await ask('queue.job', { queue, ...selector, ...content })
     return item == null ? found : { ...found, ...(await contentOf(item as Data, found, fetchLarge)) }
   } catch (error) {
     if (isMissingJob(error)) return undefined
@@ -41,7 +45,7 @@ export async function readJob(
 
 /** @throws {TypeError} */
 function wantsContent(options: GetOptions | undefined): boolean {
-  // As the callback of `map`, `get` is passed an index.
+  // A number is tolerated, because `numbers.map(queue.get)` passes an index.
   if (options == null || typeof options === 'number') return true
   checkOptions(options, ['content'])
   const content = options.content ?? true
@@ -49,7 +53,7 @@ function wantsContent(options: GetOptions | undefined): boolean {
   return content
 }
 
-/** A large payload that cannot be read is left out, because the job's state is still of use. */
+/** Returns the job's payload, key and meta. A large payload that cannot be read is left out, and is no error. */
 async function contentOf(item: Data, { n, channel }: Data, fetchLarge: FetchLarge): Promise<Data> {
   const content: Data = { payload: item.payload, key: item.key, meta: item.meta }
   try {
@@ -66,12 +70,13 @@ type Page = { queues: (JobCounts & { queue: string })[]; next: string | null }
 export async function readCounts(ask: Ask, queue: string, after: string | null = null): Promise<JobCounts> {
   // Older servers ignore `queue`, and list all queues in pages.
   const { queues, next } = (await ask('queues', { queue, after })) as Page
-  const found = queues.find((one) => one.queue.normalize() === queue.normalize())
+  const found = queues.find((entry) => entry.queue.normalize() === queue.normalize())
   if (found !== undefined) {
     const { waiting, delayed, leased, dead, done, failed, dropped, parked } = found
     return { waiting, delayed, leased, dead, done, failed, dropped, ...(parked !== undefined && { parked }) }
   }
-  // The refusal of this request says whether the queue or the right is missing. Otherwise the queue has just been made.
+  // No page has listed the queue. The following request throws the right error: either the queue does not exist, or the
+  // access key lacks the right. If it succeeds, the queue has just been created, and the search begins again.
   if (next === null) await ask('queue.jobs', { queue, limit: 1 })
   return readCounts(ask, queue, next)
 }

@@ -1,23 +1,27 @@
-/** Sends the stack of a handler's error after its text (protocol/job-error.ts), if the cluster keeps the two apart. */
+/**
+ * Adds the stack trace of a handler's error to the failure that a worker reports. The protocol has one text for both:
+ * the error's message, then `STACK_MARK`, then the frames (protocol/job-error.ts). Older clusters do not know that
+ * mark, so `createFinish` removes the stack unless the cluster's feature level is high enough.
+ */
 import { types } from 'node:util'
 import type { Data } from '../../protocol/envelope.ts'
 import { STACK_MARK, splitError } from '../../protocol/job-error.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { type Ask, createLevelCheck } from './level.ts'
 
-const FRAME = /^\s+at /
-const OF_NODE = /[ (]node:internal\//
+const FRAME_LINE = /^\s+at /
+const NODE_INTERNAL_FRAME = /[ (]node:internal\//
 
-/** Adds as many whole frames as fit beside the text, which is not shortened for them. Never throws. */
+/** Appends as many whole frames as fit into the limit for errors. The text is not shortened for them. Never throws. */
 export function withStack(text: string, thrown: unknown): string {
-  let whole = text
+  let combined = text
   for (const frame of framesOf(thrown)) {
-    const longer = `${whole}${whole === text ? STACK_MARK : '\n'}${frame.trim().toWellFormed()}`
+    const longer = `${combined}${combined === text ? STACK_MARK : '\n'}${frame.trim().toWellFormed()}`
     if (longer.length > LIMITS.errorLength) break
-    whole = longer
+    combined = longer
   }
-  if (whole !== text || !text.includes(STACK_MARK)) return whole
-  // Without a further mark, reads would take the rest of the text for a stack.
+  if (combined !== text || !text.includes(STACK_MARK)) return combined
+  // The text itself contains the mark. A further mark at its end keeps readers from taking a part of it for a stack.
   return text.slice(0, LIMITS.errorLength - STACK_MARK.length).toWellFormed() + STACK_MARK
 }
 
@@ -25,7 +29,9 @@ function framesOf(thrown: unknown): string[] {
   try {
     if (!(thrown instanceof Error || types.isNativeError(thrown))) return []
     const lines = String(thrown.stack).split('\n')
-    return lines.slice(lines.findLastIndex((line) => !FRAME.test(line)) + 1).filter((line) => !OF_NODE.test(line))
+    return lines
+      .slice(lines.findLastIndex((line) => !FRAME_LINE.test(line)) + 1)
+      .filter((line) => !NODE_INTERNAL_FRAME.test(line))
   } catch {
     // A getter or a proxy has thrown.
     return []
@@ -34,7 +40,9 @@ function framesOf(thrown: unknown): string[] {
 
 type Failed = { error: string }
 
-/** @returns a function that makes a `queue.finish`. Earlier servers would show a stack as part of the error. */
+/**
+ * @returns a function that sends a `queue.finish`, without stacks if the cluster would show them as part of the error
+ */
 export function createFinish(ask: Ask): (fields: Data) => Promise<Data> {
   const level = createLevelCheck(ask, 'stacks')
   return (fields) => {
@@ -43,7 +51,7 @@ export function createFinish(ask: Ask): (fields: Data) => Promise<Data> {
     const asking = level.refresh()
     const send = (): Promise<Data> =>
       ask('queue.finish', level.isReached ? fields : { ...fields, failed: failed.map(withoutStack) })
-    // A lease flushes its outcomes just before a handler that blocks, so the request is made at once if possible.
+    // The request is made synchronously if possible, because the next handler may block the event loop.
     return asking === null ? send() : asking.then(send)
   }
 }

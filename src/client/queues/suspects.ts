@@ -1,41 +1,49 @@
 /**
- * A *suspect* is a job in its last attempt whose previous worker has vanished. It runs alone in its worker, and beside
- * no other suspect of the process, so that of all jobs that crashed together only the guilty one dies.
+ * Isolates jobs that may crash their worker's process. A *suspect* is a job in its last attempt whose previous worker
+ * has vanished; the servers mark it with `alone` in the reply to a *take* (a request for jobs). A suspect runs alone in
+ * its worker, and beside no other suspect of the process. So of all jobs that were running at a crash, only the one
+ * that causes it uses up its last attempt.
  *
- * A parent may wait for its steps for days. While it does, it neither runs alone nor keeps a suspect waiting.
+ * A job of a workflow may wait for its steps for days. While it only waits, it does not count as running here.
  */
 import { sharedByCopies } from '../../platform/base/copies.ts'
 import { perProcess } from '../../platform/base/per-process.ts'
 import type { Lease } from './lease/lease.ts'
 import type { Taken } from './lease/types.ts'
 
-/** A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue. */
+/** A suspect waits at most this long for other jobs, and they for it, so that a hanging handler cannot stop a queue. */
 const ISOLATION_TIMEOUT_MS = 60_000
 
+/** The leases of all suspects that run in this process, also through other copies of the library. */
 const inProcess = sharedByCopies('suspects', () => perProcess(() => ({ leases: new Set<Lease>() })))
 
-/** What one worker knows of suspects. */
+/** Decides for one worker when it may run a suspect. */
 export class Suspects {
-  /** Servers that do not say `alone` refuse a take with `busy`. */
+  /** Whether the servers know suspects, which their replies show. Older servers refuse a take that says `busy`. */
   areKnown = false
   readonly #leases: ReadonlySet<Lease>
-  readonly #onOver: () => void
-  #own: Lease | null = null
+  readonly #onTimeout: () => void
+  /** The lease of the suspect that this worker runs. */
+  #suspectLease: Lease | null = null
   #timer: NodeJS.Timeout | undefined
+  /** Since when a suspect has been waiting for this worker to become idle. */
   #waitingSince: number | null = null
 
-  /** @param leases those of the worker  @param onOver called when a suspect has run alone for long enough */
-  constructor(leases: ReadonlySet<Lease>, onOver: () => void) {
-    this.#onOver = onOver
+  /**
+   * @param leases all leases of the worker
+   * @param onTimeout called when a suspect has run alone for the longest allowed time
+   */
+  constructor(leases: ReadonlySet<Lease>, onTimeout: () => void) {
+    this.#onTimeout = onTimeout
     this.#leases = leases
   }
 
-  /** Whether the worker runs a suspect, and so must take nothing. */
+  /** Whether the worker runs a suspect, and so must take no other job. */
   get isRunning(): boolean {
-    return this.#own !== null
+    return this.#suspectLease !== null
   }
 
-  /** Whether the worker must not get a suspect now. */
+  /** Whether the worker must not get a suspect now, because it runs other jobs, or the process runs a suspect. */
   get isBusy(): boolean {
     if (this.#waitingSince !== null && performance.now() - this.#waitingSince > ISOLATION_TIMEOUT_MS) return false
     if (!this.areKnown) return false
@@ -43,7 +51,11 @@ export class Suspects {
     return inProcess.leases.size > 0
   }
 
-  /** Takes each answer to a take, before its lease is among the worker's. @returns whether the lease may run */
+  /**
+   * Call this with each reply to a take, before the new lease is added to the worker's leases.
+   * @param lease null if the reply has no jobs
+   * @returns whether the lease may run; if not, the worker must release its jobs
+   */
   admit({ alone }: Taken, lease: Lease | null): boolean {
     this.areKnown = alone !== undefined
     if (this.isRunning) return false
@@ -53,20 +65,20 @@ export class Suspects {
     }
     this.#waitingSince = null
     if (alone === true) {
-      this.#own = lease
+      this.#suspectLease = lease
       inProcess.leases.add(lease!)
       this.#timer = setTimeout(() => {
         this.ended(lease!)
-        this.#onOver()
+        this.#onTimeout()
       }, ISOLATION_TIMEOUT_MS)
     }
     return true
   }
 
-  /** Call this when a lease has ended, or its job waits. */
+  /** Ends the isolation of a lease. Call this when the lease has ended, or its job only waits for steps. */
   ended(lease: Lease): void {
     if (!inProcess.leases.delete(lease)) return
-    this.#own = null
+    this.#suspectLease = null
     clearTimeout(this.#timer)
   }
 }

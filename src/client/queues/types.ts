@@ -1,13 +1,18 @@
-/** The public types of queues and workers. */
+/**
+ * The public types of job queues and their workers. A *queue* hands the messages of a channel to workers as *jobs*. A
+ * worker gets a *lease* on each job, which keeps other workers from taking it, and runs a handler for it. A job that
+ * has failed too often is *dead*, and stays until somebody retries or drops it. A job is *open* until it is done or
+ * dropped.
+ */
 import type { JobHistory } from '../../services/queues/reads/job-history.ts'
 
 export type WorkOptions = {
   /** How many handlers may run at the same time. Default: 1. In a serial queue, how many jobs are taken at once. */
   concurrency?: number | undefined
   /**
-   * Whether a worker with quick handlers may hold further jobs for up to 20 ms, which drains a backlog much faster.
-   * After a crash, those jobs have lost an attempt, and the jobs that have ended in that time run again.
-   * Default: false.
+   * Whether a worker with quick handlers may prefetch jobs and keep them for up to 20 ms, which drains a backlog much
+   * faster. After a crash, the prefetched jobs have lost an attempt, and the jobs that have ended in those 20 ms run
+   * again. Default: false.
    */
   ahead?: boolean | undefined
   /** The name that `queues` and a job's history show. Default: the machine's name and the process id. */
@@ -15,40 +20,47 @@ export type WorkOptions = {
   /** Aborting it stops the worker, as `stop()` does. */
   signal?: AbortSignal | undefined
   /**
-   * Called when an attempt does not count: with what the handler threw, or with the refusal of its outcome, such as
-   * `lease_lost`. Default: a warning in the client's `log`, or on standard error.
+   * Called when an attempt fails, with what the handler threw. Also called when the cluster refuses an attempt's
+   * outcome, with an error such as `lease_lost`. Default: a warning in the client's `log`, or on standard error.
    */
   onError?: ((error: unknown, job: Job) => void) | undefined
   /**
-   * Called when the cluster has stored a job's result. A crash may come between the two, so use a follow-up for
+   * Called when the cluster has stored a job's result. The worker may crash before this call, so use `job.send` for
    * anything that must happen.
    */
   onDone?: ((result: unknown, job: Job) => void) | undefined
   /** Whether the worker waits while its queue does not exist. By default, it ends with `not_found`. */
   waitForQueue?: boolean | undefined
   /**
-   * Whether a job is dead with `step_changed` if a replay gives one of its steps another payload. By default, the
-   * replay gets the result of the stored step, and the worker logs a warning.
+   * What happens if a later attempt of a job gives one of its steps another payload. With true, the job is dead with
+   * `step_changed`. By default, the attempt gets the result of the stored step, and the worker logs a warning.
    */
   strictSteps?: boolean | undefined
   /**
-   * Whether a job that awaits a slow step is parked, as for `job.sleep`: it frees its slot, and is replayed when the
-   * step has ended. Default: false.
+   * Whether a job that awaits a slow step is parked, as for `job.sleep`: the worker is free for another job, and the
+   * handler runs again from the start when the step has ended. Default: false.
    */
   park?: boolean | undefined
-  /** @internal For a handler that cannot wait: the worker gets no job that has begun a wait. */
+  /**
+   * For a handler that cannot sleep or wait for signals: the worker gets no job that has begun to.
+   * @internal
+   */
   withoutWaits?: true
 }
 
 export type SendOptions = {
   /** Jobs with the same key run one at a time, in order, unless the queue has `perKey`. */
   key?: string | undefined
+  /** How long to wait before the job may run. */
   delayMs?: number | undefined
   /** The earliest time to run it; a number is in milliseconds since 1970. */
   due?: number | Date | undefined
-  /** A name for the job. Its channel takes no second one with this name. */
+  /** A name that prevents duplicates: while a job of the channel has this name, no other job with it is added. */
   dedupe?: string | undefined
-  /** Frees the name when a worker first takes the job, or when it is done or dropped. A dead job is not closed. */
+  /**
+   * When the `dedupe` name may be used again: once a worker has `taken` the job, or once the job is `closed`, which
+   * means done or dropped. A dead job is not closed.
+   */
   dedupeUntil?: 'taken' | 'closed' | undefined
   /** 0 to 255; a job with a higher one is handed out first. Beside a `key`, it needs a queue with `perKey`. */
   priority?: number | undefined
@@ -58,19 +70,19 @@ export type SendOptions = {
 
 export type StepOptions = Omit<SendOptions, 'dedupe' | 'dedupeUntil'>
 
-/** A message of the queue's channel, for one attempt. */
+/** What a handler gets: one message of the queue's channel, during one attempt. */
 export type Job<Payload = unknown> = {
   /** The job's number: its position in the order of all events. */
   readonly n: number
   /** The id of the request that made the job. It is the same in every attempt. */
   readonly id: string
-  /** When a server took that request, in milliseconds since 1970. */
+  /** When a server accepted that request, in milliseconds since 1970. */
   readonly timestamp: number
-  /** 1, 2, 3 … */
+  /** The number of this attempt, counted from 1. */
   readonly attempt: number
   /** Whether this is the last of the queue's `attempts`, so that a failure makes the job dead. */
   readonly isLast: boolean
-  /** The number of the lease. It only rises, so it can fence writes to your own database. */
+  /** The number of the lease. A later attempt has a higher one, so your database can use it as a fencing token. */
   readonly lease: number
   readonly channel: string
   readonly key: string | undefined
@@ -84,12 +96,12 @@ export type Job<Payload = unknown> = {
   readonly user: string
   /**
    * Aborted when the worker learns that the job was dropped or has lost its lease, at the queue's time limit, after
-   * `step_changed` or `deadlock`, when the job is parked or a stop gives it back, and 5 s after `client.close()`.
+   * `step_changed` or `deadlock`, when the job is parked or a stop releases it, and 5 s after `client.close()`.
    */
   readonly signal: AbortSignal
   /**
-   * Adds a follow-up. It is sent together with the result, exactly once, and only if this attempt is the one that
-   * counts. The payload is copied now.
+   * Adds a follow-up: a message that is stored together with this job's result, exactly once, and only if this attempt
+   * succeeds. The payload is copied at once.
    */
   readonly send: (channel: string, payload: unknown, options?: SendOptions) => void
   /** Like `send`, to a queue whose type checks the payload. */
@@ -113,14 +125,14 @@ export type Job<Payload = unknown> = {
     options?: StepOptions,
   ) => Promise<Result>
   /**
-   * Says how far the job is, with up to 1 KiB of JSON. `queue.job` shows the newest value while the attempt lasts; one
-   * a second is stored.
+   * Reports the job's progress, as up to 1 KiB of JSON. The newest value is stored once a second, and `queue.get`
+   * returns it while the attempt lasts.
    * @throws {TypeError} if the value is too large, or not JSON
    */
   readonly progress: (value: unknown) => void
 }
 
-/** Does a job. What it returns is stored as the result; a throw is a failure. */
+/** Runs one attempt at a job. What it returns is stored as the result. If it throws, the attempt has failed. */
 export type Handler<Payload = unknown, Result = unknown> = (job: Job<Payload>) => Result | PromiseLike<Result>
 
 export type WaitForOptions = {
@@ -133,7 +145,10 @@ export type PostponeOptions = {
   wholeKey?: boolean | undefined
 }
 
-/** The job that a handler gets. Programs make values of `Job` for their tests, so only this type has these members. */
+/**
+ * The job that a worker passes to its handler. These members are not in `Job`, so that test doubles of that type need
+ * not have them.
+ */
 export type WorkflowJob<Payload = unknown> = Job<Payload> & {
   /**
    * Waits without a worker: the job is *parked*, and its handler runs again from the start when the time is over. The
@@ -146,7 +161,7 @@ export type WorkflowJob<Payload = unknown> = Job<Payload> & {
    */
   readonly waitFor: <Value = unknown>(name: string, options?: WaitForOptions) => Promise<Value>
   /**
-   * Gives the job back for so long, without using an attempt.
+   * Returns the job to its queue for `ms` milliseconds, without using an attempt.
    * @throws {CallError} `postponed`, to end the handler. The job is postponed even if the handler catches that.
    */
   readonly postpone: (ms: number, options?: PostponeOptions) => never
@@ -163,9 +178,10 @@ export type Worker = {
    */
   readonly done: Promise<void>
   /**
-   * Takes no more jobs, gives back those that have not begun, and waits for the running handlers and their outcomes.
-   * A job that awaits a step is given back too, and that step's promise stays pending.
-   * @param graceMs after this time, their signals are aborted and their jobs given back. Default: no limit.
+   * Takes no more jobs, releases those that have not begun, and waits until the running handlers have ended and their
+   * outcomes are stored. A job that awaits a step is released too, and that step's promise stays pending. A released
+   * job returns to its queue without using an attempt.
+   * @param graceMs after this time, running jobs are released and their signals aborted. Default: no limit.
    */
   stop(graceMs?: number): Promise<void>
 }
@@ -206,6 +222,7 @@ export type QueueSettings = {
   timeoutMs?: number | undefined
 }
 
+/** One entry of the list for `addMany`. */
 export type NewJob<Payload> = SendOptions & { payload: Payload }
 
 /** A cron expression, in UTC or in an IANA time zone; or a period, whose times are its multiples since 1970. */
@@ -214,17 +231,17 @@ export type ScheduleTimes = { cron: string; timezone?: string | undefined } | { 
 export type ScheduleOptions = Pick<SendOptions, 'key' | 'priority' | 'dedupe' | 'dedupeUntil'> & {
   /** With false, the schedule adds no job until its last one is finished or dead. */
   overlap?: boolean | undefined
-  /** Without it, a pause stays as it is. */
+  /** Whether the schedule adds no jobs for now. If it is left out, an existing schedule stays paused or running. */
   paused?: boolean | undefined
 }
 
-/** The next three times; none while the schedule is paused, or from a server of an older release. */
+/** The schedule's next three times. The list is empty while it is paused, or if the server is of an older release. */
 // biome-ignore lint/suspicious/noConfusingVoidType: programs may pass the promise on as a `Promise<void>`
 export type SetSchedule = { times: Date[] } & void
 
 export type AddedJob<Result> = {
   readonly n: number
-  /** Whether the `dedupe` was in use. Then nothing was added, and this is the job that has it. */
+  /** Whether the `dedupe` name was in use. Then nothing was added, and `n` is the older job with that name. */
   readonly existed: boolean
   /** See `Client.result`. */
   result(options?: ResultOptions): Promise<Result>
@@ -251,12 +268,15 @@ export type JobCounts = Record<'waiting' | 'delayed' | 'leased' | 'dead' | 'done
   parked?: number
 }
 
-/** A queue, and the channel of the same name. Its methods reject with a `TypeError` for an unknown option. */
+/**
+ * A queue, and the channel of the same name that stores its jobs. Its methods reject unknown options with a
+ * `TypeError`.
+ */
 export type Queue<Payload = unknown, Result = unknown> = {
   readonly name: string
-  /** Makes the queue, or changes its settings. It is safe to call at every start. */
+  /** Creates the queue, or changes its settings. It is safe to call at every start. */
   set(settings?: QueueSettings): Promise<void>
-  /** Like `set`, but the settings that are left out return to their defaults. A pause stays. */
+  /** Like `set`, but the settings that are left out return to their defaults, except `paused`. */
   declare(settings?: QueueSettings): Promise<void>
   add(payload: Payload, options?: SendOptions): Promise<AddedJob<Result>>
   /**
@@ -271,12 +291,15 @@ export type Queue<Payload = unknown, Result = unknown> = {
   result(n: number, options?: ResultOptions): Promise<Result>
   /**
    * Adds a job at each of these times, exactly once. It is safe to call at every start.
-   * @param name it is one name for the whole cluster
+   * @param name identifies the schedule in the whole cluster, not only in this queue
    */
   schedule(name: string, times: ScheduleTimes, payload: Payload, options?: ScheduleOptions): Promise<SetSchedule>
   /** Deletes a schedule of this queue. @throws {CallError} `not_found` */
   unschedule(name: string): Promise<void>
-  /** The state of a job, or of the newest one with a name. It is undefined if the job is unknown, erased or expired. */
+  /**
+   * Returns the state of a job, given its number, or of the newest job with a `dedupe` name. The result is undefined if
+   * the job is unknown, erased or expired.
+   */
   get(job: number | { dedupe: string }): Promise<JobStatus<Result> | undefined>
   counts(): Promise<JobCounts>
   /**
@@ -284,24 +307,31 @@ export type Queue<Payload = unknown, Result = unknown> = {
    * @throws {CallError} `not_found` if one of them is not open; nothing changes then
    */
   drop(jobs: number | readonly number[]): Promise<void>
-  /** Makes open jobs, such as dead ones, due at once with all their attempts. It is refused like `drop`. */
+  /**
+   * Lets open jobs, such as dead ones, run again at once with all their attempts. It throws the same error as `drop`.
+   */
   retry(jobs: number | readonly number[]): Promise<void>
   /** Drops all jobs that no worker has. */
   purge(): Promise<void>
 }
 
-/** `leased` has the jobs that a worker had, or whose steps one had. A server of an older release does not say it. */
+/**
+ * `leased` lists the dropped jobs that a worker had leased, or whose steps one had. It is missing if the server is of
+ * an older release.
+ */
 // biome-ignore lint/suspicious/noConfusingVoidType: programs may pass the promise on as a `Promise<void>`
 export type DroppedJobs = { leased?: number[] } & void
 
-/** What `client.queue` returns. Programs make values of `Queue` for tests, so only this type has these members. */
+/**
+ * What `client.queue` returns. These members are not in `Queue`, so that test doubles of that type need not have them.
+ */
 export type WorkflowQueue<Payload = unknown, Result = unknown> = {
   work(handler: WorkflowHandler<Payload, Result>): Worker
   work(options: WorkOptions, handler: WorkflowHandler<Payload, Result>): Worker
   /**
-   * Ends the job's `waitFor` of this name, now or when the job comes to it. Only the first value for a name counts, and
-   * a later one is a `duplicate`.
-   * @throws {CallError} `not_found` with the reason `not_open` if the job is closed or unknown
+   * Sends a named value to job `n`. That ends the job's `waitFor` of this name, now or when the job reaches it. Only
+   * the first value for a name counts, and a later one is a `duplicate`.
+   * @throws {CallError} `not_found` with the reason `not_open` if the job is done, dropped or unknown
    */
   signal(n: number, name: string, value?: unknown): Promise<{ duplicate: boolean }>
   /** See `Queue.get`. */

@@ -1,18 +1,27 @@
 /**
- * Handlers that compute keep the event loop from its timers and sockets, so that no lease of the process would be
- * extended. Workers therefore call `betweenHandlers` before and after each one. Handlers that wake together, as from
- * one batch of replies, run as one row of promise callbacks, and only a hook of V8 gets between those.
+ * Keeps leases alive while handlers block the event loop. A worker must extend its leases regularly or it loses their
+ * jobs, but a series of CPU-bound handlers keeps timers and sockets from running. Workers therefore call
+ * `betweenHandlers` before and after each handler, which sends the requests that are due. Handlers that resume
+ * together, as after one batch of replies, run as consecutive promise callbacks, so a V8 promise hook makes the same
+ * call between those.
  */
 import v8 from 'node:v8'
 import { sharedByCopies } from '../../platform/base/copies.ts'
 import { perProcess } from '../../platform/base/per-process.ts'
 
-/** A tick of the event loop that has run handlers for longer than this starts no further ones. */
-const TICK_MS = 20
+/**
+ * When one turn of the event loop has run handlers for longer than this, it is *blocked*, and starts no further ones.
+ */
+const MAX_TICK_MS = 20
 
-/** `catchUp` makes the requests that are due. If there are any, it returns the function that sends them at once. */
+/**
+ * `catchUp` makes the lease's requests that are due. If there are any, it returns a function that sends them at once.
+ */
 type OpenLease = { catchUp(isBlocked: boolean): (() => void) | null }
 
+/**
+ * The state of all workers in the process. Other copies of the library share this object, so its field names must stay.
+ */
 export const handlers = sharedByCopies('handlers', () =>
   perProcess(() => ({
     openLeases: new Set<OpenLease>(),
@@ -26,24 +35,29 @@ const endTick = (): void => {
   handlers.tickBeganAt = null
 }
 
-/** @returns whether another handler may start in this tick */
+/**
+ * Lets all leases of the process send what is due, at most once in 20 ms.
+ * @param onlyIfBlocked whether to do so only if this turn of the event loop is blocked
+ * @returns whether another handler may start in this turn
+ */
 export function betweenHandlers(onlyIfBlocked = false): boolean {
   const now = performance.now()
   if (handlers.tickBeganAt === null) {
     handlers.tickBeganAt = now
     setImmediate(endTick)
   }
-  const isBlocked = now - handlers.tickBeganAt > TICK_MS
-  if (now - handlers.caughtUpAt > TICK_MS && (isBlocked || !onlyIfBlocked)) {
+  const isBlocked = now - handlers.tickBeganAt > MAX_TICK_MS
+  if (now - handlers.caughtUpAt > MAX_TICK_MS && (isBlocked || !onlyIfBlocked)) {
     handlers.caughtUpAt = now
     for (const flush of new Set([...handlers.openLeases].map((lease) => lease.catchUp(isBlocked)))) flush?.()
   }
   return !isBlocked
 }
 
-const UNHOOK_MS = 1000
+/** How often to check whether the promise hook can be removed. */
+const UNHOOK_CHECK_MS = 1000
 
-/** Call this before handlers run beside each other. The hook stays until the process has no leases. */
+/** Installs the promise hook. Call this before handlers run concurrently. It stays until the process has no leases. */
 export function watchPromises(): void {
   if (handlers.isHooked) return
   handlers.isHooked = true
@@ -55,7 +69,7 @@ export function watchPromises(): void {
       clearInterval(timer)
       unhook?.()
       handlers.isHooked = false
-    }, UNHOOK_MS).unref()
+    }, UNHOOK_CHECK_MS).unref()
   } catch {
     // Other runtimes than Node lack these hooks.
   }
