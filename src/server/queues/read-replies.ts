@@ -41,7 +41,7 @@ import { readDeadGroups } from './dead-groups.ts'
 import { type AskedJob, completeResults, completeSteps } from './results.ts'
 import { search } from './search.ts'
 import type { QueueTasks, TaskHost } from './tasks.ts'
-import { addWaitsFor, MOST_SHOWN } from './waits.ts'
+import { addWaitsFor, MOST_SHOWN } from './waits/reader.ts'
 
 /** How often a parent is told of a deadlock, or of a step whose last lease has run out, ms. */
 const REPEAT_MS = 1000

@@ -9,7 +9,7 @@ import { errorIn, type JobHistory } from '../../services/queues/reads/job-histor
 import type { Queue, QueueState } from '../../services/queues/types.ts'
 import { sourceOf } from '../../services/queues/workflows/wait.ts'
 import type { Completion, KnownJob } from './completion.ts'
-import { createWaitReader } from './waits.ts'
+import { createWaitReader } from './waits/reader.ts'
 
 const ENTRY_BYTES = 32
 /** Each search may read from the disk, and other requests wait for their turn meanwhile. */

@@ -3,7 +3,7 @@
 import { hashOf } from '../../protocol/hash.ts'
 import { recount, refill } from './feed.ts'
 import { closeJob } from './jobs.ts'
-import { inMemoryOfKey } from './key-order.ts'
+import { inMemoryOfKey } from './keys/order.ts'
 import { applyDelete } from './manage.ts'
 import type { Message } from './message.ts'
 import { forgetDedupes } from './names.ts'

@@ -2,9 +2,9 @@
 
 import { noteCreation } from './activity.ts'
 import { Heap } from './heap.ts'
-import { isKeyHeld } from './key-holds.ts'
-import { firstOfKey, firstPackedBlocked, isBehindKey, linkToKey, unlinkFromKey, wakeKey } from './key-order.ts'
 import { KeySlots } from './key-slots.ts'
+import { isKeyHeld } from './keys/held-keys.ts'
+import { firstOfKey, firstPackedBlocked, isBehindKey, linkToKey, unlinkFromKey, wakeKey } from './keys/order.ts'
 import { Lineup, type StoredLineup } from './listeners/lineup.ts'
 import type { Message } from './message.ts'
 import { OpenJobs } from './open-jobs.ts'

@@ -3,8 +3,8 @@ import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { isWaiting, letWait, rearrange } from './jobs.ts'
-import { wakeKey } from './key-order.ts'
-import { findOvertakers } from './overtakers.ts'
+import { wakeKey } from './keys/order.ts'
+import { findOvertakers } from './keys/overtakers.ts'
 import type { Queue, QueueState, Queues, Settings } from './types.ts'
 
 export const DEFAULTS: Settings = {

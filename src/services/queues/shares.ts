@@ -6,7 +6,7 @@
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { hasJobOfKey } from './key-order.ts'
+import { hasJobOfKey } from './keys/order.ts'
 import { countExhausted } from './listeners/lineup.ts'
 import { isUrgentLine, keyOf, type LineFields } from './message.ts'
 import {

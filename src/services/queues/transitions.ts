@@ -4,9 +4,10 @@
  *
  * No event can make an assertion fail, not even that of a faulty server: its `apply` refuses such an event first.
  */
-import { isKeyHeld } from './key-holds.ts'
-import { inMemoryOfKey, wakeKey } from './key-order.ts'
+
 import type { KeySlots } from './key-slots.ts'
+import { isKeyHeld } from './keys/held-keys.ts'
+import { inMemoryOfKey, wakeKey } from './keys/order.ts'
 import { isUrgent } from './message.ts'
 import { isPacked } from './packing/packed-jobs.ts'
 import {

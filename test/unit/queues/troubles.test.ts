@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { findDelayQueues } from '../../../src/server/queues/delay-queues.ts'
+import { findDelayQueues } from '../../../src/server/queues/listeners/delay-queues.ts'
 import { withTroubles } from '../../../src/services/queues/troubles/list.ts'
 import { createWatch, LOOK_MS } from '../../../src/services/queues/troubles/watch.ts'
 import { createBench, START } from './harness.ts'

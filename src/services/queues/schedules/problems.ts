@@ -1,7 +1,7 @@
 /** Why a schedule adds no jobs, or its jobs do not run, as far as this server can tell. */
 import { quote } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
-import { firstOfKey } from '../key-order.ts'
+import { firstOfKey } from '../keys/order.ts'
 import { holderOfName } from '../names.ts'
 import { DEAD, type Job, type Queue, type QueueState } from '../types.ts'
 import { whyAmbiguous } from './dialects.ts'

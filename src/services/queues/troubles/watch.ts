@@ -5,7 +5,7 @@
 
 import { nonEmptyQueues } from '../activity.ts'
 import { heldBy, holdsBack } from '../jobs.ts'
-import { inMemoryOfKey } from '../key-order.ts'
+import { inMemoryOfKey } from '../keys/order.ts'
 import { countWaiting } from '../listeners/fences.ts'
 import { nextAllowed } from '../pace.ts'
 import { nextJobOf } from '../take.ts'

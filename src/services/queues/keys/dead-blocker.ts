@@ -1,6 +1,7 @@
 /** Finds the dead job that a queue shows as `held_by`. */
-import { firstOfKey, firstPackedBlocked } from './key-order.ts'
-import { BLOCKED, type Job, type Queue } from './types.ts'
+
+import { BLOCKED, type Job, type Queue } from '../types.ts'
+import { firstOfKey, firstPackedBlocked } from './order.ts'
 
 /** Dead jobs are among the oldest, so the search for them ends after so many. */
 const MOST_LOOKS = 10_000

@@ -1,8 +1,8 @@
 /** Looks at the schedules every second, and when one is due. schedules/firing.ts of the services decides what to do. */
-import { createFiring } from '../../services/queues/schedules/firing.ts'
-import type { ServerContext } from '../context.ts'
-import { Refused } from '../own-request.ts'
-import type { QueueHost } from './loader.ts'
+import { createFiring } from '../../../services/queues/schedules/firing.ts'
+import type { ServerContext } from '../../context.ts'
+import { Refused } from '../../own-request.ts'
+import type { QueueHost } from '../loader.ts'
 import { judgeOwners } from './owners.ts'
 
 /** The least time between two looks, and the most, which limits the delay after a step of the clock. In ms. */

@@ -1,7 +1,8 @@
 /** The open jobs of a key in their order. Those in memory are linked, and packed ones may lie between them. */
-import { isKeyHeld } from './key-holds.ts'
-import { NO_JOB } from './packing/packed-jobs.ts'
-import { BLOCKED, type Job, type Queue } from './types.ts'
+
+import { NO_JOB } from '../packing/packed-jobs.ts'
+import { BLOCKED, type Job, type Queue } from '../types.ts'
+import { isKeyHeld } from './held-keys.ts'
 
 function linkedBefore({ lastOfKey }: Queue, key: number, n: number): Job | null {
   let job = lastOfKey.get(key) ?? null

@@ -2,9 +2,9 @@
  * Q61: with `per_key` or `serial`, a job may run while an earlier one of its key is open. If that setting goes, the
  * key's other jobs wait for these *overtakers*.
  */
-import { heldBy, resumeKey } from './jobs.ts'
-import { isBehindKey } from './key-order.ts'
-import { LEASED, type Queue } from './types.ts'
+import { heldBy, resumeKey } from '../jobs.ts'
+import { LEASED, type Queue } from '../types.ts'
+import { isBehindKey } from './order.ts'
 
 /** Call this when either setting has changed, before the waiting jobs are placed again. */
 export function findOvertakers(queue: Queue): void {

@@ -1,5 +1,5 @@
 /** The keys whose jobs no take may get. postpone.ts begins and ends their holds. */
-import { Table } from './packing/table.ts'
+import { Table } from '../packing/table.ts'
 
 export type KeyHold = { key: number; until: number }
 

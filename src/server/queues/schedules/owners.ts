@@ -1,11 +1,11 @@
 /** Looks the owners of schedules up in this server's list of keys. */
 
-import type { ClientKey } from '../../platform/keys/client-keys.ts'
-import type { KeyList } from '../../platform/keys/list.ts'
-import { isRetired, retiredKeyOf } from '../../platform/keys/retired.ts'
-import { ownerOf } from '../../protocol/forwarding.ts'
-import { allows } from '../../protocol/rights.ts'
-import type { Owner, Schedules, Standing } from '../../services/queues/schedules/state.ts'
+import type { ClientKey } from '../../../platform/keys/client-keys.ts'
+import type { KeyList } from '../../../platform/keys/list.ts'
+import { isRetired, retiredKeyOf } from '../../../platform/keys/retired.ts'
+import { ownerOf } from '../../../protocol/forwarding.ts'
+import { allows } from '../../../protocol/rights.ts'
+import type { Owner, Schedules, Standing } from '../../../services/queues/schedules/state.ts'
 
 /** Looking for a key that the list lacks reads files, so it is done only so often, ms. */
 const LOOK_AGAIN_MS = 1000

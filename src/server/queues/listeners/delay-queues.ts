@@ -1,6 +1,6 @@
 /** Recognises the AMQP queues in which messages wait for their TTL to end, and then move on as dead letters. */
-import type { Data } from '../../protocol/envelope.ts'
-import type { Queue, RouteState } from '../../services/queues/types.ts'
+import type { Data } from '../../../protocol/envelope.ts'
+import type { Queue, RouteState } from '../../../services/queues/types.ts'
 
 /** A change of the routes may leave their size as it was. */
 const REREAD_MS = 30_000

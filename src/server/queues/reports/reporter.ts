@@ -1,11 +1,11 @@
 /** Reads the errors of dead jobs, and has them reported. services/queues/deaths.ts ensures that this happens once. */
-import { fatalLeases, type Report, reportDeaths, reportOf } from '../../services/queues/deaths.ts'
-import { errorIn } from '../../services/queues/reads/job-history.ts'
-import { type Death, EXPIRED, type Queue } from '../../services/queues/types.ts'
-import { LEASE_RAN_OUT } from '../../services/queues/view.ts'
-import { Refused } from '../own-request.ts'
-import type { Completion } from './completion.ts'
-import type { QueueHost } from './loader.ts'
+import { fatalLeases, type Report, reportDeaths, reportOf } from '../../../services/queues/deaths.ts'
+import { errorIn } from '../../../services/queues/reads/job-history.ts'
+import { type Death, EXPIRED, type Queue } from '../../../services/queues/types.ts'
+import { LEASE_RAN_OUT } from '../../../services/queues/view.ts'
+import { Refused } from '../../own-request.ts'
+import type { Completion } from '../completion.ts'
+import type { QueueHost } from '../loader.ts'
 
 /** The server that made a queue's last event reports at once. The others wait so long, as any does after a failure. */
 const PATIENCE_MS = 1000

@@ -1,8 +1,8 @@
 /** Ends the leases of dead steps for their parents. services/queues/waits/expiry.ts says which. */
-import { leasingQueues } from '../../services/queues/activity.ts'
-import { expireLeases, leasesToExpire } from '../../services/queues/waits/expiry.ts'
-import { Refused } from '../own-request.ts'
-import type { QueueHost } from './loader.ts'
+import { leasingQueues } from '../../../services/queues/activity.ts'
+import { expireLeases, leasesToExpire } from '../../../services/queues/waits/expiry.ts'
+import { Refused } from '../../own-request.ts'
+import type { QueueHost } from '../loader.ts'
 
 /** A take usually comes sooner, and then no event is needed. */
 const EVERY_MS = 1000

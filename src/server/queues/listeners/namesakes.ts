@@ -3,9 +3,9 @@
  * (A11 of server/accounts). That client's workers then get none of its messages, and no error. This finds such queues,
  * so that the workers can be warned. The warning reveals only that a name which they know is taken.
  */
-import { hashed } from '../../platform/text/amqp-names.ts'
-import { spellingOf } from '../../services/look-alikes.ts'
-import type { Queue, QueueState } from '../../services/queues/types.ts'
+import { hashed } from '../../../platform/text/amqp-names.ts'
+import { spellingOf } from '../../../services/look-alikes.ts'
+import type { Queue, QueueState } from '../../../services/queues/types.ts'
 
 /** Beyond this number of workers of one queue, each is warned again. */
 const MOST_WARNED = 1000
